@@ -47,20 +47,23 @@ impl Addresses {
         panic!("no free loopback address found");
     }
 
-    /// Reserves `count` addresses.
+    /// Reserves `count` addresses. They are sorted as text, so that sorted output lists the
+    /// members of a cluster in their order.
     pub fn claim_many(&self, count: usize) -> Vec<Ipv4Addr> {
-        (0..count).map(|_| self.claim()).collect()
+        let mut hosts: Vec<Ipv4Addr> = (0..count).map(|_| self.claim()).collect();
+        hosts.sort();
+        hosts
     }
 }
 
-/// Returns the next address to try, from 127.16.0.1 to 127.127.255.254. Each process starts its
-/// search at a different address.
+/// Returns the next address to try, from 127.100.100.100 to 127.249.249.249. Each process starts
+/// its search at a different address. All addresses have the same length, so none is a prefix of
+/// another, and their order as text is that of their numbers.
 fn candidate() -> Ipv4Addr {
     let step = NEXT.fetch_add(1, Ordering::Relaxed);
-    let place = std::process::id().wrapping_mul(509).wrapping_add(step) % (112 * 256 * 254);
-    let (block, last) = (place / 254, place % 254 + 1);
-    let octet = |value: u32| u8::try_from(value % 256).unwrap_or(0);
-    Ipv4Addr::new(127, octet(16 + block / 256), octet(block), octet(last))
+    let place = std::process::id().wrapping_mul(509).wrapping_add(step);
+    let octet = |value: u32| u8::try_from(100 + value % 150).unwrap_or(100);
+    Ipv4Addr::new(127, octet(place / (150 * 150)), octet(place / 150), octet(place))
 }
 
 fn try_claim(host: Ipv4Addr) -> Option<TcpListener> {
@@ -72,6 +75,13 @@ fn try_claim(host: Ipv4Addr) -> Option<TcpListener> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn addresses_have_one_length_and_are_sorted_as_text() {
+        let hosts = Addresses::new().claim_many(300);
+        let texts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
+        assert!(texts.is_sorted() && texts.iter().all(|text| text.len() == 15), "{texts:?}");
+    }
 
     #[test]
     fn claims_differ_and_hold() {
