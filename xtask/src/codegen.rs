@@ -1,4 +1,4 @@
-//! Generates the message and service types of `crates/proto` from its `.proto` files.
+//! Generates the messages, clients and descriptors of `crates/proto` from its `.proto` files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,10 +9,14 @@ use crate::workspace;
 
 const FILES: &[&str] = &[
     "auth.proto",
+    "election.proto",
+    "health.proto",
     "lease.proto",
+    "lock.proto",
     "membership.proto",
     "mvcc.proto",
     "raft_internal.proto",
+    "reflection.proto",
     "rpc.proto",
     "search.proto",
 ];
@@ -41,7 +45,17 @@ pub(crate) fn check() -> Result<()> {
 fn generate_into(out: &Path) -> Result<()> {
     fs::create_dir_all(out).context("create output folder")?;
     let source = workspace().join("crates/proto/proto");
-    let descriptors = protox::compile(FILES, [&source]).context("compile .proto files")?;
+    let mut compiler = protox::Compiler::new([&source]).context("find .proto files")?;
+    compiler.include_imports(true).open_files(FILES).context("compile .proto files")?;
+    fs::write(out.join("descriptors.pb"), compiler.encode_file_descriptor_set())
+        .context("write descriptors")?;
+    // Unlike the descriptors above, these include the comments.
+    let mut descriptors = protox::compile(FILES, [&source]).context("compile .proto files")?;
+    let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
+    for field in messages.flat_map(|message| &mut message.field) {
+        // Otherwise `peerURLs` would become `peer_ur_ls` in Rust.
+        field.name = Some(field.name().replace("URLs", "Urls"));
+    }
     tonic_prost_build::configure()
         .bytes(".")
         // Stored pairs are sent without decoding them; see `proto::StoredKeyValue`.
@@ -49,6 +63,8 @@ fn generate_into(out: &Path) -> Result<()> {
         // Malformed requests get grpc-go's error texts.
         .codec_path("crate::codec::GoCodec")
         .build_client(true)
+        // The server dispatches calls through `api::METHODS`.
+        .build_server(false)
         .build_transport(false)
         .out_dir(out)
         .compile_fds(descriptors)

@@ -118,19 +118,6 @@ pub fn txn_cost(request: &TxnRequest) -> i64 {
     branch_cost(&request.success).max(branch_cost(&request.failure))
 }
 
-/// Returns the estimated number of bytes that a transaction adds to the database, without its
-/// nested transactions.
-pub(crate) fn outer_cost(request: &TxnRequest) -> i64 {
-    let of = |branch: &[RequestOp]| {
-        let costs = branch.iter().map(|op| match &op.request {
-            Some(request_op::Request::RequestPut(put)) => put_cost(put),
-            _ => 0,
-        });
-        costs.fold(0, i64::saturating_add)
-    };
-    of(&request.success).max(of(&request.failure))
-}
-
 /// Returns the estimated number of bytes that a lease grant adds to the database.
 #[must_use]
 pub fn lease_cost() -> i64 {

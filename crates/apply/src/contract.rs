@@ -184,6 +184,8 @@ pub enum Response {
     LeaseCheckpoint,
     /// Response to an alarm request: the alarms that were listed, raised or disarmed.
     Alarm(Vec<AlarmMember>),
+    /// Response to a login: the index of its entry, which is a part of the token.
+    LoggedIn(LogIndex),
     /// Response without any fields.
     Empty,
 }
@@ -222,6 +224,18 @@ pub enum Local {
     ClusterVersionSet(ClusterVersion),
     /// The set of alarms changed.
     AlarmsChanged,
+    /// A user has logged in, and this member must accept the token.
+    LoggedIn {
+        /// Name of the user.
+        user: String,
+        /// The random part of the simple token.
+        secret: String,
+    },
+    /// Users or roles changed, or auth was switched on or off.
+    AuthChanged {
+        /// The user whose tokens are no longer valid.
+        logged_out: Option<String>,
+    },
 }
 
 /// The decision whether a configuration change takes effect. It is made before raft gets the
@@ -284,9 +298,6 @@ pub enum Fault {
         /// The kind of the entry.
         kind: &'static str,
     },
-    /// The database belongs to a cluster with auth enabled.
-    #[error("auth is not supported yet, and this database has it enabled")]
-    AuthEnabled,
     /// The cluster version is higher than this server supports.
     #[error(
         "invalid downgrade; server version is lower than determined cluster version \

@@ -8,52 +8,21 @@
 //! Source:     peer-protocol.md 15.3, 15.5 to 15.9; api-v3.md 9.3.
 
 use bytes::Bytes;
-use membership::ClusterVersion;
 use mvcc::{History, Outcome};
 use proto::etcdserverpb::{
-    CompactionRequest, InternalRaftRequest, PutRequest, RangeRequest, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
 };
 use types::{EtcdError, LeaseId};
 
-use crate::alarms::{outer_cost, put_cost, txn_cost};
+use crate::alarms::{put_cost, txn_cost};
 use crate::contract::{Applied, Fault, Local, Response};
 use crate::machine::Machine;
 
 /// The reply to a v3 request, which is the same on every member.
 pub(crate) type V3Result = Result<Response, EtcdError>;
 
-/// From this cluster version on, puts in nested transactions count towards the quota.
-const NESTED_COUNT: ClusterVersion = ClusterVersion { major: 3, minor: 7 };
-
 impl Machine {
-    /// Executes a request to the key-value store. Returns `None` when the request is of another
-    /// kind.
-    pub(crate) fn apply_kv(
-        &mut self,
-        request: &InternalRaftRequest,
-        history: &dyn History,
-        applied: &mut Applied,
-    ) -> Result<Option<V3Result>, Fault> {
-        let reply = if let Some(range) = &request.range {
-            self.range_entry(range, history)?
-        } else if let Some(put) = &request.put {
-            self.put_entry(put, applied)
-        } else if let Some(delete) = &request.delete_range {
-            self.alarms.check_corrupt().map(|()| {
-                let outcome = self.kv.delete_range(delete);
-                Response::DeleteRange(self.add_results(outcome, applied))
-            })
-        } else if let Some(txn) = &request.txn {
-            self.txn_entry(txn, history, applied)?
-        } else if let Some(compaction) = &request.compaction {
-            self.compaction_entry(compaction, applied)
-        } else {
-            return Ok(None);
-        };
-        Ok(Some(reply))
-    }
-
-    fn range_entry(
+    pub(crate) fn range_entry(
         &self,
         request: &RangeRequest,
         history: &dyn History,
@@ -64,7 +33,7 @@ impl Machine {
         Ok(self.kv.range(request, history)?.map(Response::Range))
     }
 
-    fn put_entry(&mut self, request: &PutRequest, applied: &mut Applied) -> V3Result {
+    pub(crate) fn put_entry(&mut self, request: &PutRequest, applied: &mut Applied) -> V3Result {
         let cost = put_cost(request);
         self.alarms.check_write(|| cost)?;
         let over_quota = self.is_over_quota(cost);
@@ -74,20 +43,27 @@ impl Machine {
         within_quota(over_quota, Response::Put(reply), applied)
     }
 
-    fn txn_entry(
+    pub(crate) fn delete_entry(
+        &mut self,
+        request: &DeleteRangeRequest,
+        applied: &mut Applied,
+    ) -> V3Result {
+        self.alarms.check_corrupt()?;
+        let outcome = self.kv.delete_range(request);
+        Ok(Response::DeleteRange(self.add_results(outcome, applied)))
+    }
+
+    pub(crate) fn txn_entry(
         &mut self,
         request: &TxnRequest,
         history: &dyn History,
         applied: &mut Applied,
     ) -> Result<V3Result, Fault> {
-        // Members before 3.7 ignore puts in nested transactions when they check the quota, and all
-        // members must decide alike.
-        let is_nested_free = self.cluster_version().is_none_or(|version| version < NESTED_COUNT);
-        let cost = || if is_nested_free { outer_cost(request) } else { txn_cost(request) };
-        if let Err(error) = self.alarms.check_write(cost) {
+        let cost = txn_cost(request);
+        if let Err(error) = self.alarms.check_write(|| cost) {
             return Ok(Err(error));
         }
-        let over_quota = self.is_over_quota(txn_cost(request));
+        let over_quota = self.is_over_quota(cost);
         let leases = &self.leases;
         let outcome = self.kv.txn(request, &|id: LeaseId| leases.exists(id), history)?;
         Ok(outcome.and_then(|outcome| {
@@ -96,7 +72,11 @@ impl Machine {
         }))
     }
 
-    fn compaction_entry(&mut self, request: &CompactionRequest, applied: &mut Applied) -> V3Result {
+    pub(crate) fn compaction_entry(
+        &mut self,
+        request: &CompactionRequest,
+        applied: &mut Applied,
+    ) -> V3Result {
         self.alarms.check_corrupt()?;
         let ops = self.kv.compact(request.revision)?;
         applied.ops.extend(ops);

@@ -8,9 +8,7 @@
 
 use membership::ClusterVersion;
 use prost::Message as _;
-use proto::etcdserverpb::{
-    InternalRaftRequest, LeaseCheckpointRequest, LeaseGrantRequest, LeaseRevokeRequest,
-};
+use proto::etcdserverpb::{LeaseCheckpointRequest, LeaseGrantRequest, LeaseRevokeRequest};
 use proto::leasepb;
 use types::{Bucket, LeaseId, Op};
 
@@ -25,23 +23,11 @@ use crate::position::lease_key;
 const CHECKPOINT_PERSISTED_FROM: ClusterVersion = ClusterVersion { major: 3, minor: 6 };
 
 impl Machine {
-    /// Executes a lease request. Returns `None` when the request is of another kind.
-    pub(crate) fn apply_lease(
+    pub(crate) fn grant_entry(
         &mut self,
-        request: &InternalRaftRequest,
+        request: &LeaseGrantRequest,
         applied: &mut Applied,
-    ) -> Option<V3Result> {
-        if let Some(grant) = &request.lease_grant {
-            Some(self.grant_entry(grant, applied))
-        } else if let Some(revoke) = &request.lease_revoke {
-            Some(self.revoke_entry(revoke, applied))
-        } else {
-            let checkpoint = request.lease_checkpoint.as_ref()?;
-            Some(Ok(self.checkpoint_entry(checkpoint, applied)))
-        }
-    }
-
-    fn grant_entry(&mut self, request: &LeaseGrantRequest, applied: &mut Applied) -> V3Result {
+    ) -> V3Result {
         self.alarms.check_write(lease_cost)?;
         let over_quota = self.is_over_quota(lease_cost());
         let id = LeaseId(request.id);
@@ -51,7 +37,11 @@ impl Machine {
         within_quota(over_quota, Response::LeaseGrant { id, ttl }, applied)
     }
 
-    fn revoke_entry(&mut self, request: &LeaseRevokeRequest, applied: &mut Applied) -> V3Result {
+    pub(crate) fn revoke_entry(
+        &mut self,
+        request: &LeaseRevokeRequest,
+        applied: &mut Applied,
+    ) -> V3Result {
         self.alarms.check_corrupt()?;
         let keys = self.leases.revoke(LeaseId(request.id))?;
         self.delete_lease_keys(&keys, applied);
@@ -64,7 +54,7 @@ impl Machine {
     /// while the entry was being committed. A remaining TTL of 0 deletes the stored checkpoint of a
     /// lease at any cluster version. Otherwise a member could find the old checkpoint after a
     /// restart and end the lease too early.
-    fn checkpoint_entry(
+    pub(crate) fn checkpoint_entry(
         &mut self,
         request: &LeaseCheckpointRequest,
         applied: &mut Applied,

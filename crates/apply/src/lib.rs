@@ -1,9 +1,9 @@
 //! The replicated state machine. Committed entries have the same results on every member.
 //!
-//! Owns:       [`Machine`]: the key-value store, leases, alarms, v2 tree, members, cluster version,
-//!             and the index of the last entry applied to the database.
+//! Owns:       [`Machine`]: the key-value store, leases, users, alarms, v2 tree, members, cluster
+//!             version, and the index of the last entry applied to the database.
 //! Uses:       `mvcc`, `lease`, `v2store`, `membership`, `proto` (decoding of entries), `types`,
-//!             `gojson`.
+//!             `auth`, `gojson`.
 //! Never:      I/O, clocks, randomness, threads; changed rows are returned as values, and old
 //!             values are read through `mvcc::History`.
 //! Invariants: the same entries give the same rows, replies and hashes on every member; no entry is
@@ -14,6 +14,7 @@
 mod contract;
 mod kind;
 mod machine;
+mod request;
 
 mod alarms;
 mod cluster;
@@ -26,6 +27,7 @@ mod leases;
 mod restore;
 mod state_hash;
 mod system;
+mod users;
 
 pub use alarms::{Alarms, lease_cost, put_cost, txn_cost};
 pub use contract::{

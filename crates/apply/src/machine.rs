@@ -9,6 +9,7 @@
 //! Invariants: [`Machine::check_invariants`] checks them.
 //! Source:     peer-protocol.md 15.1, 15.2.
 
+use auth::{Authorizer, Identity};
 use mvcc::History;
 use proto::entry::{EntryPayload, decode_payload};
 use proto::etcdserverpb::{AlarmMember, InternalRaftRequest};
@@ -20,6 +21,7 @@ use crate::cluster::{Cluster, Effect, Stage};
 use crate::contract::{Applied, Fault, Frozen, Local, Reply, Response, Settings};
 use crate::kind::RequestKind;
 use crate::position::{V2Position, meta_ops};
+use crate::request::Request;
 use crate::v2;
 
 /// The index and the term of a log entry.
@@ -35,6 +37,7 @@ pub struct Machine {
     pub(crate) settings: Settings,
     pub(crate) kv: mvcc::Store,
     pub(crate) leases: lease::Table,
+    pub(crate) auth: auth::Store,
     pub(crate) alarms: Alarms,
     pub(crate) cluster: Cluster,
     pub(crate) conf_state: ConfState,
@@ -80,9 +83,8 @@ impl Machine {
             }
             EntryPayload::V3(request) => {
                 applied.request_id = request_id(&request);
-                applied.kind = (stage == Stage::New).then(|| RequestKind::of_v3(&request));
                 let reply = self.apply_v3(stage, entry, &request, history, &mut applied)?;
-                applied.reply = reply.map(Reply::V3);
+                applied.reply = Some(Reply::V3(reply));
             }
         }
         self.finish(stage, &mut applied);
@@ -137,6 +139,24 @@ impl Machine {
     #[must_use]
     pub fn leases(&self) -> &lease::Table {
         &self.leases
+    }
+
+    /// Returns the users and roles of the v3 API.
+    #[must_use]
+    pub fn auth(&self) -> &auth::Store {
+        &self.auth
+    }
+
+    /// Returns the authorizer for the requests of one user.
+    #[must_use]
+    pub fn authorizer<'a>(&'a self, identity: Identity<'a>) -> Authorizer<'a> {
+        Authorizer::new(&self.auth, &self.leases, identity)
+    }
+
+    /// Returns the target version of the downgrade in progress.
+    #[must_use]
+    pub fn downgrade_target(&self) -> Option<membership::ClusterVersion> {
+        membership::json::downgrade_target(self.cluster.downgrade()?)
     }
 
     /// Returns the v2 tree.
@@ -300,33 +320,48 @@ impl Machine {
         }
     }
 
-    /// Executes a v3 request. Returns `None` for a replayed request whose changes are already in
-    /// the state.
+    /// Executes a v3 request, if its user may make it.
     fn apply_v3(
         &mut self,
         stage: Stage,
         entry: &Entry,
-        request: &InternalRaftRequest,
+        fields: &InternalRaftRequest,
         history: &dyn History,
         applied: &mut Applied,
-    ) -> Result<Option<Result<Response, EtcdError>>, Fault> {
-        if let Some(response) = self.apply_cluster(stage, entry, request, applied)? {
-            return Ok(Some(Ok(response)));
+    ) -> Result<Result<Response, EtcdError>, Fault> {
+        let (request, kind) = Request::of(fields);
+        applied.kind = (stage == Stage::New).then_some(kind);
+        if self.auth.is_enabled()
+            && let Err(refusal) = request.authorize(&self.authorizer(identity(fields)))
+        {
+            return Ok(Err(refusal));
         }
-        if stage == Stage::Replay {
-            return Ok(None);
-        }
-        if let Some(reply) = self.apply_kv(request, history, applied)? {
-            return Ok(Some(reply));
-        }
-        if let Some(reply) = self.apply_lease(request, applied) {
-            return Ok(Some(reply));
-        }
-        if let Some(reply) = self.apply_system(entry, request, applied)? {
-            return Ok(Some(reply));
-        }
-        Err(bad_entry(entry, "a request of unknown kind"))
+        Ok(match request {
+            Request::Cluster(request) => Ok(self.cluster_entry(stage, entry, request, applied)?),
+            // The database already has the changes of all other replayed requests.
+            _ if stage == Stage::Replay => Ok(Response::Empty),
+            Request::Range(range) => self.range_entry(range, history)?,
+            Request::Put(put) => self.put_entry(put, applied),
+            Request::DeleteRange(delete) => self.delete_entry(delete, applied),
+            Request::Txn(txn) => self.txn_entry(txn, history, applied)?,
+            Request::Compaction(compaction) => self.compaction_entry(compaction, applied),
+            Request::LeaseGrant(grant) => self.grant_entry(grant, applied),
+            Request::LeaseRevoke(revoke) => self.revoke_entry(revoke, applied),
+            Request::LeaseCheckpoint(checkpoint) => Ok(self.checkpoint_entry(checkpoint, applied)),
+            Request::Alarm(alarm) => Ok(self.alarm_entry(alarm, applied)),
+            Request::Authenticate(login) => self.login_entry(login, applied),
+            Request::Auth(change) => self.auth_entry(change, applied),
+            Request::NoEffect => Ok(Response::Empty),
+            Request::Unknown => return Err(bad_entry(entry, "a request of unknown kind")),
+        })
     }
+}
+
+fn identity(request: &InternalRaftRequest) -> Identity<'_> {
+    request.header.as_ref().map_or_else(Identity::default, |header| Identity {
+        name: &header.username,
+        revision: header.auth_revision,
+    })
 }
 
 /// Returns the ID of the request that waits for the result. It is in the deprecated field `ID` if

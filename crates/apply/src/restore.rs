@@ -14,7 +14,7 @@ use membership::{Membership, rows};
 use mvcc::{HistoryFault, Restorer, Run};
 use prost::Message as _;
 use proto::leasepb;
-use types::{Bucket, LeaseId, LogIndex, Op, RevKey, Term};
+use types::{Bucket, LeaseId, LogIndex, RevKey, Term};
 
 use crate::alarms::Alarms;
 use crate::cluster::{Cluster, DOWNGRADE_KEY, MemberRows, Replay, Stage, check_version};
@@ -25,10 +25,6 @@ use crate::position::{
 };
 use crate::v2::{self, StoredTree};
 
-const AUTH_ENABLED: &[u8] = b"authEnabled";
-const AUTH_REVISION: &[u8] = b"authRevision";
-/// The value of the row `authRevision` in the bucket `auth` before auth was first used.
-const FIRST_AUTH_REVISION: u64 = 1;
 const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
 
@@ -57,7 +53,7 @@ impl Machine {
         base: SnapshotBase,
     ) -> Result<(Self, Restored), Fault> {
         let mut restored = Restored::default();
-        restore_auth(source, &mut restored)?;
+        let auth = restore_auth(source, &mut restored)?;
         let consistent = restore_position(source)?;
         if consistent.index < base.index {
             let (database, snapshot) = (consistent.index.0, base.index.0);
@@ -81,6 +77,7 @@ impl Machine {
         let mut machine = Self {
             kv,
             leases,
+            auth,
             alarms: restore_alarms(source)?,
             cluster,
             conf_state,
@@ -118,17 +115,15 @@ impl Machine {
     }
 }
 
-/// Refuses a database with auth enabled. Otherwise adds the row about auth that Go etcd writes at
-/// its first start.
-fn restore_auth(source: &dyn Source, restored: &mut Restored) -> Result<(), Fault> {
-    if source.get(Bucket::Auth, AUTH_ENABLED)?.is_some_and(|row| *row == [1]) {
-        return Err(Fault::AuthEnabled);
+fn restore_auth(source: &dyn Source, restored: &mut Restored) -> Result<auth::Store, Fault> {
+    let mut store = auth::Store::default();
+    for bucket in auth::BUCKETS {
+        visit_rows(source, bucket, |key, value| {
+            store.restore(bucket, key, value).ok_or_else(|| bad_row(bucket, key, "is malformed"))
+        })?;
     }
-    if read_number(source, Bucket::Auth, AUTH_REVISION)?.is_none() {
-        let row = FIRST_AUTH_REVISION.to_be_bytes().to_vec();
-        restored.ops.push(Op::put(Bucket::Auth, AUTH_REVISION, row));
-    }
-    Ok(())
+    restored.ops.extend(store.finish_restore());
+    Ok(store)
 }
 
 fn restore_position(source: &dyn Source) -> Result<Position, Fault> {

@@ -7,6 +7,8 @@
 //! Invariants: the hash is equal on members that applied the same entries, no matter when they
 //!             restarted.
 
+use prost::Message as _;
+
 use crate::machine::Machine;
 
 /// An FNV-1a hash over fields. The length of each field is hashed before its content.
@@ -46,6 +48,10 @@ impl Machine {
             hasher.number(lease.ttl_seconds.cast_unsigned());
             lease.keys().for_each(|key| hasher.field(key));
         }
+        hasher.number(self.auth.revision());
+        hasher.number(u64::from(self.auth.is_enabled()));
+        self.auth.users().for_each(|user| hasher.field(&user.encode_to_vec()));
+        self.auth.roles().for_each(|role| hasher.field(&role.encode_to_vec()));
         for alarm in self.alarms.iter() {
             hasher.number(alarm.member_id);
             hasher.number(u64::from(alarm.alarm.cast_unsigned()));

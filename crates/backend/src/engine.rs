@@ -44,6 +44,24 @@ pub trait Engine: Send {
 
     /// Returns the current size of the database.
     fn sizes(&self) -> Sizes;
+
+    /// Makes one step towards a shorter file, which moves about `pages` pages. The rows stay the
+    /// same, but the caller must replace its view before the next step.
+    ///
+    /// # Errors
+    /// As [`Engine::commit`].
+    fn shrink_step(&mut self, pages: usize) -> Result<Shrink, EngineError>;
+}
+
+/// The result of [`Engine::shrink_step`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shrink {
+    /// Another step may gain more.
+    Progress,
+    /// Nothing can be gained until the readers of older views have finished.
+    Blocked,
+    /// The file is as short as it can be.
+    Done,
 }
 
 /// A callback for reading rows. It gets the key and the value of each row in ascending order, until
@@ -145,6 +163,16 @@ impl Engine for BoltEngine {
     fn sizes(&self) -> Sizes {
         let sizes = self.bolt.sizes();
         Sizes { total_bytes: sizes.total_bytes, in_use_bytes: sizes.in_use_bytes }
+    }
+
+    fn shrink_step(&mut self, pages: usize) -> Result<Shrink, EngineError> {
+        // A view may be dropped during the step, so this is read first.
+        let had_old_views = self.bolt.has_old_views();
+        Ok(match self.bolt.shrink_step(pages)? {
+            0 if had_old_views => Shrink::Blocked,
+            0 => Shrink::Done,
+            _ => Shrink::Progress,
+        })
     }
 }
 

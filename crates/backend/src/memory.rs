@@ -9,7 +9,7 @@ use bolt::SortedBatch;
 use bytes::Bytes;
 use types::Bucket;
 
-use crate::engine::{Engine, EngineError, Sizes, View, Visit};
+use crate::engine::{Engine, EngineError, Shrink, Sizes, View, Visit};
 
 type Table = BTreeMap<Bytes, Bytes>;
 
@@ -43,6 +43,10 @@ impl Engine for MemoryEngine {
 
     fn view(&self) -> Arc<dyn View> {
         Arc::new(self.clone())
+    }
+
+    fn shrink_step(&mut self, _pages: usize) -> Result<Shrink, EngineError> {
+        Ok(Shrink::Done)
     }
 
     fn sizes(&self) -> Sizes {

@@ -13,6 +13,7 @@
 //!             their directories removed. A failed request fails the run.
 //! Source:     docs/performance.md.
 
+mod auth;
 mod both_apis;
 mod child;
 mod cleanup;
@@ -122,6 +123,8 @@ enum Stage {
     History,
     /// Writes through the v2 API and through the v3 API of the same server.
     BothApis,
+    /// A load with and without auth.
+    Auth(Load),
     /// Writes while the server compacts revisions or saves a snapshot.
     Stalls { works: Vec<Work> },
     /// Writes after the leader was killed. This is repeated several times.
@@ -134,6 +137,7 @@ impl Stage {
             Self::Fresh(load) => format!("load {} of {} members", load.load, load.members),
             Self::Stored { .. } => "servers with many keys".to_owned(),
             Self::History => "a key with a long history".to_owned(),
+            Self::Auth(load) => format!("{} with auth", load.load),
             Self::BothApis => "v2 beside v3".to_owned(),
             Self::Stalls { .. } => "disturbed writes".to_owned(),
             Self::Failover => "failover".to_owned(),
@@ -152,6 +156,7 @@ impl Stage {
             Self::Fresh(load) => done(loads::fresh(run, *load)),
             Self::Stored { amount, works } => stored::measure(run, *amount, works, &mut done)?,
             Self::History => done(history::measure(run)),
+            Self::Auth(load) => done(auth::measure(run, *load)),
             Self::BothApis => done(both_apis::measure(run)),
             Self::Stalls { works } => stalls::measure(run, works, &mut done)?,
             Self::Failover => done(failover::measure(run)),
@@ -194,6 +199,7 @@ fn add(stages: &mut Vec<Stage>, work: Work) {
             Stage::Stored { amount, works: vec![work] }
         }
         Work::OldRevisions => Stage::History,
+        Work::Auth(load) => Stage::Auth(load),
         Work::BothApis => Stage::BothApis,
         Work::Compaction | Work::Snapshot => Stage::Stalls { works: vec![work] },
         Work::Failover => Stage::Failover,

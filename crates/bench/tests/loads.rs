@@ -26,6 +26,8 @@ const LOADS: &[&str] = &[
     "watch-many",
     "watch-catch-up",
     "keepalive",
+    "lock",
+    "gateway-put",
     "v2-set",
     "v2-get",
     "v2-quorum-get",

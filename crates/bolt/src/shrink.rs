@@ -35,6 +35,12 @@ impl Bolt {
         })
     }
 
+    /// Whether a view of an earlier commit exists. The file may shrink further once it is dropped.
+    #[must_use]
+    pub fn has_old_views(&self) -> bool {
+        self.store.pins().keys().any(|txid| *txid < self.meta.txid)
+    }
+
     fn shrink(&mut self, pages: usize) -> Result<u64, BoltError> {
         self.begin()?;
         let tail = self.space.tail(&self.store.pins());

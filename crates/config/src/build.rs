@@ -7,11 +7,13 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::auth::{self, AuthSettings};
 use crate::discovery::{Discovery, Fallback};
 use crate::duration::parse_nanos;
 use crate::flags::{find, parse_bool, parse_signed, parse_unsigned};
 use crate::load::{ConfigError, Note, Settings, Source, without_effect};
 use crate::proxy::{self, ProxyMode, ProxySettings};
+use crate::retention;
 use crate::security;
 use crate::serving::{self, Serving};
 use crate::settings::{
@@ -149,6 +151,19 @@ impl Reader<'_> {
             max_wals: self.unsigned("max-wals")?,
             max_snapshots: self.unsigned("max-snapshots")?,
             quota_backend_bytes: self.value("quota-backend-bytes", parse_signed)?,
+            clears_quota_alarm: self.text("quota-alarm") == "auto",
+            retention: retention::parse(
+                self.text("auto-compaction-mode"),
+                self.text("auto-compaction-retention"),
+            )
+            .or_else(verify)?,
+            checkpoints_leases: self.switch("experimental-enable-lease-checkpoint")?,
+            enable_grpc_gateway: self.switch("enable-grpc-gateway")?,
+            auth: AuthSettings {
+                tokens: auth::token_type(self.text("auth-token"), notes).or_else(verify)?,
+                token_ttl: Duration::from_secs(self.unsigned_or_default("auth-token-ttl")?),
+                bcrypt_cost: auth::bcrypt_cost(self.unsigned("bcrypt-cost")?, notes),
+            },
             max_txn_ops: self.unsigned("max-txn-ops")?,
             max_request_bytes: self.unsigned("max-request-bytes")?,
             serving: self.serving(notes)?,

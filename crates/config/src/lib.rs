@@ -9,6 +9,7 @@
 //!             apply only to a member without a log.
 //! Source:     reference/server-config.md 1-3, 6, 8, 11, 12; texts compared with 3.4.23 and 3.5.1.
 
+pub mod auth;
 pub mod discovery;
 pub mod duration;
 pub mod proxy;
@@ -26,6 +27,7 @@ mod args;
 mod build;
 mod environment;
 mod log_choice;
+mod retention;
 mod security;
 mod usage;
 

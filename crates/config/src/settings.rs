@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::auth::AuthSettings;
 use crate::discovery::Discovery;
 use crate::proxy::ProxySettings;
 use crate::serving::Serving;
@@ -53,6 +54,16 @@ pub struct Config {
     pub max_snapshots: u64,
     /// `--quota-backend-bytes` as given; see [`Config::quota_limit_bytes`].
     pub quota_backend_bytes: i64,
+    /// Whether `--quota-alarm` is `auto`.
+    pub clears_quota_alarm: bool,
+    /// `--auto-compaction-mode` and `--auto-compaction-retention`; `None` keeps all history.
+    pub retention: Option<duties::Retention>,
+    /// `--experimental-enable-lease-checkpoint`.
+    pub checkpoints_leases: bool,
+    /// `--enable-grpc-gateway`.
+    pub enable_grpc_gateway: bool,
+    /// Settings for tokens and passwords of the v3 API.
+    pub auth: AuthSettings,
     /// `--max-txn-ops`.
     pub max_txn_ops: u64,
     /// `--max-request-bytes`.

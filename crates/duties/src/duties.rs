@@ -58,6 +58,8 @@ pub enum Input {
     LostLeadership,
     /// The current cluster version. The caller passes it at the start and whenever it changes.
     ClusterVersion(Option<ClusterVersion>),
+    /// A downgrade to this version is in progress.
+    Downgrading(ClusterVersion),
     /// The answers to [`Action::AskVersions`]: the server version of every member, including this
     /// one. `None` stands for a member that did not answer.
     ClusterVersionsSeen(Vec<Option<String>>),
@@ -136,6 +138,7 @@ impl Duties {
                 self.cluster_version = version;
                 Vec::new()
             }
+            Input::Downgrading(target) => self.downgrade(target),
             Input::Tick { now_ms } => self.tick(now_ms),
             Input::ClusterVersionsSeen(seen) => self.versions_seen(&seen),
             Input::V2Clock { now_ms, unix_ns, has_ttl } => self.sync(now_ms, unix_ns, has_ttl),
@@ -165,6 +168,16 @@ impl Duties {
         }
         leading.versions_due_ms = Some(now_ms.saturating_add(VERSION_INTERVAL_MS));
         vec![Action::AskVersions]
+    }
+
+    fn downgrade(&self, target: ClusterVersion) -> Vec<Action> {
+        match self.leading {
+            Some(Leading { term, .. }) if Some(target) < self.cluster_version => {
+                let proposal = set_cluster_version(target, self.cluster_version);
+                vec![Action::Propose { term, proposal }]
+            }
+            _ => Vec::new(),
+        }
     }
 
     fn versions_seen(&self, seen: &[Option<String>]) -> Vec<Action> {

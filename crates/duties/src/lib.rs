@@ -9,8 +9,10 @@
 //!             only if the cluster version is below 3.6.
 //! Source:     peer-protocol.md 12.6, 13, 18; api-v2.md 1.12.
 
+mod auto_compaction;
 pub mod duties;
 pub mod style;
 
+pub use auto_compaction::{AutoCompaction, Retention};
 pub use duties::{Action, Duties, Input, Settings};
 pub use style::{Proposal, publish_attributes, set_cluster_version};

@@ -57,6 +57,14 @@ impl HttpStream {
         let mut stream = http::connect(server)?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: {server}\r\n\r\n");
         stream.write_all(request.as_bytes())?;
+        Self::read(stream)
+    }
+
+    /// Reads the head of the response to a request that was sent on `stream`.
+    ///
+    /// # Errors
+    /// If the connection fails or the head is malformed.
+    pub fn read(stream: TcpStream) -> io::Result<Self> {
         let mut reader = BufReader::new(stream);
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {

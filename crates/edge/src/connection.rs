@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ::http::Request;
+use futures_util::FutureExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -105,16 +106,24 @@ pub async fn serve_connection<S>(
     let mut builder = http1::Builder::new();
     builder
         // A client that has sent its request and closed its sending side still wants the response.
-        // Only a v2 watch ends when its client closes the sending side; the watch checks this
-        // itself (`socket::ClientProbe`).
+        // Only calls that wait, such as watches, end when the client closes its sending side; they
+        // check this themselves (`socket::ClientProbe`).
         .half_close(true)
         // The socket enforces the time limit for request heads.
         .header_read_timeout(None)
         .title_case_headers(true);
     let connection = builder.serve_connection(TokioIo::new(socket), service);
     let connection = Box::pin(connection);
-    serve_until(connection, |connection| connection.as_mut().graceful_shutdown(), stop, &activity)
-        .await;
+    serve_until(
+        connection,
+        |connection| connection.as_mut().graceful_shutdown(),
+        stop.clone(),
+        &activity,
+    )
+    .await;
+    if let Some(upgraded) = client.upgraded() {
+        serve_until(upgraded.never_error(), |_| {}, stop, &activity).await;
+    }
     drop(tokio::time::timeout(CLOSE_TIME, client.close()).await);
 }
 

@@ -1,7 +1,7 @@
-//! Serves clients: gRPC, the v2 API and the small HTTP endpoints, all on one port.
+//! Serves clients: gRPC, the JSON gateway, the v2 API and the small HTTP endpoints, all on one port.
 //!
 //! Owns:       decoding client requests, checking their form, and encoding the responses.
-//! Uses:       `node::Handle` for everything that has state.
+//! Uses:       `api` for v3 calls; `node::Handle` for everything else that has state.
 //! Never:      has state of its own; accesses files.
 //! Invariants: what a client sends can neither panic the server nor hold memory beyond the limits.
 //! Source:     api-v2.md, api-v3.md; server-config.md 9.
@@ -12,6 +12,7 @@ pub mod v2http;
 
 mod client_names;
 mod connection;
+mod gateway;
 mod http2;
 mod pings;
 mod request_body;

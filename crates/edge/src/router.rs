@@ -7,15 +7,18 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use ::http::request::Parts;
-use ::http::{HeaderMap, Request, Response, Version, header};
+use ::http::{HeaderMap, Method, Request, Response, Version, header};
+use api::Caller;
 use bytes::Bytes;
+use futures_util::stream::{BoxStream, StreamExt as _};
 use http_body::{Body, Frame};
 use http_body_util::{Either, Full};
 use inbound::DrainedBody;
 use node::Handle;
 
 use crate::client_names::ClientNames;
-use crate::grpc::{self, Grpc, Outgoing};
+use crate::gateway;
+use crate::grpc::{Grpc, Outgoing};
 use crate::http::{self, HttpContext};
 use crate::request_body::RequestBody;
 use crate::v2http;
@@ -28,6 +31,14 @@ pub enum ReplyBody {
     Watch(v2http::WatchBody),
     /// The body of a gRPC response.
     Grpc(Outgoing),
+    /// The responses of a streaming call through the JSON gateway.
+    Lines(BoxStream<'static, Bytes>),
+}
+
+impl From<Bytes> for ReplyBody {
+    fn from(body: Bytes) -> Self {
+        Self::Whole(Full::new(body))
+    }
 }
 
 impl From<v2http::V2Body> for ReplyBody {
@@ -50,6 +61,9 @@ impl Body for ReplyBody {
         match self.get_mut() {
             Self::Whole(body) => Pin::new(body).poll_frame(context).map_err(|never| match never {}),
             Self::Watch(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
+            Self::Lines(lines) => {
+                lines.poll_next_unpin(context).map(|line| line.map(Frame::data).map(Ok))
+            }
             Self::Grpc(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
         }
     }
@@ -58,6 +72,7 @@ impl Body for ReplyBody {
         match self {
             Self::Whole(body) => body.is_end_stream(),
             Self::Watch(body) => body.is_end_stream(),
+            Self::Lines(_) => false,
             Self::Grpc(body) => body.is_end_stream(),
         }
     }
@@ -66,6 +81,7 @@ impl Body for ReplyBody {
         match self {
             Self::Whole(body) => body.size_hint(),
             Self::Watch(body) => body.size_hint(),
+            Self::Lines(_) => http_body::SizeHint::default(),
             Self::Grpc(body) => body.size_hint(),
         }
     }
@@ -134,13 +150,7 @@ impl Router {
         if request.version() == Version::HTTP_2 && is_grpc(request.headers()) {
             return Box::pin(async move {
                 let _held = held;
-                let reply = if router.handle.is_v2_auth_on()
-                    && grpc::is_snapshot_path(request.uri().path())
-                {
-                    Box::pin(router.answer_snapshot(request)).await
-                } else {
-                    router.grpc.answer(request, router.remote).await
-                };
+                let reply = router.grpc.answer(request, router.caller()).await;
                 Ok(reply.map(ReplyBody::Grpc))
             });
         }
@@ -150,15 +160,13 @@ impl Router {
         })
     }
 
-    /// Answers a request for a snapshot, which is the whole database. It contains the v2 keys and
-    /// the password hashes, so the client needs permission from v2 auth.
-    async fn answer_snapshot(&self, request: Request<RequestBody>) -> Response<Outgoing> {
-        let (mut parts, body) = request.into_parts();
-        self.name_client(&mut parts);
-        if v2http::check_root(&self.handle, &self.context.v2_auth, &parts).await.is_err() {
-            return grpc::refuse_snapshot();
-        }
-        self.grpc.answer(Request::from_parts(parts, body), self.remote).await
+    /// Returns what the connection tells about the client.
+    fn caller(&self) -> Caller {
+        let certificate_names = match &self.security {
+            Security::Proved(names) if self.context.client_cert_auth => Some(Arc::clone(&names.0)),
+            Security::Proved(_) | Security::Encrypted | Security::Plain => None,
+        };
+        Caller { certificate_names, address: self.remote, ..Caller::default() }
     }
 
     /// Adds the client's address and certificate names to the request, for checking its
@@ -167,10 +175,8 @@ impl Router {
         if let Some(remote) = self.remote {
             parts.extensions.insert(v2http::ClientAddress(remote.ip()));
         }
-        if let Security::Proved(names) = &self.security
-            && self.context.client_cert_auth
-        {
-            parts.extensions.insert(names.clone());
+        if let Some(names) = self.caller().certificate_names {
+            parts.extensions.insert(ClientNames(names));
         }
     }
 
@@ -178,13 +184,13 @@ impl Router {
         let (parts, body) = request.into_parts();
         let body = DrainedBody::new(body, &parts.headers);
         if let Some(refusal) = http::refusal(&parts) {
-            return refusal.map(|body| ReplyBody::Whole(Full::new(body)));
+            return refusal.map(ReplyBody::from);
         }
         // DNS rebinding works only without TLS, because the attacker has no certificate for the
         // other site.
         let is_plain = matches!(self.security, Security::Plain);
         if is_plain && let Some(refusal) = self.context.access.refusal(&parts) {
-            return refusal.map(|body| ReplyBody::Whole(Full::new(body)));
+            return refusal.map(ReplyBody::from);
         }
         let origin = parts.headers.get(header::ORIGIN).cloned();
         let mut reply = self.answer_http(parts, body).await;
@@ -201,13 +207,30 @@ impl Router {
         if path == "/v2" || path.starts_with("/v2/") {
             if self.handle.is_v2_auth_on() {
                 self.name_client(&mut parts);
+            } else if self.context.v2_needs_v3_root
+                && self.handle.auth_revision().is_some()
+                && parts.method != Method::OPTIONS
+                && let Err(error) = Box::pin(self.require_v3_root(&parts.headers)).await
+            {
+                return v2http::refuse_without_root(&parts.method, &error).map(ReplyBody::from);
             }
             let reply = v2http::respond(&self.handle, &self.context, parts, body).await;
             return reply.map(ReplyBody::from);
         }
+        if self.context.gateway_enabled && gateway::method_path(path).is_some() {
+            let access = &self.context.access;
+            return Box::pin(gateway::respond(&self.grpc, access, self.caller(), parts, body))
+                .await;
+        }
         drop(body);
         let reply = Box::pin(http::respond(&self.handle, &self.context, parts)).await;
-        reply.map(|body| ReplyBody::Whole(Full::new(body)))
+        reply.map(ReplyBody::from)
+    }
+
+    async fn require_v3_root(&self, headers: &HeaderMap) -> Result<(), api::Error> {
+        let authorization = headers.get(header::AUTHORIZATION);
+        let authorization = authorization.map(|value| Bytes::copy_from_slice(value.as_bytes()));
+        self.grpc.api.require_root(Caller { authorization, ..self.caller() }).await
     }
 }
 

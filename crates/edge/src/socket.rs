@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
+use futures_util::future::BoxFuture;
 use inbound::Input;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -29,6 +30,14 @@ const HELD_WRITE_BYTES: usize = 4096;
 /// would exceed this number is passed to the operating system at once.
 const HELD_MAX_BYTES: usize = 16 * 1024;
 
+/// A connection after it has switched from HTTP to another protocol.
+pub(crate) trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Duplex for Socket<S> {}
+
+/// The function that serves a connection after it has switched protocols.
+pub(crate) type Upgrade = Box<dyn FnOnce(Box<dyn Duplex>) -> BoxFuture<'static, ()> + Send>;
+
 /// A socket shared by hyper and by code that checks whether the client is connected. Nobody ever
 /// waits for the lock, because hyper and that code run in the same task.
 pub(crate) struct Socket<S> {
@@ -45,7 +54,8 @@ impl<S> Socket<S> {
         activity: Arc<Activity>,
     ) -> Self {
         let (preface_left, held) = (PREFACE.len(), Vec::new());
-        let buffered = Buffered { input, preface_left, pings, activity, held, stream };
+        let buffered =
+            Buffered { input, preface_left, pings, activity, held, upgrade: None, stream };
         Self { inner: Arc::new(Mutex::new(buffered)) }
     }
 
@@ -76,6 +86,16 @@ impl ClientProbe {
         self.0.poll_disconnected(context)
     }
 
+    /// Switches protocols. The caller must answer the current request with status 101.
+    pub(crate) fn upgrade(&self, upgrade: Upgrade) {
+        self.0.upgrade(upgrade);
+    }
+
+    /// Returns the future that serves the connection after hyper, if it has switched protocols.
+    pub(crate) fn upgraded(&self) -> Option<BoxFuture<'static, ()>> {
+        Arc::clone(&self.0).upgraded()
+    }
+
     /// Closes the connection after hyper has finished. If the client is still sending, this waits
     /// until the client has closed its sending side.
     pub(crate) async fn close(&self) {
@@ -84,11 +104,24 @@ impl ClientProbe {
 }
 
 trait Client: Send + Sync {
+    fn upgrade(&self, upgrade: Upgrade);
+    fn upgraded(self: Arc<Self>) -> Option<BoxFuture<'static, ()>>;
     fn poll_disconnected(&self, context: &mut Context<'_>) -> Poll<()>;
     fn poll_close(&self, context: &mut Context<'_>) -> Poll<()>;
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Client for Mutex<Buffered<S>> {
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Client for Mutex<Buffered<S>> {
+    fn upgrade(&self, upgrade: Upgrade) {
+        let mut buffered = lock(self);
+        buffered.input.stop_checking();
+        buffered.upgrade = Some(upgrade);
+    }
+
+    fn upgraded(self: Arc<Self>) -> Option<BoxFuture<'static, ()>> {
+        let upgrade = lock(&self).upgrade.take()?;
+        Some(upgrade(Box::new(Socket { inner: self })))
+    }
+
     fn poll_disconnected(&self, context: &mut Context<'_>) -> Poll<()> {
         lock(self).poll_disconnected(context)
     }
@@ -142,6 +175,7 @@ struct Buffered<S> {
     pings: Option<Pings>,
     activity: Arc<Activity>,
     held: Vec<u8>,
+    upgrade: Option<Upgrade>,
     stream: S,
 }
 

@@ -66,6 +66,11 @@ impl Http1Input {
         }
     }
 
+    /// Treats the rest of the connection like a body without an end.
+    pub(crate) fn stop_checking(&mut self) {
+        self.requests = Requests::Sized(u64::MAX);
+    }
+
     /// Gives hyper the next bytes of the connection. hyper also sees the end of the stream when the
     /// client sends something that cannot be a request, or when the server closes the connection
     /// because too many are idle.

@@ -53,6 +53,13 @@ impl Input {
         self.request_hook.clone()
     }
 
+    /// Passes all further bytes on unchanged, because an HTTP/1 connection has switched protocols.
+    pub fn stop_checking(&mut self) {
+        if let Version::Http1(input) = &mut self.version {
+            input.stop_checking();
+        }
+    }
+
     /// Gives hyper the next bytes of the connection. hyper also sees the end of the stream when an
     /// HTTP/1 client sends something that cannot be a request, or when the server closes an HTTP/1
     /// connection because too many are idle.

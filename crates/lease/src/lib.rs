@@ -9,10 +9,12 @@
 //!             [`Deadlines::check_invariants`].
 //! Source:     api-v3.md 4, peer-protocol.md 15.10.
 
+mod checkpoints;
 mod deadlines;
 mod revokes;
 mod table;
 
+pub use checkpoints::Checkpoints;
 pub use deadlines::{Deadlines, RETRY_MS, Renewal};
 pub use revokes::{CHECK_INTERVAL_MS, IN_FLIGHT_MAX, QUEUED_MAX, Revokes};
 pub use table::{Lease, TTL_MAX_SECONDS, Table};

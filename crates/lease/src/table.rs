@@ -1,6 +1,7 @@
 //! The table of leases.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use bytes::Bytes;
 use types::{EtcdError, LeaseId};
@@ -133,6 +134,12 @@ impl Table {
     /// All leases in order of their IDs.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (LeaseId, &Lease)> {
         self.leases.iter().map(|(id, lease)| (*id, lease))
+    }
+
+    /// Returns the leases with a higher ID than `id` in ascending order, or all for `None`.
+    pub(crate) fn after(&self, id: Option<LeaseId>) -> impl Iterator<Item = (LeaseId, &Lease)> {
+        let from = id.map_or(Bound::Unbounded, Bound::Excluded);
+        self.leases.range((from, Bound::Unbounded)).map(|(id, lease)| (*id, lease))
     }
 
     /// Asserts the invariants.

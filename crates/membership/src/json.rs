@@ -58,6 +58,14 @@ pub fn parse_context(text: &[u8]) -> Result<(Member, bool), JsonError> {
     Ok(parse_object::<MemberJson>("conf change context", text)?.into_member())
 }
 
+/// Returns the target version in the row `downgrade`, or `None` if no downgrade is in progress.
+#[must_use]
+pub fn downgrade_target(row: &[u8]) -> Option<crate::ClusterVersion> {
+    let info: serde_json::Value = serde_json::from_slice(row).ok()?;
+    let target = info["target-version"].as_str().filter(|_| info["enabled"] == true)?;
+    crate::ClusterVersion::parse(target)
+}
+
 /// Encodes the response to `GET /members` on the peer port: the members ascending by ID, with a
 /// newline at the end.
 #[must_use]

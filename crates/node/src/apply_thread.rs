@@ -230,6 +230,7 @@ impl ApplyThread {
                 started = ended;
                 self.watch_time(entry, took);
                 self.shared.leasing.applied(&self.shared.raft, &applied.local);
+                self.shared.logins.applied(published.machine.auth(), &applied.local);
                 self.shared.counters.applied(&applied, took);
                 done.push(applied);
             }
@@ -367,9 +368,12 @@ impl ApplyThread {
             Local::ProposeNoSpaceAlarm => (self.propose_alarm)(),
             Local::CompactionScheduled(revision) => self.compactor.schedule(revision),
             Local::FirstEntryOfTerm => self.term_began(term),
-            // The lease deadlines were already updated while the replicated state was locked,
-            // together with the lease table.
-            Local::LeaseGranted { .. } | Local::LeaseRevoked(_) => {}
+            // Deadlines and tokens were already updated while the replicated state was locked.
+            Local::LeaseGranted { .. } | Local::LeaseRevoked(_) | Local::LoggedIn { .. } => {}
+            Local::AuthChanged { .. } => {
+                let enabled = self.shared.read().machine.auth().is_enabled();
+                tracing::info!(enabled, "updated users, roles or the auth setting");
+            }
             Local::ClusterVersionSet(version) => {
                 tracing::info!(%version, "updated cluster version");
             }
@@ -449,6 +453,7 @@ impl ApplyThread {
             let mut published = self.shared.write();
             self.shared.set_view(view, self.shared.sizes());
             self.shared.note_v2_auth(&machine);
+            self.shared.logins.reset(machine.auth());
             std::mem::replace(&mut *published, Published { machine, overlay })
         };
         {

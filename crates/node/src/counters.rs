@@ -28,7 +28,7 @@ pub struct Counters {
     pub slow_applies: Count,
     /// `etcd_server_apply_duration_seconds`, by kind of request, separately for failed and
     /// successful requests.
-    pub applies: [[Times<ApplyBounds>; 2]; RequestKind::COUNT],
+    pub applies: ApplyTimes,
     /// `etcd_server_heartbeat_send_failures_total`: how often this member, as the leader, sent
     /// heartbeats too late.
     pub late_heartbeats: Count,
@@ -94,6 +94,28 @@ pub struct Counters {
     pub snap_db_saves: Times<DatabaseBounds>,
     /// Operations on the v2 tree.
     pub v2: V2Counters,
+    /// Learners that this member has promoted as the leader.
+    pub promotions: Count,
+    /// Promotions that failed while this member was the leader.
+    pub promotions_failed: Count,
+    /// 1 while the database is close to its quota.
+    pub quota_warning: Count,
+    /// 1 while the database is being defragmented.
+    pub defragmenting: Count,
+    /// Durations of defragmentations.
+    pub defragments: Times<DatabaseBounds>,
+    /// Durations of hashing the whole database.
+    pub hashes: Times<HashBounds>,
+}
+
+/// For each kind of request, the durations of applying the failed and the successful ones.
+#[derive(Debug)]
+pub struct ApplyTimes(pub [[Times<ApplyBounds>; 2]; RequestKind::ALL.len()]);
+
+impl Default for ApplyTimes {
+    fn default() -> Self {
+        Self(std::array::from_fn(|_| Default::default()))
+    }
 }
 
 /// Operations on the v2 tree, `etcd_debugging_store_*`: successful and failed ones for each action,
@@ -352,7 +374,7 @@ impl Counters {
         });
         self.put_bytes.add(sizes.sum());
         if let Some(kind) = applied.kind {
-            self.applies[kind as usize][usize::from(has_worked(applied))].observe(took);
+            self.applies.0[kind as usize][usize::from(has_worked(applied))].observe(took);
         }
     }
 

@@ -90,6 +90,9 @@ pub(crate) async fn run(handle: Handle, settings: Settings) {
         }
         let version = handle.with_machine(apply::Machine::cluster_version);
         perform(&handle, &mut duties, Input::ClusterVersion(version)).await;
+        if let Some(target) = handle.with_machine(apply::Machine::downgrade_target) {
+            perform(&handle, &mut duties, Input::Downgrading(target)).await;
+        }
         let now_ms = u64::try_from(origin.elapsed().as_millis()).unwrap_or(u64::MAX);
         perform(&handle, &mut duties, Input::Tick { now_ms }).await;
         if leads.is_some() && sync.is_none() {

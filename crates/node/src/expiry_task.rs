@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use prost::Message as _;
-use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest, RequestHeader};
+use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 use types::{EtcdError, LeaseId, Term};
@@ -51,7 +51,7 @@ async fn revoke(handle: Handle, term: Term, id: LeaseId) -> LeaseId {
     let outcome = handle
         .propose_as_leader(term, |request| {
             let entry = InternalRaftRequest {
-                header: Some(RequestHeader { id: request.0, ..RequestHeader::default() }),
+                header: Some(handle.own_header(request)),
                 lease_revoke: Some(LeaseRevokeRequest { id: id.0 }),
                 ..InternalRaftRequest::default()
             };

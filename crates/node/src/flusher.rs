@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use backend::{BoltEngine, Engine, EngineError, View};
+use backend::{BoltEngine, Engine, EngineError, Shrink, View};
 use disk::Disk;
+use tokio::sync::oneshot;
 use types::LogIndex;
 
 use crate::checkpoint::Capture;
@@ -16,6 +17,11 @@ use crate::shared::Shared;
 /// Longest time before a change is committed to the database file, as with the default of etcd's
 /// `--backend-batch-interval`.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// Number of pages that one step of a defragmentation moves.
+const SHRINK_PAGES: usize = 2048;
+/// Minimum number of steps of a defragmentation between two commits of new rows. Each commit frees
+/// pages, and it takes a few steps until they can be cut off.
+const SHRINK_STEPS_MIN: usize = 8;
 
 /// A function that receives a copy of the replicated state at the next commit to the database.
 pub(crate) type CaptureRequest = Box<dyn FnOnce(Capture) + Send>;
@@ -46,6 +52,10 @@ pub(crate) struct Flusher {
     /// Requests for a copy of the state that arrived while log entries were being replayed. They
     /// wait until the replay ends, because until then parts of the state are at different indexes.
     deferred: Vec<CaptureRequest>,
+    /// Clients that wait for the end of the defragmentation.
+    defragments: Vec<oneshot::Sender<()>>,
+    /// Number of pages that the next step of the defragmentation moves.
+    shrink_pages: usize,
 }
 
 impl Flusher {
@@ -65,6 +75,8 @@ impl Flusher {
             flushed: LogIndex(0),
             fresh: true,
             deferred: Vec::new(),
+            defragments: Vec::new(),
+            shrink_pages: SHRINK_PAGES,
         }
     }
 
@@ -72,6 +84,7 @@ impl Flusher {
     pub(crate) fn run(mut self) {
         loop {
             let signals = self.shared.take_flush_signals(INTERVAL);
+            self.defragments.extend(signals.defragments);
             if let Some(request) = signals.replace {
                 // A copy of the state can be taken only after the database has been replaced, so
                 // these requests are queued again.
@@ -86,7 +99,41 @@ impl Flusher {
             if signals.stop {
                 return;
             }
+            if let Err(error) = self.defragment() {
+                self.shared.stop_for_error("defragment database", &error);
+                return;
+            }
         }
+    }
+
+    /// If clients wait for it, shortens the database file until the next commit is due.
+    fn defragment(&mut self) -> Result<(), EngineError> {
+        self.defragments.retain(|client| !client.is_closed());
+        self.shared.counters.defragmenting.set(u64::from(!self.defragments.is_empty()));
+        let Some(engine) = self.engine.as_mut().filter(|_| !self.defragments.is_empty()) else {
+            self.shrink_pages = SHRINK_PAGES;
+            return Ok(());
+        };
+        let (began, mut steps) = (Instant::now(), 0);
+        while steps < SHRINK_STEPS_MIN || began.elapsed() < INTERVAL {
+            let step = engine.shrink_step(self.shrink_pages)?;
+            self.shared.set_view(engine.view(), engine.sizes());
+            match step {
+                Shrink::Progress => steps += 1,
+                Shrink::Blocked => return Ok(()),
+                // The remaining free pages may suffice for a smaller step.
+                Shrink::Done if self.shrink_pages > 1 => self.shrink_pages /= 2,
+                Shrink::Done => {
+                    self.shrink_pages = SHRINK_PAGES;
+                    for client in self.defragments.drain(..) {
+                        let _ = client.send(());
+                    }
+                    break;
+                }
+            }
+        }
+        self.shared.flush_signals(|signals| signals.hurry = true);
+        Ok(())
     }
 
     /// Commits the changes of all entries applied so far. Raft passes on only entries that are

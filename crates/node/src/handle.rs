@@ -12,7 +12,7 @@ use consensus::Input;
 use membership::strict::{Connections, Rule};
 use membership::{ClusterVersion, Member};
 use prost::Message as _;
-use proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
+use proto::etcdserverpb::InternalRaftRequest;
 use proto::raftpb::{ConfChange, ConfChangeType};
 use proto::v2_request::V2Request;
 use tokio::sync::oneshot;
@@ -28,8 +28,10 @@ use crate::counters::Counters;
 use crate::leadership::Leadership;
 use crate::options::Options;
 use crate::profile::{self, Stage};
+use crate::quota::QuotaAlarm;
 use crate::raft_thread::PinnedBody;
 use crate::read_threads::ReadThreads;
+use crate::releases::Releases;
 use crate::request_id::RequestIds;
 use crate::shared::{Shared, StopReason};
 use crate::waiters::{BatcherId, Outcome};
@@ -103,6 +105,8 @@ pub(crate) struct Inner {
     pub(crate) transport: Transport,
     /// Connections for requests that this member forwards to the leader.
     pub(crate) calls: CallPool,
+    pub(crate) releases: Releases,
+    pub(crate) quota_alarm: QuotaAlarm,
     pub(crate) read_threads: ReadThreads,
     pub(crate) started: std::time::Instant,
     pub(crate) started_at: SystemTime,
@@ -177,7 +181,7 @@ impl Handle {
         &self.inner.options
     }
 
-    /// Proposes a v3 request and waits until it is applied.
+    /// Proposes a v3 request with the permissions of `root`, and waits until it is applied.
     ///
     /// # Errors
     /// The error that every member computed for the request, or the reason why the outcome of the
@@ -186,11 +190,10 @@ impl Handle {
         &self,
         mut request: InternalRaftRequest,
     ) -> impl Future<Output = Result<ProposeReply, EtcdError>> + Send + use<'_> {
-        profile::mark(Stage::Received);
         // The request is encoded before the future is created. The future then holds only the
         // encoded bytes and not the large message.
         let id = self.next_id();
-        request.header = Some(RequestHeader { id: id.0, ..RequestHeader::default() });
+        request.header = Some(self.own_header(id));
         self.propose_encoded(id, request.encode_to_vec().into())
     }
 
@@ -210,6 +213,7 @@ impl Handle {
         id: RequestId,
         data: Bytes,
     ) -> Result<ProposeReply, EtcdError> {
+        profile::mark(Stage::Received);
         let outcome = self.submit(id, data, self.inner.options.max_request_bytes).await?;
         let Outcome { reply, revision, term, .. } = outcome;
         match reply? {
@@ -494,6 +498,11 @@ impl Handle {
         }
     }
 
+    /// Waits between two rounds of a background task. Returns `false` if the member stops.
+    pub(crate) async fn sleep(&self, pause: Duration) -> bool {
+        tokio::time::timeout(pause, self.stopped()).await.is_err()
+    }
+
     /// Batches the requests of the runtime that runs this future, so that they are passed to raft
     /// together. It must be spawned on a runtime with a single thread. Requests on other runtimes
     /// are not batched.
@@ -510,7 +519,7 @@ impl Handle {
         &self.inner
     }
 
-    async fn change_members(
+    pub(crate) async fn change_members(
         &self,
         change_type: ConfChangeType,
         node_id: NodeId,
@@ -645,7 +654,7 @@ impl Handle {
         timeout_at(deadline, known).await.map_err(|_| EtcdError::Timeout)?
     }
 
-    fn check_strictly(
+    pub(crate) fn check_strictly(
         &self,
         check: impl FnOnce(&Machine, &Connections) -> Result<(), EtcdError>,
     ) -> Result<(), EtcdError> {

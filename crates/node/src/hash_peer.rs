@@ -62,7 +62,12 @@ pub(crate) fn text(status: StatusCode, message: &str) -> PeerReply {
     reply
 }
 
-fn reply(status: StatusCode, kind: &'static str, body: String, cluster_id: &str) -> PeerReply {
+pub(crate) fn reply(
+    status: StatusCode,
+    kind: &'static str,
+    body: impl Into<bytes::Bytes>,
+    cluster_id: &str,
+) -> PeerReply {
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     if let Ok(id) = HeaderValue::from_str(cluster_id)

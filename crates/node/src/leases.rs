@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use apply::{Reply, Response};
+use apply::Reply;
 use bytes::Bytes;
 use consensus::Input;
 use http::header::{CONTENT_TYPE, HeaderValue};
@@ -23,7 +23,8 @@ use tokio::time::{Instant, timeout_at};
 use transport::client::Call;
 use types::{EtcdError, LeaseId, NodeId, RequestId, Term};
 
-use crate::handle::{Handle, ProposeReply, Registered};
+use crate::handle::{Handle, Registered};
+use crate::lease_checkpoints;
 use crate::leasing::Attempt;
 use crate::waiters::BatcherId;
 
@@ -47,31 +48,6 @@ pub struct LeaseTtl {
 }
 
 impl Handle {
-    /// Grants a lease. ID 0 is replaced with a random one.
-    ///
-    /// # Errors
-    /// As [`Handle::propose`].
-    pub async fn lease_grant(
-        &self,
-        mut request: pb::LeaseGrantRequest,
-    ) -> Result<ProposeReply, EtcdError> {
-        while request.id == 0 {
-            let drawn = self.inner().ids.next().0 & i64::MAX.unsigned_abs();
-            request.id = i64::try_from(drawn).unwrap_or(0);
-        }
-        self.propose(pb::InternalRaftRequest { lease_grant: Some(request), ..Default::default() })
-            .await
-    }
-
-    /// Revokes a lease and deletes its keys.
-    ///
-    /// # Errors
-    /// As [`Handle::propose`].
-    pub async fn lease_revoke(&self, id: LeaseId) -> Result<ProposeReply, EtcdError> {
-        let lease_revoke = Some(pb::LeaseRevokeRequest { id: id.0 });
-        self.propose(pb::InternalRaftRequest { lease_revoke, ..Default::default() }).await
-    }
-
     /// Asks the leader to renew a lease, and returns its time to live in seconds. If the lease has
     /// just expired, the call waits until it is revoked.
     ///
@@ -162,16 +138,17 @@ impl Handle {
         if !self.ensure_leadership(deadline).await {
             return Ok(None);
         }
-        self.clear_checkpoint(id).await?;
         let shared = &self.inner().shared;
         let mut is_applied = false;
         loop {
             match shared.leasing.renew(&shared.raft, id) {
                 Attempt::Renewed(ttl_seconds) => {
+                    self.clear_checkpoint(id).await?;
                     shared.counters.leases_renewed.add(1);
                     return Ok(Some(ttl_seconds));
                 }
                 Attempt::NotLeading => return Ok(None),
+                Attempt::Checkpointing => pause(deadline).await?,
                 Attempt::Unknown if is_applied => return Err(EtcdError::LeaseNotFound),
                 // The lease may have been granted by an entry that is committed but not applied
                 // yet.
@@ -276,9 +253,8 @@ impl Handle {
         is_confirmed
     }
 
-    /// Removes the remaining time that a leader running Go etcd may have stored for a lease (a
-    /// lease checkpoint). It must not stay after a renewal, because the next leader would use it in
-    /// place of the full time to live.
+    /// Removes the checkpoint of a lease after a renewal, before the renewal is acknowledged. The
+    /// next leader would use the checkpoint in place of the full time to live.
     async fn clear_checkpoint(&self, id: LeaseId) -> Result<(), EtcdError> {
         let is_checkpointed = self.with_machine(|machine| {
             machine.leases().get(id).is_some_and(|lease| lease.remaining_ttl_seconds > 0)
@@ -286,13 +262,7 @@ impl Handle {
         if !is_checkpointed {
             return Ok(());
         }
-        let checkpoints = vec![pb::LeaseCheckpoint { id: id.0, remaining_ttl: 0 }];
-        let lease_checkpoint = Some(pb::LeaseCheckpointRequest { checkpoints });
-        let request = pb::InternalRaftRequest { lease_checkpoint, ..Default::default() };
-        match self.propose(request).await?.response {
-            Response::LeaseCheckpoint => Ok(()),
-            _ => Err(EtcdError::Unhealthy),
-        }
+        Box::pin(self.propose(lease_checkpoints::request(&[(id, 0)]))).await.map(drop)
     }
 
     async fn leader_to_ask(&self, deadline: Instant) -> Result<NodeId, EtcdError> {
@@ -375,7 +345,7 @@ fn time_to_live(id: LeaseId, body: Bytes) -> Option<LeaseTtl> {
 }
 
 /// Waits briefly before a retry. Returns an error if the deadline would pass during the wait.
-async fn pause(deadline: Instant) -> Result<(), EtcdError> {
+pub(crate) async fn pause(deadline: Instant) -> Result<(), EtcdError> {
     if Instant::now() + RETRY_PAUSE >= deadline {
         return Err(EtcdError::Timeout);
     }

@@ -17,7 +17,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use apply::Local;
-use lease::{Deadlines, Renewal, Revokes, Table};
+use lease::{Checkpoints, Deadlines, Renewal, Revokes, Table};
 use tokio::sync::watch;
 use types::{LeaseId, Term};
 
@@ -34,6 +34,8 @@ pub(crate) enum Attempt {
     Unknown,
     /// This member does not lead, or has not applied the first entry of its term yet.
     NotLeading,
+    /// A checkpoint of the lease is being written; the renewal must be repeated afterwards.
+    Checkpointing,
 }
 
 /// The deadlines of all leases, kept while this member leads.
@@ -47,6 +49,7 @@ struct State {
     term: Term,
     deadlines: Deadlines,
     revokes: Revokes,
+    checkpoints: Checkpoints,
     /// For each expired lease that a client tried to renew: the sender whose end tells the waiting
     /// renewals that the lease is revoked.
     waiting: BTreeMap<LeaseId, watch::Sender<()>>,
@@ -115,6 +118,9 @@ impl Leasing {
 
     pub(crate) fn renew(&self, raft: &watch::Sender<RaftView>, id: LeaseId) -> Attempt {
         let mut state = self.enter(raft);
+        if state.checkpoints.is_pending(id) {
+            return Attempt::Checkpointing;
+        }
         match state.deadlines.renew(self.now_ms(), id) {
             Renewal::Renewed(ttl_seconds) => Attempt::Renewed(ttl_seconds),
             Renewal::Expired => {
@@ -161,6 +167,26 @@ impl Leasing {
         self.lock().revokes.finished(id);
     }
 
+    /// Returns the next checkpoints, if any, and the only term in which they may be proposed.
+    /// Unless checkpoints are `wanted`, they clear the existing ones.
+    pub(crate) fn begin_checkpoints(
+        &self,
+        raft: &watch::Sender<RaftView>,
+        table: &Table,
+        wanted: bool,
+    ) -> Option<(Term, Vec<(LeaseId, i64)>)> {
+        let State { term, deadlines, checkpoints, .. } = &mut *self.enter(raft);
+        if !deadlines.is_leading() {
+            return None;
+        }
+        let due = checkpoints.begin(self.now_ms(), table, wanted.then_some(deadlines));
+        (!due.is_empty()).then_some((*term, due))
+    }
+
+    pub(crate) fn finish_checkpoints(&self) {
+        self.lock().checkpoints.finish();
+    }
+
     fn enter(&self, raft: &watch::Sender<RaftView>) -> MutexGuard<'_, State> {
         let mut state = self.lock();
         if state.deadlines.is_leading() && !leads(raft, state.term) {
@@ -190,7 +216,7 @@ fn leads(raft: &watch::Sender<RaftView>, term: Term) -> bool {
     view.is_leader && view.term == term
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

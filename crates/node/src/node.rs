@@ -1,6 +1,6 @@
 //! A running member: starts its threads in order, and stops them in reverse order.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -9,15 +9,13 @@ use apply::Settings;
 use backend::Engine;
 use consensus::Input;
 use membership::Member;
-use prost::Message as _;
-use proto::etcdserverpb::alarm_request::AlarmAction;
-use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, RequestHeader};
 use transport::{CallPool, Transport};
 use types::{ClusterId, LogIndex, NodeId};
 use wal::Wal;
 use wal::snap::SnapStore;
 
 use crate::apply_thread::{ApplyJob, ApplyQueue, ApplyThread};
+use crate::auto_compaction;
 use crate::boot::Booted;
 use crate::checkpoint::Checkpoints;
 use crate::compactor::Compactor;
@@ -26,13 +24,16 @@ use crate::expiry_task;
 use crate::flusher::Flusher;
 use crate::handle::{Handle, Inner};
 use crate::housekeeping;
+use crate::lease_checkpoints;
 use crate::log_keeper::LogKeeper;
 use crate::lost_log;
 use crate::options::Options;
 use crate::peer_api::NodeApi;
 use crate::profile;
+use crate::quota::{self, QuotaAlarm};
 use crate::raft_thread::{Pins, RaftThread};
 use crate::read_threads::ReadThreads;
+use crate::releases::Releases;
 use crate::request_id::RequestIds;
 use crate::shared::{Shared, StopReason};
 use crate::slow_log::SlowLog;
@@ -40,8 +41,6 @@ use crate::threads::spawn;
 use crate::v2_watch::V2Watchers;
 use crate::wal_thread::{LogWriter, WalJob, WalQueue, WriterState};
 
-/// While the database is above its quota, the alarm is proposed again after this many writes.
-const ALARM_EVERY: u64 = 64;
 /// How often a stopping leader checks whether another member has taken over.
 const TRANSFER_POLL: Duration = Duration::from_millis(10);
 
@@ -91,8 +90,14 @@ impl Node {
             tracing::info!(note, "restored");
         }
         let known: Vec<Member> = machine.membership().members.values().cloned().collect();
-        let shared =
-            Arc::new(Shared::new(metadata.node_id, machine, engine.view(), engine.sizes()));
+        let token_ttl = options.policies.token_ttl;
+        let shared = Arc::new(Shared::new(
+            metadata.node_id,
+            machine,
+            engine.view(),
+            engine.sizes(),
+            token_ttl,
+        ));
         shared.write().overlay.extend(restored.ops);
         let apply = Arc::new(ApplyQueue::new());
         let place = (metadata.cluster_id, peer_urls);
@@ -132,6 +137,9 @@ impl Node {
         runtime.spawn(housekeeping::purge_files(Arc::clone(&shared), options));
         runtime.spawn(duties_task::run(handle.clone(), duties));
         runtime.spawn(expiry_task::run(handle.clone()));
+        runtime.spawn(lease_checkpoints::run(handle.clone()));
+        runtime.spawn(auto_compaction::run(handle.clone()));
+        runtime.spawn(quota::monitor(handle.clone()));
         runtime.spawn(duties_task::publish(handle.clone(), name, client_urls));
         Ok(Self { handle, shared, apply, wal, threads })
     }
@@ -225,6 +233,8 @@ fn connect(
         apply: Arc::clone(apply),
         transport,
         calls,
+        releases: Releases::default(),
+        quota_alarm: QuotaAlarm::default(),
         read_threads: ReadThreads::new(),
         started: Instant::now(),
         started_at: SystemTime::now(),
@@ -270,7 +280,7 @@ impl Parts<'_> {
             compactor,
             v2_watchers: v2_watchers(self.shared, self.apply),
             slow: self.options.warning_apply_duration,
-            propose_alarm: no_space_alarm(self.handle.clone()),
+            propose_alarm: quota::alarm_proposer(self.handle.clone()),
             election_timeout: self.options.timing.election_timeout(),
             is_adopted,
             reported: LogIndex(0),
@@ -353,29 +363,4 @@ fn v2_watchers(shared: &Shared, apply: &Arc<ApplyQueue>) -> V2Watchers {
     let apply = Arc::clone(apply);
     let leave = Arc::new(move |id| apply.push(ApplyJob::V2Leave(id)));
     V2Watchers::new(leave, shared.closing.subscribe())
-}
-
-/// Returns a function that proposes the alarm for an exceeded database quota. It does not wait for
-/// the result: if a proposal fails, a later write above the quota proposes the alarm again.
-fn no_space_alarm(handle: Handle) -> Box<dyn Fn() + Send> {
-    let quiet = AtomicU64::new(0);
-    Box::new(move || {
-        if !quiet.fetch_add(1, Ordering::Relaxed).is_multiple_of(ALARM_EVERY) {
-            return;
-        }
-        tracing::warn!("alarm raised: database space exceeded");
-        let alarm = AlarmRequest {
-            action: AlarmAction::Activate.into(),
-            member_id: handle.local().0,
-            alarm: AlarmType::Nospace.into(),
-        };
-        handle.submit_in_background(|id| {
-            let request = InternalRaftRequest {
-                header: Some(RequestHeader { id: id.0, ..RequestHeader::default() }),
-                alarm: Some(alarm),
-                ..InternalRaftRequest::default()
-            };
-            request.encode_to_vec().into()
-        });
-    })
 }

@@ -35,6 +35,27 @@ impl Timing {
     }
 }
 
+/// What a member does by itself as time passes.
+#[derive(Clone, Copy, Debug)]
+pub struct Policies {
+    /// How much history automatic compactions keep; `None` turns them off.
+    pub retention: Option<duties::Retention>,
+    /// `--quota-alarm`: whether the member disarms its NOSPACE alarm when there is space again.
+    pub clears_quota_alarm: bool,
+    /// Whether the leader writes the remaining time of leases to the log.
+    pub checkpoints_leases: bool,
+    /// `--auth-token-ttl`: how long a simple token is valid after its last use.
+    pub token_ttl: Duration,
+}
+
+/// The default writes nothing to the log, as tools need it.
+impl Default for Policies {
+    fn default() -> Self {
+        let token_ttl = Duration::from_secs(300);
+        Self { retention: None, clears_quota_alarm: false, checkpoints_leases: false, token_ttl }
+    }
+}
+
 /// The settings that a member needs to run.
 #[derive(Clone)]
 pub struct Options {
@@ -66,6 +87,8 @@ pub struct Options {
     pub warning_apply_duration: Duration,
     /// How fast a compaction deletes rows.
     pub compaction: CompactionBudget,
+    /// What the member does by itself as time passes.
+    pub policies: Policies,
     /// `--max-learners`.
     pub max_learners: usize,
     /// `--unsafe-no-fsync`.
@@ -108,6 +131,7 @@ impl Options {
             max_request_bytes: limits::V2_FORM_MAX_BYTES as u64 + limits::REQUEST_SIZE_MAX_BYTES,
             warning_apply_duration: Duration::from_secs(1),
             compaction: CompactionBudget::default(),
+            policies: Policies::default(),
             max_learners: membership::MAX_LEARNERS_DEFAULT,
             no_sync: false,
             strict_reconfig_check: true,

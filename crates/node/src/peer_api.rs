@@ -3,19 +3,21 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-use bytes::Bytes;
 use consensus::Input;
-use http::{HeaderMap, StatusCode};
+use http::StatusCode;
 use membership::json::members_to_json;
 use proto::raftpb::{Message, MessageType};
 use transport::sink::DiskSink;
 use transport::{BoxFuture, PeerApi, PeerReply, PeerRequest, SnapshotSink, StepError};
 use types::NodeId;
 
+use crate::cluster_peer;
 use crate::handle::Handle;
 use crate::hash_peer;
 use crate::lease_peer;
 use crate::options::Options;
+use crate::promotion;
+use crate::releases;
 use crate::removal::{self, Step};
 use crate::shared::Shared;
 use crate::timed_sink::TimedSink;
@@ -102,18 +104,15 @@ impl PeerApi for NodeApi {
             Some(match request.parts.uri.path() {
                 "/leases" => lease_peer::renew(handle, &request.body).await,
                 "/leases/internal" => lease_peer::time_to_live(handle, &request.body).await,
-                _ => hash_peer::answer(handle, request).await.unwrap_or_else(not_yet),
+                "/downgrade/enabled" => cluster_peer::downgrade_enabled(handle).await,
+                releases::ETCH_PATH => hash_peer::text(StatusCode::OK, env!("CARGO_PKG_VERSION")),
+                path => match path.strip_prefix(promotion::PATH) {
+                    Some(id) => cluster_peer::promote(handle, id).await,
+                    None => hash_peer::answer(handle, request).await?,
+                },
             })
         })
     }
-}
-
-/// Returns the reply to a request from a peer for a feature that does not exist yet. The status is
-/// not 404, because Go members interpret 404 as "lease not found" or "member not found" and tell
-/// the client. After any other failure they retry.
-fn not_yet() -> PeerReply {
-    let body = Bytes::from_static(b"not supported\n");
-    PeerReply { status: StatusCode::NOT_IMPLEMENTED, headers: HeaderMap::new(), body }
 }
 
 /// Returns the body of `/version`, without a final newline. Until the cluster has decided on a

@@ -85,13 +85,13 @@ impl Handle {
     /// # Errors
     /// The errors of the request itself, and `Compacted` when a compaction removes the revision
     /// during the read.
-    pub async fn range(&self, request: RangeRequest) -> Result<(RangeReply, i64), EtcdError> {
+    pub async fn range(&self, request: &RangeRequest) -> Result<(RangeReply, i64), EtcdError> {
         self.inner().shared.counters.ranges.add(1);
         let (mut cursor, open, revision) = {
             let shared = &self.inner().shared;
             let published = shared.read();
             let store = published.machine.store();
-            let mut cursor = store.cursor(&request)?;
+            let mut cursor = store.cursor(request)?;
             let step = cursor.step(store, limits::RANGE_CHUNK_KEYS)?;
             let revision = store.current_revision();
             if step == CursorStep::Done && !cursor.needs_history() {
@@ -210,7 +210,7 @@ impl Handle {
 
     /// Runs a function that may take long or read files, on a thread for blocking work. The flag
     /// passed to the function turns false when the client has disconnected.
-    async fn blocking<R: Send + 'static>(
+    pub(crate) async fn blocking<R: Send + 'static>(
         &self,
         work: impl FnOnce(&Inner, &AtomicBool) -> Result<R, EtcdError> + Send + 'static,
     ) -> Result<R, EtcdError> {
@@ -300,7 +300,7 @@ fn check_wanted(wanted: &AtomicBool) -> Result<(), EtcdError> {
 
 /// Converts the result of a read. If the database could not be read, that is a fault of this
 /// member: the member stops, and the client gets an error in place of a wrong answer.
-fn settle<T>(
+pub(crate) fn settle<T>(
     shared: &Shared,
     read: Result<Result<T, EtcdError>, HistoryFault>,
 ) -> Result<T, EtcdError> {

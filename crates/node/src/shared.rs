@@ -17,6 +17,7 @@ use crate::counters::Counters;
 use crate::inbox::Inbox;
 use crate::leadership::Leadership;
 use crate::leasing::Leasing;
+use crate::logins::Logins;
 use crate::readers::Readers;
 use crate::removal::Removal;
 use crate::sole_member::SoleMember;
@@ -73,6 +74,7 @@ pub(crate) struct Shared {
     pub(crate) counters: Arc<Counters>,
     /// The deadlines of leases, kept while this member leads.
     pub(crate) leasing: Leasing,
+    pub(crate) logins: Logins,
     /// Detects whether the raft thread was delayed.
     pub(crate) stall_detector: StallDetector,
     pub(crate) raft: watch::Sender<RaftView>,
@@ -119,11 +121,20 @@ pub(crate) struct FlushSignals {
     pub(crate) hurry: bool,
     pub(crate) captures: Vec<crate::flusher::CaptureRequest>,
     pub(crate) replace: Option<crate::flusher::ReplaceRequest>,
+    /// Clients that wait until the database file is as short as possible.
+    pub(crate) defragments: Vec<tokio::sync::oneshot::Sender<()>>,
     pub(crate) stop: bool,
 }
 
 impl Shared {
-    pub(crate) fn new(local: NodeId, machine: Machine, view: Arc<dyn View>, sizes: Sizes) -> Self {
+    pub(crate) fn new(
+        local: NodeId,
+        machine: Machine,
+        view: Arc<dyn View>,
+        sizes: Sizes,
+        token_ttl: Duration,
+    ) -> Self {
+        let logins = Logins::new(machine.auth(), token_ttl);
         let raft = RaftView { term: Term(0), leader: NodeId(0), is_leader: false };
         let watch = WatchHub::new(machine.store().current_revision());
         let is_learner = AtomicBool::new(is_learner(&machine, local));
@@ -142,6 +153,7 @@ impl Shared {
             watch,
             counters: Arc::default(),
             leasing: Leasing::new(),
+            logins,
             stall_detector: StallDetector::new(),
             raft: watch::Sender::new(raft),
             leader_elected: Mutex::new(None),

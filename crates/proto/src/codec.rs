@@ -1,17 +1,12 @@
-//! The codec of all gRPC services: that of prost, but with grpc-go's error texts.
+//! The codec of the generated gRPC clients: that of prost, but with grpc-go's error texts.
 
 use std::marker::PhantomData;
 
-use bytes::Buf;
 use prost::Message;
 use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstCodec, ProstEncoder};
 use types::grpc_text;
-
-/// The error text of Go's protobuf library for malformed bytes. It gives no details, because those
-/// of prost would differ from Go's.
-const MALFORMED: &str = "proto: cannot parse invalid wire-format data";
 
 /// A gRPC codec that encodes messages of type `T` and decodes messages of type `U`.
 #[derive(Clone, Debug)]
@@ -51,14 +46,7 @@ impl<U: Message + Default> Decoder for GoDecoder<U> {
     type Error = Status;
 
     fn decode(&mut self, bytes: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        decode(bytes).map(Some)
+        let malformed = |_| Status::internal(grpc_text::BAD_STREAM_MESSAGE);
+        U::decode(bytes).map(Some).map_err(malformed)
     }
-}
-
-/// Decodes the message of a unary call.
-///
-/// # Errors
-/// grpc-go's error if the message is malformed.
-pub fn decode<U: Message + Default>(bytes: impl Buf) -> Result<U, Status> {
-    U::decode(bytes).map_err(|_| Status::internal(grpc_text::bad_message(MALFORMED)))
 }

@@ -15,6 +15,9 @@ pub mod v2_request;
 
 pub use stored::StoredKeyValue;
 
+/// All messages and services as an encoded `FileDescriptorSet`, for JSON and gRPC reflection.
+pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.pb");
+
 /// Messages for users, roles and permissions.
 #[expect(missing_docs, reason = "generated code")]
 pub mod authpb {
@@ -28,7 +31,6 @@ pub mod authpb {
     clippy::all,
     clippy::allow_attributes_without_reason,
     clippy::missing_errors_doc,
-    clippy::too_many_lines,
     reason = "generated code"
 )]
 pub mod etcdserverpb {
@@ -45,6 +47,54 @@ pub mod etcdserverpb {
 )]
 pub mod etch {
     include!("generated/etch.rs");
+}
+
+/// The service Lock.
+#[expect(
+    missing_docs,
+    unused_qualifications,
+    clippy::allow_attributes_without_reason,
+    clippy::missing_errors_doc,
+    reason = "generated code"
+)]
+pub mod v3lockpb {
+    include!("generated/v3lockpb.rs");
+}
+
+/// The service Election.
+#[expect(
+    missing_docs,
+    unused_qualifications,
+    clippy::allow_attributes_without_reason,
+    clippy::missing_errors_doc,
+    reason = "generated code"
+)]
+pub mod v3electionpb {
+    include!("generated/v3electionpb.rs");
+}
+
+/// The health checks of gRPC.
+#[expect(
+    missing_docs,
+    unused_qualifications,
+    clippy::allow_attributes_without_reason,
+    clippy::missing_errors_doc,
+    reason = "generated code"
+)]
+pub mod health {
+    include!("generated/grpc.health.v1.rs");
+}
+
+/// The server reflection of gRPC.
+#[expect(
+    missing_docs,
+    unused_qualifications,
+    clippy::allow_attributes_without_reason,
+    clippy::missing_errors_doc,
+    reason = "generated code"
+)]
+pub mod reflection {
+    include!("generated/grpc.reflection.v1.rs");
 }
 
 /// Leases as stored and as forwarded to the leader.

@@ -22,6 +22,17 @@ pub enum StartError {
     /// The TLS files cannot be used.
     #[error(transparent)]
     Tls(#[from] tls::TlsError),
+    /// A key file of `--auth-token` cannot be read.
+    #[error("read {} for --auth-token", path.display())]
+    TokenKeyFile {
+        /// Path of the file.
+        path: std::path::PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// The keys of `--auth-token` cannot be used.
+    #[error("load the keys of --auth-token")]
+    TokenKeys(#[from] jwt::KeyError),
     /// `--initial-cluster` does not match the settings of this member.
     #[error(transparent)]
     Cluster(#[from] config::bootstrap::BootstrapError),
@@ -104,6 +115,8 @@ impl StartError {
             | Self::DiscoveryOfExisting => true,
             Self::Listen { .. }
             | Self::Tls(_)
+            | Self::TokenKeyFile { .. }
+            | Self::TokenKeys(_)
             | Self::ClusterFile(_)
             | Self::Boot(_)
             | Self::System { .. } => false,

@@ -8,6 +8,7 @@
 //!             member has published itself.
 //! Source:     server-config.md 8, 9, 11.
 
+mod api_options;
 mod bootstrap;
 mod clients;
 mod descriptors;

@@ -11,6 +11,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use api::Api;
 use config::datadir::DataOwner;
 use config::{ClusterState, Config};
 use disk::Disk;
@@ -20,10 +21,12 @@ use edge::{Limits, Router};
 use nix::sys::signal::Signal;
 use node::boot::{self, BootError, Booted, Founding};
 use node::{
-    CompactionBudget, Handle, HistoryLimits, Node, Options, Paths, Start, StopReason, Timing,
+    CompactionBudget, Handle, HistoryLimits, Node, Options, Paths, Policies, Start, StopReason,
+    Timing,
 };
 use osdisk::OsDisk;
 
+use crate::api_options;
 use crate::bootstrap::{self, Attempt};
 use crate::clients::Clients;
 use crate::descriptors;
@@ -93,6 +96,7 @@ pub fn run(config: Config, owner: Option<DataOwner>) -> Result<Exit, StartError>
 }
 
 async fn serve(config: Config) -> Result<Exit, StartError> {
+    let api_options = api_options::load(&config)?;
     let peers = bind_peers(&config.listen_peer_urls)?;
     let clients = bind_client_urls(&config)?;
     let options = options_of(&config);
@@ -128,7 +132,7 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
     }
     tokio::spawn(advance_ticks(handle.clone(), known));
     tokio::spawn(waiting::log_until_leader(handle.clone(), initial));
-    let ended = serve_clients(&config, &options, &handle, clients, v2_default).await?;
+    let ended = serve_clients(&config, api_options, &handle, clients, v2_default).await?;
     let (exit, served) = ended;
     if let Some(served) = served {
         handle.close_streams();
@@ -176,7 +180,7 @@ type Ended = (Option<Exit>, Option<Clients>);
 /// arrives or the member stops.
 async fn serve_clients(
     config: &Config,
-    options: &Options,
+    api_options: api::Options,
     handle: &Handle,
     listeners: Vec<(Bound, ListenerProtocol)>,
     v2_default: V2Default,
@@ -188,8 +192,10 @@ async fn serve_clients(
         signal = &mut signal => return Ok((Some(Exit::Signal(signal as i32)), None)),
         _ = handle.stopped() => return Ok((None, None)),
     }
-    let grpc = Grpc::new(handle, &grpc_options(config, options));
+    let grpc = Grpc::new(Api::new(handle.clone(), api_options), &grpc_options(config));
     let mut context = HttpContext::new(handle, v2_default.decide(handle));
+    context.v2_needs_v3_root &= config.enable_v2.is_none();
+    context.gateway_enabled = config.enable_grpc_gateway;
     context.access =
         Access { hosts: config.serving.hosts.clone(), origins: config.serving.origins.clone() };
     context.client_cert_auth = config.client_tls.as_ref().is_some_and(|tls| tls.client_cert_auth);
@@ -336,6 +342,12 @@ fn options_of(config: &Config) -> Options {
             batch_rows: config.serving.compaction_batch_rows,
             pause: config.serving.compaction_pause,
         },
+        policies: Policies {
+            retention: config.retention,
+            clears_quota_alarm: config.clears_quota_alarm,
+            checkpoints_leases: config.checkpoints_leases,
+            token_ttl: config.auth.token_ttl,
+        },
         max_learners: usize::try_from(config.max_learners).unwrap_or(usize::MAX),
         no_sync: config.unsafe_no_fsync,
         strict_reconfig_check: config.strict_reconfig_check,
@@ -347,14 +359,10 @@ fn options_of(config: &Config) -> Options {
     }
 }
 
-fn grpc_options(config: &Config, options: &Options) -> GrpcOptions {
+fn grpc_options(config: &Config) -> GrpcOptions {
     GrpcOptions {
-        max_request_bytes: config.max_request_bytes,
-        max_txn_ops: usize::try_from(config.max_txn_ops).unwrap_or(usize::MAX),
         extensive_metrics: config.serving.extensive_metrics,
         warning_unary_request_duration: config.serving.warning_unary_request_duration,
-        watch_progress_notify_interval: config.serving.watch_progress_notify_interval,
-        server_version: options.server_version.clone(),
     }
 }
 

@@ -119,6 +119,7 @@ impl Member {
             server_version: "3.5.12".to_owned(),
             seed: config.seed.wrapping_mul(0x9e37_79b9).wrapping_add(self.id.0 ^ (self.runs << 32)),
             segment_bytes: config.segment_bytes,
+            policies: node::Policies::default(),
             start_threads: 1,
         }
     }

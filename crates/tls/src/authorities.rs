@@ -138,7 +138,9 @@ impl Authorities {
     ) -> Option<Vec<String>> {
         seen[at] = true;
         let here = &presented[at];
-        let own = common_name(here).into_iter();
+        // A missing name stays in the list as an empty one. Otherwise the name of a CA would come
+        // first, and count as that of the client.
+        let own = std::iter::once(common_name(here).unwrap_or_default());
         if self.trusted.iter().any(|one| *one.certificate == *here.as_raw()) {
             return Some(own.collect());
         }
@@ -150,7 +152,7 @@ impl Authorities {
                 continue;
             }
             if let Some(rest) = self.path(presented, next, seen) {
-                return Some(common_name(here).into_iter().chain(rest).collect());
+                return Some(own.chain(rest).collect());
             }
         }
         None

@@ -134,6 +134,15 @@ error_table! {
     NoInflightDowngrade = FailedPrecondition, "etcdserver: no inflight downgrade job";
     Canceled = Canceled, "etcdserver: request canceled";
     DeadlineExceeded = DeadlineExceeded, "etcdserver: context deadline exceeded";
+    UnknownMethod = Unknown, "etcdserver: unknown method";
+    TimeoutLeaderTransfer = Unknown, "etcdserver: request timed out, leader transfer took too long";
+    NoPasswordUser = Unknown, "auth: authentication failed, password was given for no password user";
+    VerifyOnly = Unknown, "auth: token signing attempted with verify-only key";
+    PasswordTooLong = Unknown, "bcrypt: password length exceeds 72 bytes";
+    SessionExpired = Unknown, "mutex: session is expired";
+    ElectionNoLeader = Unknown, "election: no leader";
+    ElectionNotLeader = Unknown, "election: not leader";
+    MissingLeaderKey = Unknown, "\"leader\" field must be provided";
 }
 
 impl EtcdError {
@@ -169,6 +178,8 @@ mod tests {
         let rows = texts.len();
         texts.dedup();
         assert_eq!(texts.len(), rows);
-        assert!(texts.iter().all(|text| text.starts_with("etcdserver: ")));
+        // Only errors that etcd passes on from its libraries lack the prefix.
+        let mut own = EtcdError::ALL.iter().filter(|error| error.code() != GrpcCode::Unknown);
+        assert!(own.all(|error| error.text().starts_with("etcdserver: ")));
     }
 }

@@ -91,17 +91,12 @@ pub fn bad_payload_format(flag: u8) -> String {
     format!("grpc: received unexpected payload format {flag}")
 }
 
-/// Error text if the bytes of a message cannot be decoded; gRPC code `INTERNAL`.
-#[must_use]
-pub fn bad_message(reason: impl Display) -> String {
-    format!("{BAD_MESSAGE}{reason}")
-}
-
+/// Error text if the request of a unary call cannot be decoded; gRPC code `INTERNAL`.
+pub const BAD_MESSAGE: &str =
+    "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data";
 /// Error text if a message on a stream cannot be decoded; gRPC code `INTERNAL`.
-#[must_use]
-pub fn bad_stream_message(reason: impl Display) -> String {
-    format!("grpc: failed to unmarshal the received message: {reason}")
-}
-
-/// The beginning of the error text for a message that cannot be decoded.
-pub const BAD_MESSAGE: &str = "grpc: error unmarshalling request: ";
+pub const BAD_STREAM_MESSAGE: &str =
+    "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data";
+/// Error text if a snapshot is refused because of v2 auth; gRPC code `PERMISSION_DENIED`.
+pub const SNAPSHOT_NEEDS_V2_ROOT: &str = "etcdserver: permission denied: v2 auth is on, and the \
+    database holds the v2 keys; name a user with role root, as etch's etcdctl does with --user";

@@ -176,11 +176,11 @@ pub const V2_BODIES_ROOM_KIB: usize = 256 * 1024;
 /// Maximum size in bytes of the JSON body of a v2 request about users or roles. Larger requests are
 /// refused with HTTP status 413. etcd has no limit.
 pub const V2_JSON_MAX_BYTES: usize = 1024 * 1024;
-/// Maximum number of verified v2 credentials that a member remembers, as salted hashes. Above it,
+/// Maximum number of verified credentials that a member remembers, as salted hashes. Above it,
 /// the least recently used ones are forgotten. Verifying a forgotten one again takes about 60 ms of
 /// processor time for bcrypt.
-pub const V2_CREDENTIALS_REMEMBERED_MAX: usize = 8192;
+pub const CREDENTIALS_REMEMBERED_MAX: usize = 8192;
 /// Maximum number of different credentials from one client address that wait to be verified.
 /// Further requests are refused with `etcdserver: too many requests`. Client addresses take turns,
 /// so many wrong passwords from one address do not delay clients at other addresses.
-pub const V2_CREDENTIALS_WAITING_MAX: usize = 128;
+pub const CREDENTIALS_WAITING_MAX: usize = 128;

@@ -37,6 +37,7 @@ const LAYERS: &[(&str, Kind)] = &[
     ("lease", Kind::Core),
     ("v2store", Kind::Core),
     ("v2auth", Kind::Core),
+    ("auth", Kind::Core),
     ("apply", Kind::Core),
     ("duties", Kind::Core),
     ("bolt", Kind::Format),
@@ -53,6 +54,8 @@ const LAYERS: &[(&str, Kind)] = &[
     ("cli", Kind::Shell),
     ("offline", Kind::Shell),
     ("proxy", Kind::Shell),
+    ("jwt", Kind::Shell),
+    ("api", Kind::Shell),
     ("edge", Kind::Shell),
     ("server", Kind::Shell),
     ("etcd", Kind::Program),
@@ -82,6 +85,8 @@ const CORE_EXTRA: &[(&str, &[&str])] = &[
     // `mvcc` and `apply`: stored key-value pairs and entries are protobuf; HashKV uses CRC-32C.
     ("mvcc", &["prost", "crc32c"]),
     ("apply", &["prost"]),
+    // `auth`: rows are protobuf; entries have a hash in Base64 or, from etcd 3.4, a clear password.
+    ("auth", &["prost", "base64", "bcrypt"]),
 ];
 /// Types and methods that the clippy.toml of every core crate has to forbid.
 const CORE_BANS: &[&str] = &[

@@ -1,61 +1,73 @@
-//! Auth is not supported yet. Log entries that change users, roles or the auth setting must
-//! therefore stop this member instead of being ignored.
+//! Tests log entries about users and roles, and the permission check after the log.
 
 use proto::etcdserverpb::{
-    AuthDisableRequest, AuthEnableRequest, AuthRoleListRequest, AuthStatusRequest,
-    AuthUserAddRequest, AuthUserGetRequest, InternalAuthenticateRequest, InternalRaftRequest,
+    AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, InternalRaftRequest,
+    RequestHeader,
 };
 use types::{Bucket, EtcdError};
 
-use super::harness::{Peer, Rows, settings, v3, v3_reply, with_header};
+use super::harness::{Peer, Rows, put, settings, v3_reply, with_header};
 use crate::{Fault, Machine, SnapshotBase};
 
-#[test]
-fn changes_are_faults() {
-    let none = with_header(1);
-    let cases = [
-        InternalRaftRequest { auth_enable: Some(AuthEnableRequest {}), ..none.clone() },
-        InternalRaftRequest { auth_disable: Some(AuthDisableRequest {}), ..none.clone() },
-        InternalRaftRequest { auth_user_add: Some(AuthUserAddRequest::default()), ..none.clone() },
-    ];
-    for request in cases {
-        let mut peer = Peer::new();
-        let entry = peer.next(v3(&request));
-        let fault = peer.try_apply(&entry).unwrap_err();
-        assert!(matches!(fault, Fault::Unsupported { index: 1, .. }), "{fault}");
-        assert!(fault.to_string().ends_with("is not supported yet"), "{fault}");
-    }
+/// Returns an entry with a clear password, as etcd 3.4 writes it.
+fn add_user(name: &str) -> InternalRaftRequest {
+    let add = AuthUserAddRequest { name: name.into(), password: "pw".into(), ..Default::default() };
+    InternalRaftRequest { auth_user_add: Some(add), ..with_header(1) }
 }
 
-#[test]
-fn requests_without_an_effect_pass() {
-    let none = with_header(1);
-    let get = AuthUserGetRequest::default();
-    let cases = [
-        InternalRaftRequest { auth_status: Some(AuthStatusRequest {}), ..none.clone() },
-        InternalRaftRequest { auth_user_get: Some(get), ..none.clone() },
-        InternalRaftRequest { auth_role_list: Some(AuthRoleListRequest {}), ..none.clone() },
-    ];
+/// Returns a member with auth on at auth revision 4, and the users `root` and `ann`.
+fn guarded() -> Peer {
+    let grant = AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() };
     let mut peer = Peer::new();
-    for request in cases {
-        let applied = peer.request(&request);
-        assert!(applied.ops.is_empty());
-        assert!(v3_reply(applied).is_ok());
+    for request in [
+        add_user("root"),
+        add_user("ann"),
+        InternalRaftRequest { auth_user_grant_role: Some(grant), ..with_header(1) },
+        InternalRaftRequest { auth_enable: Some(AuthEnableRequest {}), ..with_header(1) },
+    ] {
+        v3_reply(peer.request(&request)).unwrap();
     }
-    let authenticate = Some(InternalAuthenticateRequest::default());
-    let applied = peer.request(&InternalRaftRequest { authenticate, ..none });
-    assert_eq!(v3_reply(applied).err(), Some(EtcdError::AuthNotEnabled));
+    peer
 }
 
 #[test]
-fn a_database_with_auth_on_is_refused() {
-    let mut rows = Rows::default();
-    rows.put(Bucket::Auth, b"authEnabled", &[0]);
-    assert!(Machine::restore(&rows, settings(), SnapshotBase::default()).is_ok());
-    rows.put(Bucket::Auth, b"authEnabled", &[1]);
-    let fault = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
-    assert!(matches!(fault, Fault::AuthEnabled));
-    assert!(fault.to_string().starts_with("auth is not supported yet"));
+fn refused_entries_change_nothing() {
+    let mut peer = guarded();
+    for (user, auth_revision, request, expected) in [
+        ("", 0, put("k", "v"), Some(EtcdError::UserEmpty)),
+        ("root", 3, put("k", "v"), Some(EtcdError::AuthOldRevision)),
+        ("ann", 4, put("k", "v"), Some(EtcdError::PermissionDenied)),
+        ("gone", 4, put("k", "v"), Some(EtcdError::PermissionDenied)),
+        ("root", 4, put("k", "v"), None),
+        ("ann", 4, add_user("bob"), Some(EtcdError::PermissionDenied)),
+        ("root", 4, add_user(&"x".repeat(40_000)), Some(EtcdError::RequestTooLarge)),
+        ("root", 3, add_user("bob"), None),
+    ] {
+        let header = Some(RequestHeader { id: 1, username: user.into(), auth_revision });
+        let applied = peer.request(&InternalRaftRequest { header, ..request });
+        assert_eq!(applied.ops.is_empty(), expected.is_some(), "{user} {expected:?}");
+        assert_eq!(v3_reply(applied).err(), expected, "{user}");
+    }
+}
+
+#[test]
+fn all_members_store_the_same_users_and_restore_them() {
+    let (one, mut other) = (guarded(), guarded());
+    other.flush();
+    let restored = Peer::restored(other.rows, settings(), SnapshotBase::default());
+    assert_eq!(restored.machine.auth(), one.machine.auth());
+    let hash = |name| one.machine.auth().password_hash(name).unwrap();
+    assert!(hash("ann").starts_with(b"$2a$10$") && hash("ann") != hash("root"));
+}
+
+#[test]
+fn malformed_rows_are_refused() {
+    for bucket in auth::BUCKETS {
+        let mut rows = Rows::default();
+        rows.put(bucket, b"authRevision", &[0xff]);
+        let fault = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
+        assert!(matches!(fault, Fault::BadRow { .. }), "{fault}");
+    }
 }
 
 #[test]

@@ -46,6 +46,8 @@ pub(super) enum Figure {
     /// CPU time per v2 set, divided by the CPU time per v3 put. Both loads have the same number of
     /// connections and concurrent requests.
     V2OverV3,
+    /// CPU time of a request with auth, divided by that of the same request without auth.
+    AuthOverOpen,
 }
 
 impl Figure {
@@ -70,6 +72,7 @@ impl Figure {
             Self::GapAllMs => "gap all ms",
             Self::OldOverFresh => "old/fresh",
             Self::V2OverV3 => "v2/v3",
+            Self::AuthOverOpen => "auth/open",
         }
     }
 

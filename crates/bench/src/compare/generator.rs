@@ -56,7 +56,15 @@ pub(super) fn load(run: &Run, cluster: &Cluster, load: &Load) -> Result<Sample> 
         Content::Own => u64::from(load.keys),
         Content::ManyKeys => run.scale.keys,
     };
-    timed(run, cluster, load, (keys, KEY_BYTES), run.scale.window())
+    timed(run, cluster, load, (keys, KEY_BYTES), run.scale.window(), None)
+}
+
+/// Runs a load in the name of the user who has this token.
+///
+/// # Errors
+/// Like [`load`].
+pub(super) fn load_as(run: &Run, cluster: &Cluster, load: &Load, token: &str) -> Result<Sample> {
+    timed(run, cluster, load, (u64::from(load.keys), KEY_BYTES), run.scale.window(), Some(token))
 }
 
 /// Measures reads of a single key, for half of the usual time. The key's name has `key_bytes`
@@ -65,7 +73,7 @@ pub(super) fn load(run: &Run, cluster: &Cluster, load: &Load) -> Result<Sample> 
 /// # Errors
 /// Like [`load`].
 pub(super) fn get(run: &Run, cluster: &Cluster, load: &Load, key_bytes: u32) -> Result<Sample> {
-    timed(run, cluster, load, (u64::from(load.keys), key_bytes), run.scale.window() / 2)
+    timed(run, cluster, load, (u64::from(load.keys), key_bytes), run.scale.window() / 2, None)
 }
 
 /// Measures a load for a window of `length`. `keys` is the number of keys, and `key_bytes` is the
@@ -76,9 +84,11 @@ fn timed(
     load: &Load,
     (keys, key_bytes): (u64, u32),
     length: Duration,
+    token: Option<&str>,
 ) -> Result<Sample> {
     let mut options = options(load.load, load.connections, load.outstanding, keys, key_bytes);
     options.extend(window(run, length));
+    options.extend(token.map(|token| format!("--token={token}")));
     options.extend(load.extra.iter().map(|option| (*option).to_owned()));
     run::settle();
     let before = Counters::read(&cluster.addresses())?;

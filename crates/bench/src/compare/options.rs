@@ -20,7 +20,7 @@ and the servers have a CPU core each. Exits with an error if a request failed.
   --baseline PATH    a Go etcd server to compare with, such as /usr/bin/etcd. May be repeated;
                      the better one counts. Without it, only etch is measured
   --etch PATH        our server (default: etcd beside this program)
-  --only NAME,...    rows or groups of rows: bars (default), loads, v2, large, all
+  --only NAME,...    rows or groups of rows: bars (default), loads, services, v2, large, all
   --members 1|3      members per cluster (default: depends on the row); rows with many keys
                      always use one
   --rounds N         rounds per load (default 3)

@@ -43,6 +43,8 @@ pub(super) enum Work {
     OldRevisions,
     /// Sets through v2 and puts through v3 on the same server.
     BothApis,
+    /// A load with and without auth on the same server.
+    Auth(Load),
     /// Puts during a compaction of many revisions.
     Compaction,
     /// Puts while a snapshot is saved.
@@ -236,6 +238,20 @@ static LOADS: &[Row] = &[
     plain("keepalive", "lease keepalive, 100 x 10", load("keepalive", 100, 10)),
 ];
 
+/// Rows for auth, locks and the JSON gateway.
+static SERVICES: &[Row] = &[
+    auth("put-auth", "put with auth against one without, CPU of our own", "put"),
+    auth("get-auth", "linearizable get with auth against one without, CPU of our own", "get"),
+    bar(
+        "lock",
+        "lock that is free, 100 x 10",
+        0.5,
+        "1/4",
+        Load { keys: 10_000_000, ..load("lock", 100, 10) },
+    ),
+    bar("gateway-put", "put 256 B as JSON, 100 x 1", 0.5, "1/4", load("gateway-put", 100, 1)),
+];
+
 /// Rows for loads of the v2 API.
 static V2: &[Row] = &[
     bar("v2-set", "v2 set of 256 B, 100 x 1", 0.5, "1/4", v2("v2-set")),
@@ -315,6 +331,11 @@ const fn bar(
     Row { name, title, measure: Figure::ServerCpuUs, bar, goal, work }
 }
 
+const fn auth(name: &'static str, title: &'static str, kind: &'static str) -> Row {
+    let (bar, work) = (Some(Bar::Own(1.1)), Work::Auth(load(kind, 100, 10)));
+    Row { name, title, measure: Figure::AuthOverOpen, bar, goal: "1", work }
+}
+
 const fn plain(name: &'static str, title: &'static str, load: Load) -> Row {
     let (measure, work) = (Figure::ServerCpuUs, Work::Load(load));
     Row { name, title, measure, bar: None, goal: "", work }
@@ -322,7 +343,7 @@ const fn plain(name: &'static str, title: &'static str, load: Load) -> Row {
 
 /// Returns all rows of the results table.
 pub(super) fn all() -> Vec<&'static Row> {
-    [BARS, LOADS, V2, LARGE].into_iter().flatten().collect()
+    [BARS, LOADS, SERVICES, V2, LARGE].into_iter().flatten().collect()
 }
 
 /// Returns the rows with these names or in these groups, each once and in the order of the table.
@@ -340,8 +361,9 @@ pub(super) fn select(names: &[String]) -> Result<Vec<&'static Row>> {
             "bars" => &[BARS],
             "loads" => &[LOADS],
             "large" => &[LARGE],
+            "services" => &[SERVICES],
             "v2" => &[V2],
-            "all" => &[BARS, LOADS, V2, LARGE],
+            "all" => &[BARS, LOADS, SERVICES, V2, LARGE],
             name => {
                 let Some(row) = all().into_iter().find(|row| row.name == name) else {
                     bail!("no row is named {name:?} (--list prints them)");

@@ -52,6 +52,7 @@ impl From<h2::Error> for Failure {
 pub(super) struct Channel {
     send: SendRequest<Bytes>,
     authority: String,
+    token: Option<HeaderValue>,
 }
 
 /// The request headers for one method.
@@ -66,7 +67,8 @@ impl Channel {
     ///
     /// # Errors
     /// If there is no server or it does not support HTTP/2.
-    pub(super) async fn connect(endpoint: &str) -> anyhow::Result<Self> {
+    pub(super) async fn connect(endpoint: &str, token: Option<&str>) -> anyhow::Result<Self> {
+        let token = token.map(HeaderValue::from_str).transpose().context("--token")?;
         let stream = connect(endpoint).await?;
         let mut builder = Builder::new();
         builder
@@ -81,7 +83,7 @@ impl Channel {
         // The result of the connection task is ignored, because an error of the connection also
         // fails the requests on it.
         tokio::task::spawn_local(async move { drop(connection.await) });
-        Ok(Self { send, authority: endpoint.to_owned() })
+        Ok(Self { send, authority: endpoint.to_owned(), token })
     }
 
     /// The headers for requests of a method, such as `/etcdserverpb.KV/Put`.
@@ -93,6 +95,9 @@ impl Channel {
         let mut headers = HeaderMap::new();
         headers.insert("content-type", HeaderValue::from_static("application/grpc"));
         headers.insert("te", HeaderValue::from_static("trailers"));
+        if let Some(token) = &self.token {
+            headers.insert("token", token.clone());
+        }
         Ok(Head { uri, headers })
     }
 

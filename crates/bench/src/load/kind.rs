@@ -48,6 +48,10 @@ pub enum Kind {
     WatchCatchUp,
     /// Keep-alives of leases.
     Keepalive,
+    /// Locks that nobody holds, until each name is locked.
+    Lock,
+    /// Puts of single keys through the JSON gateway.
+    GatewayPut,
     /// Sets of single keys through the v2 API.
     V2Set,
     /// Gets of single keys through the v2 API.
@@ -59,7 +63,7 @@ pub enum Kind {
 }
 
 /// All loads with their names.
-pub(super) const ALL: [(Kind, &str); 20] = [
+pub(super) const ALL: [(Kind, &str); 22] = [
     (Kind::Fill, "fill"),
     (Kind::Put, "put"),
     (Kind::PutLease, "put-lease"),
@@ -76,6 +80,8 @@ pub(super) const ALL: [(Kind, &str); 20] = [
     (Kind::WatchMany, "watch-many"),
     (Kind::WatchCatchUp, "watch-catch-up"),
     (Kind::Keepalive, "keepalive"),
+    (Kind::Lock, "lock"),
+    (Kind::GatewayPut, "gateway-put"),
     (Kind::V2Set, "v2-set"),
     (Kind::V2Get, "v2-get"),
     (Kind::V2QuorumGet, "v2-quorum-get"),
@@ -101,10 +107,13 @@ impl fmt::Display for Kind {
 }
 
 impl Kind {
-    /// Whether the load uses the v2 API, and therefore HTTP/1.1.
+    /// Whether the load uses HTTP/1.1 instead of gRPC.
     #[must_use]
-    pub fn is_v2(self) -> bool {
-        matches!(self, Self::V2Set | Self::V2Get | Self::V2QuorumGet | Self::V2Watch)
+    pub fn is_http1(self) -> bool {
+        matches!(
+            self,
+            Self::GatewayPut | Self::V2Set | Self::V2Get | Self::V2QuorumGet | Self::V2Watch
+        )
     }
 
     /// Whether the load writes keys and has watchers that receive these writes.
@@ -122,7 +131,7 @@ impl Kind {
 
     /// Whether the load uses each key only once.
     pub(super) fn uses_keys_up(self) -> bool {
-        matches!(self, Self::Delete | Self::Fill)
+        matches!(self, Self::Delete | Self::Fill | Self::Lock)
     }
 
     /// Returns the default of the option `--limit` for this load.
@@ -137,7 +146,7 @@ impl Kind {
 
     /// Returns the default of the option `--outstanding` for this load.
     pub(super) fn outstanding(self) -> u64 {
-        if self.is_v2() { 1 } else { 10 }
+        if self.is_http1() { 1 } else { 10 }
     }
 
     /// Checks that the options are valid for this kind of load.
@@ -146,8 +155,11 @@ impl Kind {
     /// If options are not valid for this load.
     pub(super) fn check(self, options: &Options) -> Result<()> {
         let Options { keys, limit, processes, .. } = *options;
-        if self.is_v2() && options.outstanding != 1 {
-            bail!("v2 has one request under way per connection: --outstanding 1");
+        if self.is_http1() && options.outstanding != 1 {
+            bail!("HTTP/1.1 has one request under way per connection: --outstanding 1");
+        }
+        if self.is_http1() && options.token.is_some() {
+            bail!("--token is for loads over gRPC");
         }
         if matches!(self, Self::Range | Self::KeysOnly | Self::Page) && limit > keys {
             bail!("--limit {limit} is more than --keys {keys}");

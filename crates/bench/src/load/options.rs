@@ -11,7 +11,8 @@ use super::kind::Kind;
 pub const USAGE: &str = "\
 usage: bench load --endpoint http://HOST:PORT[,...] --load NAME [OPTION]...
 loads: fill put put-lease get get-serializable range page keys-only count-only txn delete mixed
-       watch-one watch-many watch-catch-up keepalive v2-set v2-get v2-quorum-get v2-watch
+       watch-one watch-many watch-catch-up keepalive lock gateway-put
+       v2-set v2-get v2-quorum-get v2-watch
   --connections N    default 100; v2 loads have one request at a time on each
   --outstanding N    concurrent requests per connection (default 10); watch-one: concurrent writes
   --keys N           number of keys (default 100000)
@@ -27,6 +28,7 @@ loads: fill put put-lease get get-serializable range page keys-only count-only t
                      no fixed rate, the next request follows each response)
   --processes N      generator processes (default 1)
   --server-pid P,... servers whose CPU and memory to report
+  --token TOKEN      auth token for loads over gRPC
   --seed N           seed for the selection of keys (default 1)
   --json             print the report as a JSON object
 Loads that read keys create them first if they are missing. Exits with an error if a request failed.";
@@ -98,6 +100,8 @@ pub struct Options {
     pub processes: u64,
     /// Process IDs of the servers.
     pub server_pids: Vec<u32>,
+    /// The auth token to send with each request.
+    pub token: Option<String>,
     /// The seed for the selection of keys.
     pub seed: u64,
     /// Whether to print the report as JSON.
@@ -156,6 +160,7 @@ impl Options {
             rate: None,
             processes: 1,
             server_pids: Vec::new(),
+            token: None,
             seed: 1,
             json: false,
         }
@@ -187,6 +192,7 @@ impl Options {
                 let pids: Result<Vec<u32>, _> = pids.collect();
                 self.server_pids.extend(pids.with_context(|| format!("--server-pid {value}"))?);
             }
+            "--token" => self.token = Some(value.to_owned()),
             "--seed" => self.seed = value.parse().with_context(|| format!("--seed {value}"))?,
             _ => bail!("unknown option {name}\n{USAGE}"),
         }

@@ -34,11 +34,11 @@ pub(super) struct Found {
 /// # Errors
 /// If a server does not respond or a put fails.
 pub(super) async fn prepare(options: &Options) -> Result<Found> {
-    if options.load.is_v2() {
+    if options.load.is_http1() {
         super::v2::prepare(options).await?;
         return Ok(Found::default());
     }
-    let mut channel = Channel::connect(&options.endpoints[0]).await?;
+    let mut channel = Channel::connect(&options.endpoints[0], options.token.as_deref()).await?;
     if options.load == Kind::WatchCatchUp {
         let (_, revision) = count(&mut channel, options).await?;
         put_all(&channel, options, Kind::Put, options.limit).await?;

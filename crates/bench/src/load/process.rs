@@ -85,7 +85,7 @@ impl Job {
         let endpoints = &self.options.endpoints;
         let mut channels = Vec::new();
         for (_, endpoint) in (0..self.connections()).zip(endpoints.iter().cycle()) {
-            channels.push(Channel::connect(endpoint).await?);
+            channels.push(Channel::connect(endpoint, self.options.token.as_deref()).await?);
         }
         Ok(channels)
     }
@@ -101,7 +101,9 @@ pub(super) async fn run(job: &Job, ready: &mut dyn FnMut() -> Result<()>) -> Res
         Kind::Keepalive => lease::keep_alive(job, ready).await,
         Kind::WatchOne | Kind::WatchMany => watch::fan_out(job, ready).await,
         Kind::WatchCatchUp => watch::catch_up(job, ready).await,
-        Kind::V2Set | Kind::V2Get | Kind::V2QuorumGet => v2::run(job, ready).await,
+        Kind::GatewayPut | Kind::V2Set | Kind::V2Get | Kind::V2QuorumGet => {
+            v2::run(job, ready).await
+        }
         Kind::V2Watch => v2::watch(job, ready).await,
         _ => one_reply(job, ready).await,
     }
@@ -112,6 +114,7 @@ async fn one_reply(job: &Job, ready: &mut dyn FnMut() -> Result<()>) -> Result<O
     let channels = job.connect().await?;
     let leases = match job.options.load {
         Kind::PutLease => lease::grant(&channels, job.share(LEASES).max(1)).await?,
+        Kind::Lock => lease::grant(&channels, 1).await?,
         _ => Vec::new(),
     };
     let plan = Rc::new(Plan::new(&job.options, &channels[0], job.found.count, &leases)?);

@@ -22,6 +22,7 @@ use super::options::Options;
 
 pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
 pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
+const LOCK: &str = "/v3lockpb.Lock/Lock";
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const DELETE: &str = "/etcdserverpb.KV/DeleteRange";
 /// The share of puts in the load `mixed`.
@@ -77,7 +78,7 @@ enum Check {
 
 impl Plan {
     /// Creates the requests of a load. `count` is the number of keys that the servers contain, and
-    /// `leases` are the IDs of the leases for the load `put-lease`.
+    /// `leases` are the IDs of the leases for the loads `put-lease` and `lock`.
     ///
     /// # Errors
     /// If the names do not fit into the key size.
@@ -92,6 +93,7 @@ impl Plan {
         let make = Maker { options, names: &names, value: &value };
         let (method, templates, pick, check) = match options.load {
             Kind::PutLease => (PUT, make.puts(leases), Pick::Key, Check::Status),
+            Kind::Lock => (LOCK, make.locks(leases), Pick::Unused, Check::Status),
             Kind::Fill => {
                 let puts = options.keys.min(FILL_PUTS);
                 (TXN, vec![make.fill(puts)], Pick::Block(puts), Check::Succeeded)
@@ -155,6 +157,15 @@ impl Maker<'_> {
     fn puts(&self, leases: &[i64]) -> Vec<Template> {
         let put = |lease: &i64| self.template(&PutRequest { lease: *lease, ..self.put() });
         leases.iter().map(put).collect()
+    }
+
+    /// The names begin with the lease, so that locks of an earlier load are not in the way.
+    fn locks(&self, leases: &[i64]) -> Vec<Template> {
+        let lock = |&lease: &i64| {
+            let name = [format!("lock-{lease}-").as_bytes(), self.names.first()].concat().into();
+            self.template(&proto::v3lockpb::LockRequest { name, lease })
+        };
+        leases.iter().map(lock).collect()
     }
 
     fn fill(&self, puts: u64) -> Template {

@@ -1,9 +1,11 @@
-//! Loads for the v2 API over HTTP/1.1, with one request at a time per connection.
+//! Loads for the v2 API and the JSON gateway over HTTP/1.1, with one request at a time per connection.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
 use anyhow::{Context as _, Result, anyhow};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full};
@@ -48,7 +50,11 @@ impl Session {
         let lost = |error: hyper::Error| Failure::Connection(format!("http: {error}"));
         self.send.ready().await.map_err(lost)?;
         let request = Request::builder().method(method).uri(path).header("host", &self.host);
-        let request = if form.is_empty() { request } else { request.header("content-type", FORM) };
+        let request = if form.starts_with(b"value=") {
+            request.header("content-type", FORM)
+        } else {
+            request
+        };
         let request = request.body(Full::new(form));
         let request = request.map_err(|error| Failure::Answer(error.to_string()))?;
         let response = self.send.send_request(request).await.map_err(lost)?;
@@ -65,13 +71,19 @@ struct Plan {
     names: Names,
     kind: Kind,
     form: Bytes,
+    value_base64: String,
 }
 
 impl Plan {
     fn new(options: &Options) -> Result<Self> {
         let names = Names::new(options.key_bytes, options.keys)?;
         let form = [b"value=".as_slice(), &unary::value(options)].concat();
-        Ok(Self { names, kind: options.load, form: form.into() })
+        Ok(Self {
+            names,
+            kind: options.load,
+            form: form.into(),
+            value_base64: STANDARD.encode(unary::value(options)),
+        })
     }
 
     fn path(&self, index: u64) -> String {
@@ -86,6 +98,14 @@ impl Plan {
     async fn once(&self, session: &mut Session, index: u64) -> Result<(), Failure> {
         if self.kind == Kind::V2Set {
             return self.set(session, index).await;
+        }
+        if self.kind == Kind::GatewayPut {
+            let key = STANDARD.encode(self.names.name(index));
+            let put = format!(r#"{{"key":"{key}","value":"{}"}}"#, self.value_base64);
+            return is_good(
+                &session.ask(Method::POST, "/v3/kv/put", put.into()).await?,
+                &[StatusCode::OK],
+            );
         }
         let quorum = if self.kind == Kind::V2QuorumGet { "?quorum=true" } else { "" };
         let path = self.path(index) + quorum;

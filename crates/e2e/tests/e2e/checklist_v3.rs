@@ -27,15 +27,14 @@ mod watches;
 
 /// Defines tests for each function. Functions in `both` run against our server and, with feature
 /// `real`, against Go's etcd 3.5.1. Functions in `ours` run only against our server, because they
-/// test behaviour of etcd 3.7 that 3.5.1 does not have. Functions in `awaited` run only against
-/// Go's server, until our server has the feature. The word before a colon selects the server:
+/// test behaviour of etcd 3.7 that 3.5.1 does not have.
+/// The word before a colon selects the server:
 /// functions after `shared` run one at a time on a common server; each function after `alone` gets
 /// a new server; other words stand for a new server with special settings.
 macro_rules! items {
     (
         both { $($place:ident: $($name:ident),+;)* }
         ours { $($our_place:ident: $($our_name:ident),+;)* }
-        $(awaited { $($late_place:ident: $($late_name:ident),+;)* })?
     ) => {
         mod ours {
             $($(
@@ -53,8 +52,6 @@ macro_rules! items {
                 }
             )+)*
         }
-        #[cfg(not(feature = "real"))]
-        const _: &[fn(&mut super::case::Case)] = &[$($($($late_name),+),*)?];
         #[cfg(feature = "real")]
         mod go_351 {
             $($(
@@ -64,14 +61,6 @@ macro_rules! items {
                     super::super::case::Case::$place(program, stringify!($name), super::$name);
                 }
             )+)*
-            $($($(
-                #[test]
-                fn $late_name() {
-                    let program = e2e::Program::GoEtcd351;
-                    let (name, item) = (stringify!($late_name), super::$late_name);
-                    super::super::case::Case::$late_place(program, name, item);
-                }
-            )+)*)?
         }
     };
 }

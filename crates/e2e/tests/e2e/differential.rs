@@ -23,6 +23,7 @@ mod proxy;
 mod reply;
 mod run;
 mod schema;
+mod services;
 mod v2;
 mod v2_admin;
 mod v2_own;
@@ -54,6 +55,12 @@ fn v3_replies_equal_those_of_3_4_and_3_5() {
     let programs = [Program::GoEtcd34, Program::GoEtcd351, Program::Ours];
     let new = |server: &Etcd| v3::Server::new(server.client());
     differential("v3", &programs, new, v3_requests::Requests::new);
+}
+
+#[test]
+fn services_with_auth_answer_like_3_5_over_grpc_and_as_json() {
+    let programs = [Program::GoEtcd351, Program::Ours];
+    differential("services", &programs, services::Server::new, services::Requests::new);
 }
 
 /// Makes each run on new servers of all `programs`, and fails if our server's replies differ in a
@@ -123,6 +130,7 @@ impl Servers {
         let start = |(number, program): (usize, &Program)| {
             let spec = Etcd::builder(*program)
                 .member(&format!("m{number}"), addresses.claim(), directory.path())
+                .set("bcrypt-cost", "4")
                 .set("enable-v2", "true");
             let spec = match program {
                 // Makes our server keep as many past v2 events as Go's servers do.

@@ -12,19 +12,16 @@
 //! outputs into the transcripts. Check the diff afterwards.
 
 mod normal;
-mod tape;
 mod transcript;
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use e2e::etcd::{client_url, peer_url};
 use e2e::etcdctl::run;
-use e2e::{Addresses, Cluster, Exit, Program, Shell, TempDir};
+use e2e::{Addresses, Cluster, Exit, Program, Shell};
 use normal::Normal;
-use tape::{Server, Tape};
 use transcript::{Output, Transcript};
 
 /// Maximum time for a command of a transcript.
@@ -59,100 +56,18 @@ macro_rules! transcripts {
     )*};
 }
 
-transcripts!(cluster, keys, leases, locks, members, program, txn, watch);
-
-/// Runs the transcripts of commands that our server does not support yet, with Go's client and
-/// server.
+// This transcript needs `curl`.
 #[cfg(feature = "real")]
-#[test]
-fn go_with_its_own_server_only() {
-    for name in ["alarms", "auth", "maintenance"] {
-        check(name, Program::GoEtcd351, Program::GoEtcdctl351);
-    }
-}
+transcripts!(alarms);
+transcripts!(auth, cluster, keys, leases, locks, maintenance, members, program, txn, watch);
 
-#[cfg(feature = "real")]
-#[test]
-fn ours_with_go_server_only() {
-    for name in ["alarms", "auth", "maintenance"] {
-        check(name, Program::GoEtcd351, Program::OurEtcdctl);
-        if std::env::var_os("ETCH_BLESS").is_some() && RECORDED.contains(&name) {
-            record(name);
-        }
-    }
-}
-
-/// Transcripts that our server does not support yet. Our client is tested with recorded responses
-/// of Go's server instead.
-const RECORDED: [&str; 2] = ["alarms", "auth"];
-
-#[test]
-fn ours_with_recorded_answers() {
-    for name in RECORDED {
-        let transcript = read(name);
-        let tape =
-            Tape::parse(&std::fs::read_to_string(file(name, "tape")).expect("read the tape"));
-        let (host, directory) = (tape.host.clone(), TempDir::new("etcdctl-tape"));
-        let tape = Arc::new(Mutex::new(tape));
-        let player = Arc::clone(&tape);
-        let server = Server::start(move |step, path, _, request| {
-            player.lock().expect("no holder panics").answer(step, path, request)
-        });
-        let names = [(server.address.clone(), "m0:2379"), (host, "m0")];
-        let home = directory.join("home");
-        let mut typist = Typist::new(home, Program::OurEtcdctl, &server.url(), names);
-        typist.shell.export("ETCDCTL_API", "3");
-        let mut wrong = String::new();
-        for (number, step) in transcript.steps.iter().enumerate() {
-            server.set_step(number);
-            let found = typist.type_in(&step.command);
-            // The recording contains only requests of `etcdctl`, so the outputs of steps with
-            // `curl` are not compared.
-            let is_whole = tape.lock().expect("no holder panics").is_whole(number);
-            let is_recorded = is_whole && !step.command.contains("curl ");
-            if is_recorded && found != *step.expected(false) {
-                let _ = write!(wrong, "$ {}\n--- printed:\n{found}\n", step.command);
-            }
-        }
-        assert!(wrong.is_empty(), "{name}\n{wrong}");
-    }
-}
-
-/// Runs a transcript with our client and Go's server, and records the responses of the server.
-#[cfg(feature = "real")]
-fn record(name: &str) {
-    let cluster = Cluster::start("etcdctl-record", Program::GoEtcd351, 1);
-    let upstream = e2e::v3::Client::new(cluster.member(0).client());
-    let tape = Arc::new(Mutex::new(Tape::new(cluster.hosts()[0].to_string())));
-    let recorder = Arc::clone(&tape);
-    let server = Server::start(move |step, path, token, request| {
-        let metadata = if token.is_empty() { vec![] } else { vec![("token", token)] };
-        recorder.lock().expect("no holder panics").record(step, path, request, || {
-            let answer = upstream.unary_bytes(path, &metadata, request.to_vec().into());
-            answer
-                .map(|bytes| bytes.to_vec())
-                .map_err(|failure| (failure.code as i32, failure.message))
-        })
-    });
-    let home = cluster.directory().join("home");
-    let mut typist = Typist::new(home, Program::OurEtcdctl, &server.url(), []);
-    typist.shell.export("ETCDCTL_API", "3");
-    typist.shell.export("E0", &cluster.endpoints()[0]);
-    for (number, step) in read(name).steps.iter().enumerate() {
-        server.set_step(number);
-        let _ = typist.type_in(&step.command);
-    }
-    let text = tape.lock().expect("no holder panics").to_string();
-    std::fs::write(file(name, "tape"), text).expect("write the tape");
-}
-
-fn file(name: &str, extension: &str) -> PathBuf {
+fn file(name: &str) -> PathBuf {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/etcdctl_v3");
-    folder.join(format!("{name}.{extension}"))
+    folder.join(format!("{name}.txt"))
 }
 
 fn read(name: &str) -> Transcript {
-    Transcript::parse(&std::fs::read_to_string(file(name, "txt")).expect("read the transcript"))
+    Transcript::parse(&std::fs::read_to_string(file(name)).expect("read the transcript"))
 }
 
 /// Runs the commands of a transcript and compares their outputs with the expected ones. If
@@ -164,7 +79,7 @@ fn check(name: &str, server: Program, client: Program) {
     let outputs = outputs(name, &transcript, server, client);
     if std::env::var_os("ETCH_BLESS").is_some() {
         transcript.set_outputs(outputs, is_go);
-        std::fs::write(file(name, "txt"), transcript.to_string()).expect("write the transcript");
+        std::fs::write(file(name), transcript.to_string()).expect("write the transcript");
         return;
     }
     let mut wrong = String::new();

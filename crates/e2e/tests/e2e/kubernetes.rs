@@ -1,5 +1,5 @@
-//! Tests behaviour that Kubernetes needs: the version that the server reports, and reliable
-//! progress notifications.
+//! Tests behaviour that Kubernetes needs: the version that the server reports, current reads,
+//! and reliable progress notifications.
 //!
 //! Uses:       only our server; the gRPC client of the harness.
 
@@ -15,6 +15,8 @@ use proto::etcdserverpb::{
     WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use proto::mvccpb::KeyValue;
+
+use crate::calls::{Caller, UNAVAILABLE, number};
 
 const PODS: &[u8] = b"/registry/pods/";
 const PODS_END: &[u8] = b"/registry/pods0";
@@ -133,4 +135,29 @@ fn every_member_announces_a_version_that_kubernetes_accepts() {
         let body = http::get(member.client(), "/version").expect("GET /version").body;
         assert!(body.contains(&format!(r#""etcdserver":"{}""#, status.version)), "{body}");
     }
+}
+
+#[test]
+fn the_first_line_of_the_version_has_one_colon() {
+    let output = std::process::Command::new(Program::Ours.path()).arg("--version").output();
+    let text = String::from_utf8(output.expect("run the server").stdout).expect("text");
+    assert_eq!(text.lines().next().map(|line| line.matches(':').count()), Some(1), "{text}");
+}
+
+#[test]
+fn reads_and_terms_never_go_back_and_a_stop_breaks_streams() {
+    let mut cluster = Cluster::start("kubernetes-reads", Program::Ours, 3);
+    let members = Caller::for_all(&cluster);
+    let mut terms = [1; 3];
+    for round in 0..60 {
+        let written = members[(round + 1) % 3].ok("kv/put", r#"{"key":`k`}"#);
+        let read = members[round % 3].ok("kv/range", r#"{"key":`k`}"#);
+        assert_eq!(read["kvs"][0]["mod_revision"], written["header"]["revision"]);
+        let term = number(&read["header"]["raft_term"]);
+        assert!(std::mem::replace(&mut terms[round % 3], term) <= term);
+    }
+    let mut watch = members[0].open("watch", r#"{"create_request":{"key":`other`}}"#);
+    assert_eq!(watch.next()["created"], true);
+    cluster.member_mut(0).terminate();
+    assert_eq!(watch.next()["code"], UNAVAILABLE);
 }

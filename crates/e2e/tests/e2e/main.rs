@@ -4,6 +4,8 @@
 //! Uses:       the test harness of this crate.
 //! Invariants: without the feature `real`, the tests use only our server.
 
+mod auth;
+mod calls;
 mod checklist_v2;
 mod checklist_v3;
 mod etcdctl_choice;
@@ -12,15 +14,19 @@ mod etcdctl_v3;
 mod etcdutl;
 mod examples;
 mod first_start;
+mod gateway;
 mod h2;
 mod hand_over;
 mod kubernetes;
 mod leases;
+mod locks;
 mod log_output;
 mod lost_log;
+mod maintenance;
 mod many_streams;
 mod quickstart;
 mod raw_requests;
+mod scripts;
 mod settings;
 mod snapshot_save;
 mod stored;
@@ -31,6 +37,8 @@ mod v2;
 mod v2_members;
 mod v2_to_v3;
 
+#[cfg(feature = "real")]
+mod checklists;
 #[cfg(feature = "real")]
 mod clients;
 #[cfg(feature = "real")]

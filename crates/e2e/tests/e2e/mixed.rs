@@ -6,6 +6,7 @@
 //! Invariants: after each step, all members have the same key-value history (equal HashKV).
 //! Source:     peer-protocol.md 18.
 
+mod auth;
 mod leaders;
 mod leases;
 mod members;

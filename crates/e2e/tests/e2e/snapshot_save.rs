@@ -11,7 +11,7 @@ const KEYS: usize = 64;
 const VALUE_BYTES: usize = 4096;
 
 #[test]
-fn a_database_is_saved_completely_or_not_at_all() {
+fn item_137_a_database_is_saved_completely_or_not_at_all() {
     let (addresses, directory) = (Addresses::new(), TempDir::new("snapshot-save"));
     let etcd =
         Etcd::builder(Program::Ours).member("m0", addresses.claim(), directory.path()).start();

@@ -8,6 +8,7 @@ mod proxy;
 mod requests;
 mod tunnel;
 mod v2_users;
+mod v3_users;
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -14,24 +14,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
-use bytes::{BufMut, Bytes, BytesMut};
+use api::{Error, Shape};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use flate2::read::GzDecoder;
-use http_body::{Body, Frame, SizeHint};
-use tonic::Status;
-use types::grpc_text;
+use futures_util::Stream;
+use http_body::Body;
+use types::error::GrpcCode::{Internal, ResourceExhausted, Unknown};
+use types::{EtcdError, grpc_text};
 
-use super::methods::Shape;
 use super::preamble::Encoding;
 use super::tally::Tally;
-use super::{BodyData, BodyError};
+use crate::request_body::RequestBody;
 
 /// Length of the prefix of a gRPC message: the compression flag and a big-endian length.
 pub(super) const PREFIX_BYTES: usize = 5;
 
-/// A request body made of gRPC messages.
-pub(crate) struct Frames<B> {
-    body: B,
+/// The messages in a request body.
+pub(crate) struct Frames {
+    body: RequestBody,
     check: Check,
+    /// Bytes that have passed the check. They never end within a prefix.
+    checked: Bytes,
+    /// The beginning of the current message, and the number of its bytes that are still to come.
+    partial: BytesMut,
+    missing: usize,
 }
 
 /// Checks one request body.
@@ -47,7 +53,7 @@ pub(crate) struct Check {
     size: Arc<AtomicU64>,
     /// An error found in the received data. The error is returned after the messages before it have
     /// been passed on.
-    refusal: Option<Status>,
+    refusal: Option<Error>,
 }
 
 enum State {
@@ -92,7 +98,7 @@ impl Check {
 
     /// Checks received bytes and returns the bytes that the method may read. An error in a message
     /// is reported only after the messages before it have been passed on.
-    fn take(&mut self, mut data: Bytes) -> Result<Bytes, Status> {
+    fn take(&mut self, mut data: Bytes) -> Result<Bytes, Error> {
         let whole = self.pass_whole(&data);
         if whole == data.len() || matches!(self.state, State::Done) {
             data.truncate(whole);
@@ -129,7 +135,7 @@ impl Check {
         at
     }
 
-    fn step<'a>(&mut self, data: &'a [u8], out: &mut BytesMut) -> Result<&'a [u8], Status> {
+    fn step<'a>(&mut self, data: &'a [u8], out: &mut BytesMut) -> Result<&'a [u8], Error> {
         match &mut self.state {
             State::Prefix(prefix) => {
                 let (head, rest) = data.split_at(data.len().min(PREFIX_BYTES - prefix.len()));
@@ -163,7 +169,7 @@ impl Check {
     }
 
     /// Checks the complete prefix of a message and prepares for the message itself.
-    fn begin(&mut self, prefix: [u8; PREFIX_BYTES], out: &mut BytesMut) -> Result<(), Status> {
+    fn begin(&mut self, prefix: [u8; PREFIX_BYTES], out: &mut BytesMut) -> Result<(), Error> {
         let [flag, length @ ..] = prefix;
         let length = self.length(length)?;
         match (flag, self.encoding) {
@@ -182,30 +188,30 @@ impl Check {
                 }
             }
             (1, Encoding::None) => {
-                return Err(Status::internal(grpc_text::COMPRESSED_WITHOUT_ENCODING));
+                return Err(Error::new(Internal, grpc_text::COMPRESSED_WITHOUT_ENCODING));
             }
-            (flag, _) => return Err(Status::internal(grpc_text::bad_payload_format(flag))),
+            (flag, _) => return Err(Error::new(Internal, grpc_text::bad_payload_format(flag))),
         }
         Ok(())
     }
 
-    fn length(&self, bytes: [u8; 4]) -> Result<usize, Status> {
+    fn length(&self, bytes: [u8; 4]) -> Result<usize, Error> {
         let length = u32::from_be_bytes(bytes) as usize;
         if length > self.limit {
-            return Err(Status::resource_exhausted(grpc_text::too_large(length, self.limit)));
+            return Err(Error::new(ResourceExhausted, grpc_text::too_large(length, self.limit)));
         }
         Ok(length)
     }
 
-    fn unpack(&mut self, packed: &[u8], out: &mut BytesMut) -> Result<(), Status> {
+    fn unpack(&mut self, packed: &[u8], out: &mut BytesMut) -> Result<(), Error> {
         let mut message = Vec::new();
         // Reading one byte more than allowed shows that the decompressed message is too large.
         let room = self.limit as u64 + 1;
         let read = GzDecoder::new(packed).take(room).read_to_end(&mut message);
-        read.map_err(|error| Status::internal(grpc_text::bad_compression(error)))?;
+        read.map_err(|error| Error::new(Internal, grpc_text::bad_compression(error)))?;
         if message.len() > self.limit {
             let text = grpc_text::too_large_decompressed(self.limit);
-            return Err(Status::resource_exhausted(text));
+            return Err(Error::new(ResourceExhausted, text));
         }
         out.put_u8(0);
         out.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
@@ -233,24 +239,18 @@ impl Check {
         self.shape != Shape::BidiStream
     }
 
-    /// Counts an invalid message from the client, and returns the error for it.
-    fn broken(&self, status: Status) -> BodyError {
-        self.tally.broken(self.method);
-        Box::new(status)
-    }
-
     /// Checks whether the request body may end here. If a message is truncated, grpc-go returns one
     /// code in a unary call and another in a stream.
-    fn end(&self) -> Result<(), Status> {
+    fn end(&self) -> Result<(), Error> {
         match &self.state {
             State::Prefix(prefix) if prefix.is_empty() => {
                 let missing = self.has_one() && self.messages == 0;
-                if missing { Err(Status::unknown(grpc_text::NO_MESSAGE)) } else { Ok(()) }
+                if missing { Err(Error::new(Unknown, grpc_text::NO_MESSAGE)) } else { Ok(()) }
             }
             State::Prefix(_) | State::Plain(_) | State::Packed { .. } => match self.shape {
-                Shape::Unary => Err(Status::unknown(grpc_text::CUT_MESSAGE)),
+                Shape::Unary => Err(Error::new(Unknown, grpc_text::CUT_MESSAGE)),
                 Shape::ServerStream | Shape::BidiStream => {
-                    Err(Status::internal(grpc_text::CUT_MESSAGE))
+                    Err(Error::new(Internal, grpc_text::CUT_MESSAGE))
                 }
             },
             State::Done => Ok(()),
@@ -258,54 +258,55 @@ impl Check {
     }
 }
 
-impl<B> Frames<B> {
-    pub(crate) fn new(body: B, check: Check) -> Self {
-        Self { body, check }
+impl Frames {
+    pub(crate) fn new(body: RequestBody, check: Check) -> Self {
+        Self { body, check, checked: Bytes::new(), partial: BytesMut::new(), missing: 0 }
+    }
+
+    /// Takes the next message out of the checked bytes, if it is complete. A message that has
+    /// arrived in one chunk is not copied.
+    fn next_message(&mut self) -> Option<Bytes> {
+        if self.missing == 0 {
+            let &[_, length @ ..] = self.checked.first_chunk::<PREFIX_BYTES>()?;
+            self.checked.advance(PREFIX_BYTES);
+            self.missing = u32::from_be_bytes(length) as usize;
+        }
+        let part = self.checked.split_to(self.missing.min(self.checked.len()));
+        self.missing -= part.len();
+        if self.missing == 0 && self.partial.is_empty() {
+            return Some(part);
+        }
+        self.partial.extend_from_slice(&part);
+        (self.missing == 0).then(|| std::mem::take(&mut self.partial).freeze())
     }
 }
 
-impl<B> Body for Frames<B>
-where
-    B: Body<Data = BodyData> + Unpin,
-    B::Error: Into<BodyError>,
-{
-    type Data = BodyData;
-    type Error = BodyError;
+impl Stream for Frames {
+    type Item = Result<Bytes, Error>;
 
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<BodyData>, BodyError>>> {
-        loop {
-            if matches!(self.check.state, State::Done) {
-                return Poll::Ready(None);
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let refusal = loop {
+            if let Some(message) = self.next_message() {
+                return Poll::Ready(Some(Ok(message)));
             }
             if let Some(refusal) = self.check.refusal.take() {
-                return Poll::Ready(Some(Err(self.check.broken(refusal))));
+                break refusal;
             }
-            let frame = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-                Some(Ok(frame)) => frame,
-                Some(Err(error)) => return Poll::Ready(Some(Err(error.into()))),
-                None => {
-                    let end = self.check.end();
-                    return Poll::Ready(end.err().map(|status| Err(self.check.broken(status))));
-                }
+            let checked = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
+                Some(Ok(frame)) => self.check.take(frame.into_data().unwrap_or_default()),
+                Some(Err(_)) => return Poll::Ready(Some(Err(EtcdError::Canceled.into()))),
+                None => match self.check.end() {
+                    Ok(()) => return Poll::Ready(None),
+                    Err(refusal) => break refusal,
+                },
             };
-            let Ok(data) = frame.into_data() else { continue };
-            match self.check.take(data) {
-                Ok(data) if data.is_empty() => {}
-                Ok(data) => return Poll::Ready(Some(Ok(Frame::data(data)))),
-                Err(status) => return Poll::Ready(Some(Err(self.check.broken(status)))),
+            match checked {
+                Ok(checked) => self.checked = checked,
+                Err(refusal) => break refusal,
             }
-        }
-    }
-
-    fn is_end_stream(&self) -> bool {
-        matches!(self.check.state, State::Done)
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        SizeHint::default()
+        };
+        self.check.tally.broken(self.check.method);
+        Poll::Ready(Some(Err(refusal)))
     }
 }
 
@@ -329,10 +330,10 @@ mod tests {
             }
             check.refusal.take().map_or_else(|| check.end(), Err)
         };
-        let result: Result<(), Status> = run();
+        let result: Result<(), Error> = run();
         match result {
             Ok(()) => Ok(out),
-            Err(status) => Err((i32::from(status.code()), status.message().to_owned())),
+            Err(error) => Err((error.code as i32, error.to_string())),
         }
     }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use ::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 use tonic::Status;
-use tonic::body::Body;
 use types::grpc_text;
 
 /// The content type of gRPC requests; a subtype may follow.
@@ -44,8 +43,8 @@ impl Refusal {
         Self { http, status }
     }
 
-    pub(crate) fn into_response(self) -> Response<Body> {
-        let mut response: Response<Body> = self.status.into_http();
+    pub(crate) fn into_response(self) -> Response<()> {
+        let mut response: Response<()> = self.status.into_http();
         *response.status_mut() = self.http;
         response
     }
@@ -101,7 +100,7 @@ fn answer_type(subtype: &str) -> Option<HeaderValue> {
 }
 
 /// Parses the time-out of a gRPC call: up to eight digits and a unit.
-fn timeout(text: &str) -> Result<Duration, String> {
+pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
     if text.len() < 2 {
         return Err(format!("transport: timeout string is too short: {text:?}"));
     }

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::methods::METHODS;
+use api::METHODS;
 
 /// Number of gRPC status codes.
 pub(crate) const CODES: usize = 17;

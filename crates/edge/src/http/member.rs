@@ -207,7 +207,7 @@ impl Member for Handle {
             serializable: true,
             ..RangeRequest::default()
         };
-        self.range(request).await.map(drop)
+        self.range(&request).await.map(drop)
     }
 }
 

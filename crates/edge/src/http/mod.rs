@@ -40,6 +40,10 @@ pub use self::metrics::Metrics;
 pub struct HttpContext {
     /// Whether `/v2` is served.
     pub v2_enabled: bool,
+    /// Whether v2 requests need the role `root` of v3 auth while that is on and v2 auth is off.
+    pub v2_needs_v3_root: bool,
+    /// Whether `/v3` is served, `--enable-grpc-gateway`.
+    pub gateway_enabled: bool,
     /// The version that `/version` reports, `major.minor.patch`.
     pub server_version: String,
     /// Counters shared by all requests.
@@ -65,6 +69,8 @@ impl HttpContext {
     pub(crate) fn with_version(server_version: String, v2_enabled: bool) -> Self {
         Self {
             v2_enabled,
+            v2_needs_v3_root: v2_enabled,
+            gateway_enabled: true,
             server_version,
             metrics: Arc::new(Metrics::new()),
             access: Access::default(),

@@ -2,7 +2,7 @@
 //!
 //! Owns:       this member's cache of verified credentials. Users and roles are in the v2 store
 //!             below `/2`.
-//! Uses:       `v2auth` for every rule, `bcrypt`.
+//! Uses:       `v2auth` for every rule, `api::passwords`.
 //! Never:      keeps a password after its request; runs bcrypt on a thread that serves clients.
 //! Invariants: a request with an unknown user name takes as long as one with a wrong password. If
 //!             several clients change one user or role at the same time, all changes are kept; etcd
@@ -10,10 +10,7 @@
 //! Source:     api-v2.md 5.5; docs/decisions/0030-v2-auth.md.
 
 mod access;
-mod credentials;
 mod failure;
-mod in_use;
-mod passwords;
 mod roles;
 mod stored;
 mod switch;
@@ -25,13 +22,13 @@ use std::sync::atomic::AtomicBool;
 
 use ::http::request::Parts;
 use ::http::{Method, StatusCode};
+use api::passwords::Passwords;
 use bytes::Bytes;
 use http_body::Body;
 use types::limits::V2_JSON_MAX_BYTES;
 use v2auth::AuthError;
 
 use self::failure::Failure;
-use self::passwords::Passwords;
 use super::form;
 use super::set_cluster_id;
 use crate::http::member::Member;

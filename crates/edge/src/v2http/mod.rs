@@ -24,13 +24,14 @@ use bytes::Bytes;
 use http_body::Body;
 use http_body_util::{Either, Full};
 use node::Handle;
-use types::ClusterId;
+use types::error::GrpcCode;
+use types::{ClusterId, V2Code, V2Error};
 
 use crate::http::member::Member;
 use crate::http::reply::{self, Reply};
 use crate::http::{HttpContext, Preflight, preflight};
 
-pub(crate) use self::auth::check_root;
+use self::auth::check_root;
 pub use self::auth::{Auth, ClientAddress};
 pub(crate) use self::stats::{FollowerStats, OwnStats};
 pub use self::watch::{WatchAborted, WatchBody};
@@ -89,6 +90,17 @@ where
         Answer::Whole(reply) => reply.map(|body| Either::Left(Full::new(body))),
         Answer::Watch(reply) => reply.map(Either::Right),
     }
+}
+
+/// Returns the reply to a client that has not proved the role `root` of v3 auth.
+pub(crate) fn refuse_without_root(method: &Method, error: &api::Error) -> Reply {
+    let error = if error.code == GrpcCode::Unavailable {
+        V2Error::new(V2Code::RaftInternal, error.to_string(), 0)
+    } else {
+        let cause = "v3 auth is on: name a v3 user with role root, or start with --enable-v2=true";
+        V2Error::new(V2Code::Unauthorized, cause.to_owned(), 0)
+    };
+    reply::finish(method, keys::error_reply(&error))
 }
 
 async fn answer<M, B>(member: &M, context: &HttpContext, parts: &Parts, body: B) -> Answer

@@ -141,7 +141,7 @@ async fn stream(kv: &mut KvClient<Channel>, request: RangeRequest) -> Vec<RangeR
 #[tokio::test]
 async fn chunks_of_a_stream_make_up_the_range() {
     let mut setup = Setup::new();
-    setup.grpc.max_request_bytes = 4_000;
+    setup.options.max_request_bytes = 4_000;
     let member = setup.start().await;
     let mut kv = KvClient::new(member.channel().await);
     fill(&mut kv, 500, "value").await;

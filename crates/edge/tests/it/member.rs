@@ -28,6 +28,7 @@ pub(crate) const CLIENT: SocketAddr =
 /// Settings of the member that tests may change.
 pub(crate) struct Setup {
     pub(crate) options: Options,
+    pub(crate) api: api::Options,
     pub(crate) grpc: GrpcOptions,
     pub(crate) limits: Limits,
 }
@@ -65,17 +66,15 @@ impl Setup {
             server_version: "3.5.33".to_owned(),
             seed: 1,
             segment_bytes: 4 << 20,
+            policies: node::Policies::default(),
             start_threads: 2,
         };
         let grpc = GrpcOptions {
-            max_request_bytes: types::limits::REQUEST_SIZE_MAX_BYTES,
-            max_txn_ops: 128,
-            watch_progress_notify_interval: Duration::from_secs(600),
             extensive_metrics: false,
             warning_unary_request_duration: Duration::from_secs(60),
-            server_version: options.server_version.clone(),
         };
-        Self { options, grpc, limits: Limits::default() }
+        let api = api::Options { bcrypt_cost: 4, ..api::Options::default() };
+        Self { options, api, grpc, limits: Limits::default() }
     }
 
     /// Starts the member and waits until it accepts requests.
@@ -84,7 +83,7 @@ impl Setup {
         let handle = node.handle().clone();
         handle.advance_ticks(self.options.timing.election_ticks);
         handle.published().await;
-        let grpc = Grpc::new(&handle, &self.grpc);
+        let grpc = Grpc::new(api::Api::new(handle.clone(), self.api), &self.grpc);
         let context = HttpContext::new(&handle, true);
         let router = Router::new(handle, grpc, context);
         Member { node, router, limits: self.limits, stop: watch::Sender::new(false) }
@@ -95,7 +94,7 @@ impl Setup {
     pub(crate) fn start_without_quorum(self) -> Member {
         let node = self.start_founding(&["a", "b"]);
         let handle = node.handle().clone();
-        let grpc = Grpc::new(&handle, &self.grpc);
+        let grpc = Grpc::new(api::Api::new(handle.clone(), self.api), &self.grpc);
         let context = HttpContext::new(&handle, true);
         let router = Router::new(handle, grpc, context);
         Member { node, router, limits: self.limits, stop: watch::Sender::new(false) }

@@ -190,6 +190,7 @@ fn start() -> Node {
         server_version: "3.5.33".to_owned(),
         seed: 1,
         segment_bytes: 4 << 20,
+        policies: node::Policies::default(),
         start_threads: 1,
     };
     let named = BTreeMap::from([("a".to_owned(), vec![PEER_URL.to_owned()])]);
@@ -225,14 +226,10 @@ async fn connect(handle: &Handle, stop: &watch::Sender<bool>) -> KvClient<Channe
 /// Opens a connection and returns the client's end.
 fn open(handle: &Handle, stop: &watch::Sender<bool>) -> DuplexStream {
     let options = GrpcOptions {
-        max_request_bytes: limits::REQUEST_SIZE_MAX_BYTES,
-        max_txn_ops: 128,
-        watch_progress_notify_interval: Duration::from_secs(600),
         extensive_metrics: false,
         warning_unary_request_duration: Duration::from_secs(60),
-        server_version: "3.5.33".to_owned(),
     };
-    let grpc = Grpc::new(handle, &options);
+    let grpc = Grpc::new(api::Api::new(handle.clone(), api::Options::default()), &options);
     let context = HttpContext::new(handle, true);
     let router = Router::new(handle.clone(), grpc, context);
     let router = router.for_client(Some(SocketAddr::from(CLIENT)));

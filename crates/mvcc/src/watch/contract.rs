@@ -65,6 +65,8 @@ pub enum Refusal {
     NegativeStart,
     /// The member has [`types::limits::WATCHERS_MAX`] watchers.
     TooMany,
+    /// The client may not read the range, for this reason.
+    Denied(types::EtcdError),
 }
 
 /// The result of creating a watcher.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use mvcc::watch::{Created, Start, WatchSpec, WatcherKey};
+use mvcc::watch::{Created, Refusal, Start, WatchSpec, WatcherKey};
 
 use super::queue::{Queue, Queues, Taken, WatchCharge, WatchItem};
 use super::{Table, WatchHub};
@@ -66,6 +66,11 @@ impl WatchStream {
         if is_behind {
             hub.catch_up_waker.notify_one();
         }
+    }
+
+    /// Queues the response that refuses a watcher, in order with the responses of [`Self::create`].
+    pub fn refuse(&self, refusal: Refusal) {
+        self.queue.push(WatchItem::Refused { refusal, revision: self.current_revision() });
     }
 
     /// Removes a watcher and queues the response to the client. Does nothing if the watcher does

@@ -7,6 +7,7 @@ use proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest, DefragmentResponse, PutRequest,
     StatusRequest, StatusResponse,
 };
+use proto::health::{HealthCheckRequest, HealthCheckResponse};
 use tonic::Code;
 
 use super::case::{Case, refused};
@@ -15,6 +16,7 @@ use super::requests::{Part, all_of, delete, get, put, range_of};
 super::items! {
     both {
         small_quota: item_133_a_full_database_takes_no_more,
+            item_133_a_full_database_can_be_defragmented,
             item_134_an_alarm_is_disarmed_by_member_and_kind;
         alone: item_135_a_corrupt_cluster_takes_no_writes;
         shared: item_149_the_health_service_knows_one_name;
@@ -22,9 +24,6 @@ super::items! {
     // While the database is full, Go's 3.5.1 also refuses transactions that need no space.
     ours {
         small_quota: item_133_txns_that_take_no_room_pass;
-    }
-    awaited {
-        small_quota: item_133_a_full_database_can_be_defragmented;
     }
 }
 
@@ -148,20 +147,6 @@ fn item_135_a_corrupt_cluster_takes_no_writes(case: &mut Case) {
     assert_eq!(case.all(), ["a=1 @1 @1 v1"]);
     assert_eq!(alarm(case, AlarmAction::Deactivate, member, AlarmType::Corrupt), raised);
     case.write("a", "2");
-}
-
-/// The message `grpc.health.v1.HealthCheckRequest`.
-#[derive(Clone, PartialEq, prost::Message)]
-struct HealthCheckRequest {
-    #[prost(string, tag = "1")]
-    service: String,
-}
-
-/// The message `grpc.health.v1.HealthCheckResponse`.
-#[derive(Clone, PartialEq, prost::Message)]
-struct HealthCheckResponse {
-    #[prost(int32, tag = "1")]
-    status: i32,
 }
 
 fn item_149_the_health_service_knows_one_name(case: &mut Case) {

@@ -99,7 +99,10 @@ impl Case {
     /// Runs the test of an item on a new server whose database has a quota of 4 MiB.
     #[track_caller]
     pub(crate) fn small_quota(program: Program, item: &str, run: impl FnOnce(&mut Self)) {
-        let small = |spec: Spec| spec.set("quota-backend-bytes", QUOTA_BYTES.to_string());
+        let small = |spec: Spec| {
+            spec.set("quota-backend-bytes", QUOTA_BYTES.to_string())
+                .env("ETCD_QUOTA_ALARM", "manual")
+        };
         run(&mut Self::new(Arc::new(Server::start(program, small)), item));
     }
 

@@ -15,6 +15,16 @@ const FILES: [&str; 2] = [
 const IDS: [&str; 2] = ["cluster_id", "member_id"];
 const TERM: &str = "raft_term";
 
+/// Spells a name such as `grantedTTL` as the generated Rust types do.
+fn snake_case(name: &str) -> String {
+    let letters = name.chars().zip(" ".chars().chain(name.chars()));
+    let spell = |(letter, before): (char, char)| {
+        let gap = (letter.is_uppercase() && before.is_lowercase()).then_some('_');
+        gap.into_iter().chain(letter.to_lowercase())
+    };
+    letters.flat_map(spell).collect()
+}
+
 /// A field of a protobuf message.
 #[derive(Clone, Debug)]
 struct Field {
@@ -99,7 +109,7 @@ impl Schema {
     fn field(&mut self, message: &str, kind: &str, name: &str, number: &str, is_repeated: bool) {
         let number = number.parse().expect("a number of a field");
         let kind = kind.rsplit('.').next().unwrap_or(kind).to_owned();
-        let field = Field { name: name.to_owned(), kind, is_repeated };
+        let field = Field { name: snake_case(name), kind, is_repeated };
         self.messages.entry(message.to_owned()).or_default().insert(number, field);
     }
 

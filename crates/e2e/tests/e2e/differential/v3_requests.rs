@@ -298,7 +298,7 @@ impl Requests {
             "/",
             "/etcdserverpb.KV/",
             "/etcdserverpb.kv/put",
-            "/grpc.reflection.v1.ServerReflection/Info",
+            "/grpc.channelz.v1.Channelz/GetServers",
         ]
         .choose(&mut self.rng)
         .expect("not empty");

@@ -28,6 +28,9 @@ const NUMBERS: &[&str] = &[
 const TIMES: &[&str] = &["took = ", "\"took\":\"", "\"Took\" : "];
 /// A version follows each of these texts. It is not the same for our programs and Go's.
 const VERSIONS: &[&str] = &["\"version\":\"", "\"Version\" : \""];
+/// Our server's status has these fields, which that of Go's 3.5 lacks.
+const NEWER_FIELDS: &str =
+    r#","storageVersion":"3.5.0","dbSizeQuota":2147483648,"downgradeInfo":{}"#;
 /// Only Go's program prints lines that begin with one of these texts on standard error. They are
 /// log messages, and errors of the command `stty`, which the program runs to read passwords.
 const NOISE: [&str; 2] = ["{\"level\":", "stty: "];
@@ -56,7 +59,9 @@ impl Normal {
     pub(super) fn stdout(&mut self, bytes: &[u8]) -> String {
         let is_message = bytes.iter().any(|byte| *byte < b'\t');
         let message = is_message.then(|| message(bytes)).flatten();
-        self.text(message.unwrap_or_else(|| String::from_utf8_lossy(bytes).into_owned()))
+        self.text(
+            message.unwrap_or_else(|| String::from_utf8_lossy(bytes).replace(NEWER_FIELDS, "")),
+        )
     }
 
     pub(super) fn stderr(&mut self, bytes: &[u8]) -> String {

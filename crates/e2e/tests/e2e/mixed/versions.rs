@@ -17,7 +17,6 @@ fn ours_with_3_4_and_3_5() {
         mixed.exercise(&format!("m{leader}-leads"));
         write_v2_through_all(&mixed, leader);
     }
-    assert_no_false_end(&mixed);
     for number in mixed.running() {
         let version = body(&mixed, number, "/version");
         assert_eq!(version["etcdcluster"], "3.4.0", "in m{number}");
@@ -33,15 +32,6 @@ fn assert_published(mixed: &Mixed, number: usize) {
         let is_listed = |line: &str| line.contains(&format!("m{other}, ")) && line.contains(url);
         assert!(list.lines().any(is_listed), "m{other} in m{number}:\n{list}");
     }
-}
-
-/// To promote a learner, Go's members send a request to the leader. If our leader does not support
-/// that request, the status of its response must not be 404. Go's members would report a 404 as
-/// "member not found".
-fn assert_no_false_end(mixed: &Mixed) {
-    let (path, peer) = ("/members/promote/1", mixed.cluster.member(0).peer());
-    let reply = http::request(peer, "POST", path, &[], "").expect("a reply");
-    assert_eq!(reply.status, 501, "{path}: {}", reply.body);
 }
 
 fn write_v2_through_all(mixed: &Mixed, leader: usize) {

@@ -1,9 +1,10 @@
 //! The metrics of gRPC calls.
 
+use api::{METHODS, Method, Shape};
 use prometheus::proto::MetricType;
 
 use super::families::{Families, Observed, counter_metric};
-use crate::grpc::{BOUNDS_MS, CODES, HEALTH, Method, MethodTally, SERVED, Tally, Times, value};
+use crate::grpc::{BOUNDS_MS, CODES, MethodTally, Tally, Times, value};
 use crate::http::process::as_f64;
 
 /// A metric that is counted per gRPC method: its name, its help text, and the function that reads
@@ -22,14 +23,14 @@ const STREAMS: [(&str, &str); 2] = [("Watch", "watch"), ("LeaseKeepAlive", "leas
 
 pub(super) fn add_calls(families: &mut Families, tally: &Tally) {
     for (name, help, counter) in PER_METHOD {
-        let rows = SERVED.iter().zip(tally.methods()).map(|(method, counts)| {
+        let rows = METHODS.iter().zip(tally.methods()).map(|(method, counts)| {
             let labels = labels(method, None);
             (labels, as_f64(counter(counts)))
         });
         families.counters(name, help, rows);
     }
     let codes: Vec<String> = (0..CODES).map(code_name).collect();
-    let handled = SERVED.iter().zip(tally.methods()).flat_map(|(method, counts)| {
+    let handled = METHODS.iter().zip(tally.methods()).flat_map(|(method, counts)| {
         let codes = &codes;
         counts.handled.iter().zip(codes).map(move |(count, code)| {
             let labels = labels(method, Some(code));
@@ -38,7 +39,7 @@ pub(super) fn add_calls(families: &mut Families, tally: &Tally) {
     });
     families.counters("grpc_server_handled_total", "Calls that ended, by code.", handled);
     if tally.keeps_times() {
-        for (method, counts) in SERVED.iter().zip(tally.methods()) {
+        for (method, counts) in METHODS.iter().zip(tally.methods()) {
             let name = "grpc_server_handling_seconds";
             let labels = labels(method, None);
             families.histogram(name, "Time that calls took.", &labels, &observed(&counts.times));
@@ -49,10 +50,10 @@ pub(super) fn add_calls(families: &mut Families, tally: &Tally) {
     families.counter(name, "Bytes received from gRPC clients.", &[], as_f64(received));
     let name = "etcd_network_client_grpc_sent_bytes_total";
     families.counter(name, "Bytes sent to gRPC clients.", &[], as_f64(sent));
-    for (method, counts) in SERVED.iter().zip(tally.methods()) {
+    for (method, counts) in METHODS.iter().zip(tally.methods()) {
         let broken = value(&counts.broken);
         let stream = STREAMS.iter().find(|(name, _)| *name == method.name && broken > 0);
-        if let Some((_, api)) = stream.filter(|_| method.service != HEALTH) {
+        if let Some((_, api)) = stream.filter(|_| method.shape() == Shape::BidiStream) {
             let name = "etcd_network_server_stream_failures_total";
             let labels = [("API", *api), ("Type", "receive")];
             families.counter(name, "Streams that failed.", &labels, as_f64(broken));
@@ -70,7 +71,7 @@ fn labels<'a>(method: &'a Method, code: Option<&'a str>) -> Vec<(&'static str, &
     labels.extend(code.map(|code| ("grpc_code", code)));
     labels.push(("grpc_method", method.name));
     labels.push(("grpc_service", method.service));
-    labels.push(("grpc_type", method.shape.label()));
+    labels.push(("grpc_type", method.shape().label()));
     labels
 }
 
@@ -136,8 +137,8 @@ mod tests {
             let family = families.iter().find(|family| family.name() == name);
             family.map_or(0, |family| family.get_metric().len())
         };
-        assert_eq!(count("grpc_server_started_total"), SERVED.len());
-        assert_eq!(count("grpc_server_handled_total"), SERVED.len() * CODES);
-        assert_eq!(count("grpc_server_handling_seconds"), SERVED.len());
+        assert_eq!(count("grpc_server_started_total"), METHODS.len());
+        assert_eq!(count("grpc_server_handled_total"), METHODS.len() * CODES);
+        assert_eq!(count("grpc_server_handling_seconds"), METHODS.len());
     }
 }

@@ -11,7 +11,13 @@ use crate::http::process::as_f64;
 /// counter.
 type Row = (&'static str, &'static str, fn(&Counters) -> &Count);
 
-const COUNTERS: [Row; 20] = [
+const COUNTERS: [Row; 22] = [
+    ("etcd_server_learner_promote_successes", "Learners promoted by this leader.", |c| {
+        &c.promotions
+    }),
+    ("etcd_server_learner_promote_failures", "Promotions that failed at this leader.", |c| {
+        &c.promotions_failed
+    }),
     ("etcd_server_leader_changes_seen_total", "Leaders seen.", |c| &c.leader_changes),
     ("etcd_server_proposals_failed_total", "Proposals that failed.", |c| &c.proposals_failed),
     ("etcd_server_read_indexes_failed_total", "Read indexes that failed.", |c| {
@@ -56,7 +62,13 @@ const COUNTERS: [Row; 20] = [
 ];
 
 /// Metrics that etcd declares as gauges, although the last two only increase.
-const GAUGES: [Row; 4] = [
+const GAUGES: [Row; 6] = [
+    (
+        "etcd_server_quota_backend_warning",
+        "1 while the database uses over 80 % of its quota.",
+        |c| &c.quota_warning,
+    ),
+    ("etcd_disk_defrag_inflight", "1 while the database is defragmented.", |c| &c.defragmenting),
     ("etcd_server_snapshot_apply_in_progress_total", "1 while a snapshot is installed.", |c| {
         &c.snapshot_installs
     }),
@@ -81,12 +93,9 @@ pub(super) fn add_counted(families: &mut Families, counters: &Counters) {
     }
     add_applies(families, counters);
     add_v2(families, &counters.v2);
-    // This server cannot promote learners, so the number of promotions stays 0.
-    let name = "etcd_server_learner_promote_successes";
-    families.counter(name, "Promotions of learners by this leader.", &[], 0.0);
 }
 
-fn histograms(counters: &Counters) -> [(&'static str, &'static str, Observed); 14] {
+fn histograms(counters: &Counters) -> [(&'static str, &'static str, Observed); 16] {
     let c = counters;
     [
         ("etcd_disk_wal_fsync_duration_seconds", "Syncs of the log.", seconds(&c.wal_syncs)),
@@ -127,6 +136,8 @@ fn histograms(counters: &Counters) -> [(&'static str, &'static str, Observed); 1
             "Hashes of the history up to a revision.",
             seconds(&c.revision_hashes),
         ),
+        ("etcd_mvcc_hash_duration_seconds", "Hashes of the whole database.", seconds(&c.hashes)),
+        ("etcd_disk_backend_defrag_duration_seconds", "Defragmentations.", seconds(&c.defragments)),
         ("etcd_debugging_lease_ttl_total", "Granted times to live.", seconds(&c.lease_ttls)),
         (
             "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
@@ -150,7 +161,7 @@ fn histograms(counters: &Counters) -> [(&'static str, &'static str, Observed); 1
 /// other kinds.
 fn add_applies(families: &mut Families, counters: &Counters) {
     let name = "etcd_server_apply_duration_seconds";
-    for (kind, outcomes) in RequestKind::ALL.into_iter().zip(&counters.applies) {
+    for (kind, outcomes) in RequestKind::ALL.iter().zip(&counters.applies.0) {
         for (success, times) in ["false", "true"].into_iter().zip(outcomes) {
             if times.total().0 == 0 {
                 continue;

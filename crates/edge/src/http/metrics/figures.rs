@@ -14,6 +14,7 @@ use crate::http::process::{Process, as_f64};
 pub(crate) struct Figures {
     pub(super) status: Status,
     pub(super) compact_revision: i64,
+    pub(super) auth_revision: u64,
     pub(super) quota_bytes: i64,
     /// Number of keys that have a value.
     pub(super) keys: usize,
@@ -67,6 +68,7 @@ impl Figures {
         Self {
             status: handle.status(),
             compact_revision,
+            auth_revision: handle.with_machine(|machine| machine.auth().revision()),
             quota_bytes: handle.options().quota_bytes,
             keys,
             proposals_pending: handle.proposals_pending(),
@@ -85,6 +87,8 @@ impl Figures {
         self.add_store(families);
         self.add_watches(families);
         self.add_alarms(families);
+        let name = "etcd_debugging_auth_revision";
+        families.gauge(name, "Revision of users and roles.", as_f64(self.auth_revision));
         for peer in &self.peers {
             self.add_peer(families, peer);
         }

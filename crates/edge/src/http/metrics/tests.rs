@@ -43,6 +43,7 @@ fn figures() -> Figures {
     Figures {
         status,
         compact_revision: -1,
+        auth_revision: 1,
         quota_bytes: 2 << 30,
         keys: 6,
         proposals_pending: 1,
@@ -57,6 +58,7 @@ fn figures() -> Figures {
 
 const EXPECTED: &str = "\
 etcd_cluster_version{cluster_version=\"3.4\"} 1
+etcd_debugging_auth_revision 1
 etcd_debugging_lease_granted_total 0
 etcd_debugging_lease_renewed_total 0
 etcd_debugging_lease_revoked_total 0
@@ -79,6 +81,7 @@ etcd_debugging_server_lease_expired_total 0
 etcd_debugging_store_expires_total 0
 etcd_debugging_store_watch_requests_total 0
 etcd_debugging_store_watchers 7
+etcd_disk_defrag_inflight 0
 etcd_disk_wal_write_bytes_total 0
 etcd_mvcc_db_open_read_transactions 4
 etcd_mvcc_db_total_size_in_bytes 40960
@@ -116,12 +119,14 @@ etcd_server_id{server_id=\"ab\"} 1
 etcd_server_is_leader 1
 etcd_server_is_learner 0
 etcd_server_leader_changes_seen_total 0
+etcd_server_learner_promote_failures 0
 etcd_server_learner_promote_successes 0
 etcd_server_proposals_applied_total 11
 etcd_server_proposals_committed_total 12
 etcd_server_proposals_failed_total 0
 etcd_server_proposals_pending 1
 etcd_server_quota_backend_bytes 2147483648
+etcd_server_quota_backend_warning 0
 etcd_server_read_indexes_failed_total 0
 etcd_server_slow_apply_total 0
 etcd_server_slow_read_indexes_total 0

@@ -5,12 +5,13 @@
 
 use ::http::header;
 use ::http::request::Parts;
+use api::credentials;
+use api::passwords::Busy;
 use types::{EtcdError, V2Code, V2Error};
 use v2auth::{AuthError, GUEST, KeyAccess, User};
 
 use super::failure::Failure;
-use super::passwords::Busy;
-use super::{Auth, ClientAddress, credentials, stored};
+use super::{Auth, ClientAddress, stored};
 use crate::ClientNames;
 use crate::http::member::Member;
 use crate::http::path;
@@ -93,7 +94,7 @@ async fn caller(member: &impl Member, auth: &Auth, parts: &Parts) -> Result<Call
     };
     let name = path::text(name);
     let user = stored::user(member, &name).ok().flatten();
-    let client = parts.extensions.get::<ClientAddress>().copied();
+    let client = parts.extensions.get::<ClientAddress>().map(|client| client.0);
     let hash = user.as_ref().map(|user| user.hash.clone());
     let is_right = auth.passwords.check(client, &name, hash, password).await?;
     match user {

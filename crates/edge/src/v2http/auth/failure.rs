@@ -1,6 +1,7 @@
 //! The reasons why a request for `/v2/auth` can fail, and the reply for each reason.
 
 use ::http::StatusCode;
+use api::passwords::Busy;
 use types::{EtcdError, V2Error};
 use v2auth::{AuthError, Malformed};
 
@@ -53,6 +54,12 @@ impl Failure {
 impl From<AuthError> for Failure {
     fn from(error: AuthError) -> Self {
         Self::Refused(error)
+    }
+}
+
+impl From<Busy> for Failure {
+    fn from(_: Busy) -> Self {
+        Self::Busy
     }
 }
 

@@ -60,7 +60,7 @@ where
     B: Body<Data = Bytes> + Unpin + Send,
 {
     let request = UserRequest::parse(&read_text(member, auth, parts, body).await?, name)?;
-    let client = parts.extensions.get::<ClientAddress>().copied();
+    let client = parts.extensions.get::<ClientAddress>().map(|client| client.0);
     let hash = match request.password() {
         Some(password) => Some(auth.passwords.hash(client, password.to_owned()).await?),
         None => None,

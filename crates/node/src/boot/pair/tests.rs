@@ -54,6 +54,7 @@ fn options(sim: &SimDisk, data_dir: &str, wal_dir: Option<&str>) -> Options {
         server_version: "3.5.33".to_owned(),
         seed: 1,
         segment_bytes: SEGMENT_BYTES,
+        policies: crate::Policies::default(),
         start_threads: 1,
     }
 }

@@ -1,0 +1,201 @@
+//! One call: who makes it, what its user may do, and its way into the log.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use auth::{Authorizer, Identity};
+use bytes::Bytes;
+use node::{Handle, ProposeReply};
+use prost::Message as _;
+use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
+use types::{EtcdError, NodeId};
+
+use crate::dispatch::Api;
+use crate::reply;
+
+/// Number of the field `header` in an `InternalRaftRequest`.
+const HEADER_FIELD: u32 = 100;
+/// Size in bytes of that field without the name of the user.
+const HEADER_MAX_BYTES: usize = 32;
+/// How often a write is proposed again because users or roles changed while it was on its way.
+const RETRIES_MAX: usize = 8;
+
+/// What a client has said about itself.
+#[derive(Clone, Debug, Default)]
+pub struct Caller {
+    /// The metadata `token`.
+    pub token: Option<Bytes>,
+    /// The metadata `authorization`: a token, or a name and a password as for the v2 API.
+    pub authorization: Option<Bytes>,
+    /// The common names in the client's verified certificate chain, its own first.
+    pub certificate_names: Option<Arc<[String]>>,
+    /// The client's address, or `None` on a Unix socket.
+    pub address: Option<SocketAddr>,
+    /// Whether the call must fail while the member has no leader.
+    pub needs_leader: bool,
+}
+
+impl Caller {
+    pub(crate) fn token(&self) -> Option<&[u8]> {
+        let token = self.token.as_ref().or(self.authorization.as_ref())?;
+        Some(token.strip_prefix(b"Bearer ").unwrap_or(token))
+    }
+}
+
+/// The user behind a call.
+#[derive(Clone, Debug)]
+pub(crate) struct User {
+    pub(crate) name: Arc<str>,
+    /// The auth revision at which the credentials were valid.
+    pub(crate) revision: u64,
+}
+
+/// What a handler knows about its call.
+#[derive(Clone)]
+pub(crate) struct Call {
+    pub(crate) api: Arc<Api>,
+    pub(crate) caller: Caller,
+    /// The user whom the last check has identified.
+    user: Option<User>,
+    /// The auth revision at the last check; `None` if auth was off.
+    checked_at: Option<u64>,
+}
+
+type Verdict = Result<(), EtcdError>;
+
+impl Call {
+    pub(crate) fn new(api: Arc<Api>, caller: Caller) -> Self {
+        Self { api, caller, user: None, checked_at: None }
+    }
+
+    pub(crate) fn handle(&self) -> &Handle {
+        &self.api.handle
+    }
+
+    /// Returns the header of a response that refers to this revision.
+    pub(crate) fn header(&self, revision: i64) -> ResponseHeader {
+        reply::header(self.handle(), revision, self.handle().term())
+    }
+
+    /// Returns the header of a response that refers to the current revision.
+    pub(crate) fn current_header(&self) -> ResponseHeader {
+        self.header(self.handle().with_machine(|machine| machine.store().current_revision()))
+    }
+
+    /// Returns the header of the response to a proposal.
+    pub(crate) fn header_of(&self, done: &ProposeReply) -> ResponseHeader {
+        reply::header(self.handle(), done.revision, done.term)
+    }
+
+    /// Identifies the user and checks a permission.
+    pub(crate) async fn authorize(
+        &mut self,
+        check: impl Fn(&Authorizer<'_>) -> Verdict,
+    ) -> Verdict {
+        let verdict = self.authorize_locally(&check);
+        if verdict.is_ok() || self.handle().leader() == NodeId(0) {
+            return verdict;
+        }
+        // This member may lag behind a login or a grant that another member has acknowledged.
+        Box::pin(self.handle().linearize()).await?;
+        self.authorize_locally(&check)
+    }
+
+    /// Repeats the check after a read if users or roles have changed meanwhile.
+    pub(crate) fn reauthorize(&mut self, check: impl Fn(&Authorizer<'_>) -> Verdict) -> Verdict {
+        if self.handle().auth_revision() == self.checked_at {
+            return Ok(());
+        }
+        self.authorize_locally(&check)
+    }
+
+    /// Checks the present permissions of the user of a long call, whose token may have expired.
+    pub(crate) fn still_may(&self, check: impl FnOnce(&Authorizer<'_>) -> Verdict) -> Verdict {
+        let Some(revision) = self.handle().auth_revision() else { return Ok(()) };
+        let user = match &self.user {
+            Some(user) => Some(user.clone()),
+            None => self.identify(revision)?,
+        };
+        self.check(user.map(|user| User { revision: u64::MAX, ..user }).as_ref(), check)
+    }
+
+    fn authorize_locally(&mut self, check: &impl Fn(&Authorizer<'_>) -> Verdict) -> Verdict {
+        loop {
+            self.refresh_user()?;
+            if self.checked_at.is_none() {
+                return Ok(());
+            }
+            let verdict = self.check(self.user.as_ref(), check);
+            if self.handle().auth_revision() == self.checked_at {
+                return verdict;
+            }
+        }
+    }
+
+    fn refresh_user(&mut self) -> Verdict {
+        self.checked_at = self.handle().auth_revision();
+        if let Some(revision) = self.checked_at {
+            self.user = self.identify(revision)?;
+        }
+        Ok(())
+    }
+
+    fn identify(&self, revision: u64) -> Result<Option<User>, EtcdError> {
+        if let Some(token) = self.caller.token() {
+            let user = self.api.options.tokens.user(self.handle(), token, revision);
+            return user.map(Some).ok_or(EtcdError::InvalidAuthToken);
+        }
+        let name = self.caller.certificate_names.as_ref().and_then(|names| names.first());
+        Ok(name.map(|name| User { name: name.as_str().into(), revision }))
+    }
+
+    fn check(
+        &self,
+        user: Option<&User>,
+        check: impl FnOnce(&Authorizer<'_>) -> Verdict,
+    ) -> Verdict {
+        let identity = user.map(|user| Identity { name: &user.name, revision: user.revision });
+        self.handle()
+            .with_machine(|machine| check(&machine.authorizer(identity.unwrap_or_default())))
+    }
+
+    /// Proposes a request in the name of the user whom [`Call::authorize`] has identified, and
+    /// waits until it is applied. `fill` sets the one field of the request.
+    pub(crate) async fn propose(
+        &mut self,
+        fill: impl FnOnce(&mut InternalRaftRequest),
+    ) -> Result<ProposeReply, EtcdError> {
+        let mut encoded = self.encode(fill);
+        let (length, mut retries) = (encoded.len(), 0);
+        loop {
+            let id = self.handle().next_id();
+            let user = self.user.as_ref().map(|user| (user.name.to_string(), user.revision));
+            let (username, auth_revision) = user.unwrap_or_default();
+            let header = RequestHeader { id: id.0, username, auth_revision };
+            prost::encoding::message::encode(HEADER_FIELD, &header, &mut encoded);
+            let data = Bytes::from(encoded);
+            let outcome = self.handle().propose_encoded(id, data.clone()).await;
+            // An entry with one of these errors had no effect.
+            if !matches!(outcome, Err(EtcdError::AuthOldRevision | EtcdError::UserEmpty))
+                || self.handle().auth_revision() == self.checked_at
+                || retries == RETRIES_MAX
+            {
+                return outcome;
+            }
+            self.refresh_user()?;
+            encoded = data[..length].to_vec();
+            retries += 1;
+        }
+    }
+
+    /// Encodes a request without its header. This is not done in a future, because the message
+    /// would make that future large.
+    fn encode(&self, fill: impl FnOnce(&mut InternalRaftRequest)) -> Vec<u8> {
+        let mut request = InternalRaftRequest::default();
+        fill(&mut request);
+        let name_bytes = self.user.as_ref().map_or(0, |user| user.name.len());
+        let mut encoded = Vec::with_capacity(request.encoded_len() + HEADER_MAX_BYTES + name_bytes);
+        request.encode_raw(&mut encoded);
+        encoded
+    }
+}

@@ -1,0 +1,148 @@
+//! The steps that every call takes before its handler runs.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _};
+use node::Handle;
+use tokio::time::{Instant, sleep_until, timeout_at};
+use types::{EtcdError, NodeId, limits};
+
+use crate::call::{Call, Caller};
+use crate::error::{Error, Result};
+use crate::messages::{Message, Responses};
+use crate::method::{Access, Handler, Method, OnLearner};
+use crate::passwords::{self, Passwords};
+use crate::root;
+use crate::services::snapshot::SnapshotSlots;
+use crate::tokens::TokenIssuer;
+
+/// Settings of the services. The default has the defaults of the flags.
+pub struct Options {
+    /// Maximum number of operations in a transaction, `--max-txn-ops`.
+    pub max_txn_ops: usize,
+    /// Interval between progress notifications to watchers, `--watch-progress-notify-interval`.
+    pub watch_progress_notify_interval: Duration,
+    /// `--auth-token`.
+    pub tokens: TokenIssuer,
+    /// `--bcrypt-cost`, from 4 to 31.
+    pub bcrypt_cost: u32,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            max_txn_ops: 128,
+            watch_progress_notify_interval: Duration::from_secs(600),
+            tokens: TokenIssuer::Simple,
+            bcrypt_cost: passwords::DEFAULT_COST,
+        }
+    }
+}
+
+/// The services of one member.
+pub struct Api {
+    pub(crate) handle: Handle,
+    pub(crate) options: Options,
+    pub(crate) passwords: Passwords,
+    pub(crate) snapshots: Arc<SnapshotSlots>,
+}
+
+/// The answer to a call.
+pub enum Answer {
+    /// The response of a unary method.
+    One(Message),
+    /// The responses of a streaming method.
+    Many(Responses),
+}
+
+impl Api {
+    /// Creates the services of a member.
+    #[must_use]
+    pub fn new(handle: Handle, options: Options) -> Arc<Self> {
+        let passwords = Passwords::new(options.bcrypt_cost);
+        Arc::new(Self { handle, options, passwords, snapshots: SnapshotSlots::new() })
+    }
+
+    /// The member whose services these are.
+    #[must_use]
+    pub fn handle(&self) -> &Handle {
+        &self.handle
+    }
+
+    /// Size in bytes of the largest encoded request that may be passed to [`Api::call`].
+    #[must_use]
+    pub fn message_max_bytes(&self) -> usize {
+        let request_max = self.handle.options().max_request_bytes;
+        usize::try_from(request_max.saturating_add(limits::GRPC_OVERHEAD_BYTES))
+            .unwrap_or(usize::MAX)
+    }
+
+    /// Answers a call. `requests` yields encoded protobuf messages; a method with a single request
+    /// reads only the first. Dropping the future cancels the call.
+    ///
+    /// # Errors
+    /// The error for the client.
+    pub async fn call(
+        self: &Arc<Self>,
+        method: &Method,
+        caller: Caller,
+        deadline: Option<Instant>,
+        mut requests: impl Stream<Item = Result<Bytes>> + Unpin + Send + 'static,
+    ) -> Result<Answer> {
+        if method.on_learner == OnLearner::Refused && self.handle.is_learner() {
+            return Err(EtcdError::NotSupportedForLearner.into());
+        }
+        let needs_leader = caller.needs_leader;
+        if needs_leader && self.handle.leader() == NodeId(0) {
+            return Err(EtcdError::NoLeader.into());
+        }
+        let mut call = Call::new(Arc::clone(self), caller);
+        let answer = pin!(async move {
+            check_access(&mut call, method.access).await?;
+            let messages = match method.handler {
+                Handler::Unary(handler) | Handler::Waiting(handler) => {
+                    let request = requests.next().await.transpose()?.unwrap_or_default();
+                    drop(requests);
+                    return handler(&mut call, request).await.map(Answer::One);
+                }
+                Handler::ServerStream(handler) => {
+                    handler(call, requests.next().await.transpose()?.unwrap_or_default()).await?
+                }
+                Handler::BidiStream(handler) => handler(call, requests.boxed()),
+            };
+            let interrupt = interrupted(self.handle.clone(), needs_leader, deadline);
+            Ok(Answer::Many(Responses::new(messages, Box::pin(interrupt))))
+        });
+        match deadline {
+            None => answer.await,
+            Some(at) => timeout_at(at, answer).await.map_err(|_| Error::deadline_exceeded())?,
+        }
+    }
+}
+
+async fn check_access(call: &mut Call, access: Access) -> Result<()> {
+    match access {
+        Access::Anyone | Access::Keys => Ok(()),
+        Access::User => Ok(call.authorize(|may| may.login()).await?),
+        Access::Root => Ok(call.authorize(|may| may.root()).await?),
+        Access::RootOfBoth => Box::pin(root::require_both(call)).await,
+    }
+}
+
+/// Completes when the server must end an open-ended call, with the error for the client.
+pub(crate) async fn interrupted(
+    handle: Handle,
+    needs_leader: bool,
+    deadline: Option<Instant>,
+) -> Error {
+    tokio::select! {
+        () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
+            Error::deadline_exceeded()
+        }
+        () = handle.leader_lost(), if needs_leader => EtcdError::NoLeader.into(),
+        () = handle.streams_closing() => EtcdError::Stopped.into(),
+    }
+}

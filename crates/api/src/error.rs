@@ -1,0 +1,35 @@
+//! The error of a call.
+
+use std::borrow::Cow;
+
+use types::error::GrpcCode;
+use types::{EtcdError, grpc_text};
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
+
+/// Why a call failed, as its client sees it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Error {
+    /// The gRPC status code.
+    pub code: GrpcCode,
+    /// The text, which clients compare.
+    pub message: Cow<'static, str>,
+}
+
+impl Error {
+    /// Creates an error that is not in the table of [`EtcdError`].
+    pub fn new(code: GrpcCode, message: impl Into<Cow<'static, str>>) -> Self {
+        Self { code, message: message.into() }
+    }
+
+    pub(crate) fn deadline_exceeded() -> Self {
+        Self::new(GrpcCode::DeadlineExceeded, grpc_text::DEADLINE_EXCEEDED)
+    }
+}
+
+impl From<EtcdError> for Error {
+    fn from(error: EtcdError) -> Self {
+        Self::new(error.code(), error.text())
+    }
+}

@@ -1,0 +1,32 @@
+//! The services of the v3 API. Every call, over gRPC or as JSON, enters through [`Api::call`].
+//!
+//! Owns:       the table [`METHODS`]; the caches of verified passwords and JWTs; the slots for
+//!             snapshots.
+//! Uses:       `node::Handle` for all replicated state; `auth::Authorizer` for all permissions.
+//! Never:      HTTP or framing; runs bcrypt on a thread that serves clients.
+//! Invariants: a handler runs only after the checks in its row of the table; a write carries the
+//!             name of its user through the log.
+//! Source:     api-v3.md; docs/decisions/0044-one-table-of-methods.md.
+
+mod dispatch;
+mod method;
+mod table;
+
+mod call;
+mod error;
+mod messages;
+mod reply;
+mod services;
+
+pub mod credentials;
+pub mod passwords;
+mod root;
+mod tokens;
+
+pub use call::Caller;
+pub use dispatch::{Answer, Api, Options};
+pub use error::Error;
+pub use messages::{Message, Responses, descriptors};
+pub use method::{Method, Shape};
+pub use table::METHODS;
+pub use tokens::{JwtIssuer, TokenIssuer};

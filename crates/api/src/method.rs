@@ -1,0 +1,96 @@
+//! One row of the table of methods.
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+
+use crate::call::Call;
+use crate::error::Result;
+use crate::messages::{Message, Stream};
+
+/// One method of the API.
+#[derive(Debug)]
+pub struct Method {
+    /// Full name of the gRPC service.
+    pub service: &'static str,
+    /// Name of the method within its service.
+    pub name: &'static str,
+    /// Paths of the JSON gateway, without the leading `/v3/`.
+    pub gateway_paths: &'static [&'static str],
+    pub(crate) access: Access,
+    pub(crate) on_learner: OnLearner,
+    pub(crate) handler: Handler,
+}
+
+/// Which sides of a call are streams.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shape {
+    /// One request, one response.
+    Unary,
+    /// One request, any number of responses.
+    ServerStream,
+    /// Any number of requests and responses.
+    BidiStream,
+}
+
+/// Who may call a method while auth is on (api-v3.md 5.5).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    Anyone,
+    /// A user with permissions for the keys in the request, which the handler checks.
+    Keys,
+    /// Any user; the handler may require more.
+    User,
+    Root,
+    /// A client with the role `root` in each of the two APIs whose auth is on.
+    RootOfBoth,
+}
+
+/// How a learner answers a call (api-v3.md 9.4).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnLearner {
+    /// The handler runs, and may still refuse the request.
+    Served,
+    Refused,
+}
+
+type Unary = for<'a> fn(&'a mut Call, Bytes) -> BoxFuture<'a, Result<Message>>;
+
+/// The function that answers a call, with the decoding of its requests.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Handler {
+    Unary(Unary),
+    /// A unary method that waits for other clients.
+    Waiting(Unary),
+    ServerStream(fn(Call, Bytes) -> BoxFuture<'static, Result<Stream<Message>>>),
+    BidiStream(fn(Call, Stream<Bytes>) -> Stream<Message>),
+}
+
+impl Method {
+    /// Which sides of a call are streams.
+    #[must_use]
+    pub fn shape(&self) -> Shape {
+        match self.handler {
+            Handler::Unary(_) | Handler::Waiting(_) => Shape::Unary,
+            Handler::ServerStream(_) => Shape::ServerStream,
+            Handler::BidiStream(_) => Shape::BidiStream,
+        }
+    }
+
+    /// Whether a call may last as long as its client stays connected.
+    #[must_use]
+    pub fn is_open_ended(&self) -> bool {
+        !matches!(self.handler, Handler::Unary(_))
+    }
+}
+
+impl Shape {
+    /// The name of this kind of call in the labels of metrics.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Unary => "unary",
+            Self::ServerStream => "server_stream",
+            Self::BidiStream => "bidi_stream",
+        }
+    }
+}

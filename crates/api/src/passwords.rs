@@ -1,0 +1,204 @@
+//! Hashes and verifies passwords on threads for blocking work, a limited number at a time.
+//!
+//! Owns:       the cache of verified credentials, as salted hashes; the queues of passwords to
+//!             hash.
+//! Never:      keeps a password after its request; reveals by the response time whether a user name
+//!             exists.
+//! Invariants: at most one password is hashed at a time for each client address, so that all
+//!             addresses take turns. Credentials in the cache do not wait.
+
+mod in_use;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bcrypt::Version;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use sha1::{Digest, Sha1};
+use tokio::sync::{OnceCell, Semaphore};
+use tokio::time::Instant;
+use types::EtcdError;
+use types::limits::{CREDENTIALS_REMEMBERED_MAX, CREDENTIALS_WAITING_MAX};
+
+use in_use::InUse;
+
+/// The default bcrypt cost of Go's library, which etcd uses. A hash takes about 60 ms.
+pub(crate) const DEFAULT_COST: u32 = 10;
+/// Salt and digest of the hash that passwords for unknown user names are compared with, so that the
+/// response takes as long as for a known user. No password is known to match it.
+const DUMMY_HASH: &str = "L/hsXlApItrIkQfY9GOYi.Vt5xyblkbmffxuzr7IeNCQkBtc266HG";
+/// How long verified credentials are accepted without hashing them again.
+const REMEMBERED_FOR: Duration = Duration::from_secs(300);
+
+/// The error when too many credentials from one address are waiting to be checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Busy;
+
+impl From<Busy> for EtcdError {
+    fn from(_: Busy) -> Self {
+        Self::RequestTooManyRequests
+    }
+}
+
+/// Identifies credentials in the cache: a salted hash of user name, stored password hash and
+/// password. The salt is chosen when the server starts.
+type Tag = [u8; 20];
+
+/// Hashes passwords, and remembers which credentials were correct.
+pub struct Passwords {
+    cost: u32,
+    salt: [u8; 16],
+    verified: Mutex<Verified>,
+    /// The checks in progress. Requests with the same credentials share one check.
+    checks: InUse<Tag, OnceCell<bool>>,
+    /// For each client address, a semaphore with a single permit, which a request needs for
+    /// hashing.
+    turns: InUse<Option<IpAddr>, Semaphore>,
+    /// Limits how many passwords are hashed at the same time, over all clients.
+    processors: Arc<Semaphore>,
+}
+
+impl Default for Passwords {
+    fn default() -> Self {
+        Self::new(DEFAULT_COST)
+    }
+}
+
+impl Passwords {
+    /// Creates an empty cache. New hashes get the bcrypt cost `cost`.
+    pub(crate) fn new(cost: u32) -> Self {
+        // Hashing may use half of the processors, so that the others can serve the cluster.
+        let processors = std::thread::available_parallelism().map_or(1, |count| count.get() / 2);
+        Self {
+            cost: cost.clamp(4, 31),
+            salt: StdRng::from_os_rng().random(),
+            verified: Mutex::default(),
+            checks: InUse::default(),
+            turns: InUse::default(),
+            processors: Arc::new(Semaphore::new(processors.max(1))),
+        }
+    }
+
+    /// Hashes a new password in the format of Go's bcrypt library.
+    ///
+    /// # Errors
+    /// Too many requests from the address `client` are waiting.
+    pub async fn hash(&self, client: Option<IpAddr>, password: String) -> Result<String, Busy> {
+        let (cost, salt) = (self.cost, StdRng::from_os_rng().random());
+        let hash =
+            self.in_turn(client, move || bcrypt::hash_with_salt(password, cost, salt)).await?;
+        Ok(hash.expect("the cost is in range").format_for_version(Version::TwoA))
+    }
+
+    /// Returns whether a password matches the hash `stored`, which is `None` for an unknown user
+    /// name.
+    ///
+    /// # Errors
+    /// Too many requests from the address `client` are waiting.
+    pub async fn check(
+        &self,
+        client: Option<IpAddr>,
+        name: &str,
+        stored: Option<String>,
+        password: Vec<u8>,
+    ) -> Result<bool, Busy> {
+        let is_known = stored.is_some();
+        let hash = stored.unwrap_or_else(|| self.dummy_hash());
+        let tag = self.tag(name, &hash, &password);
+        if self.is_verified(&tag) {
+            return Ok(true);
+        }
+        let check = self.checks.enter(tag, usize::MAX, OnceCell::new).ok_or(Busy)?;
+        let verify = || self.in_turn(client, move || bcrypt::verify(password, &hash));
+        let is_right = *check
+            // A malformed stored hash matches no password. Only other programs could have written
+            // such a hash.
+            .get_or_try_init(|| async { verify().await.map(|result| result.unwrap_or(false)) })
+            .await?;
+        if is_right && is_known {
+            self.verified
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(tag, Instant::now());
+        }
+        Ok(is_right && is_known)
+    }
+
+    fn dummy_hash(&self) -> String {
+        format!("$2a${:02}${DUMMY_HASH}", self.cost)
+    }
+
+    fn is_verified(&self, tag: &Tag) -> bool {
+        self.verified.lock().unwrap_or_else(PoisonError::into_inner).contains(tag)
+    }
+
+    fn tag(&self, name: &str, hash: &str, password: &[u8]) -> Tag {
+        let mut digest = Sha1::new().chain_update(self.salt);
+        for part in [name.as_bytes(), hash.as_bytes(), password] {
+            // The length of each part is hashed too, so that different credentials never give the
+            // same input.
+            digest.update((part.len() as u64).to_be_bytes());
+            digest.update(part);
+        }
+        digest.finalize().into()
+    }
+
+    /// Waits until it is the client's turn, then runs slow work on a thread for blocking work.
+    async fn in_turn<T: Send + 'static>(
+        &self,
+        client: Option<IpAddr>,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Busy> {
+        let address = client.map(network);
+        let one = || Semaphore::new(1);
+        let turns = self.turns.enter(address, CREDENTIALS_WAITING_MAX, one).ok_or(Busy)?;
+        let _turn = turns.acquire().await.map_err(|_| Busy)?;
+        let processor = Arc::clone(&self.processors).acquire_owned().await.map_err(|_| Busy)?;
+        let work = move || {
+            // The permit is dropped only when the work ends, because the work continues if the
+            // client disconnects.
+            let _processor = processor;
+            work()
+        };
+        tokio::task::spawn_blocking(work).await.map_err(|_| Busy)
+    }
+}
+
+/// Returns the address by which requests take turns. IPv6 addresses are grouped by /64 network,
+/// because a client usually controls a whole network.
+fn network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V4(address) => address.into(),
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),
+    }
+}
+
+/// The cache of verified credentials. It has two generations: when the younger one is full, the
+/// older one is dropped.
+#[derive(Default)]
+struct Verified {
+    recent: BTreeMap<Tag, Instant>,
+    older: BTreeMap<Tag, Instant>,
+}
+
+impl Verified {
+    fn contains(&mut self, tag: &Tag) -> bool {
+        if let Some(verified_at) = self.older.remove(tag) {
+            self.insert(*tag, verified_at);
+        }
+        self.recent.get(tag).is_some_and(|verified_at| verified_at.elapsed() < REMEMBERED_FOR)
+    }
+
+    fn insert(&mut self, tag: Tag, verified_at: Instant) {
+        if self.recent.len() >= CREDENTIALS_REMEMBERED_MAX / 2 {
+            self.older = std::mem::take(&mut self.recent);
+        }
+        self.recent.insert(tag, verified_at);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,18 @@
+//! The handlers of all methods, one module for each service or large method.
+
+pub(crate) mod cluster;
+pub(crate) mod election;
+pub(crate) mod health;
+pub(crate) mod kv;
+pub(crate) mod lease;
+pub(crate) mod lock;
+pub(crate) mod login;
+pub(crate) mod maintenance;
+pub(crate) mod range_stream;
+pub(crate) mod reflection;
+pub(crate) mod search;
+pub(crate) mod snapshot;
+pub(crate) mod users;
+pub(crate) mod watch;
+
+mod contenders;

@@ -1,0 +1,230 @@
+//! The queue behind a lock or an election: one key `NAME/LEASE` for each contender, in the order of
+//! creation. The `concurrency` package of Go's client uses the same keys.
+//!
+//! Owns:       the key of a contender while the contender waits.
+//! Uses:       `kv` and `lease` in the name of the caller; one watch stream for each waiting call.
+//! Never:      polls; renews a lease.
+//! Invariants: a contender wins only if its key exists and no older key does. A contender whose
+//!             client cancels the call leaves the queue.
+//! Source:     api-v3.md 4.7.
+
+use bytes::Bytes;
+use mvcc::kv::{KvView, Pair};
+use mvcc::watch::WatchSpec;
+use node::{Handle, WatchItem, WatchStream};
+use proto::etcdserverpb as pb;
+use proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
+use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::response_op::Response;
+use types::error::GrpcCode;
+use types::{EtcdError, KeyRange};
+
+use super::{kv, lease};
+use crate::call::Call;
+use crate::dispatch::interrupted;
+use crate::error::{Error, Result};
+
+/// TTL of the lease that a contender without a lease gets.
+const DEFAULT_TTL_SECONDS: i64 = 60;
+
+/// A key in the queue.
+pub(super) struct Contender {
+    pub(super) key: Bytes,
+    pub(super) create_revision: i64,
+    pub(super) lease: i64,
+}
+
+impl Contender {
+    /// Returns a transaction that runs `op` if this contender's key is still the same one.
+    fn guard(&self, op: Request) -> pb::TxnRequest {
+        let compare = vec![pb::Compare {
+            key: self.key.clone(),
+            target: CompareTarget::Create.into(),
+            target_union: Some(TargetUnion::CreateRevision(self.create_revision)),
+            ..pb::Compare::default()
+        }];
+        let success = vec![pb::RequestOp { request: Some(op) }];
+        pb::TxnRequest { compare, success, failure: Vec::new() }
+    }
+
+    pub(super) fn put(&self, value: Bytes) -> pb::TxnRequest {
+        let (key, lease) = (self.key.clone(), self.lease);
+        self.guard(Request::RequestPut(pb::PutRequest { key, value, lease, ..Default::default() }))
+    }
+
+    pub(super) fn delete(&self) -> pb::TxnRequest {
+        let delete = pb::DeleteRangeRequest { key: self.key.clone(), ..Default::default() };
+        self.guard(Request::RequestDeleteRange(delete))
+    }
+
+    fn get(&self) -> pb::RangeRequest {
+        pb::RangeRequest { key: self.key.clone(), ..Default::default() }
+    }
+}
+
+/// A contender that has the first place.
+pub(super) struct Winner {
+    pub(super) contender: Contender,
+    /// The revision at which the call joined the queue.
+    pub(super) joined_revision: i64,
+    /// A revision at which the contender had the first place.
+    pub(super) won_revision: i64,
+}
+
+/// Returns the request for the oldest key in the queue of `name`.
+pub(super) fn first_of(name: &[u8]) -> pb::RangeRequest {
+    pb::RangeRequest {
+        key: [name, b"/"].concat().into(),
+        // This is the byte after the slash.
+        range_end: [name, b"0"].concat().into(),
+        sort_target: SortTarget::Create.into(),
+        sort_order: SortOrder::Ascend.into(),
+        limit: 1,
+        ..pb::RangeRequest::default()
+    }
+}
+
+/// Joins the queue of `name` and waits for the first place. `value` replaces the value of an
+/// existing key.
+pub(super) async fn contend(
+    call: &mut Call,
+    name: &[u8],
+    mut lease: i64,
+    value: Option<Bytes>,
+) -> Result<Winner> {
+    let queue = first_of(name);
+    call.authorize(|may| may.read(&queue.key, &queue.range_end)).await?;
+    if lease == 0 {
+        let request = pb::LeaseGrantRequest { ttl: DEFAULT_TTL_SECONDS, id: 0 };
+        lease = Box::pin(lease::grant(call, request)).await?.id;
+    }
+    let sign = if lease < 0 { "-" } else { "" };
+    let key = [&queue.key, format!("{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into();
+    let (contender, joined_revision) =
+        join(call, Contender { key, create_revision: 0, lease }, value).await?;
+    let mut waiting = Waiting(Some((call.handle(), &contender)));
+    let won = wait(call, &contender, &queue).await;
+    // After `UNAVAILABLE` the client repeats the call at another member. It keeps its place, and a
+    // late delete could remove a lock that it holds by then.
+    if won.as_ref().err().is_none_or(|error| error.code == GrpcCode::Unavailable) {
+        waiting.0 = None;
+    }
+    drop(waiting);
+    Ok(Winner { contender, joined_revision, won_revision: won? })
+}
+
+/// Creates the key of a contender unless it exists. Also returns the revision of that step.
+async fn join(
+    call: &mut Call,
+    mut contender: Contender,
+    value: Option<Bytes>,
+) -> Result<(Contender, i64)> {
+    let failure = vec![pb::RequestOp { request: Some(Request::RequestRange(contender.get())) }];
+    let create = pb::TxnRequest { failure, ..contender.put(value.clone().unwrap_or_default()) };
+    let mut done = kv::txn(call, create).await?;
+    let revision = done.header.unwrap_or_default().revision;
+    contender.create_revision = revision;
+    if let Some(Response::ResponseRange(found)) = done.responses.pop().and_then(|op| op.response)
+        && let Some(existing) = found.kvs.first()
+    {
+        let existing = view(&existing.0);
+        contender.create_revision = existing.create_revision;
+        if let Some(value) = value.filter(|value| value != existing.value) {
+            kv::txn(call, contender.put(value)).await?;
+        }
+    }
+    Ok((contender, revision))
+}
+
+/// Waits until all older keys are deleted. Local reads suffice to find them: this member has
+/// applied the contender's own entry, and no older key can appear later.
+async fn wait(call: &Call, contender: &Contender, queue: &pb::RangeRequest) -> Result<i64> {
+    let handle = call.handle();
+    let last_two = pb::RangeRequest {
+        max_create_revision: contender.create_revision,
+        sort_order: SortOrder::Descend.into(),
+        limit: 2,
+        ..queue.clone()
+    };
+    loop {
+        let (found, revision) = handle.range(&last_two).await?;
+        let keys = || found.kvs.iter().map(|pair| view(pair).key);
+        if !keys().any(|key| key == contender.key) {
+            return Err(EtcdError::SessionExpired.into());
+        }
+        if found.kvs.len() == 1 {
+            call.still_may(|may| may.read(&queue.key, &queue.range_end))?;
+            return Ok(revision);
+        }
+        let stream = handle.watch_stream();
+        for key in keys() {
+            let spec = watch_spec(KeyRange::One(Bytes::copy_from_slice(key)));
+            stream.create(0, WatchSpec { no_put: true, ..spec }, revision + 1);
+        }
+        tokio::select! {
+            events = next_events(&stream) => drop(events?),
+            error = Box::pin(interrupted(handle.clone(), call.caller.needs_leader, None)) => {
+                return Err(error);
+            }
+        }
+        // A member that lags could otherwise hand out a lock whose lease has already ended.
+        while let Err(error) = handle.linearize().await {
+            if error != EtcdError::LeaderChanged {
+                return Err(error.into());
+            }
+        }
+    }
+}
+
+/// Deletes the key of a contender whose call ends before it has won.
+struct Waiting<'a>(Option<(&'a Handle, &'a Contender)>);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        let Some((handle, contender)) = self.0 else { return };
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+        let (handle, txn) = (handle.clone(), Some(contender.delete()));
+        // The member deletes the key in its own name, because the client's token may have expired.
+        // If that fails, the key stays until its lease ends.
+        runtime.spawn(async move {
+            drop(handle.propose(pb::InternalRaftRequest { txn, ..Default::default() }).await);
+        });
+    }
+}
+
+pub(super) fn watch_spec(range: KeyRange) -> WatchSpec {
+    WatchSpec { range, no_put: false, no_delete: false, prev_kv: false, progress_notify: false }
+}
+
+/// Waits for events. Returns `None` if a compaction has removed some of them.
+pub(super) async fn next_events(stream: &WatchStream) -> Result<Option<Vec<mvcc::Event>>> {
+    let mut all = Vec::new();
+    while all.is_empty() {
+        for item in stream.next().await.0 {
+            match item {
+                WatchItem::Events { events, .. } => all.extend(events),
+                WatchItem::Compacted { .. } => return Ok(None),
+                WatchItem::Refused { .. } => return Err(EtcdError::RequestTooManyRequests.into()),
+                WatchItem::Created { .. }
+                | WatchItem::Canceled { .. }
+                | WatchItem::Progress { .. } => {}
+            }
+        }
+    }
+    Ok(Some(all))
+}
+
+/// Returns the fields of a pair from the store, which has checked its encoding.
+pub(super) fn view(pair: &Pair) -> KvView<'_> {
+    KvView::parse(pair).unwrap_or_default()
+}
+
+/// Gives an error the code `UNKNOWN`, which etcd sends for all errors of locks and elections.
+/// `UNAVAILABLE` stays, so that clients try another member.
+pub(super) fn without_code(error: Error) -> Error {
+    match error.code {
+        GrpcCode::Unavailable => error,
+        _ => Error { code: GrpcCode::Unknown, ..error },
+    }
+}

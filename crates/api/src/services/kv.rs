@@ -1,0 +1,90 @@
+//! The service KV.
+
+use apply::Response as Applied;
+use proto::etcdserverpb as pb;
+use types::EtcdError;
+
+use crate::call::Call;
+use crate::error::Result;
+use crate::reply;
+
+pub(crate) async fn range(call: &mut Call, request: pb::RangeRequest) -> Result<pb::RangeResponse> {
+    if !request.serializable && call.handle().is_learner() {
+        return Err(EtcdError::NotSupportedForLearner.into());
+    }
+    prepare_read(call, &request).await?;
+    let (found, revision) = call.handle().range(&request).await?;
+    call.reauthorize(|may| may.read(&request.key, &request.range_end))?;
+    Ok(reply::range(call.header(revision), found))
+}
+
+/// Checks a range request, and waits until this member may answer it. The caller must call
+/// [`Call::reauthorize`] once the revision of the answer is fixed.
+pub(super) async fn prepare_read(call: &mut Call, request: &pb::RangeRequest) -> Result<()> {
+    mvcc::check_range(request)?;
+    if !request.serializable {
+        call.handle().linearize().await?;
+    }
+    Ok(call.authorize(|may| may.read(&request.key, &request.range_end)).await?)
+}
+
+pub(crate) async fn put(call: &mut Call, request: pb::PutRequest) -> Result<pb::PutResponse> {
+    mvcc::check_put(&request)?;
+    call.authorize(|may| may.put(&request)).await?;
+    call.handle().check_space(apply::put_cost(&request)).await?;
+    let done = call.propose(|entry| entry.put = Some(request)).await?;
+    match (call.header_of(&done), done.response) {
+        (header, Applied::Put(put)) => Ok(reply::put(header, put)),
+        (_, other) => Err(reply::mismatch(&other)),
+    }
+}
+
+pub(crate) async fn delete_range(
+    call: &mut Call,
+    request: pb::DeleteRangeRequest,
+) -> Result<pb::DeleteRangeResponse> {
+    mvcc::check_delete(&request)?;
+    call.authorize(|may| may.delete(&request)).await?;
+    let done = call.propose(|entry| entry.delete_range = Some(request)).await?;
+    match (call.header_of(&done), done.response) {
+        (header, Applied::DeleteRange(deleted)) => Ok(reply::delete(header, deleted)),
+        (_, other) => Err(reply::mismatch(&other)),
+    }
+}
+
+pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::TxnResponse> {
+    mvcc::check_txn(&request, call.api.options.max_txn_ops)?;
+    if mvcc::is_read_only(&request) {
+        return read_txn(call, &request).await;
+    }
+    call.authorize(|may| may.txn(&request)).await?;
+    call.handle().check_txn_space(&request).await?;
+    let done = call.propose(|entry| entry.txn = Some(request)).await?;
+    match (call.header_of(&done), done.response) {
+        (header, Applied::Txn(txn)) => Ok(reply::txn(header, txn)),
+        (_, other) => Err(reply::mismatch(&other)),
+    }
+}
+
+/// Answers a read-only transaction without writing a log entry. If all ranges in the transaction
+/// are serializable, no quorum is asked either.
+async fn read_txn(call: &mut Call, request: &pb::TxnRequest) -> Result<pb::TxnResponse> {
+    if !mvcc::is_serializable(request) {
+        call.handle().linearize().await?;
+    }
+    call.authorize(|may| may.txn(request)).await?;
+    let done = call.handle().read_txn(request).await?;
+    call.reauthorize(|may| may.txn(request))?;
+    Ok(reply::txn(call.header(done.revision), done))
+}
+
+pub(crate) async fn compact(
+    call: &mut Call,
+    request: pb::CompactionRequest,
+) -> Result<pb::CompactionResponse> {
+    let done = call.propose(|entry| entry.compaction = Some(request)).await?;
+    if request.physical {
+        call.handle().wait_compacted(request.revision).await?;
+    }
+    Ok(pb::CompactionResponse { header: Some(call.header_of(&done)) })
+}

@@ -1,0 +1,93 @@
+//! The method `Authenticate`: verifies a password and issues a token.
+
+use std::sync::Arc;
+
+use apply::Response as Applied;
+use bytes::Bytes;
+use node::Release;
+use proto::etcdserverpb as pb;
+use rand::SeedableRng as _;
+use rand::distr::{Alphabetic, SampleString as _};
+use rand::rngs::StdRng;
+use types::EtcdError;
+
+use crate::call::Call;
+use crate::error::Result;
+use crate::reply;
+use crate::tokens::TokenIssuer;
+
+/// Number of random letters in a simple token.
+const SECRET_LETTERS: usize = 16;
+/// From this release on, a simple token ends with the index before that of its log entry.
+const PREVIOUS_INDEX_FROM: [u16; 3] = [3, 5, 3];
+
+/// The stored hash that a password has matched, and the auth revision at which it was read.
+pub(crate) struct Verified {
+    hash: Bytes,
+    pub(crate) revision: u64,
+}
+
+pub(crate) async fn authenticate(
+    call: &mut Call,
+    request: pb::AuthenticateRequest,
+) -> Result<pb::AuthenticateResponse> {
+    let pb::AuthenticateRequest { name, password } = request;
+    call.handle().linearize().await?;
+    loop {
+        let verified = verify_password(call, &name, password.as_bytes()).await?;
+        let token = match &call.api.options.tokens {
+            TokenIssuer::None => return Err(EtcdError::AuthFailed.into()),
+            TokenIssuer::Simple => issue_simple(call, &name).await?,
+            TokenIssuer::Jwt(issuer) => Arc::clone(issuer).issue(&name, verified.revision).await?,
+        };
+        // If the password has changed meanwhile, nobody learns this token.
+        if stored_hash(call, &name)?.hash == verified.hash {
+            return Ok(pb::AuthenticateResponse { header: Some(call.current_header()), token });
+        }
+    }
+}
+
+/// Compares a password with the hash that this member has for the user.
+pub(crate) async fn verify_password(call: &Call, name: &str, password: &[u8]) -> Result<Verified> {
+    let stored = match stored_hash(call, name) {
+        Err(EtcdError::AuthFailed) => None,
+        stored => Some(stored?),
+    };
+    let hash = stored.as_ref().map(|stored| String::from_utf8_lossy(&stored.hash).into_owned());
+    let client = call.caller.address.map(|address| address.ip());
+    let is_right = call.api.passwords.check(client, name, hash, password.to_vec()).await;
+    if !is_right.map_err(EtcdError::from)? {
+        tracing::warn!(user = format!("{name:.256}"), "wrong password, or no such user");
+        return Err(EtcdError::AuthFailed.into());
+    }
+    Ok(stored.ok_or(EtcdError::AuthFailed)?)
+}
+
+fn stored_hash(call: &Call, name: &str) -> std::result::Result<Verified, EtcdError> {
+    call.handle().with_machine(|machine| {
+        let store = machine.auth();
+        Ok(Verified { hash: store.password_hash(name)?, revision: store.revision() })
+    })
+}
+
+/// Makes a new token known to all members through the log.
+async fn issue_simple(call: &mut Call, name: &str) -> Result<String> {
+    let secret = random_secret();
+    let login = pb::InternalAuthenticateRequest {
+        name: name.to_owned(),
+        password: String::new(),
+        simple_token: secret.clone(),
+    };
+    let done = call.propose(|entry| entry.authenticate = Some(login)).await?;
+    let Applied::LoggedIn(index) = done.response else {
+        return Err(reply::mismatch(&done.response));
+    };
+    let peers = call.handle().peer_releases().await;
+    let is_previous =
+        peers.iter().any(|peer| matches!(peer, Release::Go(it) if *it >= PREVIOUS_INDEX_FROM));
+    Ok(format!("{secret}.{}", index.0 - u64::from(is_previous)))
+}
+
+pub(super) fn random_secret() -> String {
+    Alphabetic.sample_string(&mut StdRng::from_os_rng(), SECRET_LETTERS)
+}

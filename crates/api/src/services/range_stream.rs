@@ -1,0 +1,162 @@
+//! The method `RangeStream`: sends the key-value pairs of a range in chunks.
+//!
+//! Owns:       the number of key-value pairs in the next chunk.
+//! Uses:       `node::RangeStream`.
+//! Never:      keeps more than one chunk of an unsorted range in memory; sends a chunk that exceeds
+//!             the wanted size by more than one pair.
+//! Invariants: all chunks are read at the same revision; only the last chunk has a header.
+//! Source:     api-v3.md 2.2.
+
+use futures_util::{StreamExt as _, stream};
+use node::RangeStream;
+use prost::Message as _;
+use proto::StoredKeyValue;
+use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
+use types::error::GrpcCode;
+use types::grpc_text;
+
+use super::kv;
+use crate::call::Call;
+use crate::error::{Error, Result};
+use crate::messages::Stream;
+
+/// Number of key-value pairs in the first chunk.
+const FIRST_CHUNK_PAIRS: usize = 10;
+
+pub(crate) async fn open(
+    mut call: Call,
+    request: RangeRequest,
+) -> Result<Stream<RangeStreamResponse>> {
+    mvcc::check_range(&request)?;
+    check(&request)?;
+    let wanted_bytes =
+        usize::try_from(call.handle().options().max_request_bytes).unwrap_or(usize::MAX);
+    if request.sort_target() != SortTarget::Key {
+        // Sorting needs all pairs at once. Current pairs are shared with the store, not copied.
+        let chunks = split(kv::range(&mut call, request).await?, wanted_bytes);
+        return Ok(stream::iter(chunks).map(|chunk| Ok(message(chunk))).boxed());
+    }
+    kv::prepare_read(&mut call, &request).await?;
+    let range = call.handle().range_stream(&request)?;
+    call.reauthorize(|may| may.read(&request.key, &request.range_end))?;
+    let chunks = Chunks { call, range, pairs: FIRST_CHUNK_PAIRS, wanted_bytes };
+    Ok(stream::try_unfold(chunks, Chunks::next).boxed())
+}
+
+/// Refuses the Range requests that etcd does not answer in chunks. Sort order `NONE` is accepted
+/// with any sort target.
+fn check(request: &RangeRequest) -> Result<()> {
+    let by_key = request.sort_target == SortTarget::Key as i32;
+    let natural = request.sort_order == SortOrder::None as i32
+        || (by_key && request.sort_order == SortOrder::Ascend as i32);
+    if !natural {
+        return Err(Error::new(GrpcCode::Unimplemented, grpc_text::RANGE_STREAM_SORT));
+    }
+    let bounds = [
+        request.min_mod_revision,
+        request.max_mod_revision,
+        request.min_create_revision,
+        request.max_create_revision,
+    ];
+    if bounds.iter().any(|bound| *bound != 0) {
+        return Err(Error::new(GrpcCode::Unimplemented, grpc_text::RANGE_STREAM_FILTERS));
+    }
+    Ok(())
+}
+
+/// Returns how many key-value pairs the next chunk should have, after a request for `asked` pairs
+/// returned `got` pairs with `bytes` bytes. The number doubles while chunks are small. Then it
+/// stays at the number of pairs that fit into a chunk.
+fn next_pairs(asked: usize, got: usize, bytes: usize, wanted_bytes: usize) -> usize {
+    if bytes < wanted_bytes / 2 { asked.saturating_mul(2) } else { got.max(1) }
+}
+
+/// A range in key order that is being sent.
+struct Chunks {
+    call: Call,
+    range: RangeStream,
+    pairs: usize,
+    wanted_bytes: usize,
+}
+
+impl Chunks {
+    async fn next(mut self) -> Result<Option<(RangeStreamResponse, Self)>> {
+        let Some(chunk) = self.range.next(self.pairs, self.wanted_bytes).await? else {
+            return Ok(None);
+        };
+        let kvs = chunk.kvs.into_iter().map(StoredKeyValue).collect();
+        let mut response = RangeResponse { kvs, ..RangeResponse::default() };
+        let (got, bytes) = (response.kvs.len(), response.encoded_len());
+        self.pairs = next_pairs(self.pairs, got, bytes, self.wanted_bytes);
+        if let Some(summary) = chunk.summary {
+            response.header = Some(self.call.header(summary.revision));
+            (response.more, response.count) = (summary.more, summary.count);
+        }
+        Ok(Some((message(response), self)))
+    }
+}
+
+/// Splits a complete response into chunks.
+fn split(whole: RangeResponse, wanted_bytes: usize) -> Vec<RangeResponse> {
+    let (mut chunks, mut kvs, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for pair in whole.kvs {
+        if bytes > wanted_bytes {
+            chunks.push(RangeResponse { kvs: std::mem::take(&mut kvs), ..Default::default() });
+            bytes = 0;
+        }
+        bytes += pair.encoded_len();
+        kvs.push(pair);
+    }
+    chunks.push(RangeResponse { kvs, ..whole });
+    chunks
+}
+
+fn message(chunk: RangeResponse) -> RangeStreamResponse {
+    RangeStreamResponse { range_response: Some(chunk) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sorts_and_filters_are_refused() {
+        let plain = RangeRequest::default();
+        assert!(check(&plain).is_ok());
+        let ascending = RangeRequest { sort_order: SortOrder::Ascend.into(), ..plain.clone() };
+        assert!(check(&ascending).is_ok());
+        assert!(
+            check(&RangeRequest { sort_target: SortTarget::Mod.into(), ..plain.clone() }).is_ok()
+        );
+        for request in [
+            RangeRequest { sort_order: SortOrder::Descend.into(), ..plain.clone() },
+            RangeRequest { sort_target: SortTarget::Mod.into(), ..ascending },
+        ] {
+            let error = check(&request).unwrap_err();
+            assert_eq!(error.message, "RangeStream does not support custom sort orders");
+            assert_eq!(error.code, GrpcCode::Unimplemented);
+        }
+        for request in [
+            RangeRequest { min_mod_revision: 1, ..plain.clone() },
+            RangeRequest { max_create_revision: -1, ..plain.clone() },
+        ] {
+            let error = check(&request).unwrap_err();
+            assert_eq!(error.message, "RangeStream does not support revision filters");
+        }
+    }
+
+    #[test]
+    fn chunks_approach_the_wanted_size() {
+        for (asked, got, bytes, next) in [
+            (10, 10, 40, 20),
+            (10, 10, 49, 20),
+            (10, 10, 50, 10),
+            (10, 7, 101, 7),
+            (10, 1, 999, 1),
+            (10, 0, 0, 20),
+        ] {
+            assert_eq!(next_pairs(asked, got, bytes, 100), next, "{bytes}");
+        }
+    }
+}

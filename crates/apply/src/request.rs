@@ -1,0 +1,105 @@
+//! The v3 request in a log entry.
+
+use auth::{Authorizer, Change};
+use proto::etcdserverpb as pb;
+use proto::membershippb;
+use types::{EtcdError, LeaseId};
+
+use crate::kind::RequestKind;
+
+/// The one request among the many optional fields of an `InternalRaftRequest`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Request<'a> {
+    Range(&'a pb::RangeRequest),
+    Put(&'a pb::PutRequest),
+    DeleteRange(&'a pb::DeleteRangeRequest),
+    Txn(&'a pb::TxnRequest),
+    Compaction(&'a pb::CompactionRequest),
+    LeaseGrant(&'a pb::LeaseGrantRequest),
+    LeaseRevoke(&'a pb::LeaseRevokeRequest),
+    LeaseCheckpoint(&'a pb::LeaseCheckpointRequest),
+    Alarm(&'a pb::AlarmRequest),
+    Authenticate(&'a pb::InternalAuthenticateRequest),
+    Auth(Change<'a>),
+    Cluster(ClusterRequest<'a>),
+    /// A read that a Go member sent through the log. Only that member needs the result.
+    NoEffect,
+    Unknown,
+}
+
+/// A request about members or versions. Unlike other requests, it is also applied during a replay.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ClusterRequest<'a> {
+    Version(&'a membershippb::ClusterVersionSetRequest),
+    Attributes(&'a membershippb::ClusterMemberAttrSetRequest),
+    Downgrade(&'a membershippb::DowngradeInfoSetRequest),
+}
+
+impl<'a> Request<'a> {
+    /// Returns the request of an entry, and its kind for the metrics.
+    pub(crate) fn of(entry: &'a pb::InternalRaftRequest) -> (Self, RequestKind) {
+        macro_rules! first_field {
+            ($($field:ident($it:pat) as $kind:ident => $request:expr,)*) => {
+                match entry {
+                    $(pb::InternalRaftRequest { $field: Some($it), .. } => {
+                        ($request, RequestKind::$kind)
+                    })*
+                    _ => (Self::Unknown, RequestKind::Other),
+                }
+            };
+        }
+        first_field! {
+            cluster_version_set(it) as ClusterVersionSet => Self::Cluster(ClusterRequest::Version(it)),
+            cluster_member_attr_set(it) as ClusterMemberAttrSet => Self::Cluster(ClusterRequest::Attributes(it)),
+            downgrade_info_set(it) as DowngradeInfoSet => Self::Cluster(ClusterRequest::Downgrade(it)),
+            range(it) as Range => Self::Range(it),
+            put(it) as Put => Self::Put(it),
+            delete_range(it) as DeleteRange => Self::DeleteRange(it),
+            txn(it) as Txn => Self::Txn(it),
+            compaction(it) as Compaction => Self::Compaction(it),
+            lease_grant(it) as LeaseGrant => Self::LeaseGrant(it),
+            lease_revoke(it) as LeaseRevoke => Self::LeaseRevoke(it),
+            lease_checkpoint(it) as LeaseCheckpoint => Self::LeaseCheckpoint(it),
+            alarm(it) as Alarm => Self::Alarm(it),
+            authenticate(it) as Authenticate => Self::Authenticate(it),
+            auth_enable(_) as AuthEnable => Self::Auth(Change::AuthEnable),
+            auth_disable(_) as AuthDisable => Self::Auth(Change::AuthDisable),
+            auth_user_add(it) as AuthUserAdd => Self::Auth(Change::UserAdd(it)),
+            auth_user_delete(it) as AuthUserDelete => Self::Auth(Change::UserDelete(it)),
+            auth_user_change_password(it) as AuthUserChangePassword => Self::Auth(Change::UserChangePassword(it)),
+            auth_user_grant_role(it) as AuthUserGrantRole => Self::Auth(Change::UserGrantRole(it)),
+            auth_user_revoke_role(it) as AuthUserRevokeRole => Self::Auth(Change::UserRevokeRole(it)),
+            auth_role_add(it) as AuthRoleAdd => Self::Auth(Change::RoleAdd(it)),
+            auth_role_grant_permission(it) as AuthRoleGrantPermission => Self::Auth(Change::RoleGrantPermission(it)),
+            auth_role_revoke_permission(it) as AuthRoleRevokePermission => Self::Auth(Change::RoleRevokePermission(it)),
+            auth_role_delete(it) as AuthRoleDelete => Self::Auth(Change::RoleDelete(it)),
+            auth_status(_) as AuthStatus => Self::NoEffect,
+            auth_user_get(_) as AuthUserGet => Self::NoEffect,
+            auth_role_get(_) as AuthRoleGet => Self::NoEffect,
+            auth_user_list(_) as AuthUserList => Self::NoEffect,
+            auth_role_list(_) as AuthRoleList => Self::NoEffect,
+            downgrade_version_test(_) as Other => Self::NoEffect,
+        }
+    }
+
+    /// Checks the permissions that Go members check after the log too. For the other requests,
+    /// only the proposing member checks permissions.
+    pub(crate) fn authorize(self, may: &Authorizer<'_>) -> Result<(), EtcdError> {
+        match self {
+            Self::Range(range) => may.read(&range.key, &range.range_end),
+            Self::Put(put) => may.put(put),
+            Self::DeleteRange(delete) => may.delete(delete),
+            Self::Txn(txn) => may.txn(txn),
+            Self::LeaseRevoke(revoke) => may.write_lease(LeaseId(revoke.id)),
+            Self::Auth(_) => may.root(),
+            Self::Compaction(_)
+            | Self::LeaseGrant(_)
+            | Self::LeaseCheckpoint(_)
+            | Self::Alarm(_)
+            | Self::Authenticate(_)
+            | Self::Cluster(_)
+            | Self::NoEffect
+            | Self::Unknown => Ok(()),
+        }
+    }
+}

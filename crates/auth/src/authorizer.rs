@@ -1,0 +1,132 @@
+//! Decides what a user may do (api-v3.md 5.4 and 5.5).
+
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest};
+use types::{EtcdError, LeaseId};
+
+use crate::key_set::KeySet;
+use crate::store::{Account, ROOT, Store};
+
+/// Who makes a request. The default is a client that has not logged in.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Identity<'a> {
+    /// Name of the user.
+    pub name: &'a str,
+    /// The auth revision at which the user's credentials were valid.
+    pub revision: u64,
+}
+
+/// Checks the requests of one user. While auth is off, it permits everything.
+///
+/// A check fails with `UserEmpty` if nobody has logged in, with `AuthOldRevision` if it concerns
+/// keys and the identity is older than the last change of users or roles, and otherwise with
+/// `PermissionDenied`.
+pub struct Authorizer<'a> {
+    store: &'a Store,
+    leases: &'a lease::Table,
+    identity: Identity<'a>,
+    account: Option<&'a Account>,
+}
+
+type Verdict = Result<(), EtcdError>;
+
+#[expect(clippy::missing_errors_doc, reason = "the type lists the errors of all checks")]
+impl<'a> Authorizer<'a> {
+    /// Creates the authorizer for one user.
+    #[must_use]
+    pub fn new(store: &'a Store, leases: &'a lease::Table, identity: Identity<'a>) -> Self {
+        Self { store, leases, identity, account: store.users.get(identity.name.as_bytes()) }
+    }
+
+    /// Requires that the client has identified itself. As in etcd, the name in a certificate
+    /// counts even if there is no such user.
+    pub fn login(&self) -> Verdict {
+        let is_missing = self.store.is_enabled && self.identity.name.is_empty();
+        if is_missing { Err(EtcdError::UserEmpty) } else { Ok(()) }
+    }
+
+    /// Requires the role `root`. Fails with `UserNotFound` if the user does not exist.
+    pub fn root(&self) -> Verdict {
+        self.role(ROOT)
+    }
+
+    /// Requires this role or the role `root`.
+    pub fn role(&self, role: &str) -> Verdict {
+        if !self.store.is_enabled {
+            return Ok(());
+        }
+        self.login()?;
+        let account = self.account.ok_or(EtcdError::UserNotFound)?;
+        permit_if(account.has_role(ROOT) || account.has_role(role))
+    }
+
+    /// Requires that the client is this user or has the role `root`.
+    pub fn user(&self, name: &str) -> Verdict {
+        if self.identity.name == name { self.login() } else { self.root() }
+    }
+
+    /// Requires the permission to read a range.
+    pub fn read(&self, key: &[u8], range_end: &[u8]) -> Verdict {
+        self.keys(|account| &account.readable, key, range_end)
+    }
+
+    /// Checks a put.
+    pub fn put(&self, put: &PutRequest) -> Verdict {
+        self.write(&put.key, &[])?;
+        // Otherwise the new key would prevent the owner of the lease from revoking it.
+        self.write_lease(LeaseId(put.lease))?;
+        if put.prev_kv { self.read(&put.key, &[]) } else { Ok(()) }
+    }
+
+    /// Checks a delete.
+    pub fn delete(&self, delete: &DeleteRangeRequest) -> Verdict {
+        self.write(&delete.key, &delete.range_end)?;
+        if delete.prev_kv { self.read(&delete.key, &delete.range_end) } else { Ok(()) }
+    }
+
+    /// Checks the compares and both branches of a transaction, at every depth.
+    pub fn txn(&self, txn: &TxnRequest) -> Verdict {
+        txn.compare.iter().try_for_each(|compare| self.read(&compare.key, &compare.range_end))?;
+        txn.success.iter().chain(&txn.failure).try_for_each(|op| match &op.request {
+            Some(Request::RequestRange(range)) => self.read(&range.key, &range.range_end),
+            Some(Request::RequestPut(put)) => self.put(put),
+            Some(Request::RequestDeleteRange(delete)) => self.delete(delete),
+            Some(Request::RequestTxn(nested)) => self.txn(nested),
+            None => Ok(()),
+        })
+    }
+
+    /// Requires the permission to write all keys of a lease.
+    pub fn write_lease(&self, id: LeaseId) -> Verdict {
+        let Some(lease) = self.leases.get(id) else { return Ok(()) };
+        self.root().or_else(|_| lease.keys().try_for_each(|key| self.write(key, &[])))
+    }
+
+    /// Requires the permission to read the keys of all leases.
+    pub fn read_leases(&self) -> Verdict {
+        let mut keys = self.leases.iter().flat_map(|(_, lease)| lease.keys());
+        self.root().or_else(|_| keys.try_for_each(|key| self.read(key, &[])))
+    }
+
+    fn write(&self, key: &[u8], range_end: &[u8]) -> Verdict {
+        self.keys(|account| &account.writable, key, range_end)
+    }
+
+    fn keys(&self, granted: fn(&Account) -> &KeySet, key: &[u8], range_end: &[u8]) -> Verdict {
+        if !self.store.is_enabled {
+            return Ok(());
+        }
+        if self.identity.revision == 0 {
+            return Err(EtcdError::UserEmpty);
+        }
+        if self.identity.revision < self.store.revision {
+            return Err(EtcdError::AuthOldRevision);
+        }
+        let account = self.account.ok_or(EtcdError::PermissionDenied)?;
+        permit_if(account.has_role(ROOT) || granted(account).covers(key, range_end))
+    }
+}
+
+fn permit_if(is_permitted: bool) -> Verdict {
+    if is_permitted { Ok(()) } else { Err(EtcdError::PermissionDenied) }
+}

@@ -1,0 +1,191 @@
+//! The rules for changing users and roles, and for switching auth on and off.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use proto::authpb::{Permission, Role, User};
+use proto::etcdserverpb as pb;
+use types::{Bucket, EtcdError, Op};
+
+use crate::store::{ROOT, Store};
+
+/// The bcrypt cost for clear passwords in the log. It is a constant, so that all members store the
+/// same hash.
+const CLEAR_PASSWORD_COST: u32 = 10;
+/// Maximum length of a name of a user or role, because the name is the key of a database row.
+const NAME_MAX_BYTES: usize = 32_768;
+
+/// A request that changes the [`Store`].
+#[derive(Clone, Copy, Debug)]
+#[expect(missing_docs, reason = "the names are those of the RPCs")]
+pub enum Change<'a> {
+    AuthEnable,
+    AuthDisable,
+    UserAdd(&'a pb::AuthUserAddRequest),
+    UserDelete(&'a pb::AuthUserDeleteRequest),
+    UserChangePassword(&'a pb::AuthUserChangePasswordRequest),
+    UserGrantRole(&'a pb::AuthUserGrantRoleRequest),
+    UserRevokeRole(&'a pb::AuthUserRevokeRoleRequest),
+    RoleAdd(&'a pb::AuthRoleAddRequest),
+    RoleDelete(&'a pb::AuthRoleDeleteRequest),
+    RoleGrantPermission(&'a pb::AuthRoleGrantPermissionRequest),
+    RoleRevokePermission(&'a pb::AuthRoleRevokePermissionRequest),
+}
+
+type Rows = Result<Vec<Op>, EtcdError>;
+
+impl Store {
+    /// Makes a change and returns the changed rows. `salt` is used if the change has a clear
+    /// password, as etcd 3.4 writes it; it must be unique to the log entry.
+    ///
+    /// # Errors
+    /// Those of api-v3.md 5.1 and 5.2.
+    pub fn change(&mut self, change: Change<'_>, salt: [u8; 16]) -> Rows {
+        let mut rows = match change {
+            Change::AuthEnable => return self.enable(),
+            Change::AuthDisable if self.is_enabled => vec![self.set_enabled(false)],
+            Change::AuthDisable => Vec::new(),
+            Change::UserAdd(request) => self.add_user(request, salt)?,
+            Change::UserDelete(request) => self.delete_user(&request.name)?,
+            Change::UserChangePassword(request) => {
+                let user = self.user(&request.name)?.clone();
+                self.set_password(user, &request.password, &request.hashed_password, salt)?
+            }
+            Change::UserGrantRole(request) => self.grant_role(&request.user, &request.role)?,
+            Change::UserRevokeRole(request) => self.revoke_role(&request.name, &request.role)?,
+            Change::RoleAdd(request) => self.add_role(&request.name)?,
+            Change::RoleDelete(request) => self.delete_role(&request.role)?,
+            Change::RoleGrantPermission(request) => self.grant_permission(request)?,
+            Change::RoleRevokePermission(request) => self.revoke_permission(request)?,
+        };
+        if !rows.is_empty() {
+            rows.push(self.next_revision());
+        }
+        Ok(rows)
+    }
+
+    fn enable(&mut self) -> Rows {
+        if self.is_enabled {
+            return Ok(Vec::new());
+        }
+        let root = self.users.get(ROOT.as_bytes()).ok_or(EtcdError::RootUserNotExist)?;
+        if !root.has_role(ROOT) {
+            return Err(EtcdError::RootRoleNotExist);
+        }
+        Ok(vec![self.set_enabled(true)])
+    }
+
+    fn add_user(&mut self, request: &pb::AuthUserAddRequest, salt: [u8; 16]) -> Rows {
+        let name = new_name(&request.name, EtcdError::UserEmpty)?;
+        if self.users.contains_key(&name) {
+            return Err(EtcdError::UserAlreadyExist);
+        }
+        let options = Some(request.options.unwrap_or_default());
+        let user = User { name, options, ..User::default() };
+        self.set_password(user, &request.password, &request.hashed_password, salt)
+    }
+
+    fn set_password(&mut self, user: User, clear: &str, hashed: &str, salt: [u8; 16]) -> Rows {
+        let hash = if user.options.is_some_and(|options| options.no_password) {
+            Some(Vec::new())
+        } else if hashed.is_empty() && !clear.is_empty() {
+            let hash = bcrypt::hash_with_salt(clear, CLEAR_PASSWORD_COST, salt).ok();
+            hash.map(|hash| hash.format_for_version(bcrypt::Version::TwoA).into_bytes())
+        } else {
+            STANDARD.decode(hashed).ok()
+        };
+        let password = hash.ok_or(EtcdError::NoPasswordUser)?.into();
+        Ok(vec![self.put_user(User { password, ..user })])
+    }
+
+    fn delete_user(&mut self, name: &str) -> Rows {
+        self.protect_root(&[name])?;
+        let account = self.users.remove(name.as_bytes()).ok_or(EtcdError::UserNotFound)?;
+        Ok(vec![Op::delete(Bucket::AuthUsers, account.user.name)])
+    }
+
+    fn grant_role(&mut self, name: &str, role: &str) -> Rows {
+        let mut user = self.user(name)?.clone();
+        if role != ROOT {
+            self.role(role)?;
+        }
+        let Err(at) = user.roles.binary_search_by(|held| held.as_str().cmp(role)) else {
+            return Ok(Vec::new());
+        };
+        user.roles.insert(at, role.to_owned());
+        Ok(vec![self.put_user(user)])
+    }
+
+    fn revoke_role(&mut self, name: &str, role: &str) -> Rows {
+        self.protect_root(&[name, role])?;
+        let mut user = self.user(name)?.clone();
+        let at = user.roles.iter().position(|held| held == role);
+        user.roles.remove(at.ok_or(EtcdError::RoleNotGranted)?);
+        Ok(vec![self.put_user(user)])
+    }
+
+    fn add_role(&mut self, name: &str) -> Rows {
+        let name = new_name(name, EtcdError::RoleEmpty)?;
+        if self.roles.contains_key(&name) {
+            return Err(EtcdError::RoleAlreadyExist);
+        }
+        Ok(vec![self.put_role(Role { name, key_permission: Vec::new() })])
+    }
+
+    fn delete_role(&mut self, name: &str) -> Rows {
+        self.protect_root(&[name])?;
+        let role = self.roles.remove(name.as_bytes()).ok_or(EtcdError::RoleNotFound)?;
+        let mut rows = vec![Op::delete(Bucket::AuthRoles, role.name)];
+        for mut user in self.holders(name.as_bytes()) {
+            user.roles.retain(|held| held != name);
+            rows.push(self.put_user(user));
+        }
+        Ok(rows)
+    }
+
+    fn grant_permission(&mut self, request: &pb::AuthRoleGrantPermissionRequest) -> Rows {
+        let Permission { perm_type, key, range_end } =
+            request.perm.as_ref().ok_or(EtcdError::PermissionNotGiven)?;
+        if key.is_empty() || !(matches!(**range_end, [] | [0]) || key < range_end) {
+            return Err(EtcdError::InvalidAuthMgmt);
+        }
+        let mut role = self.role(&request.name)?.clone();
+        let granted = &mut role.key_permission;
+        // Go compares only the first permission with this key, and all members must decide alike.
+        let first = granted.iter_mut().find(|granted| granted.key == key);
+        if let Some(same) = first.filter(|first| first.range_end == range_end) {
+            same.perm_type = *perm_type;
+        } else {
+            // Slices would keep the buffer of the log entry in memory.
+            let [key, range_end] = [key, range_end].map(|bytes| Bytes::copy_from_slice(bytes));
+            let at = granted.partition_point(|granted| granted.key <= key);
+            granted.insert(at, Permission { perm_type: *perm_type, key, range_end });
+        }
+        Ok(vec![self.put_role(role)])
+    }
+
+    fn revoke_permission(&mut self, request: &pb::AuthRoleRevokePermissionRequest) -> Rows {
+        let mut role = self.role(&request.role)?.clone();
+        let before = role.key_permission.len();
+        role.key_permission
+            .retain(|granted| granted.key != request.key || granted.range_end != request.range_end);
+        if role.key_permission.len() == before {
+            return Err(EtcdError::PermissionNotGranted);
+        }
+        Ok(vec![self.put_role(role)])
+    }
+
+    /// Refuses a removal while auth is on if all names in the request are `root`.
+    fn protect_root(&self, names: &[&str]) -> Result<(), EtcdError> {
+        let is_protected = self.is_enabled && names.iter().all(|name| *name == ROOT);
+        if is_protected { Err(EtcdError::InvalidAuthMgmt) } else { Ok(()) }
+    }
+}
+
+fn new_name(name: &str, if_empty: EtcdError) -> Result<Bytes, EtcdError> {
+    match name.len() {
+        0 => Err(if_empty),
+        1..=NAME_MAX_BYTES => Ok(Bytes::copy_from_slice(name.as_bytes())),
+        _ => Err(EtcdError::RequestTooLarge),
+    }
+}

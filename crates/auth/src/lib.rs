@@ -1,0 +1,21 @@
+//! Users, roles and permissions of the v3 API.
+//!
+//! Owns:       [`Store`], which is replicated: the rows of the buckets `auth`, `authUsers` and
+//!             `authRoles`. [`Tokens`], which each member keeps in memory.
+//! Uses:       `proto` for rows and requests; `lease` for the keys of a lease.
+//! Never:      I/O, clocks, randomness; verifies a password.
+//! Invariants: the API before the log and `apply` after it ask the same [`Authorizer`]; a change
+//!             that fails changes nothing; rows are those that Go etcd writes.
+//! Source:     api-v3.md 5; disk-formats.md 6; docs/decisions/0045-v3-auth.md.
+
+mod store;
+
+mod authorizer;
+mod change;
+mod key_set;
+mod tokens;
+
+pub use authorizer::{Authorizer, Identity};
+pub use change::Change;
+pub use store::{BUCKETS, ROOT, Store};
+pub use tokens::Tokens;

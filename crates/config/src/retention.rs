@@ -1,0 +1,54 @@
+//! Reads the flags for automatic compaction (server-config.md 6).
+
+use std::time::Duration;
+
+use duties::Retention;
+
+use crate::duration::parse_nanos;
+
+/// Returns how much history is kept, or `None` for all of it.
+pub(crate) fn parse(mode: &str, amount: &str) -> Result<Option<Retention>, String> {
+    let is_periodic = match mode {
+        "periodic" | "" => true,
+        "revision" => false,
+        _ => return Err(format!("unknown auto-compaction-mode {mode:?}")),
+    };
+    // As in etcd, a duration in the mode `revision` counts as its number of nanoseconds.
+    let number = match amount.parse::<i64>() {
+        Ok(hours) if is_periodic => Some(hours.saturating_mul(3_600_000_000_000)),
+        Ok(revisions) => Some(revisions),
+        Err(_) if amount.is_empty() => Some(0),
+        Err(_) => parse_nanos(amount),
+    };
+    match number {
+        Some(0) => Ok(None),
+        Some(nanos @ 1..) if is_periodic => {
+            Ok(Some(Retention::Period(Duration::from_nanos(nanos.unsigned_abs()))))
+        }
+        Some(revisions @ 1..) => Ok(Some(Retention::Revisions(revisions))),
+        _ => Err(format!("error parsing CompactionRetention: time: invalid duration {amount:?}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_depend_on_the_mode() {
+        let period = |seconds| Some(Retention::Period(Duration::from_secs(seconds)));
+        for (mode, amount, expected) in [
+            ("periodic", "2", period(7200)),
+            ("periodic", "90s", period(90)),
+            ("periodic", "0s", None),
+            ("periodic", "", None),
+            ("revision", "1000", Some(Retention::Revisions(1000))),
+            ("revision", "0", None),
+        ] {
+            assert_eq!(parse(mode, amount), Ok(expected), "{mode} {amount}");
+        }
+        for (mode, amount) in [("daily", "1"), ("periodic", "1d"), ("revision", "-1")] {
+            assert!(parse(mode, amount).is_err(), "{mode} {amount}");
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Decides when the history of keys is compacted automatically, and up to which revision.
+//!
+//! Source:     server-config.md 6.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// The longest time between two compactions with [`Retention::Period`].
+const PERIOD_INTERVAL_MAX: Duration = Duration::from_secs(3600);
+/// The time between two compactions with [`Retention::Revisions`].
+const REVISIONS_INTERVAL: Duration = Duration::from_secs(300);
+/// How often the revision is recorded between two compactions with [`Retention::Period`].
+const SAMPLES_PER_INTERVAL: u32 = 10;
+
+/// How much history is kept: `--auto-compaction-mode` and `--auto-compaction-retention`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retention {
+    /// The revisions of at least this much time.
+    Period(Duration),
+    /// At least this many revisions.
+    Revisions(i64),
+}
+
+/// The schedule of automatic compactions. Every member keeps one, so that a new leader continues
+/// without delay. Times are counted from the start of the member.
+#[derive(Clone, Debug)]
+pub struct AutoCompaction {
+    retention: Retention,
+    /// Times and the revisions at these times, back to the start of the period.
+    samples: VecDeque<(Duration, i64)>,
+    compacted_at: Duration,
+}
+
+impl AutoCompaction {
+    /// Creates the schedule.
+    #[must_use]
+    pub fn new(retention: Retention) -> Self {
+        Self { retention, samples: VecDeque::new(), compacted_at: Duration::ZERO }
+    }
+
+    /// Records the current revision. Returns the revision to compact to if a compaction is due; it
+    /// stays due until [`AutoCompaction::compacted`] is called.
+    pub fn due(&mut self, now: Duration, revision: i64) -> Option<i64> {
+        let (interval, target) = match self.retention {
+            Retention::Revisions(kept) => (REVISIONS_INTERVAL, revision.saturating_sub(kept)),
+            Retention::Period(period) => {
+                let interval = period.min(PERIOD_INTERVAL_MAX);
+                let pause = interval / SAMPLES_PER_INTERVAL;
+                if self.samples.back().is_none_or(|(at, _)| now >= *at + pause) {
+                    self.samples.push_back((now, revision));
+                }
+                (interval, self.revision_at(now.checked_sub(period)?)?)
+            }
+        };
+        (target > 0 && now >= self.compacted_at + interval).then_some(target)
+    }
+
+    /// Records a compaction.
+    pub fn compacted(&mut self, now: Duration) {
+        self.compacted_at = now;
+    }
+
+    /// Returns the last revision that was recorded up to `time`, and forgets earlier ones.
+    fn revision_at(&mut self, time: Duration) -> Option<i64> {
+        let last = self.samples.partition_point(|(at, _)| *at <= time).checked_sub(1)?;
+        self.samples.drain(..last);
+        self.samples.front().map(|(_, revision)| *revision)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The store gets one revision per minute. Each row has the minutes and revisions of the first
+    /// three compactions.
+    #[test]
+    fn schedules() {
+        let minutes = |count: i64| Duration::from_secs(count.unsigned_abs() * 60);
+        for (retention, expected) in [
+            (Retention::Period(minutes(10)), [(10, 1), (20, 11), (30, 21)]),
+            (Retention::Period(minutes(180)), [(180, 1), (240, 61), (300, 121)]),
+            (Retention::Revisions(2), [(5, 4), (10, 9), (15, 14)]),
+            (Retention::Revisions(100), [(100, 1), (105, 6), (110, 11)]),
+        ] {
+            let mut schedule = AutoCompaction::new(retention);
+            let compactions = (0..1000).filter_map(|minute| {
+                let target = schedule.due(minutes(minute), minute + 1)?;
+                schedule.compacted(minutes(minute));
+                Some((minute, target))
+            });
+            assert_eq!(compactions.collect::<Vec<_>>()[..3], expected, "{retention:?}");
+            assert!(schedule.samples.len() <= 32);
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Tests of v3 auth that need more than the calls of a script.
+//!
+//! Source:     api-v3.md 5.
+
+mod model;
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use api::{METHODS, Method};
+use e2e::{Program, SetAtEnd, eventually, http};
+use serde_json::Value;
+
+use crate::calls::{self, Caller, PATIENCE};
+
+/// Returns the name of a method and a well-formed request for it that concerns the key `k`.
+fn sample(method: &Method) -> (&'static str, &'static str) {
+    let request = match method.name {
+        "Range" | "RangeStream" | "Put" | "DeleteRange" | "Unlock" => r#"{"key":`k`}"#,
+        "Search" => r#"{"key":`k`,"text":`k`}"#,
+        "Txn" => r#"{"success":[{"request_put":{"key":`k`}}]}"#,
+        "Watch" => r#"{"create_request":{"key":`k`}}"#,
+        "Lock" | "Campaign" => r#"{"name":`k`,"lease":1}"#,
+        "Leader" | "Observe" => r#"{"name":`e`}"#,
+        "Proclaim" | "Resign" => r#"{"leader":{"key":`k`,"rev":1}}"#,
+        _ => "{}",
+    };
+    (method.gateway_paths.first().unwrap_or(&method.name), request)
+}
+
+/// The methods that need a login. A new method counts as one until it is listed here.
+fn guarded() -> impl Iterator<Item = &'static Method> {
+    let open = ["Authenticate", "AuthStatus"];
+    METHODS.iter().filter(move |it| !it.service.starts_with("grpc.") && !open.contains(&it.name))
+}
+
+/// Returns the text of an error or of a refused watcher, without its prefixes.
+fn refusal(response: &Value) -> Option<&str> {
+    let text = response["message"].as_str().or(response["cancel_reason"].as_str())?;
+    text.rsplit(": ").next()
+}
+
+#[test]
+fn item_131_every_method_needs_a_login_and_most_need_more() {
+    let cluster = calls::start("auth-methods", &[Program::Ours], &[]);
+    let guest = Caller::new(cluster.member(0).client());
+    guest.enable_auth().add_user("ann");
+    for guest in [guest.through_gateway(true), guest] {
+        let (ann, stranger) = (guest.login("ann"), guest.with_token(Some("abc.1")));
+        for method in guarded() {
+            let (name, request) = sample(method);
+            assert_eq!(refusal(&guest.call(name, request)), Some("user name is empty"), "{name}");
+            assert_eq!(
+                refusal(&stranger.call(name, request)),
+                Some("invalid auth token"),
+                "{name}"
+            );
+            let is_for_all = method.name.starts_with("Lease")
+                || ["Status", "Alarm", "MemberList"].contains(&method.name);
+            let is_denied = refusal(&ann.call(name, request)) == Some("permission denied");
+            assert_eq!(is_denied, !is_for_all, "{name}");
+        }
+    }
+}
+
+/// The key `k` has the value `secret` only while auth is on, and nobody else may change it then.
+#[test]
+fn switching_auth_during_calls_leaks_nothing() {
+    const ROUNDS: usize = 8;
+    let cluster = calls::start("auth-switch", &[Program::Ours], &[]);
+    let guest = Caller::new(cluster.member(0).client());
+    guest.add_user("root");
+    guest.ok("lease/grant", r#"{"ID":1,"TTL":600}"#);
+    guest.ok("election/campaign", r#"{"name":`e`,"lease":1}"#);
+    let (is_done, switches) = (AtomicBool::new(false), AtomicUsize::new(0));
+    std::thread::scope(|scope| {
+        let switcher = scope.spawn(|| {
+            while !is_done.load(Ordering::Relaxed) {
+                guest.ok("auth/enable", "{}");
+                let root = guest.login("root");
+                root.ok("kv/put", r#"{"key":`k`,"value":`secret`}"#);
+                let before = root.ok("kv/put", r#"{"key":`k`,"prev_kv":true}"#);
+                assert_eq!(calls::text(&before["prev_kv"]["value"]), "secret");
+                root.ok("auth/disable", "{}");
+                switches.fetch_add(1, Ordering::Relaxed);
+            }
+        });
+        let _done = SetAtEnd(&is_done);
+        let mut rounds = 0;
+        while rounds.min(switches.load(Ordering::Relaxed)) < ROUNDS && !switcher.is_finished() {
+            rounds += 1;
+            for (name, request) in guarded().filter(|it| it.name != "AuthEnable").map(sample) {
+                let response = guest.call(name, request);
+                assert!(response["code"] != 13, "{name}: {response}");
+                assert!(!response.to_string().contains(&calls::expand("`secret`")), "{name}");
+            }
+        }
+    });
+}
+
+#[test]
+fn items_119_129_tokens_work_at_once_on_all_members_and_passwords_are_not_logged() {
+    let cluster = calls::start("auth-members", &[Program::Ours; 3], &[]);
+    let members = Caller::for_all(&cluster);
+    let root = members[0].enable_auth();
+    for round in 0..9 {
+        let name = format!("user{round}");
+        root.add_user(&name);
+        let token = members[round % 3].login(&name).token.expect("a token");
+        let other = members[round / 3].with_token(Some(&format!("Bearer {token}")));
+        other.through_gateway(round % 2 == 0).ok("kv/put", format!(r#"{{"key":`{name}/k`}}"#));
+    }
+    let wal =
+        cluster.specs()[0].data_dir().join("member/wal/0000000000000000-0000000000000000.wal");
+    let wal = std::fs::read(wal).expect("read the log");
+    let wal = String::from_utf8_lossy(&wal[..wal.len().min(1 << 20)]);
+    assert!(wal.contains("user8") && !wal.contains("-password"));
+}
+
+#[test]
+fn tokens_expire() {
+    let secret = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+    let jwt = format!("jwt,sign-method=HS512,ttl=1s,priv-key={secret}");
+    for option in [("auth-token-ttl", "1"), ("auth-token", &jwt)] {
+        let cluster = calls::start("auth-expiry", &[Program::Ours], &[option]);
+        let guest = Caller::new(cluster.member(0).client());
+        let root = guest.enable_auth();
+        // Each use would extend a simple token, so the test cannot poll.
+        let issued = std::time::Instant::now();
+        eventually("the lifetime to pass", PATIENCE, || {
+            (issued.elapsed().as_millis() > 1100).then_some(())
+        });
+        assert_eq!(refusal(&root.call("kv/put", r#"{"key":`k`}"#)), Some("invalid auth token"));
+    }
+}
+
+#[test]
+fn v2_needs_the_root_of_v3_unless_it_was_enabled_explicitly() {
+    for (options, refused) in [(&[][..], 401), (&[("enable-v2", "true")], 200)] {
+        let cluster = calls::start("auth-v2", &[Program::Ours], options);
+        let server = cluster.member(0).client();
+        let root = Caller::new(server).enable_auth();
+        root.add_user("ann");
+        let basic = |login| format!("Basic {}", calls::expand(login).trim_matches('"'));
+        for (authorization, status) in [
+            (None, refused),
+            (Some(basic("`ann:ann-password`")), refused),
+            (Some(basic("`root:wrong`")), refused),
+            (Some(basic("`root:root-password`")), 200),
+            (root.token.clone(), 200),
+        ] {
+            let headers: Vec<_> = authorization.iter().map(|it| ("Authorization", &**it)).collect();
+            for path in ["/v2/keys/", "/v2/members", "/v2/auth/users"] {
+                let reply = http::request(server, "GET", path, &headers, "").expect("a reply");
+                assert_eq!(reply.status, status, "{path} {authorization:?}: {}", reply.body);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_member_that_catches_up_by_snapshot_has_the_users() {
+    let options = [("snapshot-count", "5"), ("snapshot-catchup-entries", "1")];
+    let mut cluster = calls::start("auth-snapshot", &[Program::Ours; 3], &options);
+    let leader = cluster.wait_leader(PATIENCE);
+    let root = Caller::new(cluster.member(leader).client()).enable_auth();
+    root.add_user("ann");
+    for _ in 0..50 {
+        root.ok("kv/put", r#"{"key":`k`}"#);
+    }
+    let (peer, spec) = cluster.describe_joiner(Program::Ours);
+    let request = serde_json::json!({"peerURLs": [peer]});
+    eventually("the new member", PATIENCE, || {
+        root.call("cluster/member/add", &request).get("member").cloned()
+    });
+    let member = cluster.join(&spec);
+    member.wait_ready(PATIENCE);
+    member.wait_log("installing snapshot", PATIENCE);
+    let guest = Caller::new(member.client());
+    assert_eq!(refusal(&guest.call("kv/range", r#"{"key":`k`}"#)), Some("user name is empty"));
+    guest.login("ann").ok("kv/put", r#"{"key":`ann/k`}"#);
+}

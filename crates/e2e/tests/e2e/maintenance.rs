@@ -1,0 +1,205 @@
+//! Tests defragmentation, the quota, hashes, promotions, leader transfers and lease checkpoints.
+//!
+//! Source:     api-v3.md 4.5, 6 and 9.3.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use e2e::{Cluster, Etcd, Program, SetAtEnd, eventually, http};
+use serde_json::{Value, json};
+
+use crate::calls::{self, Caller, PATIENCE, number};
+
+fn status(member: &Caller) -> Value {
+    member.ok("maintenance/status", "{}")
+}
+
+fn put_request(key: &str, bytes: usize) -> String {
+    format!(r#"{{"key":`{key}`,"value":`{}`}}"#, "x".repeat(bytes))
+}
+
+/// Deletes the keys that begin with `old`, and their history.
+fn purge(member: &Caller) {
+    let deleted = member.ok("kv/deleterange", r#"{"key":`old`,"range_end":`ole`}"#);
+    member
+        .ok("kv/compaction", json!({"revision": deleted["header"]["revision"], "physical": true}));
+}
+
+#[track_caller]
+fn wait_for(member: &Etcd, path: &str, text: &str) {
+    eventually(text, PATIENCE, || {
+        http::get(member.client(), path).ok()?.body.contains(text).then_some(())
+    });
+}
+
+#[test]
+fn defragmenting_shrinks_the_file_while_writes_go_on() {
+    let mut cluster = calls::start("defragment", &[Program::Ours], &[]);
+    let member = Caller::new(cluster.member(0).client());
+    for number in 0..200 {
+        member.ok("kv/put", put_request(&format!("old{number}"), 100_000));
+        member.ok("kv/put", put_request(&format!("kept{number}"), 5_000));
+    }
+    purge(&member);
+    let file = cluster.specs()[0].data_dir().join("member/snap/db");
+    let size = || file.metadata().expect("the database").len();
+    assert!(size() > 20_000_000);
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            while !is_done.load(Ordering::Relaxed) {
+                member.ok("kv/put", put_request("busy", 10));
+            }
+        });
+        let _done = SetAtEnd(&is_done);
+        member.ok("maintenance/defragment", "{}");
+    });
+    let after = status(&member);
+    let free = number(&after["dbSize"]) - number(&after["dbSizeInUse"]);
+    assert!(size() <= 4 << 20 && free < 1 << 20, "{} bytes: {after}", size());
+    let hash = member.ok("maintenance/hash", "{}");
+    cluster.member_mut(0).kill9();
+    cluster.member_mut(0).restart();
+    let member = Caller::new(cluster.member(0).client());
+    assert_eq!(member.ok("maintenance/hash", "{}")["hash"], hash["hash"]);
+    assert_eq!(
+        member.ok("kv/range", r#"{"key":`k`,"range_end":`l`,"count_only":true}"#)["count"],
+        "200"
+    );
+}
+
+#[test]
+fn the_quota_warns_and_its_alarm_ends_when_there_is_space() {
+    let mut cluster =
+        calls::start("quota", &[Program::Ours], &[("quota-backend-bytes", "2000000")]);
+    let fill = |member: &Caller| {
+        let put = |number| member.call("kv/put", put_request(&format!("old{number}"), 50_000));
+        assert!((0..5000).any(|number| put(number)["code"] == 8));
+        eventually("the alarm", PATIENCE, || status(member).get("errors").cloned());
+    };
+    let wait_for_space = |member: &Caller| {
+        eventually("a write", PATIENCE, || {
+            member.call("kv/put", put_request("a", 1)).get("header").cloned()
+        });
+    };
+    let member = Caller::new(cluster.member(0).client());
+    fill(&member);
+    wait_for(cluster.member(0), "/metrics", "\netcd_server_quota_backend_warning 1");
+    cluster.member_mut(0).wait_log("80 % of its quota", PATIENCE);
+    purge(&member);
+    wait_for_space(&member);
+    wait_for(cluster.member(0), "/metrics", "\netcd_server_quota_backend_warning 0");
+    fill(&member);
+    cluster.member_mut(0).kill9();
+    let larger = cluster.specs()[0].clone().unset("quota-backend-bytes").start();
+    wait_for_space(&Caller::new(larger.client()));
+}
+
+#[test]
+fn reading_alarms_and_users_writes_no_log_entry_and_a_downgrade_lowers_the_version() {
+    let cluster = calls::start("reads", &[Program::Ours], &[("enable-v2", "false")]);
+    wait_for(cluster.member(0), "/version", r#""etcdcluster":"3.5.0""#);
+    let member = Caller::new(cluster.member(0).client());
+    member.ok("kv/put", put_request("a", 1));
+    let before = status(&member);
+    for method in ["maintenance/alarm", "auth/status", "auth/user/list", "auth/role/list"] {
+        member.ok(method, "{}");
+    }
+    assert_eq!(status(&member)["raftAppliedIndex"], before["raftAppliedIndex"]);
+    member.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.4.0"}"#);
+    wait_for(cluster.member(0), "/version", r#""etcdcluster":"3.4.0""#);
+    assert_eq!(
+        http::get(cluster.member(0).peer(), "/downgrade/enabled").expect("a reply").body,
+        "true"
+    );
+}
+
+#[test]
+fn a_sorted_stream_is_sorted_across_its_chunks() {
+    let cluster = calls::start("sorted-stream", &[Program::Ours], &[("max-request-bytes", "2000")]);
+    let member = Caller::new(cluster.member(0).client());
+    let keys: Vec<String> = (100..200).rev().map(|number| number.to_string()).collect();
+    keys.iter().for_each(|key| drop(member.ok("kv/put", put_request(key, 200))));
+    let mut stream =
+        member.open("RangeStream", r#"{"key":`1`,"range_end":`2`,"sort_target":"MOD"}"#);
+    let chunks: Vec<Value> =
+        std::iter::from_fn(|| stream.next().get("range_response").cloned()).collect();
+    let pairs = chunks.iter().flat_map(|chunk| chunk["kvs"].as_array().expect("no empty chunk"));
+    assert_eq!(pairs.map(|pair| calls::text(&pair["key"])).collect::<Vec<_>>(), keys);
+    assert!(chunks.len() > 5 && chunks[chunks.len() - 1]["count"] == "100");
+}
+
+/// Makes a member the leader.
+#[track_caller]
+pub(crate) fn move_leader(members: &[Caller], to: usize) {
+    let target = status(&members[to])["header"]["member_id"].clone();
+    eventually("the new leader", PATIENCE, || {
+        for member in members {
+            member.call("maintenance/transfer-leadership", json!({ "targetID": target }));
+        }
+        members.iter().all(|member| status(member)["leader"] == target).then_some(())
+    });
+}
+
+/// Adds a learner and promotes it through `follower`.
+#[track_caller]
+pub(crate) fn add_and_promote(cluster: &mut Cluster, follower: &Caller) {
+    let (peer, spec) = cluster.describe_joiner(Program::Ours);
+    let add = json!({"peerURLs": [peer], "isLearner": true});
+    let added = eventually("the learner", PATIENCE, || {
+        follower.call("cluster/member/add", &add).get("member").cloned()
+    });
+    let promote = || follower.call("cluster/member/promote", json!({"ID": added["ID"]}));
+    let lagging = "etcdserver: can only promote a learner member which is in sync with leader";
+    eventually("the refusal", PATIENCE, || (promote()["message"] == lagging).then_some(()));
+    // A joining member asks any other member for the list of members.
+    for member in cluster.members() {
+        eventually("all to know the learner", PATIENCE, || {
+            http::get(member.peer(), "/members").ok()?.body.contains(&peer).then_some(())
+        });
+    }
+    cluster.join(&spec);
+    let members = eventually("the promotion", PATIENCE, || promote().get("members").cloned());
+    assert!(!members.to_string().contains("isLearner"), "{members}");
+}
+
+#[test]
+fn items_138_141_146_leaders_move_learners_are_promoted_and_hashes_agree() {
+    let mut cluster = calls::start("promote", &[Program::Ours; 2], &[]);
+    let members = Caller::for_all(&cluster);
+    move_leader(&members, 0);
+    move_leader(&members, 1);
+    let refused = members[0].call("maintenance/transfer-leadership", r#"{"targetID":1}"#);
+    assert_eq!(refused["message"], "etcdserver: not leader");
+    add_and_promote(&mut cluster, &members[0]);
+    cluster.member_mut(2).wait_ready(PATIENCE);
+    let members = Caller::for_all(&cluster);
+    move_leader(&members, 2);
+    for method in ["maintenance/hash", "maintenance/hashkv"] {
+        let before = members[2].ok(method, "{}");
+        members[2].ok("kv/put", put_request("a", 1));
+        let after = members[2].ok(method, "{}");
+        assert_ne!(before["hash"], after["hash"]);
+        for member in &members {
+            eventually("equal hashes", PATIENCE, || {
+                (member.ok(method, "{}")["hash"] == after["hash"]).then_some(())
+            });
+        }
+    }
+}
+
+#[test]
+fn a_new_leader_continues_from_the_checkpoint_of_a_lease_unless_it_was_renewed() {
+    let cluster = calls::start("checkpoints", &[Program::Ours; 2], &[]);
+    let members = Caller::for_all(&cluster);
+    move_leader(&members, 0);
+    for id in [1, 2] {
+        members[0].ok("lease/grant", json!({"ID": id, "TTL": 26}));
+    }
+    let left = |id| number(&members[0].ok("lease/timetolive", json!({ "ID": id }))["TTL"]);
+    wait_for(cluster.member(1), "/metrics", r#"op="LeaseCheckpoint""#);
+    eventually("both checkpoints", PATIENCE, || (left(2) < 12).then_some(()));
+    assert_eq!(members[1].ok("lease/keepalive", r#"{"ID":2}"#)["TTL"], "26");
+    move_leader(&members, 1);
+    let (renewed, unrenewed) = (left(2), left(1));
+    assert!(unrenewed <= 15 && renewed >= unrenewed + 12, "{unrenewed} and {renewed} seconds");
+}

@@ -1,0 +1,34 @@
+//! Tests users of the v3 API who authenticate with certificates (item 34 of kubernetes.md 6).
+
+use e2e::http;
+use tls::Alpn;
+
+use super::Place;
+use crate::calls::Caller;
+
+#[test]
+fn only_the_name_in_the_clients_own_certificate_is_its_user() {
+    let place = Place::new("tls-v3-users");
+    let spec = place
+        .server(&place.identity())
+        .set("trusted-ca-file", place.authority.ca.to_string_lossy());
+    let server = spec.set("client-cert-auth", "true").set("bcrypt-cost", "4").start();
+    let root = Caller::new(server.client()).enable_auth();
+    root.add_user("ann");
+    root.add_user("ca");
+    let ann = place.authority.client("ann");
+    let nameless = place.authority.issue("nameless", &["nameless.test"], |params| {
+        params.distinguished_name = rcgen::DistinguishedName::new();
+    });
+    for (client, key, code) in
+        [(&ann, "ann/k", None), (&ann, "ca/k", Some(7)), (&nameless, "ca/k", Some(7))]
+    {
+        let tunnel = place.tunnel(place.secure(), Some(client), Alpn::Http2);
+        let (caller, put) = (Caller::new(tunnel.entry), format!(r#"{{"key":`{key}`}}"#));
+        assert_eq!(caller.call("kv/put", &put)["code"].as_u64(), code, "{key}");
+        caller.with_token(root.token.as_deref()).ok("kv/put", put);
+    }
+    let tunnel = place.tunnel(place.secure(), Some(&ann), Alpn::Http1);
+    let reply = http::request(tunnel.entry, "POST", "/v3/kv/range", &[], "").expect("a reply");
+    assert!(reply.status == 400 && reply.body.starts_with("CommonName of client"), "{reply:?}");
+}

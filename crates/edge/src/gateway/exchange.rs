@@ -1,0 +1,114 @@
+//! One call through the gateway, from the client's JSON to the JSON of the responses.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+
+use api::{Answer, Api, Caller, Error, METHODS, Message, Responses, Shape};
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use tokio::time::Instant;
+use tonic::Code;
+use types::EtcdError;
+
+use super::json;
+use super::splitter::Splitter;
+use crate::grpc::{Account, Tally, status};
+
+/// Larger messages are converted on a thread for blocking work, so that other clients do not wait.
+const INLINE_MAX_BYTES: usize = 64 * 1024;
+/// A request in JSON may be this many times as large as in protobuf. Base64 alone adds a third.
+const JSON_SIZE_FACTOR: usize = 2;
+
+/// A stream of text. Nothing follows an error.
+pub(super) type Texts = BoxStream<'static, Result<Bytes, Error>>;
+
+/// A call that has not started yet.
+pub(super) struct Exchange {
+    pub(super) api: Arc<Api>,
+    pub(super) tally: Arc<Tally>,
+    /// Index of the method in [`METHODS`].
+    pub(super) index: usize,
+    pub(super) caller: Caller,
+    pub(super) deadline: Option<Instant>,
+}
+
+impl Exchange {
+    /// Maximum size in bytes of one request in JSON.
+    pub(super) fn request_max_bytes(&self) -> usize {
+        self.api.message_max_bytes().saturating_mul(JSON_SIZE_FACTOR)
+    }
+
+    /// Starts the call. `chunks` may be cut anywhere; each item of the result is one response.
+    pub(super) fn start(self, chunks: Texts) -> Texts {
+        let splitter = Splitter::new(chunks, self.request_max_bytes());
+        let Self { api, tally, index, caller, deadline } = self;
+        let (method, limit) = (&METHODS[index], api.message_max_bytes());
+        let account = Account::open(Arc::clone(&tally), index);
+        let requests = stream::try_unfold(splitter, move |mut splitter| async move {
+            let Some(text) = splitter.next().await? else { return Ok(None) };
+            if method.shape() != Shape::BidiStream {
+                splitter.skip_rest().await?;
+            }
+            let request = convert(text.len(), move || json::request(index, &text, limit)).await?;
+            Ok(Some((request, splitter)))
+        });
+        let requests = requests.inspect_ok(move |request| {
+            tally.received(index);
+            tally.received_bytes(request.len());
+        });
+        let requests = requests.boxed();
+        let responses = async move {
+            let (ready, more) = match api.call(method, caller, deadline, requests).await {
+                Ok(Answer::One(message)) => (Ok(vec![message]), None),
+                Ok(Answer::Many(responses)) => (Ok(Vec::new()), Some(responses)),
+                Err(error) => (Err(status::before_3_6(error)), None),
+            };
+            let sending = Sending { index, account, ready: ready.map(Vec::into_iter), more };
+            stream::try_unfold(sending, Sending::next)
+        };
+        responses.flatten_stream().boxed()
+    }
+}
+
+/// The responses that the client has not got yet.
+struct Sending {
+    index: usize,
+    account: Account,
+    ready: Result<std::vec::IntoIter<Message>, Error>,
+    more: Option<Responses>,
+}
+
+impl Sending {
+    async fn next(mut self) -> Result<Option<(Bytes, Self)>, Error> {
+        let next = self.next_message().await;
+        if self.more.is_none() || !matches!(next, Ok(Some(_))) {
+            self.account.end_with(next.as_ref().err().map_or(Code::Ok, status::code));
+        }
+        let Some(message) = next? else { return Ok(None) };
+        let (index, bytes) = (self.index, message.encoded_len());
+        self.account.sent(1, bytes);
+        Ok(Some((convert(bytes, move || json::response(index, &message)).await?, self)))
+    }
+
+    async fn next_message(&mut self) -> Result<Option<Message>, Error> {
+        let ready = self.ready.as_mut().map_err(|error| error.clone())?;
+        if ready.len() == 0
+            && let Some(more) = &mut self.more
+            && let Some(batch) = poll_fn(|context| more.poll_batch(context)).await
+        {
+            *ready = batch?.into_iter();
+        }
+        Ok(ready.next())
+    }
+}
+
+async fn convert(
+    bytes: usize,
+    work: impl FnOnce() -> Result<Bytes, Error> + Send + 'static,
+) -> Result<Bytes, Error> {
+    if bytes <= INLINE_MAX_BYTES {
+        return work();
+    }
+    tokio::task::spawn_blocking(work).await.map_err(|_| EtcdError::Stopped)?
+}

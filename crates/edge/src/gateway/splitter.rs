@@ -1,0 +1,130 @@
+//! Cuts a stream of text into JSON objects, looking at each byte once.
+
+use api::Error;
+use bytes::{Buf as _, Bytes, BytesMut};
+use futures_util::TryStreamExt as _;
+use types::grpc_text;
+
+use super::exchange::Texts;
+use super::{invalid, json};
+
+/// Maximum nesting of objects and lists, which is enough for 30 levels of transactions.
+const DEPTH_MAX: usize = 100;
+/// Go's gateway takes this for an empty request, and some clients send it.
+const NULL: &[u8] = b"null";
+
+/// Reads the JSON objects of a request body.
+pub(super) struct Splitter {
+    /// `None` after the end.
+    chunks: Option<Texts>,
+    /// The rest of the last chunk.
+    unread: Bytes,
+    limit: usize,
+}
+
+/// The position within one object.
+#[derive(Default)]
+struct Scan {
+    depth: usize,
+    in_string: bool,
+    is_escaped: bool,
+}
+
+impl Splitter {
+    /// Creates a splitter for objects of at most `limit` bytes.
+    pub(super) fn new(chunks: Texts, limit: usize) -> Self {
+        Self { chunks: Some(chunks), unread: Bytes::new(), limit }
+    }
+
+    /// Returns the text of the next object. Its syntax is checked only as far as needed to find
+    /// its end.
+    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Error> {
+        let (mut scan, mut text) = (Scan::default(), BytesMut::new());
+        while self.fill().await? {
+            if text.is_empty() {
+                self.unread.advance(self.unread.len() - self.unread.trim_ascii_start().len());
+            }
+            let end = scan.find_end(&self.unread)?;
+            text.extend_from_slice(&self.unread.split_to(end.unwrap_or(self.unread.len())));
+            if text.len() > self.limit {
+                return Err(json::too_large(text.len(), self.limit));
+            }
+            if end.is_some() {
+                return Ok(Some(text.freeze()));
+            }
+        }
+        match text.trim_ascii() {
+            [] | NULL => Ok(None),
+            [b'{', ..] => Err(invalid(grpc_text::CUT_MESSAGE.to_owned())),
+            _ => Err(invalid("the request is no JSON object".to_owned())),
+        }
+    }
+
+    /// Reads up to the end of the body, so that a request whose body is cut has no effect.
+    pub(super) async fn skip_rest(&mut self) -> Result<(), Error> {
+        let mut skipped = 0;
+        while self.fill().await? {
+            skipped += std::mem::take(&mut self.unread).len();
+            if skipped > self.limit {
+                return Err(json::too_large(skipped, self.limit));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for unread bytes; returns `false` at the end of the body.
+    async fn fill(&mut self) -> Result<bool, Error> {
+        while self.unread.is_empty()
+            && let Some(chunks) = &mut self.chunks
+        {
+            match chunks.try_next().await? {
+                Some(chunk) => self.unread = chunk,
+                None => self.chunks = None,
+            }
+        }
+        Ok(!self.unread.is_empty())
+    }
+}
+
+impl Scan {
+    /// Returns how many of these bytes belong to the object, if it ends within them.
+    fn find_end(&mut self, bytes: &[u8]) -> Result<Option<usize>, Error> {
+        for (at, byte) in bytes.iter().enumerate() {
+            match byte {
+                _ if self.is_escaped => self.is_escaped = false,
+                b'"' => self.in_string = !self.in_string,
+                _ if self.in_string => self.is_escaped = *byte == b'\\',
+                b'{' | b'[' if self.depth == DEPTH_MAX => {
+                    return Err(invalid(format!("the request is nested over {DEPTH_MAX} levels")));
+                }
+                b'{' | b'[' => self.depth += 1,
+                b'}' | b']' if self.depth <= 1 => return Ok(Some(at + 1)),
+                b'}' | b']' => self.depth -= 1,
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::{StreamExt as _, stream};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn objects_are_found_for_any_size_of_chunks() {
+        let objects = [r#"{"a":"}\"\\"}"#, "{}", r#"{"b":[{"c":"["}]}"#];
+        let body = format!(" {}\r\n{}{} \n", objects[0], objects[1], objects[2]);
+        for size in 1..=body.len() {
+            let chunks: Vec<_> = body.as_bytes().chunks(size).map(Bytes::copy_from_slice).collect();
+            let mut splitter =
+                Splitter::new(stream::iter(chunks).map(Ok).boxed(), objects[2].len());
+            for object in objects {
+                assert_eq!(splitter.next().await, Ok(Some(object.into())), "{size}");
+            }
+            assert_eq!(splitter.next().await, Ok(None));
+        }
+    }
+}

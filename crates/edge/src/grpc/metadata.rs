@@ -1,0 +1,74 @@
+//! Reads the metadata of a gRPC call (api-v3.md 1.1).
+
+use ::http::{HeaderMap, HeaderValue};
+use api::{Caller, Method, Shape};
+use bytes::Bytes;
+use types::EtcdError;
+
+use super::tally::Tally;
+
+/// Adds one item of metadata to what is known about the client. The first of several tokens counts.
+pub(crate) fn read(caller: &mut Caller, name: &str, value: &HeaderValue) {
+    let copy = || Bytes::copy_from_slice(value.as_bytes());
+    match name {
+        "token" if caller.token.is_none() => caller.token = Some(copy()),
+        "authorization" if caller.authorization.is_none() => caller.authorization = Some(copy()),
+        "hasleader" => caller.needs_leader = value == "true",
+        // The certificate is that of a JSON gateway, not that of the gateway's client.
+        "grpcgateway-accept" => caller.certificate_names = None,
+        _ => {}
+    }
+}
+
+/// Counts a call by the API version of its client.
+pub(super) fn count_version(
+    tally: &Tally,
+    method: &Method,
+    headers: &HeaderMap,
+) -> Result<(), EtcdError> {
+    let version = match headers.get("client-api-version") {
+        None => "unknown",
+        Some(value) => {
+            std::str::from_utf8(value.as_bytes()).map_err(|_| EtcdError::InvalidClientAPIVersion)?
+        }
+    };
+    tally.version(if method.shape() == Shape::Unary { "unary" } else { "stream" }, version);
+    Ok(())
+}
+
+/// Whether the client knows the error codes of etcd 3.6 and later. A client that does not name its
+/// version counts as older than 3.6, like the version that this server announces.
+pub(super) fn knows_3_6(headers: &HeaderMap) -> bool {
+    let version = headers.get("client-api-version").and_then(|value| value.to_str().ok());
+    let mut parts = version.unwrap_or_default().split('.').map(str::parse::<u32>);
+    match (parts.next(), parts.next()) {
+        (Some(Ok(major)), Some(Ok(minor))) => (major, minor) >= (3, 6),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_without_a_version_count_as_older() {
+        let cases = [
+            (None, false),
+            (Some("3.4"), false),
+            (Some("3.5"), false),
+            (Some("3.6"), true),
+            (Some("3.10"), true),
+            (Some("4.0"), true),
+            (Some("3"), false),
+            (Some("new"), false),
+        ];
+        for (version, expected) in cases {
+            let mut headers = HeaderMap::new();
+            if let Some(version) = version {
+                headers.insert("client-api-version", version.parse().unwrap());
+            }
+            assert_eq!(knows_3_6(&headers), expected, "{version:?}");
+        }
+    }
+}

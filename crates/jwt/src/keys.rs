@@ -1,0 +1,175 @@
+//! The signing methods and their keys.
+
+use aws_lc_rs::hmac;
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{
+    self as sig, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _,
+    ParsedPublicKey, RsaEncoding, RsaKeyPair, RsaParameters, VerificationAlgorithm,
+};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, SubjectPublicKeyInfoDer};
+
+/// Why keys cannot be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the text of each variant describes it")]
+pub enum KeyError {
+    #[error("auth: invalid auth signature method")]
+    Method,
+    #[error("auth: missing key data")]
+    Missing,
+    #[error("auth: public and private keys don't match")]
+    Mismatch,
+    #[error("{0} is no unencrypted PEM key for this sign-method; RSA needs 2048 to 8192 bits")]
+    Unusable(&'static str),
+}
+
+/// A signing method with its keys.
+pub struct Keys {
+    pub(crate) method: String,
+    material: Material,
+}
+
+enum Material {
+    Secret(Box<hmac::Key>),
+    Pair(Option<PrivateKey>, ParsedPublicKey),
+}
+
+enum PrivateKey {
+    Rsa(RsaKeyPair, &'static dyn RsaEncoding),
+    Ecdsa(EcdsaKeyPair),
+    Ed25519(Ed25519KeyPair),
+}
+
+#[derive(Clone, Copy)]
+enum Algorithm {
+    Rsa(&'static dyn RsaEncoding, &'static RsaParameters),
+    Ecdsa(&'static EcdsaSigningAlgorithm),
+    Ed25519,
+}
+
+impl Keys {
+    /// Takes the contents of the key files; one that was not given is empty. For the `HS` methods,
+    /// `private` is the secret. Otherwise both are PEM, and `public` may be a certificate.
+    ///
+    /// # Errors
+    /// The method is unknown, or the keys are missing or fit neither it nor each other.
+    pub fn new(method: &str, private: &[u8], public: &[u8]) -> Result<Self, KeyError> {
+        let secret = |algorithm| match private {
+            [] => Err(KeyError::Missing),
+            _ => Ok(Material::Secret(Box::new(hmac::Key::new(algorithm, private)))),
+        };
+        let pair = |algorithm: Algorithm| algorithm.pair(without_bom(private), without_bom(public));
+        let material = match method {
+            "HS256" => secret(hmac::HMAC_SHA256),
+            "HS384" => secret(hmac::HMAC_SHA384),
+            "HS512" => secret(hmac::HMAC_SHA512),
+            "RS256" => {
+                pair(Algorithm::Rsa(&sig::RSA_PKCS1_SHA256, &sig::RSA_PKCS1_2048_8192_SHA256))
+            }
+            "RS384" => {
+                pair(Algorithm::Rsa(&sig::RSA_PKCS1_SHA384, &sig::RSA_PKCS1_2048_8192_SHA384))
+            }
+            "RS512" => {
+                pair(Algorithm::Rsa(&sig::RSA_PKCS1_SHA512, &sig::RSA_PKCS1_2048_8192_SHA512))
+            }
+            "PS256" => pair(Algorithm::Rsa(&sig::RSA_PSS_SHA256, &sig::RSA_PSS_2048_8192_SHA256)),
+            "PS384" => pair(Algorithm::Rsa(&sig::RSA_PSS_SHA384, &sig::RSA_PSS_2048_8192_SHA384)),
+            "PS512" => pair(Algorithm::Rsa(&sig::RSA_PSS_SHA512, &sig::RSA_PSS_2048_8192_SHA512)),
+            "ES256" => pair(Algorithm::Ecdsa(&sig::ECDSA_P256_SHA256_FIXED_SIGNING)),
+            "ES384" => pair(Algorithm::Ecdsa(&sig::ECDSA_P384_SHA384_FIXED_SIGNING)),
+            "ES512" => pair(Algorithm::Ecdsa(&sig::ECDSA_P521_SHA512_FIXED_SIGNING)),
+            "EdDSA" => pair(Algorithm::Ed25519),
+            _ => Err(KeyError::Method),
+        };
+        let keys = Self { method: method.to_owned(), material: material? };
+        match keys.sign(b"test") {
+            Some(signature) if !keys.has_signed(b"test", &signature) => Err(KeyError::Mismatch),
+            _ => Ok(keys),
+        }
+    }
+
+    pub(crate) fn sign(&self, message: &[u8]) -> Option<Vec<u8>> {
+        match &self.material {
+            Material::Secret(key) => Some(hmac::sign(key, message).as_ref().to_vec()),
+            Material::Pair(private, _) => private.as_ref()?.sign(message),
+        }
+    }
+
+    pub(crate) fn has_signed(&self, message: &[u8], signature: &[u8]) -> bool {
+        match &self.material {
+            Material::Secret(key) => hmac::verify(key, message, signature).is_ok(),
+            Material::Pair(_, public) => public.verify_sig(message, signature).is_ok(),
+        }
+    }
+}
+
+impl Algorithm {
+    fn pair(self, private: &[u8], public: &[u8]) -> Result<Material, KeyError> {
+        let private = match private {
+            [] => None,
+            pem => Some(self.private_key(pem).ok_or(KeyError::Unusable("priv-key"))?),
+        };
+        let public = match public {
+            [] => Some(private.as_ref().ok_or(KeyError::Missing)?.public_key().to_vec()),
+            pem => public_key(pem),
+        };
+        let verification: &'static dyn VerificationAlgorithm = match self {
+            Self::Rsa(_, parameters) => parameters,
+            Self::Ecdsa(signing) => &**signing,
+            Self::Ed25519 => &sig::ED25519,
+        };
+        let public = public.and_then(|der| ParsedPublicKey::new(verification, der).ok());
+        Ok(Material::Pair(private, public.ok_or(KeyError::Unusable("pub-key"))?))
+    }
+
+    fn private_key(self, pem: &[u8]) -> Option<PrivateKey> {
+        let key = PrivateKeyDer::from_pem_slice(pem).ok()?;
+        let der = key.secret_der();
+        let key = match self {
+            Self::Rsa(padding, _) => RsaKeyPair::from_pkcs8(der)
+                .or_else(|_| RsaKeyPair::from_der(der))
+                .map(|pair| PrivateKey::Rsa(pair, padding)),
+            Self::Ecdsa(curve) => {
+                EcdsaKeyPair::from_private_key_der(curve, der).map(PrivateKey::Ecdsa)
+            }
+            Self::Ed25519 => Ed25519KeyPair::from_pkcs8(der).map(PrivateKey::Ed25519),
+        };
+        key.ok()
+    }
+}
+
+impl PrivateKey {
+    fn sign(&self, message: &[u8]) -> Option<Vec<u8>> {
+        let random = SystemRandom::new();
+        Some(match self {
+            Self::Rsa(pair, padding) => {
+                let mut signature = vec![0; pair.public_modulus_len()];
+                pair.sign(*padding, &random, message, &mut signature).ok()?;
+                signature
+            }
+            Self::Ecdsa(pair) => pair.sign(&random, message).ok()?.as_ref().to_vec(),
+            Self::Ed25519(pair) => pair.sign(message).as_ref().to_vec(),
+        })
+    }
+
+    fn public_key(&self) -> &[u8] {
+        match self {
+            Self::Rsa(pair, _) => pair.public_key().as_ref(),
+            Self::Ecdsa(pair) => pair.public_key().as_ref(),
+            Self::Ed25519(pair) => pair.public_key().as_ref(),
+        }
+    }
+}
+
+fn public_key(pem: &[u8]) -> Option<Vec<u8>> {
+    if let Ok(key) = SubjectPublicKeyInfoDer::from_pem_slice(pem) {
+        return Some(key.to_vec());
+    }
+    let certificate = CertificateDer::from_pem_slice(pem).ok()?;
+    let (_, certificate) = x509_parser::parse_x509_certificate(&certificate).ok()?;
+    Some(certificate.public_key().raw.to_vec())
+}
+
+fn without_bom(pem: &[u8]) -> &[u8] {
+    pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem)
+}

@@ -1,0 +1,114 @@
+//! Chooses the leases whose remaining time the leader writes to the log, so that the next leader
+//! does not start them over.
+//!
+//! Source:     api-v3.md 4.5; docs/decisions/0010-lease-expiry.md.
+
+use std::collections::BTreeSet;
+
+use types::LeaseId;
+
+use crate::deadlines::Deadlines;
+use crate::table::{Lease, Table};
+
+/// Maximum number of leases that one call of [`Checkpoints::begin`] examines, and so the size of
+/// one log entry.
+const BATCH_LEASES: usize = 1_000;
+/// The shortest time between two checkpoints of a lease.
+const INTERVAL_MIN_SECONDS: i64 = 10;
+/// The longest time between two checkpoints of a lease, which is etcd's only interval.
+const INTERVAL_MAX_SECONDS: i64 = 300;
+
+/// The position of the leader's walk over all leases, and the checkpoints that it is proposing.
+#[derive(Clone, Debug, Default)]
+pub struct Checkpoints {
+    after: Option<LeaseId>,
+    pending: BTreeSet<LeaseId>,
+}
+
+impl Checkpoints {
+    /// Examines the next leases, and returns the remaining seconds of those that need a checkpoint.
+    /// With `deadlines` of `None`, returns 0 for each lease that has a checkpoint, which clears it.
+    pub fn begin(
+        &mut self,
+        now_ms: u64,
+        table: &Table,
+        deadlines: Option<&Deadlines>,
+    ) -> Vec<(LeaseId, i64)> {
+        let batch: Vec<_> = table.after(self.after).take(BATCH_LEASES).collect();
+        self.after = batch.get(BATCH_LEASES - 1).map(|(id, _)| *id);
+        let checkpoint = |(id, lease): (LeaseId, &Lease)| match deadlines {
+            Some(deadlines) => {
+                // Rounding up ensures that the next leader does not end the lease early.
+                let remaining = deadlines.remaining_seconds(now_ms, id)?.saturating_add(1);
+                (remaining > 0 && is_due(lease, remaining)).then_some((id, remaining))
+            }
+            None => (lease.remaining_ttl_seconds > 0).then_some((id, 0)),
+        };
+        let due: Vec<_> = batch.into_iter().filter_map(checkpoint).collect();
+        self.pending = due.iter().map(|(id, _)| *id).collect();
+        due
+    }
+
+    /// Records that the checkpoints from [`Checkpoints::begin`] are applied.
+    pub fn finish(&mut self) {
+        self.pending.clear();
+    }
+
+    /// Whether a checkpoint of this lease is on its way through the log. A renewal must wait until
+    /// it is applied, because only then can the renewal clear it.
+    #[must_use]
+    pub fn is_pending(&self, id: LeaseId) -> bool {
+        self.pending.contains(&id)
+    }
+}
+
+/// Clients renew after a third of the TTL. The first checkpoint is due after half of it, so that
+/// these renewals need no log entry.
+fn is_due(lease: &Lease, remaining: i64) -> bool {
+    let (stored, interval) = match lease.remaining_ttl_seconds {
+        ..=0 => (lease.ttl_seconds, lease.ttl_seconds / 2),
+        stored => (stored, lease.ttl_seconds / 10),
+    };
+    stored - remaining >= interval.clamp(INTERVAL_MIN_SECONDS, INTERVAL_MAX_SECONDS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn leading(leases: i64, ttl: i64, stored: i64) -> (Table, Deadlines) {
+        let (mut table, mut deadlines) = (Table::new(), Deadlines::new());
+        (1..=leases).for_each(|id| table.restore(LeaseId(id), ttl, stored));
+        deadlines.promote(0, &table, 0);
+        (table, deadlines)
+    }
+
+    #[test]
+    fn checkpoints_are_due_for_leases_that_nobody_renews() {
+        for (ttl, stored, now_ms, expected) in [
+            (5, 0, 4_900, None),
+            (60, 0, 20_000, None),
+            (60, 0, 30_500, Some(30)),
+            (60, 30, 9_500, None),
+            (60, 30, 10_500, Some(20)),
+            (60, 0, 62_000, None),
+            (3_600, 0, 300_500, Some(3_300)),
+        ] {
+            let (table, deadlines) = leading(1, ttl, stored);
+            let mut checkpoints = Checkpoints::default();
+            let due = checkpoints.begin(now_ms, &table, Some(&deadlines));
+            assert_eq!(due.first().map(|(_, left)| *left), expected, "{ttl} {stored} {now_ms}");
+            assert_eq!(checkpoints.is_pending(LeaseId(1)), expected.is_some());
+        }
+    }
+
+    #[test]
+    fn all_leases_are_cleared_in_batches() {
+        let (table, _) = leading(2_500, 60, 30);
+        let mut checkpoints = Checkpoints::default();
+        for (first, count) in [(1, 1_000), (1_001, 1_000), (2_001, 500), (1, 1_000)] {
+            let due = checkpoints.begin(0, &table, None);
+            assert_eq!((due[0], due.len()), ((LeaseId(first), 0), count));
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Operations for administrators: defragmenting and hashing the database, moving the leadership.
+//!
+//! Source:     api-v3.md 6.1.
+
+use std::ops::ControlFlow;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use backend::Reader;
+use consensus::Input;
+use crc32c::crc32c_append;
+use tokio::sync::oneshot;
+use types::{Bucket, EtcdError, NodeId};
+
+use crate::handle::Handle;
+use crate::reads::settle;
+use crate::shared::fault;
+
+/// Rows of the bucket `meta` that the hash leaves out, because they change without any write.
+const UNHASHED_ROWS: [&[u8]; 3] = [b"consistent_index", b"term", b"storageVersion"];
+/// Buckets that the hash leaves out, because Go members do not have them.
+const UNHASHED_BUCKETS: [Bucket; 3] = [Bucket::V2, Bucket::V2Events, Bucket::V2Meta];
+
+impl Handle {
+    /// Returns the free pages of the database file to the file system, while reads and writes go
+    /// on. It waits for snapshots that are being sent, and has no time limit.
+    ///
+    /// # Errors
+    /// `Stopped` when the server stops.
+    pub async fn defragment(&self) -> Result<(), EtcdError> {
+        let shared = &self.inner().shared;
+        let (began, size_before) = (Instant::now(), shared.sizes().total_bytes);
+        let (done, finished) = oneshot::channel();
+        shared.flush_signals(|signals| signals.defragments.push(done));
+        tokio::select! {
+            finished = finished => finished.map_err(|_| EtcdError::Stopped)?,
+            () = self.streams_closing() => return Err(EtcdError::Stopped),
+        }
+        let (took, size) = (began.elapsed(), shared.sizes().total_bytes);
+        shared.counters.defragments.observe(took);
+        tracing::info!(size_before, size, ?took, "finished defragmenting the database");
+        Ok(())
+    }
+
+    /// Returns the CRC-32C of etcd's buckets in the database, and the revision that they have.
+    ///
+    /// # Errors
+    /// `Stopped` if the database cannot be read.
+    pub async fn hash(&self) -> Result<(u32, i64), EtcdError> {
+        self.blocking(|inner, wanted| {
+            let (shared, began) = (&inner.shared, Instant::now());
+            let (overlay, view, revision) = {
+                let published = shared.read();
+                let revision = published.machine.store().current_revision();
+                (published.overlay.clone(), shared.view(), revision)
+            };
+            let mut hash = 0;
+            for bucket in Bucket::ALL.into_iter().filter(|it| !UNHASHED_BUCKETS.contains(it)) {
+                hash = crc32c_append(hash, bucket.name());
+                let scanned = Reader::new(&overlay, &view).scan(bucket, b"", &mut |key, value| {
+                    if bucket != Bucket::Meta || !UNHASHED_ROWS.contains(&key) {
+                        hash = crc32c_append(crc32c_append(hash, key), value);
+                    }
+                    let is_wanted = wanted.load(Ordering::Relaxed);
+                    if is_wanted { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                });
+                settle(shared, scanned.map(Ok).map_err(|error| fault(&error)))?;
+            }
+            shared.counters.hashes.observe(began.elapsed());
+            Ok((hash, revision))
+        })
+        .await
+    }
+
+    /// Transfers the leadership from this member to `target`, and waits until `target` leads.
+    ///
+    /// # Errors
+    /// `NotLeader`; `BadLeaderTransferee` if `target` is no voter; `LeaderChanged` if a third
+    /// member wins; `TimeoutLeaderTransfer` after the request timeout.
+    pub async fn move_leader(&self, target: NodeId) -> Result<(), EtcdError> {
+        let shared = &self.inner().shared;
+        if self.leader() != shared.local {
+            return Err(EtcdError::NotLeader);
+        }
+        if target == shared.local {
+            return Ok(());
+        }
+        if !self.with_machine(|machine| machine.membership().voters().any(|it| it.id == target)) {
+            return Err(EtcdError::BadLeaderTransferee);
+        }
+        tracing::info!(local = %shared.local, %target, "leadership transfer starting");
+        shared.inbox.control(Input::TransferLeader(target));
+        let mut raft = shared.raft.subscribe();
+        let moved = raft.wait_for(|view| ![NodeId(0), shared.local].contains(&view.leader));
+        match tokio::time::timeout_at(self.deadline(), moved).await {
+            Ok(Ok(view)) if view.leader == target => Ok(()),
+            Ok(_) => Err(EtcdError::LeaderChanged),
+            Err(_) => Err(EtcdError::TimeoutLeaderTransfer),
+        }
+    }
+}
