@@ -64,8 +64,14 @@ fn every_member_grants_renews_lists_and_revokes() {
         let again = holder.revoke(id).expect_err("a second revoke");
         assert_eq!(again.code, Code::NotFound);
         assert_eq!(again.message, "etcdserver: requested lease not found");
-        for other in &holders {
-            assert_eq!(other.renew(id), 0);
+        // As in etcd 3.7, the leader renews a known lease without waiting for apply. If it lags
+        // behind the member that has answered the revoke, the revision of its response shows that.
+        for (asked, other) in holders.iter().enumerate() {
+            let mut keep_alive = other.keep_alive(&[]);
+            keep_alive.send(id);
+            let answer = keep_alive.answer();
+            let lags = answer.header.expect("header").revision < revoked.revision;
+            assert!(answer.ttl == 0 || (asked == leader && lags), "m{asked}: {answer:?}");
         }
     }
     // The leader lists leases in the order in which they expire.
