@@ -1,6 +1,8 @@
 """The v2 keys API through python-etcd, the client library of its time."""
 
 import threading
+from collections.abc import Callable
+from typing import Any
 
 import etcd
 from etcd.auth import Auth, EtcdRole, EtcdUser
@@ -8,23 +10,25 @@ from etcd.auth import Auth, EtcdRole, EtcdUser
 from harness import PATIENCE, ask, eventually, fails, members, run
 
 
-def client(**named):
+def client(**named: object) -> etcd.Client:
     """A client of all members that goes on to the next when one fails."""
     hosts = tuple(members())
     return etcd.Client(host=hosts, allow_reconnect=True, read_timeout=PATIENCE, **named)
 
 
-def client_of(number):
+def client_of(number: int) -> etcd.Client:
     """A client of one member."""
     host, port = members()[number]
     return etcd.Client(host=host, port=port, read_timeout=PATIENCE)
 
 
-def in_background(call, *arguments, **named):
+def in_background(
+    call: Callable[..., object], *arguments: object, **named: object
+) -> Callable[[], Any]:
     """Starts a call in a thread; the result is waited for by calling what is returned."""
-    results = []
+    results: list[tuple[object, BaseException | None]] = []
 
-    def work():
+    def work() -> None:
         try:
             results.append((call(*arguments, **named), None))
         except BaseException as error:
@@ -33,7 +37,7 @@ def in_background(call, *arguments, **named):
     thread = threading.Thread(target=work, daemon=True)
     thread.start()
 
-    def result():
+    def result() -> object:
         thread.join(PATIENCE)
         assert results, "no answer"
         value, error = results[0]
@@ -44,19 +48,21 @@ def in_background(call, *arguments, **named):
     return result
 
 
-def former(result):
+def former(result: etcd.EtcdResult) -> object:
     """The value before; the library has no public name for it."""
     return result._prev_node.value
 
 
-def watching(one, key, recursive=None, index=None):
+def watching(
+    one: etcd.Client, key: str, recursive: bool | None = None, index: int | None = None
+) -> Callable[[], etcd.EtcdResult]:
     """A watch from the present index on; python-etcd tells nobody when it has begun."""
     if index is None:
         index = int(one.read("/").etcd_index) + 1
     return in_background(one.watch, key, index=index, timeout=PATIENCE, recursive=recursive)
 
 
-def values_are_written_and_read():
+def values_are_written_and_read() -> None:
     one = client()
     written = one.write("/basic/a", "Hällo <world>")
     assert written.newKey and written.action == "set" and written.key == "/basic/a"
@@ -73,7 +79,7 @@ def values_are_written_and_read():
     fails(etcd.EtcdKeyNotFound, one.delete, "/basic/a")
 
 
-def one_of_two_swaps_wins():
+def one_of_two_swaps_wins() -> None:
     one = client()
     first = one.write("/swap", "a", prevExist=False)
     fails(etcd.EtcdAlreadyExist, one.write, "/swap", "b", prevExist=False)
@@ -92,7 +98,7 @@ def one_of_two_swaps_wins():
     assert one.delete("/swap", prevValue="c").action == "compareAndDelete"
 
 
-def keys_live_for_their_time():
+def keys_live_for_their_time() -> None:
     one = client()
     assert one.write("/ttl/long", "x", ttl=100).ttl == 100
     short = one.write("/ttl/short", "x", ttl=1)
@@ -108,7 +114,7 @@ def keys_live_for_their_time():
     eventually("the end of the directory", lambda: None if "/ttl/dir" in client_of(2) else True)
 
 
-def refresh_is_not_seen():
+def refresh_is_not_seen() -> None:
     one = client()
     first = one.write("/refresh", "x", ttl=30)
     seen = watching(one, "/refresh", index=first.modifiedIndex + 1)
@@ -119,7 +125,7 @@ def refresh_is_not_seen():
     fails(etcd.EtcdKeyNotFound, one.refresh, "/refresh-absent", ttl=10)
 
 
-def directories_hold_keys_in_order():
+def directories_hold_keys_in_order() -> None:
     one = client()
     fails(etcd.EtcdNotFile, lambda: [one.write("/dirs", None, dir=True) for _ in range(2)])
     keys = [one.write("/dirs/queue", str(number), append=True).key for number in range(5)]
@@ -139,7 +145,7 @@ def directories_hold_keys_in_order():
     fails(etcd.EtcdKeyNotFound, one.read, "/dirs/queue")
 
 
-def watches_see_what_they_are_told_to():
+def watches_see_what_they_are_told_to() -> None:
     one = client()
     plain, tree = watching(one, "/watch/a"), watching(one, "/watch", recursive=True)
     client_of(1).write("/watch/other", "1")
@@ -152,7 +158,7 @@ def watches_see_what_they_are_told_to():
     assert one.watch("/watch/a", index=index + 1).action == "delete"
 
 
-def history_is_limited():
+def history_is_limited() -> None:
     one = client()
     first = one.write("/history", "0")
     for number in range(1050):
@@ -162,7 +168,7 @@ def history_is_limited():
     assert one.watch("/history", index=last.modifiedIndex - 900).value == "149"
 
 
-def locks_exclude():
+def locks_exclude() -> None:
     first, second = client(), client()
     lock, other = etcd.Lock(first, "guard"), etcd.Lock(second, "guard")
     assert lock.acquire(blocking=True, lock_ttl=60) and lock.is_acquired
@@ -178,7 +184,7 @@ def locks_exclude():
     late.release()
 
 
-def the_cluster_is_known():
+def the_cluster_is_known() -> None:
     one = client()
     assert len(one.machines) == 3 and len(one.members) == 3
     assert one.version.startswith("3.") and one.cluster_version == "3.4.0"
@@ -194,7 +200,7 @@ def the_cluster_is_known():
     assert led.store_stats["setsSuccess"] > before
 
 
-def rights_are_kept():
+def rights_are_kept() -> None:
     """Users with roles, while authentication is on. python-etcd cannot read a user that has one."""
     one = client()
     role = EtcdRole(one, "reader")
@@ -233,14 +239,14 @@ def rights_are_kept():
     assert one.read("/rights/a").value == "2"
 
 
-def writes_survive_the_member_that_took_them():
+def writes_survive_the_member_that_took_them() -> None:
     """Ends the leader and then the member that the client speaks to, while it writes; what was
     acknowledged is found again, and an eternal watch sees each write once and in order."""
     one, count = client(), 120
     index = one.write("/trouble/first", "x").modifiedIndex
     seen = []
 
-    def watch():
+    def watch() -> None:
         for event in client().eternal_watch("/trouble/key", index=index + 1):
             seen.append((event.modifiedIndex, event.value))
             if event.value == str(count - 1):
@@ -264,7 +270,7 @@ def writes_survive_the_member_that_took_them():
         except etcd.EtcdException:
             pass
 
-        def try_again():
+        def try_again() -> bool | None:
             try:
                 if one.read("/trouble/key", quorum=True).value != value:
                     one.write("/trouble/key", value)

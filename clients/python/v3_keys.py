@@ -1,23 +1,28 @@
-"""KV, Watch and Lease through etcd3, the client library of OpenStack and others."""
+"""Keys, watches, leases, locks and auth through etcd3, the client library of OpenStack and others."""
 
 import queue
 import time
+from collections.abc import Callable, Iterable, Iterator
 
 import etcd3
 import grpc
+from etcd3 import etcdrpc
+from etcd3.events import Event
 
 from harness import PATIENCE, ask, eventually, fails, members, run
 
 
-def client(number=0):
+def client(number: int = 0, **login: str) -> etcd3.Etcd3Client:
     """A client of one member; the library does not go on to another by itself."""
     host, port = members()[number]
     # Else gRPC remembers over all clients that a member was down, and waits before it tries again.
     alone = [("grpc.use_local_subchannel_pool", 1)]
-    return etcd3.client(host=host, port=port, timeout=PATIENCE, grpc_options=alone)
+    return etcd3.client(host=host, port=port, timeout=PATIENCE, grpc_options=alone, **login)
 
 
-def code_of(call, *arguments, **named):
+def code_of(
+    call: Callable[..., object], *arguments: object, **named: object
+) -> tuple[grpc.StatusCode, str]:
     """The gRPC code and text of a refusal that the library passes on as it is."""
     try:
         result = call(*arguments, **named)
@@ -26,20 +31,20 @@ def code_of(call, *arguments, **named):
     raise AssertionError("expected a refusal, got %r" % (result,))
 
 
-def values(found):
+def values(found: Iterable[tuple[bytes, object]]) -> list[bytes]:
     return [value for value, _ in found]
 
 
-def events_of(watch, count):
+def events_of(watch: Iterator[Event], count: int) -> list[Event]:
     """The next events of an iterator."""
     return [next(watch) for _ in range(count)]
 
 
-def shown(event):
+def shown(event: Event) -> tuple[str, bytes, bytes]:
     return type(event).__name__, event.key, event.value
 
 
-def pairs_are_written_and_read():
+def pairs_are_written_and_read() -> None:
     one = client()
     first = one.put("/kv/a", "1")
     value, about = client(1).get("/kv/a")
@@ -63,7 +68,7 @@ def pairs_are_written_and_read():
         grpc.StatusCode.INVALID_ARGUMENT, "etcdserver: key is not provided")
 
 
-def transactions_choose():
+def transactions_choose() -> None:
     one = client()
     assert one.put_if_not_exists("/txn/a", "1") and not one.put_if_not_exists("/txn/a", "2")
     assert one.replace("/txn/a", "1", "3") and not one.replace("/txn/a", "1", "4")
@@ -82,7 +87,7 @@ def transactions_choose():
         grpc.StatusCode.INVALID_ARGUMENT, "etcdserver: duplicate key given in txn request")
 
 
-def watches_see_each_change():
+def watches_see_each_change() -> None:
     one = client()
     live, cancel = one.watch_prefix("/watch/", prev_kv=True)
     first = client(1).put("/watch/a", "1").header.revision
@@ -98,14 +103,14 @@ def watches_see_each_change():
     assert [shown(event) for event in events_of(past, 3)] == expected
     cancel()
     fails(etcd3.exceptions.WatchTimedOut, one.watch_once, "/watch/silent", timeout=0.3)
-    calls = queue.Queue()
+    calls: queue.Queue[etcd3.watch.WatchResponse] = queue.Queue()
     watch_id = one.add_watch_callback("/watch/c", calls.put)
     one.put("/watch/c", "3")
     assert calls.get(timeout=PATIENCE).events[0].value == b"3"
     one.cancel_watch(watch_id)
 
 
-def compaction_takes_the_past():
+def compaction_takes_the_past() -> None:
     one = client()
     first = one.put("/compact", "1").header.revision
     last = one.put("/compact", "2").header.revision
@@ -117,7 +122,7 @@ def compaction_takes_the_past():
     assert error.compacted_revision == last
 
 
-def leases_end_with_their_keys():
+def leases_end_with_their_keys() -> None:
     one = client()
     kept, short = one.lease(100), one.lease(2)
     assert (kept.granted_ttl, short.ttl) == (100, 2)
@@ -143,7 +148,7 @@ def leases_end_with_their_keys():
         grpc.StatusCode.NOT_FOUND, "etcdserver: requested lease not found")
 
 
-def locks_exclude():
+def locks_exclude() -> None:
     first, second = client(0), client(1)
     lock, other = first.lock("guard", ttl=60), second.lock("guard", ttl=60)
     assert lock.acquire(timeout=PATIENCE) and lock.is_acquired()
@@ -158,15 +163,15 @@ def locks_exclude():
     assert late.acquire(timeout=PATIENCE) and late.release()
 
 
-def a_watch_is_resumed_on_another_member():
+def a_watch_is_resumed_on_another_member() -> None:
     """Ends the member that serves a watch, and the leader; the watch goes on elsewhere behind what
     it has seen, and sees each write once."""
     writer, seen = client(1), []
     start = writer.put("/resume/first", "x").header.revision + 1
     watcher, number = 0, 0
 
-    def write(value):
-        def try_it():
+    def write(value: str) -> None:
+        def try_it() -> bool | None:
             try:
                 # After an error the outcome is open: a value that has arrived is not written again.
                 if writer.get("/resume/key")[0] != value.encode():
@@ -197,6 +202,39 @@ def a_watch_is_resumed_on_another_member():
     assert seen == sorted(set(seen)) and len(seen) == 60
 
 
+def log_in(user: str) -> etcd3.Etcd3Client:
+    one = client(1, user=user, password="secret")
+    # The library passes its token as metadata and also as call credentials. Without TLS, grpcio
+    # refuses to send a call that has the latter.
+    one.call_credentials = one.watcher._credentials = None
+    return one
+
+
+def users_log_in_again() -> None:
+    """The library logs in once per client. For managing users it has only the generated stubs."""
+    anonymous = client(1)
+    auth = etcdrpc.AuthStub(anonymous.channel)
+    for name in ("root", "guest"):
+        auth.UserAdd(etcdrpc.AuthUserAddRequest(name=name, password="secret"))
+    auth.UserGrantRole(etcdrpc.AuthUserGrantRoleRequest(user="root", role="root"))
+    auth.AuthEnable(etcdrpc.AuthEnableRequest())
+    assert code_of(anonymous.get, "/auth") == (
+        grpc.StatusCode.INVALID_ARGUMENT, "etcdserver: user name is empty")
+    assert code_of(log_in("guest").get, "/auth") == (
+        grpc.StatusCode.PERMISSION_DENIED, "etcdserver: permission denied")
+    root = log_in("root")
+    same = etcdrpc.AuthUserChangePasswordRequest(name="root", password="secret")
+    auth.UserChangePassword(same, metadata=root.metadata)
+    assert code_of(root.get, "/auth") == (
+        grpc.StatusCode.UNAUTHENTICATED, "etcdserver: invalid auth token")
+    root = log_in("root")
+    watch, _ = root.watch("/auth")
+    with root.lock("auth", ttl=600) as lock:
+        assert lock.is_acquired() and lock.refresh()[0].TTL == 600
+        root.put("/auth", "1")
+    assert shown(next(watch)) == ("PutEvent", b"/auth", b"1")
+
+
 run([
     pairs_are_written_and_read,
     transactions_choose,
@@ -205,4 +243,5 @@ run([
     leases_end_with_their_keys,
     locks_exclude,
     a_watch_is_resumed_on_another_member,
+    users_log_in_again,
 ])
