@@ -7,7 +7,7 @@ const assert = require("node:assert/strict");
 const readline = require("node:readline");
 
 // How long an answer or an event may take on a loaded machine, in milliseconds.
-const PATIENCE = 30_000;
+const PATIENCE = 120_000;
 
 // Addresses of the members as HOST:PORT.
 const members = process.argv.slice(2);

@@ -26,6 +26,13 @@ pub async fn connect_one(number: usize) -> Result<Client> {
     connect_to(&[member]).await
 }
 
+/// A client of the first member that logs in, and does so again when its token has ended.
+pub async fn log_in(user: &str, password: &str) -> Result<Client, Error> {
+    let first: Vec<String> = std::env::args().skip(1).take(1).collect();
+    let options = ConnectOptions::new().with_user(user, password).with_auto_token_refresh(true);
+    Client::connect(first, Some(options)).await
+}
+
 async fn connect_to(members: &[String]) -> Result<Client> {
     let options = ConnectOptions::new()
         .with_connect_timeout(Duration::from_secs(2))

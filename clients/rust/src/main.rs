@@ -1,11 +1,13 @@
-//! KV, Watch and Lease through the crate etcd-client, on three members that end and come back.
+//! The v3 services through the crate etcd-client, on three members that end and come back.
 //!
 //! Owns:       the keys of a cluster that a test of `crates/e2e` has started for it.
 //! Uses:       etcd-client; the test that started it, over standard input and output (`harness`).
 //! Never:      crates of this project: what is tried out is what an application has.
 //! Invariants: ends with 0 when everything was as it should be, else says what was not.
-//! Source:     issue "the surface", Must show 6; the documentation of etcd-client.
+//! Source:     the documentation of etcd-client.
 
+mod auth;
+mod concurrency;
 mod harness;
 mod kv;
 mod lease;
@@ -28,5 +30,8 @@ async fn main() -> Result<()> {
     watch::a_compacted_start_is_told().await?;
     lease::leases_end_with_their_keys().await?;
     lease::leases_are_listed_and_revoked().await?;
-    trouble::clients_survive_the_end_of_each_member().await
+    concurrency::locks_exclude().await?;
+    concurrency::elections_hand_over().await?;
+    trouble::clients_survive_the_end_of_each_member().await?;
+    auth::users_log_in_again().await
 }
