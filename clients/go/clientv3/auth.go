@@ -55,11 +55,13 @@ func usersLogInAgain(ctx context.Context) {
 	Equal(Next(ctx, app.Watch(ctx, "other")).Canceled, true)
 
 	balanced := logIn(ctx, "app", Members...)
-	own := Must(concurrency.NewSession(balanced))
+	own := Must(concurrency.NewSession(app))
 	Check(concurrency.NewMutex(own, "app/mutex").Lock(ctx))
-	for range Members {
+	for _, member := range Members {
 		Equal(read(ctx, balanced, "app/a"), "app/a=2")
-		Must(balanced.KeepAliveOnce(ctx, own.Lease()))
+		// Each stream logs in anew. Go's server can refuse a token that another member has only
+		// just issued, and the library does not repeat this call.
+		Must(logIn(ctx, "app", member).KeepAliveOnce(ctx, own.Lease()))
 	}
 	Check(own.Close())
 
