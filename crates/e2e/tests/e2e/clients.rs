@@ -1,5 +1,5 @@
 //! Tests common client libraries. For each library there is a program that uses all functions of
-//! the library for keys, watches and leases, while members are killed and restarted.
+//! the library for keys, watches, leases, locks and auth, while members are killed and restarted.
 //!
 //! Owns:       the members of the cluster. The test kills and starts them when the client program
 //!             requests it.
@@ -9,6 +9,8 @@
 //!             program's output.
 //! Source:     docs/reference/README.md.
 
+mod applications;
+
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
@@ -17,11 +19,13 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use e2e::etcd::Spec;
+use e2e::etcd::{STOP_PATIENCE, Spec};
 use e2e::{Cluster, Program};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 /// Maximum time for a client program to end, even on a busy machine.
-const PROGRAM_PATIENCE: Duration = Duration::from_secs(180);
+const PROGRAM_PATIENCE: Duration = Duration::from_secs(360);
 /// Maximum time to wait for a leader.
 const LEADER_PATIENCE: Duration = Duration::from_secs(30);
 
@@ -65,26 +69,36 @@ fn rust_etcd_client_go_351() {
     run("clients-rust-go", Program::GoEtcd351, &[Program::ClientsRust.path()]);
 }
 
+/// The path of a file or folder in `clients/`.
+fn source(name: &str) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../clients").join(name)
+}
+
 /// The program and the argument that run a Python script.
 fn python(script: &str) -> [PathBuf; 2] {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../clients/python");
-    [Program::ClientsPython.path(), folder.join(script)]
+    [Program::ClientsPython.path(), source("python").join(script)]
 }
 
 fn node(script: &str) -> [PathBuf; 2] {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../clients/node");
-    [Program::ClientsNode.path(), folder.join(script)]
+    [Program::ClientsNode.path(), source("node").join(script)]
+}
+
+/// Runs a client program against members whose elections are quick enough for leases of 2 seconds.
+#[track_caller]
+fn run(label: &str, server: Program, words: &[PathBuf]) {
+    run_with(label, server, words, |spec| {
+        let spec = spec.set("heartbeat-interval", "50").set("election-timeout", "500");
+        // The client programs rely on a v2 event history that is as long as that of Go's servers.
+        if spec.runs(Program::Ours) { spec.set("v2-history-events", "1000") } else { spec }
+    });
 }
 
 /// Starts a cluster of three members, and a client program for it. Kills and starts members as the
 /// program requests, until the program ends successfully.
 #[track_caller]
-fn run(label: &str, server: Program, words: &[PathBuf]) {
-    let mut cluster = Cluster::start_with(label, &[server; 3], |_, spec: Spec| {
-        let spec = spec.set("heartbeat-interval", "50").set("election-timeout", "500");
-        // The client programs rely on a v2 event history that is as long as that of Go's servers.
-        if spec.runs(Program::Ours) { spec.set("v2-history-events", "1000") } else { spec }
-    });
+fn run_with(label: &str, server: Program, words: &[PathBuf], adjust: impl Fn(Spec) -> Spec) {
+    let mut cluster =
+        Cluster::start_with(label, &[server; 3], |_, spec| adjust(spec.set("bcrypt-cost", "4")));
     let _ = cluster.wait_leader(LEADER_PATIENCE);
     let errors = cluster.directory().join("program.stderr");
     let mut program = ClientProgram::start(&cluster, words, &errors);
@@ -174,7 +188,12 @@ impl ClientProgram {
 
 impl Drop for ClientProgram {
     fn drop(&mut self) {
-        // If the test has failed, the client program may still run.
+        // If the test has failed, the client program may still run. It gets time to stop the
+        // processes that it has started.
+        if let (Ok(None), Ok(id)) = (self.child.try_wait(), i32::try_from(self.child.id())) {
+            let _ = kill(Pid::from_raw(id), Signal::SIGTERM);
+            while self.lines.recv_timeout(STOP_PATIENCE).is_ok() {}
+        }
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
