@@ -1,4 +1,4 @@
-"""Keys, watches, leases, locks and auth through etcd3, the client library of OpenStack and others."""
+"""Keys, watches, leases, locks and auth through etcd3, a client library for gRPC."""
 
 import queue
 import time
@@ -18,6 +18,13 @@ def client(number: int = 0, **login: str) -> etcd3.Etcd3Client:
     # Else gRPC remembers over all clients that a member was down, and waits before it tries again.
     alone = [("grpc.use_local_subchannel_pool", 1)]
     return etcd3.client(host=host, port=port, timeout=PATIENCE, grpc_options=alone, **login)
+
+
+def catch_up() -> None:
+    """Waits until each member has applied all writes so far. Watches and questions about leases are
+    served from what a member has, even if it is behind."""
+    for number in range(3):
+        client(number).get("/any")
 
 
 def code_of(
@@ -130,6 +137,7 @@ def leases_end_with_their_keys() -> None:
     began = time.monotonic()
     for name in ("a", "b"):
         one.put("/lease/" + name, "1", lease=short)
+    catch_up()
     assert sorted(short.keys) == [b"/lease/a", b"/lease/b"]
     watch, cancel = client(1).watch_prefix("/lease/")
     for _ in range(5):
@@ -140,6 +148,7 @@ def leases_end_with_their_keys() -> None:
     assert one.get("/lease/a")[0] == b"1" and time.monotonic() - began > 2
     gone = [shown(event) for event in events_of(watch, 2)]
     assert gone == [("DeleteEvent", b"/lease/a", b""), ("DeleteEvent", b"/lease/b", b"")]
+    catch_up()
     assert short.remaining_ttl == -1 and list(one.refresh_lease(short.id))[0].TTL == 0
     kept.revoke()
     assert shown(next(watch)) == ("DeleteEvent", b"/lease/kept", b"")

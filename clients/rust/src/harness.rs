@@ -40,6 +40,15 @@ async fn connect_to(members: &[String]) -> Result<Client> {
     Ok(Client::connect(members, Some(options)).await?)
 }
 
+/// Waits until each member has applied all writes so far. Watches and questions about leases are
+/// served from what a member has, even if it is behind.
+pub async fn catch_up() -> Result<()> {
+    for number in 0..3 {
+        connect_one(number).await?.get("any", None).await?;
+    }
+    Ok(())
+}
+
 /// Tells what is done.
 pub fn tell(what: &str) {
     say(&format!("case {what}"));

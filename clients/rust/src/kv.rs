@@ -5,7 +5,7 @@ use etcd_client::{
     CompactionOptions, DeleteOptions, GetOptions, KeyValue, PutOptions, SortOrder, SortTarget,
 };
 
-use crate::harness::{connect, connect_one, refused, tell};
+use crate::harness::{catch_up, connect, connect_one, refused, tell};
 
 const INVALID_ARGUMENT: i32 = 3;
 const OUT_OF_RANGE: i32 = 11;
@@ -62,6 +62,7 @@ pub async fn ranges_take_options() -> Result<()> {
         (all().with_min_mod_revision(revisions[1]), &["a", "c"]),
         (all().with_max_create_revision(revisions[0]), &["b"]),
     ];
+    catch_up().await?;
     for (number, (options, expected)) in rows.into_iter().enumerate() {
         let key = if number == 2 { "range/a" } else { "range/" };
         let mut one = connect_one(usize::from(number != 6)).await?;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use etcd_client::{LeaseGrantOptions, LeaseTimeToLiveOptions, PutOptions, WatchOptions};
 
-use crate::harness::{connect, connect_one, refused, tell, within};
+use crate::harness::{catch_up, connect, connect_one, refused, tell, within};
 use crate::watch::next;
 
 const NOT_FOUND: i32 = 5;
@@ -20,6 +20,7 @@ pub async fn leases_end_with_their_keys() -> Result<()> {
     for key in ["lease/b", "lease/a"] {
         client.put(key, "x", Some(PutOptions::new().with_lease(lease))).await?;
     }
+    catch_up().await?;
     let options = LeaseTimeToLiveOptions::new().with_keys();
     let asked = client.lease_time_to_live(lease, Some(options)).await?;
     ensure!(asked.granted_ttl() == 2 && asked.keys().len() == 2, "{asked:?}");
@@ -42,6 +43,7 @@ pub async fn leases_end_with_their_keys() -> Result<()> {
     ensure!(gone.events().len() == 2, "both keys in one revision: {gone:?}");
     let lived = renewed.elapsed();
     ensure!(lived >= TTL && lived < TTL * 3, "ended {lived:?} after the last renewal");
+    catch_up().await?;
     ensure!(client.lease_time_to_live(lease, None).await?.ttl() == -1);
     ensure!(client.lease_keep_alive(lease).await.is_err(), "renewed after its end");
     Ok(())
@@ -56,6 +58,7 @@ pub async fn leases_are_listed_and_revoked() -> Result<()> {
     let text = "etcdserver: lease already exists";
     refused(client.lease_grant(100, own()).await, FAILED_PRECONDITION, text)?;
     client.put("revoke", "x", Some(PutOptions::new().with_lease(4711))).await?;
+    catch_up().await?;
     ensure!(client.leases().await?.leases().iter().any(|lease| lease.id() == 4711));
     client.lease_revoke(4711).await?;
     ensure!(client.get("revoke", None).await?.kvs().is_empty());

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use etcd_client::{Event, EventType, WatchFilterType, WatchOptions, WatchResponse, WatchStream};
 
-use crate::harness::{connect, connect_one, tell, within};
+use crate::harness::{catch_up, connect, connect_one, tell, within};
 
 /// The next response of a stream.
 pub async fn next(stream: &mut WatchStream) -> Result<WatchResponse> {
@@ -102,6 +102,7 @@ pub async fn a_compacted_start_is_told() -> Result<()> {
     let first = client.put("old", "1", None).await?.header().context("a header")?.revision();
     client.put("old", "2", None).await?;
     client.compact(first + 1, None).await?;
+    catch_up().await?;
     let options = WatchOptions::new().with_start_revision(first);
     let mut stream = client.watch("old", Some(options)).await?;
     ensure!(next(&mut stream).await?.created());
