@@ -359,6 +359,7 @@ impl ApplyThread {
             }
             Local::MemberRemoved(id) => {
                 if id != self.shared.local {
+                    self.shared.waiters.member_removed(id);
                     self.transport.remove_peer(id);
                 }
             }

@@ -112,6 +112,8 @@ struct Tables {
     /// The member whose process exited while it was the leader. Entries that only this member had
     /// received are lost.
     exited_leader: Option<NodeId>,
+    /// The member that was removed last. If it led, entries that only it had received are lost.
+    removed: Option<NodeId>,
     /// All batchers. The first one has ID 1.
     batchers: Vec<Arc<Batcher>>,
     stopped: bool,
@@ -335,17 +337,22 @@ impl Waiters {
         }
     }
 
+    /// Records that the removal of another member was applied.
+    pub(crate) fn member_removed(&self, id: NodeId) {
+        self.lock().removed = Some(id);
+    }
+
     /// Called when the first entry of `term` is applied. By then, this member has applied
     /// everything from earlier terms that the new leader has. If a proposal was sent to a leader
-    /// whose process has exited, and it is still not applied, it is lost and fails now. A former
-    /// leader that is still running forwards proposals that arrive too late, so these may still be
-    /// applied. They wait until [`Waiters::leader_settled`].
+    /// that has exited or was removed, and it is still not applied, it is lost and fails now. Any
+    /// other former leader forwards proposals that arrive too late, so these may still be applied.
+    /// They wait until [`Waiters::leader_settled`].
     pub(crate) fn term_began(&self, term: Term) {
         let mut tables = self.lock();
         tables.term = tables.term.max(term);
-        let dead = tables.exited_leader;
+        let gone = [tables.exited_leader, tables.removed];
         tables.fail_where(EtcdError::TimeoutDueToLeaderFail, |proposal| {
-            proposal.term < term && Some(proposal.leader) == dead
+            proposal.term < term && gone.contains(&Some(proposal.leader))
         });
     }
 
@@ -450,6 +457,19 @@ mod tests {
         waiters.process_ended(NodeId(3));
         waiters.term_began(Term(4));
         assert!(kept.try_recv().is_err());
+    }
+
+    #[test]
+    fn proposals_lost_with_a_removed_leader_fail_in_the_next_term() {
+        let waiters = Waiters::new(NodeId(1));
+        let mut lost = propose(&waiters, 1, 2, 2);
+        waiters.leader_found(NodeId(3));
+        let mut later = propose(&waiters, 2, 3, 3);
+        waiters.member_removed(NodeId(2));
+        assert!(lost.try_recv().is_err(), "the next leader may have it");
+        waiters.term_began(Term(3));
+        assert_eq!(error_of(&mut lost), Some(EtcdError::TimeoutDueToLeaderFail));
+        assert!(later.try_recv().is_err());
     }
 
     #[test]

@@ -94,6 +94,11 @@ impl Driver {
     /// Passes a proposal of another member to raft, which appends it or forwards it to the leader.
     /// While there is no leader, the proposal is held until there is one.
     pub(super) fn pass_on(&mut self, mut proposal: eraftpb::Message) {
+        // The others refuse a removed member sooner or later. They count what they had sent to it
+        // as lost once the next term begins, so none of it may be applied after that.
+        if self.removed {
+            return;
+        }
         // The proposal gets this member's ID as its sender. The original sender may be the new
         // leader, and earlier versions refuse proposals with their own ID as the sender.
         proposal.from = self.id.0;
@@ -108,7 +113,7 @@ impl Driver {
     pub(super) fn pass_on_held_proposals(&mut self) {
         if !self.held_proposals.messages.is_empty() && !self.is_between_leaders() {
             for proposal in std::mem::take(&mut self.held_proposals).messages {
-                self.deliver(proposal);
+                self.pass_on(proposal);
             }
         }
     }

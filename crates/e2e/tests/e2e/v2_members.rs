@@ -18,6 +18,8 @@ const ELECTION_TIMEOUT_MS: &str = "4000";
 /// Maximum time without successful writes when the leader is removed from the cluster. It is less
 /// than the election time-out.
 const GAP_MAX: Duration = Duration::from_secs(3);
+/// With several writers, some write is on its way to the leader at the moment of its removal.
+const WRITERS: usize = 6;
 
 #[test]
 fn a_fourth_member_joins_moves_and_leaves() {
@@ -102,11 +104,11 @@ fn write_and_read(writer: SocketAddr, reader: SocketAddr, value: &str) {
 }
 
 /// Writes through a member while `happens` runs. Returns the longest time between two successful
-/// writes.
+/// writes of one writer.
 fn writing_meanwhile(server: SocketAddr, happens: impl FnOnce()) -> Duration {
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let writer = scope.spawn(|| {
+        let write = || {
             let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
             while !is_over.load(Ordering::Relaxed) {
                 let put = http::form(server, "PUT", "/v2/keys/meanwhile", "value=x");
@@ -116,10 +118,11 @@ fn writing_meanwhile(server: SocketAddr, happens: impl FnOnce()) -> Duration {
                 }
             }
             longest.max(last.elapsed())
-        });
+        };
+        let writers = [write; WRITERS].map(|write| scope.spawn(write));
         let end = SetAtEnd(&is_over);
         happens();
         drop(end);
-        writer.join().expect("the writer")
+        writers.into_iter().map(|writer| writer.join().expect("a writer")).max().expect("writers")
     })
 }
