@@ -236,7 +236,10 @@ impl EventLog {
         mut total_at: impl FnMut(u64) -> Result<Option<u64>, E>,
     ) -> Result<Option<(Self, SavedHistory)>, E> {
         let Some((mut log, past)) = Self::parse(state, limits).filter(|(log, _)| {
-            log.next == index + 1 && log.first <= log.next && log.swept <= log.first
+            log.next - 1 == index
+                && log.first <= log.next
+                && log.swept <= log.first
+                && log.leftover.start <= log.leftover.end
         }) else {
             return Ok(None);
         };

@@ -88,6 +88,9 @@ fn insert_row(
     if path::is_read_only(path) && !node.is_directory() {
         return Err("a directory");
     }
+    if path::is_read_only(path) && node.expiration.is_some() {
+        return Err("a directory that never expires");
+    }
     let (parent, _) = path::split(path).ok_or("a path below the root")?;
     if !root.find(parent).is_ok_and(Node::is_directory) {
         return Err("its parent directory before it");

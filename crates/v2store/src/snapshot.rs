@@ -211,6 +211,9 @@ impl NodeJson {
             time::GO_ZERO => None,
             text => Some(time::parse(text).ok_or_else(|| corrupt(here, "a time as ExpireTime"))?),
         };
+        if expiration.is_some() && path::is_read_only(here) {
+            return Err(corrupt(here, "a directory that never expires"));
+        }
         Ok(Node {
             created_index: self.created_index,
             modified_index: self.modified_index,

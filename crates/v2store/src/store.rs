@@ -379,7 +379,7 @@ impl Store {
                 break;
             }
             let done = self.do_expire(&path);
-            self.stats.expire_count += 1;
+            increment(&mut self.stats.expire_count);
             let event = self.remember(done.event);
             applied.events.push(event);
             applied.removed.push(done.removed);
@@ -432,7 +432,7 @@ impl Store {
         // If a create fails because one of the parents is a file, Go counts it both as a failed
         // create and as a failed set.
         if result.as_ref().is_err_and(|error| error.code == V2Code::NotDirectory) {
-            stats.sets_fail += 1;
+            increment(&mut stats.sets_fail);
         }
         self.conclude(result)
     }
@@ -498,14 +498,14 @@ fn is_conditional(request: &V2Request) -> bool {
 }
 
 fn count(result: &Result<Done, V2Error>, success: &mut u64, fail: &mut u64) {
-    *if result.is_ok() { success } else { fail } += 1;
+    increment(if result.is_ok() { success } else { fail });
 }
 
 /// Like `count`, but only a missing path counts as a failure: Go counts all other failures of
 /// update and compare-and-delete as successes (api-v2.md 5.3).
 fn count_misses(result: &Result<Done, V2Error>, success: &mut u64, fail: &mut u64) {
     let misses = |error: &V2Error| matches!(error.code, V2Code::KeyNotFound | V2Code::NotDirectory);
-    *if result.as_ref().is_err_and(misses) { fail } else { success } += 1;
+    increment(if result.as_ref().is_err_and(misses) { fail } else { success });
 }
 
 /// Like `count`, but refusing to change a namespace counts as a success, as in Go.
@@ -515,7 +515,12 @@ fn count_unless_read_only(
     success: &mut u64,
     fail: &mut u64,
 ) {
-    *if result.is_ok() || path::is_read_only(path) { success } else { fail } += 1;
+    increment(if result.is_ok() || path::is_read_only(path) { success } else { fail });
+}
+
+/// Wraps around as Go does, because a snapshot can set a counter to any value.
+fn increment(counter: &mut u64) {
+    *counter = counter.wrapping_add(1);
 }
 
 #[cfg(test)]
