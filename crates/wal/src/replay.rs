@@ -17,6 +17,9 @@ use crate::reader::{Next, RecordReader, Segment};
 use crate::record::{Kind, Metadata, Record, WalSnapshot};
 use crate::{WalError, names};
 
+/// The highest index that a record may have. Incrementing it later cannot overflow.
+const INDEX_MAX: u64 = u64::MAX / 2;
+
 /// The state of a member, as restored from a snapshot record and the log after it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replay {
@@ -179,6 +182,7 @@ impl State<'_> {
             Kind::Metadata => self.metadata(reader, record.data, at),
             Kind::Entry => {
                 let entry = decoded(reader, at, Entry::decode(record.data))?;
+                check_index(reader, at, entry.index)?;
                 self.entry(reader, entry, at)
             }
             Kind::State => {
@@ -186,7 +190,9 @@ impl State<'_> {
                 Ok(())
             }
             Kind::Snapshot => {
-                self.snapshot(decoded(reader, at, WalSnapshot::decode(&record.data))?)
+                let snapshot = decoded(reader, at, WalSnapshot::decode(&record.data))?;
+                check_index(reader, at, snapshot.index)?;
+                self.snapshot(snapshot)
             }
         }
     }
@@ -243,6 +249,13 @@ impl State<'_> {
         self.found = Some(snapshot);
         Ok(())
     }
+}
+
+fn check_index(reader: &RecordReader<'_>, at: u64, index: u64) -> Result<(), WalError> {
+    if index > INDEX_MAX {
+        return Err(damage(reader, at, format!("an index up to {INDEX_MAX}"), index.to_string()));
+    }
+    Ok(())
 }
 
 fn kind_of(reader: &RecordReader<'_>, record: &Record, at: u64) -> Result<Kind, WalError> {
