@@ -304,6 +304,10 @@ impl Bolt {
     /// them, and syncs again.
     pub(crate) fn publish(&mut self, root: PageId, writes: PageWrites) -> Result<(), BoltError> {
         let txid = self.next_txid();
+        // The next start would refuse the file.
+        if txid > TXID_MAX {
+            return Err(self.store.corrupt(0, format!("a transaction up to {TXID_MAX}"), txid));
+        }
         if let Some((page, count)) = self.stored_freelist.take() {
             self.space.release_after(page, count, txid);
         }

@@ -154,6 +154,11 @@ impl Page {
         usize::from(self.header.count)
     }
 
+    /// Returns the size of the page, including overflow pages.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Returns the number of adjacent pages that this page occupies, including overflow pages.
     pub(crate) fn run_len(&self) -> u64 {
         u64::from(self.header.overflow) + 1

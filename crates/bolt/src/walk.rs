@@ -144,12 +144,19 @@ impl<'a> Walk<'a> {
     }
 
     fn leaf(&mut self, page: &Page, id: PageId, depth: usize) -> Result<(), BoltError> {
+        let mut bucket_bytes = 0;
         for index in 0..page.count() {
             let fault = |fault| self.store.fault(id, fault);
             match page.leaf(index).map_err(fault)?.flags {
                 0 => self.rows += 1,
                 ITEM_BUCKET => {
                     let (_, _, value) = page.leaf_bytes(index).map_err(fault)?;
+                    // Inline buckets that share their bytes would double the work at each level.
+                    bucket_bytes += value.len();
+                    if bucket_bytes > page.size_bytes() {
+                        let offset = self.store.offset(id);
+                        return Err(self.store.corrupt(offset, "separate buckets", "an overlap"));
+                    }
                     self.bucket(&value, id, depth + 1)?;
                 }
                 other => {
