@@ -9,6 +9,7 @@
 mod bench;
 mod ci;
 mod codegen;
+mod fuzz;
 mod instructions;
 mod sim;
 mod stored_types;
@@ -24,6 +25,8 @@ const USAGE: &str = "usage: cargo xtask <command>
                      compare etch with Go servers (release build)
   ci                 run everything that CI runs (.ci/run)
   codegen [--check]  write (or compare) crates/proto/src/generated from crates/proto/proto
+  fuzz [--target T] [--executions N] [--seed S] ...
+                     feed mutated inputs to the decoders, save those that fail
   instructions [--bless]
                      count instructions of put, get and their parts under callgrind and compare
                      with (or write) crates/micro/instructions.txt
@@ -43,6 +46,7 @@ fn main() -> Result<()> {
         ["ci"] => ci::run(),
         ["codegen"] => codegen::write(),
         ["codegen", "--check"] => codegen::check(),
+        ["fuzz", arguments @ ..] => fuzz::run(arguments),
         ["instructions"] => instructions::run(false),
         ["instructions", "--bless"] => instructions::run(true),
         ["kubernetes", "--check", api] => stored_types::check(api),

@@ -8,8 +8,8 @@
 //! Source:     api-v3.md 8; kubernetes.md 3.
 
 mod exchange;
-mod json;
-mod splitter;
+pub(crate) mod json;
+pub(crate) mod splitter;
 mod websocket;
 
 use std::future::{pending, poll_fn};

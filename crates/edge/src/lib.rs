@@ -6,6 +6,7 @@
 //! Invariants: what a client sends can neither panic the server nor hold memory beyond the limits.
 //! Source:     api-v2.md, api-v3.md; server-config.md 9.
 
+pub mod decoders;
 pub mod grpc;
 pub mod http;
 pub mod v2http;

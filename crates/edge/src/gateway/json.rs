@@ -29,7 +29,7 @@ fn descriptor(index: usize) -> &'static MethodDescriptor {
 }
 
 /// Converts a request for a method to protobuf of at most `limit` bytes.
-pub(super) fn request(index: usize, text: &[u8], limit: usize) -> Result<Bytes, Error> {
+pub(crate) fn request(index: usize, text: &[u8], limit: usize) -> Result<Bytes, Error> {
     let mut parser = serde_json::Deserializer::from_slice(text);
     let request =
         DynamicMessage::deserialize_with_options(descriptor(index).input(), &mut parser, &INPUT);

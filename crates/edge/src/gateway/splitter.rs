@@ -14,7 +14,7 @@ const DEPTH_MAX: usize = 100;
 const NULL: &[u8] = b"null";
 
 /// Reads the JSON objects of a request body.
-pub(super) struct Splitter {
+pub(crate) struct Splitter {
     /// `None` after the end.
     chunks: Option<Texts>,
     /// The rest of the last chunk.
@@ -32,13 +32,13 @@ struct Scan {
 
 impl Splitter {
     /// Creates a splitter for objects of at most `limit` bytes.
-    pub(super) fn new(chunks: Texts, limit: usize) -> Self {
+    pub(crate) fn new(chunks: Texts, limit: usize) -> Self {
         Self { chunks: Some(chunks), unread: Bytes::new(), limit }
     }
 
     /// Returns the text of the next object. Its syntax is checked only as far as needed to find
     /// its end.
-    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Error> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let (mut scan, mut text) = (Scan::default(), BytesMut::new());
         while self.fill().await? {
             if text.is_empty() {

@@ -24,14 +24,13 @@ use types::{EtcdError, grpc_text};
 
 use super::preamble::Encoding;
 use super::tally::Tally;
-use crate::request_body::RequestBody;
 
 /// Length of the prefix of a gRPC message: the compression flag and a big-endian length.
 pub(super) const PREFIX_BYTES: usize = 5;
 
 /// The messages in a request body.
-pub(crate) struct Frames {
-    body: RequestBody,
+pub(crate) struct Frames<B> {
+    body: B,
     check: Check,
     /// Bytes that have passed the check. They never end within a prefix.
     checked: Bytes,
@@ -258,8 +257,8 @@ impl Check {
     }
 }
 
-impl Frames {
-    pub(crate) fn new(body: RequestBody, check: Check) -> Self {
+impl<B> Frames<B> {
+    pub(crate) fn new(body: B, check: Check) -> Self {
         Self { body, check, checked: Bytes::new(), partial: BytesMut::new(), missing: 0 }
     }
 
@@ -281,7 +280,7 @@ impl Frames {
     }
 }
 
-impl Stream for Frames {
+impl<B: Body<Data = Bytes> + Unpin> Stream for Frames<B> {
     type Item = Result<Bytes, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {

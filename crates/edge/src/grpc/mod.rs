@@ -7,7 +7,7 @@
 //! Source:     api-v3.md 1.1, 7 and 9; grpc-go 1.82.
 
 mod account;
-mod frames;
+pub(crate) mod frames;
 pub(crate) mod metadata;
 mod methods;
 mod outgoing;

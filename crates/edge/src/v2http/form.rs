@@ -39,7 +39,7 @@ const NAMES: [&str; 14] = [
 /// The first value of each known parameter. Values from the form body take precedence over values
 /// from the query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Form(BTreeMap<&'static str, String>);
+pub(crate) struct Form(BTreeMap<&'static str, String>);
 
 impl Form {
     /// Returns the value of a parameter, or `None` if the request does not have it.
@@ -71,7 +71,7 @@ impl Form {
     ///
     /// # Errors
     /// The same errors as [`Form::read`].
-    pub(super) fn parse(body: &[u8], query: &str) -> Result<Self, String> {
+    pub(crate) fn parse(body: &[u8], query: &str) -> Result<Self, String> {
         let mut form = Self::default();
         form::each(body, |name, value| form.take(&name, value))?;
         form::each(query.as_bytes(), |name, value| form.take(&name, value))?;

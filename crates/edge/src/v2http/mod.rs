@@ -9,11 +9,11 @@
 //! Source:     api-v2.md 1 to 5, 8.
 
 mod auth;
-mod form;
+pub(crate) mod form;
 mod keys;
 mod members;
-mod peer_urls;
-mod request;
+pub(crate) mod peer_urls;
+pub(crate) mod request;
 mod stats;
 mod watch;
 

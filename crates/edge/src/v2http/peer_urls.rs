@@ -42,7 +42,7 @@ where
     from_json(&body).map_err(|text| reply::message(StatusCode::BAD_REQUEST, &text))
 }
 
-fn from_json(body: &[u8]) -> Result<Vec<String>, String> {
+pub(crate) fn from_json(body: &[u8]) -> Result<Vec<String>, String> {
     let texts = texts(read::parse(body)?)?;
     if texts.is_empty() {
         return Err(UrlError::Empty.to_string());

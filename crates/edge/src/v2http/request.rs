@@ -13,9 +13,9 @@ const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 /// A valid request for a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct KeysRequest {
+pub(crate) struct KeysRequest {
     /// The request as it is written to the log, but without a request ID.
-    pub(super) request: V2Request,
+    pub(crate) request: V2Request,
     /// Whether the reply to a successful write contains only the action.
     pub(super) no_value_on_success: bool,
 }
@@ -25,7 +25,7 @@ pub(super) struct KeysRequest {
 ///
 /// # Errors
 /// The error of the first check that fails. Its index is 0.
-pub(super) fn parse(
+pub(crate) fn parse(
     method: &Method,
     key: &str,
     form: &Form,

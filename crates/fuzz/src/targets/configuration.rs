@@ -1,0 +1,70 @@
+//! Flags and environment variables.
+
+use config::flags::{self, Kind, TABLE};
+use config::{EndpointUrl, Outcome, bootstrap, duration};
+
+use super::texts;
+
+/// Each flag as an argument and as a variable, and flags that depend on each other.
+pub(super) fn command_lines() -> Vec<Vec<u8>> {
+    let mut lines = texts(&[
+        "--name a --initial-cluster a=http://localhost:2380,b=http://[::1]:2380 ",
+        "--listen-client-urls http://127.0.0.1:1 --advertise-client-urls http://a:1 ",
+        "--auto-compaction-mode periodic --auto-compaction-retention 1h30m ",
+        "--auth-token jwt,priv-key=k,sign-method=HS256,ttl=5m ",
+        "--heartbeat-interval 10 --election-timeout 100 ",
+        "--cert-file c --key-file k --tls-min-version TLS1.2 --cipher-suites TLS_AES_128_GCM_SHA256 ",
+    ]);
+    for flag in TABLE {
+        let is_url = matches!(flag.kind, Kind::Urls | Kind::Origins);
+        let value = if is_url { "http://127.0.0.1:2380" } else { flag.default };
+        lines.push(format!("--{}={value} ", flag.name).into());
+        lines.push(format!("{}={value} ", flag.env_name()).into());
+    }
+    lines
+}
+
+/// Spaces separate the words of the input. Those that start with `ETCD_` are variables.
+pub(super) fn read_command_line(input: &[u8]) -> Option<()> {
+    let (mut arguments, mut variables) = (Vec::new(), Vec::new());
+    for word in String::from_utf8_lossy(input).split_terminator(' ') {
+        match word.split_once('=').filter(|_| word.starts_with("ETCD_")) {
+            Some((name, value)) => variables.push((name.to_owned(), value.to_owned())),
+            None => arguments.push(word.to_owned()),
+        }
+    }
+    let _ = config::chooses_log(&arguments, &variables);
+    if let Outcome::Run { config, .. } = config::parse(&arguments, &variables, &|| None).ok()? {
+        let _ = (config.election_ticks(), config.quota_limit_bytes());
+        let _ = bootstrap::verify(&config, &mut |_, port| Ok(vec![bootstrap::loopback(port)]));
+    }
+    Some(())
+}
+
+pub(super) fn values() -> Vec<Vec<u8>> {
+    texts(&[
+        "http://127.0.0.1:2379",
+        "https://u:p@[::1%25lo]:2380",
+        "unix://a:0",
+        "unixs:///a/b",
+        "a=http://a:1,b=http://b:2",
+        "-1h2m3.5s",
+        "10µs",
+        "0x1_f",
+        "-0b101",
+    ])
+}
+
+pub(super) fn read_value(input: &[u8]) -> Option<()> {
+    let text = String::from_utf8_lossy(input);
+    let _ = config::without_password(&text);
+    if let Ok(url) = EndpointUrl::parse(&text) {
+        let _ = (url.host(), url.port(), url.address(), url.socket_path());
+        return Some(());
+    }
+    let is_valid = duration::parse_nanos(&text).is_some()
+        || flags::parse_signed(&text).is_some()
+        || flags::parse_unsigned(&text).is_some()
+        || bootstrap::parse_initial_cluster(&text).is_ok();
+    is_valid.then_some(())
+}
