@@ -87,6 +87,16 @@ pub(crate) struct Seen {
     pub(crate) contradicted: Vec<(u64, u64, u64)>,
 }
 
+/// Something that a member did.
+pub(crate) enum Event {
+    /// The driver returned this effect, which may be carried out later.
+    Effect(Effect),
+    Sent(Vec<Message>),
+    Wrote(Write),
+    Applied(Entry),
+    Installed(SnapshotMetadata),
+}
+
 /// The group.
 pub(crate) struct Net {
     pub(crate) peers: BTreeMap<u64, Peer>,
@@ -104,6 +114,8 @@ pub(crate) struct Net {
     pub(crate) read_floor: BTreeMap<RequestId, u64>,
     /// Hash of all effects so far.
     pub(crate) trace: u64,
+    /// What each member did, in order; `None` turns the recording off.
+    pub(crate) events: Option<Vec<(u64, Event)>>,
     seed: u64,
 }
 
@@ -134,6 +146,7 @@ impl Net {
             leaders: BTreeMap::new(),
             read_floor: BTreeMap::new(),
             trace: 0,
+            events: None,
             seed,
         };
         let members: Vec<Member> = ids.iter().copied().map(member).collect();
@@ -224,6 +237,7 @@ impl Net {
     pub(crate) fn drain(&mut self, id: u64) {
         for effect in self.peer(id).driver.drain() {
             self.fingerprint(id, &effect);
+            self.record(id, || Event::Effect(effect.clone()));
             self.execute(id, effect);
         }
     }
@@ -234,9 +248,15 @@ impl Net {
         }
     }
 
+    fn record(&mut self, id: u64, event: impl FnOnce() -> Event) {
+        if let Some(events) = &mut self.events {
+            events.push((id, event()));
+        }
+    }
+
     fn execute(&mut self, id: u64, effect: Effect) {
         match effect {
-            Effect::Send(messages) => self.send(messages),
+            Effect::Send(messages) => self.send(id, messages),
             Effect::Persist { number, entries, hard_state, snapshot, must_sync, then } => {
                 let write = Write { number, entries, hard_state, snapshot, must_sync, then };
                 self.peer(id).writes.push_back(write);
@@ -261,7 +281,7 @@ impl Net {
                 let before = self.peer(id).wanted_by.replace(to);
                 assert_eq!(before, None, "a second request before the answer to the first");
             }
-            Effect::SendSnapshot(message) => self.send(vec![message]),
+            Effect::SendSnapshot(message) => self.send(id, vec![message]),
             Effect::LostEntries { first, last } => {
                 self.seen.lost_entries.push((id, first.0, last.0));
             }
@@ -272,7 +292,8 @@ impl Net {
         }
     }
 
-    fn send(&mut self, messages: Vec<Message>) {
+    fn send(&mut self, id: u64, messages: Vec<Message>) {
+        self.record(id, || Event::Sent(messages.clone()));
         // Every message is encoded and decoded, as between real processes.
         self.wire.extend(messages.into_iter().map(|m| Message::decode(m.encode()).unwrap()));
     }
@@ -294,7 +315,8 @@ impl Net {
             peer.durable = peer.written.clone();
         }
         let installed = write.snapshot.is_some();
-        self.send(write.then);
+        self.record(id, || Event::Wrote(write.clone()));
+        self.send(id, write.then);
         self.peer(id).driver.step(Input::Persisted(write.number));
         if installed {
             self.install(id);
@@ -311,7 +333,8 @@ impl Net {
         peer.consistent_index = metadata.index;
         peer.conf_state = metadata.conf_state.clone();
         peer.to_apply.clear();
-        peer.driver.step(Input::SnapshotInstalled(metadata));
+        peer.driver.step(Input::SnapshotInstalled(metadata.clone()));
+        self.record(id, || Event::Installed(metadata));
     }
 
     /// Delivers a message, or loses it.
@@ -339,6 +362,7 @@ impl Net {
         let seen = (entry.term, entry.data.clone());
         let known = self.truth.entry(entry.index).or_insert_with(|| seen.clone());
         assert_eq!(*known, seen, "member {id} at {}", entry.index);
+        self.record(id, || Event::Applied(entry.clone()));
         if entry.entry_type == EntryType::ConfChange {
             self.judge(id, &entry);
         }
@@ -398,13 +422,7 @@ impl Net {
             let mut busy = false;
             let ids: Vec<u64> = self.peers.keys().copied().collect();
             for id in ids {
-                while !self.slow_disks.contains(&id) && self.write_one(id) {
-                    busy = true;
-                }
-                while !self.slow_apply.contains(&id) && self.apply_one(id) {
-                    busy = true;
-                }
-                busy |= self.answer_snapshot(id);
+                busy |= self.work(id);
             }
             if let Some(message) = self.wire.pop_front() {
                 self.deliver(message, false);
@@ -414,6 +432,18 @@ impl Net {
                 return;
             }
         }
+    }
+
+    /// Does the pending work of a member that needs no network; false when there is none.
+    pub(crate) fn work(&mut self, id: u64) -> bool {
+        let mut busy = false;
+        while !self.slow_disks.contains(&id) && self.write_one(id) {
+            busy = true;
+        }
+        while !self.slow_apply.contains(&id) && self.apply_one(id) {
+            busy = true;
+        }
+        self.answer_snapshot(id) || busy
     }
 
     pub(crate) fn tick(&mut self, ticks: usize) {

@@ -12,4 +12,5 @@ mod reads;
 mod recovery;
 mod single;
 mod snapshot;
+mod transcripts;
 mod wire;
