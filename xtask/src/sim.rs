@@ -1,4 +1,4 @@
-//! Runs the simulator, built with its release profile. The arguments are passed on to it.
+//! Runs the simulator. The arguments are passed on to it.
 
 use std::process::Command;
 
@@ -7,8 +7,10 @@ use anyhow::{Context, Result, bail};
 /// Runs `sim` with these arguments. Fails if the simulation fails for a seed.
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
+    // Release builds do not contain the planted bugs.
+    let profile = if arguments.contains(&"--plant") { "dev" } else { "release" };
     let status = Command::new(cargo)
-        .args(["run", "--quiet", "--release", "--package", "sim", "--bin", "sim", "--"])
+        .args(["run", "--quiet", "--profile", profile, "--package", "sim", "--bin", "sim", "--"])
         .args(arguments)
         .status()
         .context("run cargo")?;

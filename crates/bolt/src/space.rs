@@ -11,6 +11,8 @@
 
 use std::collections::BTreeMap;
 
+use planted::Bug;
+
 use crate::freeset::{Choice, FreeSet};
 use crate::page::PageId;
 use crate::store::Pins;
@@ -141,6 +143,9 @@ pub(crate) enum TailState {
 }
 
 fn is_pinned(freed: &Freed, pins: &Pins) -> bool {
+    if Bug::PageReused.is_on() {
+        return false;
+    }
     freed.from < freed.until && pins.range(freed.from..freed.until).next().is_some()
 }
 

@@ -10,6 +10,7 @@
 use std::collections::VecDeque;
 use std::mem;
 
+use planted::Bug;
 use types::{NodeId, RequestId};
 
 use crate::jitter;
@@ -85,6 +86,8 @@ impl ReadRounds {
     pub(crate) fn answer(&mut self, context: &[u8]) -> Vec<RequestId> {
         let Ok(context) = context.try_into().map(u64::from_be_bytes) else { return Vec::new() };
         let number = context.wrapping_sub(self.base);
+        let number =
+            if Bug::LateReadAnswer.is_on() { self.issued.saturating_sub(1) } else { number };
         let mut done = Vec::new();
         if number < self.issued {
             let count = self.rounds.partition_point(|round| round.first <= number);

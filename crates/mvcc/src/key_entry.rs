@@ -17,6 +17,7 @@
 //!             wherever possible.
 //! Source:     api-v3.md 2.1, disk-formats.md 7 (restore and compaction).
 
+use planted::Bug;
 use types::RevKey;
 
 use crate::changes::{Change, Changes};
@@ -200,6 +201,10 @@ impl KeyEntry {
     /// before `at`, unless that is a tombstone from before `at`.
     pub(crate) fn kept_by_compaction(&self, at: i64) -> Option<RevKey> {
         let change = self.change(self.newest_at(at)?);
+        if (Bug::CompactedDelete.is_on() || Bug::RevisionDecreases.is_on()) && change.is_tombstone()
+        {
+            return None;
+        }
         (!change.is_tombstone() || change.main == at).then(|| change.revision())
     }
 

@@ -12,6 +12,7 @@
 
 mod history;
 pub mod kv;
+pub mod lock_queue;
 
 mod changes;
 mod key_entry;

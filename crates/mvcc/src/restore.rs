@@ -15,6 +15,7 @@
 //! Source:     disk-formats.md 7.
 
 use bytes::Bytes;
+use planted::Bug;
 use types::{LeaseId, RevKey};
 
 use crate::changes::Change;
@@ -100,7 +101,9 @@ impl Restorer {
         store.finished_compaction = finished;
         store.compacted_revision = compacted;
         store.trimmed_revision = compacted;
-        store.current_revision = store.current_revision.max(compacted);
+        if !Bug::RevisionDecreases.is_on() {
+            store.current_revision = store.current_revision.max(compacted);
+        }
         Self { store, runs: Vec::new() }
     }
 

@@ -7,6 +7,7 @@
 //! Source:     api-v3.md 2.3 to 2.5, peer-protocol.md 15.
 
 use bytes::Bytes;
+use planted::Bug;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use types::{Bucket, EtcdError, KeyRange, LeaseId, Op, RevKey};
@@ -158,6 +159,11 @@ impl Store {
         let checked = self.check_path(&path, &|store, op| store.check_put_op(op, leases));
         let checked = checked.and_then(|()| self.check_path(&path, &Store::check_range_op));
         if let Err(error) = checked {
+            if Bug::CompactedReadInTxn.is_on_sometimes() && error == EtcdError::Compacted {
+                let mut writes = request.clone();
+                writes.success.retain(|op| !matches!(op.request, Some(Request::RequestRange(_))));
+                return self.txn(&writes, leases, history);
+            }
             return Ok(Err(error));
         }
         let mut writer = Writer::new(self);

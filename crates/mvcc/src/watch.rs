@@ -28,6 +28,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use planted::Bug;
 use types::{KeyRange, limits};
 
 use crate::txn::Event;
@@ -165,7 +166,12 @@ impl Watchers {
         }
         let id = of_stream.take_id(wanted);
         let key = WatcherKey { stream, id };
-        let next = if start.revision == 0 { start.current + 1 } else { start.revision };
+        let next = match start.revision {
+            0 if Bug::WatchFromZero.is_on() => start.compacted.max(1),
+            0 => start.current + 1,
+            revision if Bug::WatchGoesBack.is_on() => revision.min(start.current + 1),
+            revision => revision,
+        };
         let is_gone = next < start.compacted;
         let state = if is_gone { State::Ended } else { State::Behind { served: self.round } };
         self.watchers.insert(key, Watcher { spec, next, state, is_quiet: true });
@@ -239,7 +245,8 @@ impl Watchers {
         for key in keys {
             self.detach(key);
             if let Some(watcher) = self.watchers.get_mut(&key) {
-                watcher.next = watcher.next.max(first);
+                watcher.next =
+                    if Bug::FutureOldEvents.is_on() { first } else { watcher.next.max(first) };
             }
             self.add_to_index(key);
         }
@@ -334,7 +341,7 @@ impl Watchers {
     #[must_use]
     pub fn progress_of(&self, stream: u64) -> Option<i64> {
         let Stream { ids, synced, ahead, .. } = self.streams.get(&stream)?;
-        let are_synced = !ids.is_empty() && *synced == ids.len();
+        let are_synced = !ids.is_empty() && (*synced == ids.len() || Bug::EarlyProgress.is_on());
         let have_begun = ahead.last().is_none_or(|(next, _)| *next <= self.published + 1);
         (are_synced && have_begun).then_some(self.published)
     }
@@ -348,7 +355,8 @@ impl Watchers {
             if !watcher.spec.progress_notify {
                 continue;
             }
-            let is_current = watcher.state == State::Synced && watcher.next <= published + 1;
+            let has_begun = watcher.next <= published + 1 || Bug::FutureProgress.is_on();
+            let is_current = watcher.state == State::Synced && has_begun;
             if watcher.is_quiet && is_current {
                 sink.progress(*key, published);
             }
@@ -389,7 +397,7 @@ impl Watchers {
         }
         if sink.events(key, watcher.spec.prev_kv, revision, &wanted) {
             watcher.is_quiet = false;
-        } else {
+        } else if !Bug::StarvedStream.is_on() {
             // The watcher must get this revision from history later, because the revision counts as
             // published as soon as `publish` returns.
             self.block(key, revision);

@@ -5,7 +5,7 @@
 //! ```text
 //!  request -- post --> outbox --\                         /--> Waiters, Inbox   (one lock each)
 //!                                >-- the batcher's task ----<
-//!  apply, raft -- hand_in --> returns (one wake-up) --/   \--> oneshot of each request (no wake-up
+//!  apply, raft -- answers --> returns (one wake-up) --/   \--> oneshot of each request (no wake-up
 //!                                                              of the thread: it is this one)
 //! ```
 //!
@@ -17,19 +17,20 @@
 //! Source:     docs/decisions/0023.
 
 use std::cell::RefCell;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use consensus::Input;
-use tokio::sync::Notify;
+use member::Host as _;
+use member::message::ApplyJob;
+use member::profile::{self, Stage};
+use member::requests::{self, Proposal};
+use member::v2_watch::V2Registration;
+use member::waiters::{Batcher, BatcherId, Outcome, ReadResult};
 use tokio::sync::oneshot::{self, Receiver, Sender};
 use types::{EtcdError, NodeId, RequestId};
 
-use crate::apply_thread::{ApplyJob, ApplyQueue};
-use crate::profile::{self, Stage};
-use crate::shared::Shared;
-use crate::v2_watch::V2Registration;
-use crate::waiters::{Answer, BatcherId, Outcome, ReadResult};
+use crate::router::Router;
 
 /// Once this many requests are queued, they are passed to raft without waiting for the end of the
 /// event loop's iteration, so that raft can start earlier.
@@ -40,50 +41,11 @@ thread_local! {
     static OUTBOX: RefCell<Option<Outbox>> = const { RefCell::new(None) };
 }
 
-/// The part of a batcher that other threads use to return replies.
-#[derive(Debug, Default)]
-pub(crate) struct Batcher {
-    returns: Mutex<Vec<Answer>>,
-    /// Wakes the batcher's task when requests or replies were added.
-    waker: Notify,
-}
-
-impl Batcher {
-    /// Adds replies to requests of this batcher's runtime, and wakes the batcher's task.
-    pub(crate) fn add_answers(&self, answers: Vec<Answer>) {
-        let mut returns = self.returns.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_first = returns.is_empty();
-        returns.extend(answers);
-        drop(returns);
-        if is_first {
-            self.waker.notify_one();
-        }
-    }
-
-    /// Delivers the added replies to the requests that wait for them.
-    pub(crate) fn deliver_answers(&self) {
-        let mut returns = self.returns.lock().unwrap_or_else(PoisonError::into_inner);
-        let answers = std::mem::take(&mut *returns);
-        drop(returns);
-        answers.into_iter().for_each(Answer::give);
-    }
-}
-
-/// A proposal that is queued in the batcher.
-struct Posted {
-    id: RequestId,
-    /// The leader at the time when the proposal was queued.
-    leader: NodeId,
-    data: Bytes,
-    sender: Sender<Outcome>,
-}
-
 struct Outbox {
-    shared: Arc<Shared>,
-    apply: Arc<ApplyQueue>,
+    router: Arc<Router>,
     batcher: Arc<Batcher>,
     number: BatcherId,
-    proposals: Vec<Posted>,
+    proposals: Vec<Proposal>,
     reads: Vec<Sender<ReadResult>>,
     watches: Vec<V2Registration>,
 }
@@ -106,21 +68,21 @@ impl Outbox {
     fn pass_on(&mut self) {
         if !self.proposals.is_empty() {
             let number = self.number;
-            propose(&self.shared, number, self.proposals.drain(..));
+            propose(&self.router, number, self.proposals.drain(..));
         }
         if !self.reads.is_empty() {
-            read(&self.shared, self.number, std::mem::take(&mut self.reads));
+            read(&self.router, self.number, std::mem::take(&mut self.reads));
         }
         if !self.watches.is_empty() {
-            self.apply.push(ApplyJob::V2Watch(std::mem::take(&mut self.watches)));
+            self.router.send(ApplyJob::V2Watch(std::mem::take(&mut self.watches)).into());
         }
     }
 }
 
 /// Runs the batcher of the current runtime until that runtime ends. The runtime must have only one
 /// thread.
-pub(crate) async fn work(shared: Arc<Shared>, apply: Arc<ApplyQueue>) {
-    let _open = Open::new(shared, apply);
+pub(crate) async fn work(router: Arc<Router>) {
+    let _open = Open::new(router);
     let Some(batcher) = with_outbox(|outbox| Arc::clone(&outbox.batcher)) else { return };
     loop {
         batcher.waker.notified().await;
@@ -133,11 +95,10 @@ pub(crate) async fn work(shared: Arc<Shared>, apply: Arc<ApplyQueue>) {
 struct Open;
 
 impl Open {
-    fn new(shared: Arc<Shared>, apply: Arc<ApplyQueue>) -> Self {
-        let (number, batcher) = shared.waiters.add_batcher();
+    fn new(router: Arc<Router>) -> Self {
+        let (number, batcher) = router.shared.waiters.add_batcher();
         let outbox = Outbox {
-            shared,
-            apply,
+            router,
             batcher,
             number,
             proposals: Vec::new(),
@@ -163,33 +124,33 @@ fn with_outbox<R>(work: impl FnOnce(&mut Outbox) -> R) -> Option<R> {
 
 /// Passes a proposal to raft, through the batcher of this thread if there is one.
 pub(crate) fn post_proposal(
-    shared: &Arc<Shared>,
+    router: &Arc<Router>,
     id: RequestId,
     leader: NodeId,
     data: Bytes,
 ) -> Receiver<Outcome> {
     let (sender, receiver) = oneshot::channel();
-    let posted = Posted { id, leader, data, sender };
+    let posted = Proposal { id, leader, data, sender };
     OUTBOX.with_borrow_mut(|open| match open {
-        Some(outbox) if Arc::ptr_eq(&outbox.shared, shared) => {
+        Some(outbox) if Arc::ptr_eq(&outbox.router, router) => {
             outbox.proposals.push(posted);
             outbox.posted();
         }
-        _ => propose(shared, BatcherId::NONE, std::iter::once(posted)),
+        _ => propose(router, BatcherId::NONE, std::iter::once(posted)),
     });
     receiver
 }
 
 /// Requests a linearizable read: asks raft to confirm the commit index. If such a request is
 /// already queued, the read joins it.
-pub(crate) fn post_read(shared: &Arc<Shared>) -> Receiver<ReadResult> {
+pub(crate) fn post_read(router: &Arc<Router>) -> Receiver<ReadResult> {
     let (sender, receiver) = oneshot::channel();
     OUTBOX.with_borrow_mut(|open| match open {
-        Some(outbox) if Arc::ptr_eq(&outbox.shared, shared) => {
+        Some(outbox) if Arc::ptr_eq(&outbox.router, router) => {
             outbox.reads.push(sender);
             outbox.posted();
         }
-        _ => read(shared, BatcherId::NONE, vec![sender]),
+        _ => read(router, BatcherId::NONE, vec![sender]),
     });
     receiver
 }
@@ -197,48 +158,27 @@ pub(crate) fn post_read(shared: &Arc<Shared>) -> Receiver<ReadResult> {
 /// Passes the registration of a v2 watcher to the apply thread, in a batch if possible. The apply
 /// thread sleeps while nothing is written, and waking it for each long poll would cost more than
 /// the registration itself.
-pub(crate) fn post_watch(apply: &Arc<ApplyQueue>, order: V2Registration) {
+pub(crate) fn post_watch(router: &Arc<Router>, order: V2Registration) {
     OUTBOX.with_borrow_mut(|open| match open {
-        Some(outbox) if Arc::ptr_eq(&outbox.apply, apply) => {
+        Some(outbox) if Arc::ptr_eq(&outbox.router, router) => {
             outbox.watches.push(order);
             outbox.posted();
         }
-        _ => apply.push(ApplyJob::V2Watch(vec![order])),
+        _ => router.send(ApplyJob::V2Watch(vec![order]).into()),
     });
 }
 
-fn propose(shared: &Shared, batcher: BatcherId, posted: impl Iterator<Item = Posted>) {
-    let (leader, term) = {
-        let view = shared.raft.borrow();
-        (view.leader, view.term)
-    };
-    let wanted = posted.filter(|posted| !posted.sender.is_closed());
-    let mut proposals = Vec::with_capacity(wanted.size_hint().1.unwrap_or(0));
-    let mut waiting = Vec::with_capacity(proposals.capacity());
-    for Posted { id, leader: chosen, data, sender } in wanted {
-        if chosen == leader {
-            proposals.push((id, data));
-            waiting.push((id, sender));
-        } else {
-            let _ = sender.send(Outcome::not_taken());
-        }
-    }
-    shared.waiters.propose(batcher, leader, term, waiting);
-    // The leader may have changed after it was compared above. In that case `waiters` learned of
-    // the change before these proposals were registered, and will not reject them. So they are
-    // rejected here.
-    if shared.raft.borrow().leader != leader {
-        let ids: Vec<RequestId> = proposals.iter().map(|(id, _)| *id).collect();
-        return shared.waiters.reject(&ids, EtcdError::NoLeader);
-    }
+fn propose(router: &Router, batcher: BatcherId, proposals: impl Iterator<Item = Proposal>) {
+    let proposals = requests::register(&router.shared, batcher, proposals);
     profile::mark(Stage::Posted);
-    let refused = shared.inbox.propose(proposals);
-    shared.waiters.reject(&refused, EtcdError::RequestTooManyRequests);
+    let refused = router.queues.raft.propose(proposals);
+    router.shared.waiters.reject(&refused, EtcdError::RequestTooManyRequests);
 }
 
-fn read(shared: &Shared, batcher: BatcherId, senders: Vec<Sender<ReadResult>>) {
-    let Some(id) = shared.waiters.read(batcher, senders) else { return };
-    if shared.inbox.client(Input::ReadIndex(vec![id])).is_err() {
-        shared.waiters.reads_failed(&[id], EtcdError::RequestTooManyRequests);
+fn read(router: &Router, batcher: BatcherId, senders: Vec<Sender<ReadResult>>) {
+    let waiters = &router.shared.waiters;
+    let Some(id) = waiters.read(batcher, senders) else { return };
+    if router.queues.raft.client(Input::ReadIndex(vec![id])).is_err() {
+        waiters.reads_failed(&[id], EtcdError::RequestTooManyRequests);
     }
 }

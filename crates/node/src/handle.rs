@@ -1,64 +1,29 @@
-//! The interface of a member for the client-facing crates: proposals, membership changes and
-//! status. Reads are in `reads`.
+//! The interface of a member for the client-facing crates. This file has the status and the
+//! watches; other modules add the requests.
 
-use std::future::Future;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
-use apply::{Machine, Reply, Response};
-use bytes::Bytes;
+use apply::Machine;
 use consensus::Input;
-use membership::strict::{Connections, Rule};
-use membership::{ClusterVersion, Member};
-use prost::Message as _;
-use proto::etcdserverpb::InternalRaftRequest;
-use proto::raftpb::{ConfChange, ConfChangeType};
-use proto::v2_request::V2Request;
-use tokio::sync::oneshot;
+use member::counters::Counters;
+use member::message::{CaptureFor, Message};
+use member::v2_watch::{Slot, V2Watch};
+use member::{Host as _, Leadership, Options, Shared, WatchFigures, WatchStream, requests};
+use membership::ClusterVersion;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 use transport::{CallPool, SnapshotBody, Transport};
-use types::{ClusterId, EtcdError, LogIndex, NodeId, RequestId, Term, V2Error, limits};
-use v2store::Event;
+use types::{ClusterId, EtcdError, LogIndex, NodeId, Term, V2Error};
+use v2store::Watch;
 
-use crate::apply_thread::ApplyQueue;
 use crate::batcher;
-use crate::checkpoint::Capture;
-use crate::counters::Counters;
-use crate::leadership::Leadership;
-use crate::options::Options;
-use crate::profile::{self, Stage};
-use crate::quota::QuotaAlarm;
-use crate::raft_thread::PinnedBody;
+use crate::pinned_body::PinnedBody;
 use crate::read_threads::ReadThreads;
-use crate::releases::Releases;
-use crate::request_id::RequestIds;
-use crate::shared::{Shared, StopReason};
-use crate::waiters::{BatcherId, Outcome};
-use crate::watch::{WatchFigures, WatchStream};
-
-/// Limit for proposals that wait for a leader or an outcome. Once it is reached, further proposals
-/// are refused with `too many requests`.
-const PROPOSALS_PENDING_MAX: usize = 20_000;
-/// Maximum size of a v2 request in bytes: the largest form body, plus the overhead of its log
-/// entry. As in etcd, `--max-request-bytes` does not apply to v2.
-const V2_REQUEST_MAX_BYTES: u64 = limits::V2_FORM_MAX_BYTES as u64 + 64 * 1024;
-/// Pause before retrying a proposal that raft certainly did not accept.
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
-/// If no forwarded proposal arrives for this many ticks, a former leader assumes that all members
-/// know the new leader.
-const LATE_TICKS: u32 = 3;
-
-/// The outcome of a v3 proposal.
-#[derive(Debug)]
-pub struct ProposeReply {
-    /// The response to the request.
-    pub response: Response,
-    /// Revision of the key-value store after the request.
-    pub revision: i64,
-    /// Term of the log entry that contained the request.
-    pub term: Term,
-}
+use crate::releases::{Release, Releases};
+use crate::router::Router;
+use crate::stop::{Stop, StopReason};
 
 /// The status of a member.
 #[derive(Clone, Debug)]
@@ -97,70 +62,46 @@ pub struct Handle {
 
 pub(crate) struct Inner {
     pub(crate) shared: Arc<Shared>,
-    pub(crate) cluster_id: ClusterId,
-    pub(crate) options: Options,
-    pub(crate) ids: RequestIds,
+    pub(crate) router: Arc<Router>,
+    /// Number of proposals that wait for a leader or an outcome.
     pub(crate) pending: AtomicUsize,
-    pub(crate) apply: Arc<ApplyQueue>,
-    pub(crate) transport: Transport,
     /// Connections for requests that this member forwards to the leader.
     pub(crate) calls: CallPool,
-    pub(crate) releases: Releases,
-    pub(crate) quota_alarm: QuotaAlarm,
     pub(crate) read_threads: ReadThreads,
     pub(crate) started: std::time::Instant,
-    pub(crate) started_at: SystemTime,
-}
-
-/// Guard for a proposal that waits for its outcome. If the client disconnects, dropping the guard
-/// removes the proposal from `waiters`.
-pub(crate) struct Registered<'a> {
-    inner: &'a Inner,
-    id: RequestId,
-    answered: bool,
-}
-
-impl<'a> Registered<'a> {
-    pub(crate) fn new(inner: &'a Inner, id: RequestId) -> Self {
-        Self { inner, id, answered: false }
-    }
-
-    /// Records that the proposal has its outcome. It was removed from `waiters` at the same time,
-    /// so dropping the guard need not do that.
-    pub(crate) fn answered(mut self) {
-        self.answered = true;
-    }
-}
-
-impl Drop for Registered<'_> {
-    fn drop(&mut self) {
-        if !self.answered {
-            self.inner.shared.waiters.forget(self.id);
-        }
-    }
-}
-
-struct Pending<'a>(&'a AtomicUsize);
-
-impl<'a> Pending<'a> {
-    fn enter(count: &'a AtomicUsize) -> Result<Self, EtcdError> {
-        let pending = Self(count);
-        if count.fetch_add(1, Ordering::Relaxed) >= PROPOSALS_PENDING_MAX {
-            return Err(EtcdError::RequestTooManyRequests);
-        }
-        Ok(pending)
-    }
-}
-
-impl Drop for Pending<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
+    started_at: SystemTime,
+    cluster_id: ClusterId,
+    releases: Releases,
+    v2_watchers: Arc<AtomicUsize>,
+    /// Whether this member has published its name and client URLs since its start.
+    published: watch::Receiver<bool>,
+    /// Revision of the last compaction whose rows have been deleted.
+    compacted: watch::Receiver<i64>,
 }
 
 impl Handle {
-    pub(crate) fn new(inner: Arc<Inner>) -> Self {
-        Self { inner }
+    pub(crate) fn new(
+        router: &Arc<Router>,
+        cluster_id: ClusterId,
+        calls: CallPool,
+        published: watch::Receiver<bool>,
+        compacted: watch::Receiver<i64>,
+    ) -> Self {
+        let inner = Inner {
+            shared: Arc::clone(&router.shared),
+            router: Arc::clone(router),
+            pending: AtomicUsize::new(0),
+            calls,
+            read_threads: ReadThreads::new(),
+            started: std::time::Instant::now(),
+            started_at: SystemTime::now(),
+            cluster_id,
+            releases: Releases::default(),
+            v2_watchers: Arc::default(),
+            published,
+            compacted,
+        };
+        Self { inner: Arc::new(inner) }
     }
 
     /// Returns the ID of this member.
@@ -178,117 +119,7 @@ impl Handle {
     /// Returns the settings of the member.
     #[must_use]
     pub fn options(&self) -> &Options {
-        &self.inner.options
-    }
-
-    /// Proposes a v3 request with the permissions of `root`, and waits until it is applied.
-    ///
-    /// # Errors
-    /// The error that every member computed for the request, or the reason why the outcome of the
-    /// proposal is unknown.
-    pub fn propose(
-        &self,
-        mut request: InternalRaftRequest,
-    ) -> impl Future<Output = Result<ProposeReply, EtcdError>> + Send + use<'_> {
-        // The request is encoded before the future is created. The future then holds only the
-        // encoded bytes and not the large message.
-        let id = self.next_id();
-        request.header = Some(self.own_header(id));
-        self.propose_encoded(id, request.encode_to_vec().into())
-    }
-
-    /// Returns a new request ID for the header of a request.
-    #[must_use]
-    pub fn next_id(&self) -> RequestId {
-        self.inner.ids.next()
-    }
-
-    /// Proposes an encoded `InternalRaftRequest` whose header contains `id`, and waits until it is
-    /// applied.
-    ///
-    /// # Errors
-    /// As [`Handle::propose`].
-    pub async fn propose_encoded(
-        &self,
-        id: RequestId,
-        data: Bytes,
-    ) -> Result<ProposeReply, EtcdError> {
-        profile::mark(Stage::Received);
-        let outcome = self.submit(id, data, self.inner.options.max_request_bytes).await?;
-        let Outcome { reply, revision, term, .. } = outcome;
-        match reply? {
-            Reply::V3(result) => Ok(ProposeReply { response: result?, revision, term }),
-            Reply::V2(_) | Reply::Members(_) => Err(EtcdError::Unhealthy),
-        }
-    }
-
-    /// Proposes a v2 request and waits until it is applied.
-    ///
-    /// # Errors
-    /// The reason why the outcome of the proposal is unknown. Errors of the v2 store are part of
-    /// the returned outcome.
-    pub fn propose_v2(
-        &self,
-        mut request: V2Request,
-    ) -> impl Future<Output = Result<Result<Event, V2Error>, EtcdError>> + Send {
-        let id = self.next_id();
-        request.id = id.0;
-        let data = request.encode();
-        async move {
-            match self.submit(id, data, V2_REQUEST_MAX_BYTES).await?.reply? {
-                Reply::V2(result) => Ok(result),
-                Reply::V3(_) | Reply::Members(_) => Err(EtcdError::Unhealthy),
-            }
-        }
-    }
-
-    /// Adds a member with a new ID, if enough members are connected according to `rule`.
-    ///
-    /// # Errors
-    /// Those of the strict reconfiguration check, the membership rules and the proposal.
-    pub async fn add_member(
-        &self,
-        peer_urls: &[String],
-        is_learner: bool,
-        rule: Rule,
-    ) -> Result<(Member, Vec<Member>), EtcdError> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let seconds = i64::try_from(now).unwrap_or(i64::MAX);
-        let member = membership::bootstrap::joining_member(peer_urls, is_learner, seconds)
-            .ok_or(EtcdError::MemberBadURLs)?;
-        self.check_strictly(|machine, connections| {
-            machine.membership().check_add(is_learner, connections, rule)
-        })?;
-        let change_type =
-            if is_learner { ConfChangeType::AddLearnerNode } else { ConfChangeType::AddNode };
-        let context = membership::json::conf_change_context(&member, false);
-        let members = self.change_members(change_type, member.id, context).await?;
-        Ok((member, members))
-    }
-
-    /// Permanently removes a member.
-    ///
-    /// # Errors
-    /// Those of the strict reconfiguration check, the membership rules and the proposal.
-    pub async fn remove_member(&self, id: NodeId) -> Result<Vec<Member>, EtcdError> {
-        self.check_strictly(|machine, connections| {
-            machine.membership().check_remove(id, connections)
-        })?;
-        self.change_members(ConfChangeType::RemoveNode, id, Bytes::new()).await
-    }
-
-    /// Changes the peer URLs of a member.
-    ///
-    /// # Errors
-    /// Those of the membership rules and the proposal.
-    pub async fn update_member(
-        &self,
-        id: NodeId,
-        peer_urls: &[String],
-    ) -> Result<Vec<Member>, EtcdError> {
-        let context =
-            self.with_machine(|machine| machine.membership().update_context(id, peer_urls));
-        self.change_members(ConfChangeType::UpdateNode, id, context).await
+        &self.inner.shared.options
     }
 
     /// Waits until this member's database no longer holds the rows that a compaction removes.
@@ -298,29 +129,28 @@ impl Handle {
     /// # Errors
     /// `Stopped` when the member stops.
     pub async fn wait_compacted(&self, revision: i64) -> Result<(), EtcdError> {
-        let mut compacted = self.inner.shared.compacted.subscribe();
-        let mut stop = self.inner.shared.watch_stop();
+        let mut compacted = self.inner.compacted.clone();
         tokio::select! {
             done = compacted.wait_for(|finished| *finished >= revision) => {
                 done.map(drop).map_err(|_| EtcdError::Stopped)
             }
-            _ = stop.wait_for(Option::is_some) => Err(EtcdError::Stopped),
+            _ = self.stopped() => Err(EtcdError::Stopped),
         }
     }
 
     /// Calls `look` with the replicated state while holding the read lock, so `look` must return
     /// quickly.
     pub fn with_machine<R>(&self, look: impl FnOnce(&Machine) -> R) -> R {
-        look(&self.inner.shared.read().machine)
+        look(&self.inner.shared.state.read().machine)
     }
 
     /// Returns the status of this member.
     #[must_use]
     pub fn status(&self) -> Status {
         let shared = &self.inner.shared;
-        let raft = shared.raft.borrow().clone();
-        let sizes = shared.sizes();
-        let published = shared.read();
+        let raft = shared.raft.view();
+        let sizes = shared.state.sizes();
+        let published = shared.state.read();
         let machine = &published.machine;
         let local = machine.membership().members.get(&shared.local);
         Status {
@@ -328,8 +158,8 @@ impl Handle {
             cluster_id: self.inner.cluster_id,
             leader: raft.leader,
             term: raft.term,
-            commit: shared.committed(),
-            applied: shared.applied(),
+            commit: shared.raft.committed(),
+            applied: shared.state.applied(),
             revision: machine.store().current_revision(),
             db_size: sizes.total_bytes,
             db_size_in_use: sizes.in_use_bytes,
@@ -342,19 +172,38 @@ impl Handle {
     /// Returns whether this member is a learner; takes no lock.
     #[must_use]
     pub fn is_learner(&self) -> bool {
-        self.inner.shared.is_learner.load(Ordering::Relaxed)
+        self.inner.shared.state.is_learner()
     }
 
     /// Returns whether v2 auth is enabled in the state that this member has applied; takes no lock.
     #[must_use]
     pub fn is_v2_auth_on(&self) -> bool {
-        self.inner.shared.is_v2_auth_on()
+        self.inner.shared.state.is_v2_auth_on()
+    }
+
+    /// Returns the auth revision, or `None` while v3 auth is off; takes no lock.
+    #[must_use]
+    pub fn auth_revision(&self) -> Option<u64> {
+        self.inner.shared.logins.auth_revision()
+    }
+
+    /// Returns the user of the simple token with this random part, and extends its lifetime.
+    #[must_use]
+    pub fn token_user(&self, secret: &str) -> Option<Arc<str>> {
+        self.inner.shared.logins.token_user(secret)
+    }
+
+    /// Returns the releases of all other members. One that is down counts with its last answer.
+    pub async fn peer_releases(&self) -> Vec<Release> {
+        let mut peers = self.with_machine(|machine| machine.membership().members.clone());
+        peers.remove(&self.local());
+        self.inner.releases.of(peers, self.transport(), &self.inner.calls).await
     }
 
     /// Waits until this member has had no leader for three election timeouts (api-v3.md 9.4).
     pub async fn leader_lost(&self) {
         let mut raft = self.inner.shared.raft.subscribe();
-        let timeout = 3 * self.inner.options.timing.election_timeout();
+        let timeout = 3 * self.inner.shared.options.timing.election_timeout();
         loop {
             if raft.wait_for(|view| view.leader == NodeId(0)).await.is_err() {
                 return;
@@ -369,13 +218,13 @@ impl Handle {
     /// Returns the leader that this member knows; 0 when unknown.
     #[must_use]
     pub fn leader(&self) -> NodeId {
-        self.inner.shared.raft.borrow().leader
+        self.inner.shared.raft.view().leader
     }
 
     /// Returns the last known leader, and when this member learned of it.
     #[must_use]
     pub fn leadership(&self) -> Leadership {
-        self.inner.shared.leadership()
+        self.inner.shared.raft.leadership()
     }
 
     /// Returns when this member was started.
@@ -387,7 +236,7 @@ impl Handle {
     /// Returns raft's status, once the raft thread has published it.
     #[must_use]
     pub fn raft_status(&self) -> Option<consensus::Status> {
-        self.inner.shared.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.inner.shared.raft.status()
     }
 
     /// Returns the counters of this member.
@@ -405,66 +254,74 @@ impl Handle {
     /// Returns the transport to the peers, so that its counters can be read.
     #[must_use]
     pub fn transport(&self) -> &Transport {
-        &self.inner.transport
+        &self.inner.router.transport
     }
 
     /// Advances raft's clock, so that the first election starts sooner.
     pub fn advance_ticks(&self, ticks: usize) {
         for _ in 0..ticks {
-            self.inner.shared.inbox.control(Input::Tick);
+            self.send(Input::Tick);
         }
     }
 
     /// Waits until this member has published its name and client URLs through the log. It does so
     /// after each start.
     pub async fn published(&self) {
-        let mut published = self.inner.shared.published_self.subscribe();
-        drop(published.wait_for(|done| *done).await);
-    }
-
-    /// Called after this member has transferred its leadership. Members that do not know the new
-    /// leader yet still send their proposals here, and raft forwards them. Returns when no proposal
-    /// has arrived for some ticks, at the latest after one election timeout.
-    pub(crate) async fn pass_on_late_proposals(&self) {
-        let (shared, timing) = (&self.inner.shared, &self.inner.options.timing);
-        let limit = Instant::now() + timing.election_timeout();
-        let mut before = None;
-        while Instant::now() < limit && shared.stop_reason().is_none() {
-            let forwarded = shared.forwarded.load(Ordering::Relaxed);
-            if before.replace(forwarded) == Some(forwarded) {
-                return;
-            }
-            tokio::time::sleep(LATE_TICKS * timing.tick).await;
+        let mut published = self.inner.published.clone();
+        if published.wait_for(|done| *done).await.is_err() {
+            // The member has stopped before that.
+            std::future::pending().await
         }
     }
 
     /// Ends all streams to clients, so that their connections can be closed.
     pub fn close_streams(&self) {
-        self.inner.shared.closing.send_replace(true);
+        self.inner.shared.close_streams();
     }
 
     /// Opens a watch stream.
     #[must_use]
     pub fn watch_stream(&self) -> WatchStream {
-        WatchStream::open(&self.inner.shared)
+        WatchStream::open(&self.inner.shared, Arc::clone(&self.inner.router) as _)
+    }
+
+    /// Registers a watcher of this member's v2 tree.
+    ///
+    /// # Errors
+    /// `RequestTooManyRequests` when there are too many watchers, `Stopped` when the member stops.
+    /// The inner error has code 401: the events that the watcher asks for have been deleted.
+    pub async fn watch_v2(&self, watch: Watch) -> Result<Result<V2Watch, V2Error>, EtcdError> {
+        let Inner { shared, router, v2_watchers, .. } = &*self.inner;
+        let watcher = (watch, Slot::take(v2_watchers)?);
+        let post = |registration| batcher::post_watch(router, registration);
+        tokio::select! {
+            registered = requests::watch_v2(shared, router.as_ref(), watcher, post) => registered,
+            () = self.streams_closing() => Err(EtcdError::Stopped),
+        }
+    }
+
+    /// Returns the number of watchers of this member's v2 tree, including those being registered.
+    #[must_use]
+    pub fn v2_watchers(&self) -> usize {
+        self.inner.v2_watchers.load(Ordering::Relaxed)
     }
 
     /// Returns numbers about watch streams and their watchers, for metrics.
     #[must_use]
     pub fn watch_figures(&self) -> WatchFigures {
-        self.inner.shared.watch.figures()
+        self.inner.shared.watch_figures()
     }
 
     /// Returns the commit index last published by raft; takes no lock.
     #[must_use]
     pub fn committed(&self) -> LogIndex {
-        self.inner.shared.committed()
+        self.inner.shared.raft.committed()
     }
 
     /// Returns the term last published by raft.
     #[must_use]
     pub fn term(&self) -> Term {
-        self.inner.shared.raft.borrow().term
+        self.inner.shared.raft.view().term
     }
 
     /// Returns an image of the whole database at one moment, including everything applied before
@@ -476,8 +333,7 @@ impl Handle {
     pub async fn database_image(&self) -> Result<Box<dyn SnapshotBody>, EtcdError> {
         let shared = &self.inner.shared;
         let (sender, receiver) = oneshot::channel();
-        let captured = Box::new(move |capture: Capture| drop(sender.send(capture.view)));
-        shared.flush_signals(|signals| signals.captures.push(captured));
+        self.send(CaptureFor::Backup(sender));
         let view = timeout_at(self.deadline(), receiver).await.map_err(|_| EtcdError::Timeout)?;
         let view = view.map_err(|_| EtcdError::Stopped)?;
         Ok(Box::new(PinnedBody::new(view, Arc::clone(shared))))
@@ -485,17 +341,13 @@ impl Handle {
 
     /// Waits until streams to clients must end, because the server or this member stops.
     pub async fn streams_closing(&self) {
-        let mut closing = self.inner.shared.closing.subscribe();
+        let mut closing = self.inner.shared.closing();
         drop(closing.wait_for(|closing| *closing).await);
     }
 
     /// Waits until the member stops.
     pub async fn stopped(&self) -> StopReason {
-        let mut stop = self.inner.shared.watch_stop();
-        match stop.wait_for(Option::is_some).await {
-            Ok(reason) => reason.clone().unwrap_or(StopReason::Requested),
-            Err(_) => StopReason::Requested,
-        }
+        self.stop().wait().await
     }
 
     /// Waits between two rounds of a background task. Returns `false` if the member stops.
@@ -507,133 +359,19 @@ impl Handle {
     /// together. It must be spawned on a runtime with a single thread. Requests on other runtimes
     /// are not batched.
     pub fn batcher(&self) -> impl Future<Output = ()> + Send + use<> {
-        batcher::work(Arc::clone(&self.inner.shared), Arc::clone(&self.inner.apply))
+        batcher::work(Arc::clone(&self.inner.router))
     }
 
-    pub(crate) fn submit_in_background(&self, make: impl FnOnce(RequestId) -> Bytes) {
-        let id = self.inner.ids.next();
-        let _ = self.inner.shared.inbox.client(Input::Propose(vec![(id, make(id))]));
+    pub(crate) fn send(&self, message: impl Into<Message>) {
+        self.inner.router.send(message.into());
+    }
+
+    pub(crate) fn stop(&self) -> &Stop {
+        &self.inner.router.stop
     }
 
     pub(crate) fn inner(&self) -> &Arc<Inner> {
         &self.inner
-    }
-
-    pub(crate) async fn change_members(
-        &self,
-        change_type: ConfChangeType,
-        node_id: NodeId,
-        context: Bytes,
-    ) -> Result<Vec<Member>, EtcdError> {
-        let deadline = self.deadline();
-        let _pending = Pending::enter(&self.inner.pending)?;
-        let id = self.inner.ids.next();
-        let change = ConfChange { id: id.0, change_type, node_id: node_id.0, context };
-        let outcome = loop {
-            let leader = self.leader_by(deadline).await?;
-            let outcome = self.change_and_wait(id, leader, change.clone(), deadline).await?;
-            match outcome.reply {
-                Err(EtcdError::NoLeader) => self.pause(deadline).await?,
-                _ => break outcome,
-            }
-        };
-        match outcome.reply? {
-            Reply::Members(result) => result.map_err(|error| error.to_etcd_error()),
-            Reply::V3(_) | Reply::V2(_) => Err(EtcdError::Unhealthy),
-        }
-    }
-
-    async fn submit(
-        &self,
-        id: RequestId,
-        data: Bytes,
-        size_max: u64,
-    ) -> Result<Outcome, EtcdError> {
-        let outcome = self.try_submit(id, data, size_max).await;
-        if outcome.is_err() {
-            self.inner.shared.counters.proposals_failed.add(1);
-        }
-        outcome
-    }
-
-    /// Proposes a request, and repeats that until raft accepts it. Repeating is safe, because a
-    /// proposal that raft refused is certainly not in the log.
-    async fn try_submit(
-        &self,
-        id: RequestId,
-        data: Bytes,
-        size_max: u64,
-    ) -> Result<Outcome, EtcdError> {
-        let inner = &*self.inner;
-        check_lag(inner.shared.committed(), inner.shared.applied())?;
-        let _pending = Pending::enter(&inner.pending)?;
-        if data.len() as u64 > size_max {
-            return Err(EtcdError::RequestTooLarge);
-        }
-        let deadline = self.deadline();
-        loop {
-            // Waiting for a leader is rare, so this future is boxed. That keeps the future of each
-            // request small, which matters because every caller copies it.
-            let leader = match self.leader() {
-                NodeId(0) => Box::pin(self.leader_by(deadline)).await?,
-                leader => leader,
-            };
-            let receiver = batcher::post_proposal(&inner.shared, id, leader, data.clone());
-            let outcome = self.outcome(id, receiver, deadline).await?;
-            match outcome.reply {
-                Err(EtcdError::NoLeader) => Box::pin(self.pause(deadline)).await?,
-                _ => return Ok(outcome),
-            }
-        }
-    }
-
-    /// Waits briefly before retrying a proposal that raft did not accept.
-    async fn pause(&self, deadline: Instant) -> Result<(), EtcdError> {
-        tokio::time::sleep_until(deadline.min(Instant::now() + RETRY_PAUSE)).await;
-        if Instant::now() >= deadline { Err(self.timeout_error(deadline)) } else { Ok(()) }
-    }
-
-    async fn change_and_wait(
-        &self,
-        id: RequestId,
-        leader: NodeId,
-        change: ConfChange,
-        deadline: Instant,
-    ) -> Result<Outcome, EtcdError> {
-        let inner = &*self.inner;
-        let term = inner.shared.raft.borrow().term;
-        let (sender, receiver) = oneshot::channel();
-        inner.shared.waiters.propose(BatcherId::NONE, leader, term, [(id, sender)]);
-        let registered = Registered::new(inner, id);
-        // The leader may have changed after it was read above. In that case `waiters` learned of
-        // the change before this proposal was registered, and will not reject it. So it is rejected
-        // here.
-        if inner.shared.raft.borrow().leader != leader {
-            return Ok(Outcome::not_taken());
-        }
-        let input = Input::ProposeConfChange(id, change);
-        inner.shared.inbox.client(input).map_err(|_| EtcdError::RequestTooManyRequests)?;
-        let outcome = self.outcome(id, receiver, deadline).await;
-        drop(registered);
-        outcome
-    }
-
-    async fn outcome(
-        &self,
-        id: RequestId,
-        receiver: oneshot::Receiver<Outcome>,
-        deadline: Instant,
-    ) -> Result<Outcome, EtcdError> {
-        let registered = Registered::new(&self.inner, id);
-        match timeout_at(deadline, receiver).await {
-            Ok(Ok(outcome)) => {
-                registered.answered();
-                profile::mark(Stage::Answered);
-                Ok(outcome)
-            }
-            Ok(Err(_)) => Err(EtcdError::Stopped),
-            Err(_) => Err(self.timeout_error(deadline)),
-        }
     }
 
     pub(crate) async fn leader_by(&self, deadline: Instant) -> Result<NodeId, EtcdError> {
@@ -642,73 +380,18 @@ impl Handle {
             return Ok(leader);
         }
         let mut raft = self.inner.shared.raft.subscribe();
-        let mut stop = self.inner.shared.watch_stop();
         let known = async {
             tokio::select! {
                 found = raft.wait_for(|view| view.leader != NodeId(0)) => {
                     found.map(|view| view.leader).map_err(|_| EtcdError::Stopped)
                 }
-                _ = stop.wait_for(Option::is_some) => Err(EtcdError::Stopped),
+                _ = self.stopped() => Err(EtcdError::Stopped),
             }
         };
         timeout_at(deadline, known).await.map_err(|_| EtcdError::Timeout)?
     }
 
-    pub(crate) fn check_strictly(
-        &self,
-        check: impl FnOnce(&Machine, &Connections) -> Result<(), EtcdError>,
-    ) -> Result<(), EtcdError> {
-        if !self.inner.options.strict_reconfig_check {
-            return Ok(());
-        }
-        let connections = self.connections();
-        self.with_machine(|machine| check(machine, &connections))
-    }
-
-    fn connections(&self) -> Connections {
-        let inner = &*self.inner;
-        let now = std::time::Instant::now();
-        let millis = |at: std::time::Instant| {
-            let since = at.saturating_duration_since(inner.started);
-            u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-        };
-        let ids: Vec<NodeId> =
-            self.with_machine(|machine| machine.membership().members.keys().copied().collect());
-        let active = ids
-            .into_iter()
-            .filter_map(|id| inner.transport.active_since(id).map(|since| (id, millis(since))));
-        Connections {
-            local: inner.shared.local,
-            active_since_ms: active.collect(),
-            now_ms: millis(now),
-        }
-    }
-
     pub(crate) fn deadline(&self) -> Instant {
-        Instant::now() + self.inner.options.timing.request_timeout()
-    }
-}
-
-/// Refuses proposals while this member has applied far fewer entries than are committed.
-fn check_lag(committed: LogIndex, applied: LogIndex) -> Result<(), EtcdError> {
-    if committed.0.saturating_sub(applied.0) > limits::APPLIED_LAG_MAX {
-        return Err(EtcdError::RequestTooManyRequests);
-    }
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn proposals_are_refused_only_while_apply_is_far_behind() {
-        let check = |committed, applied| check_lag(LogIndex(committed), LogIndex(applied));
-        assert_eq!(check(5_000, 0), Ok(()));
-        assert_eq!(check(5_001, 0), Err(EtcdError::RequestTooManyRequests));
-        assert_eq!(check(10_000, 5_000), Ok(()));
-        // Directly after the installation of a snapshot, the applied index may be ahead of the
-        // commit index.
-        assert_eq!(check(0, 9_000), Ok(()));
+        Instant::now() + self.inner.shared.options.timing.request_timeout()
     }
 }

@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use consensus::Input;
-use types::{LogIndex, RequestId, limits};
+use member::message::ToRaft;
+use types::{RequestId, limits};
 
 use crate::mailbox::Mailbox;
 
@@ -14,12 +15,12 @@ use crate::mailbox::Mailbox;
 /// are when the queue of a peer stream is full.
 const PEER_MAX: usize = limits::PEER_STREAM_QUEUE_MAX;
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Lanes {
     /// Inputs from this member itself: replies of the wal and apply threads, configuration changes
     /// and reports. The queue needs no limit, because these inputs only follow from what raft has
     /// requested.
-    control: VecDeque<Input>,
+    control: VecDeque<ToRaft>,
     peer: VecDeque<Input>,
     client: VecDeque<Input>,
     /// Number of requests in `client`. One input may hold many requests.
@@ -28,7 +29,7 @@ struct Lanes {
 }
 
 /// The three queues of the raft thread.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Inbox(Mailbox<Lanes>);
 
 /// The error for an item that was not added, because its queue was full.
@@ -36,17 +37,14 @@ pub(crate) struct Inbox(Mailbox<Lanes>);
 pub(crate) struct Full;
 
 impl Inbox {
-    /// Adds an input from this member itself; never refused.
-    pub(crate) fn control(&self, input: Input) {
-        self.0.put(|lanes| lanes.control.push_back(input));
-    }
-
-    /// Reports that all entries up to `index` are applied. The raft thread is woken only if
-    /// `urgent`.
-    pub(crate) fn applied(&self, index: LogIndex, urgent: bool) {
+    /// Adds a message from this member itself; never refused.
+    pub(crate) fn control(&self, message: ToRaft) {
+        let ToRaft::Applied { index, urgent } = message else {
+            return self.0.put(|lanes| lanes.control.push_back(message));
+        };
         let add = |lanes: &mut Lanes| match lanes.control.back_mut() {
-            Some(Input::Applied(last)) => *last = index,
-            _ => lanes.control.push_back(Input::Applied(index)),
+            Some(ToRaft::Applied { index: last, .. }) => *last = index,
+            _ => lanes.control.push_back(message),
         };
         if urgent { self.0.put(add) } else { self.0.leave(add) }
     }
@@ -108,7 +106,7 @@ impl Inbox {
     /// Waits for inputs until `deadline`. Returns all inputs from this member itself, then those of
     /// peers, then as many client requests as fit in one batch. Returns `None` after
     /// [`Inbox::stop`].
-    pub(crate) fn drain(&self, deadline: Instant) -> Option<Vec<Input>> {
+    pub(crate) fn drain(&self, deadline: Instant) -> Option<Vec<ToRaft>> {
         self.0.wait(Some(deadline), |lanes, is_late| {
             if lanes.stopped {
                 return Some(None);
@@ -135,9 +133,9 @@ fn batches(proposals: Vec<(RequestId, Bytes)>) -> impl Iterator<Item = Vec<(Requ
     })
 }
 
-fn take_batch(lanes: &mut Lanes) -> Vec<Input> {
-    let mut batch: Vec<Input> = lanes.control.drain(..).collect();
-    batch.extend(lanes.peer.drain(..));
+fn take_batch(lanes: &mut Lanes) -> Vec<ToRaft> {
+    let mut batch: Vec<ToRaft> = lanes.control.drain(..).collect();
+    batch.extend(lanes.peer.drain(..).map(ToRaft::Input));
     let mut bytes = 0;
     while bytes < limits::INBOX_BATCH_MAX_BYTES
         && let Some(input) = lanes.client.pop_front()
@@ -145,7 +143,7 @@ fn take_batch(lanes: &mut Lanes) -> Vec<Input> {
         let (requests, size) = client_load(&input);
         lanes.client_requests -= requests;
         bytes += size;
-        batch.push(input);
+        batch.push(ToRaft::Input(input));
     }
     batch
 }
@@ -162,6 +160,8 @@ fn client_load(input: &Input) -> (usize, usize) {
 
 #[cfg(test)]
 mod tests {
+    use types::LogIndex;
+
     use super::*;
 
     fn now() -> Instant {
@@ -180,9 +180,9 @@ mod tests {
             inbox.client(Input::ReadIndex(vec![RequestId(id as u64)])).unwrap();
         }
         assert_eq!(inbox.client(Input::CancelReads), Err(Full));
-        inbox.control(Input::Persisted(7));
+        inbox.control(ToRaft::Input(Input::Persisted(7)));
         let batch = inbox.drain(now()).unwrap();
-        assert!(matches!(batch[0], Input::Persisted(7)));
+        assert!(matches!(batch[0], ToRaft::Input(Input::Persisted(7))));
         assert_eq!(batch.len(), limits::INBOX_CLIENT_MAX + 1);
         inbox.stop();
         assert!(inbox.drain(now()).is_none());
@@ -194,7 +194,9 @@ mod tests {
         assert!(inbox.propose(proposals(0..3, limits::INBOX_BATCH_MAX_BYTES)).is_empty());
         for id in 0..3 {
             let batch = inbox.drain(now()).unwrap();
-            let [Input::Propose(requests)] = batch.as_slice() else { panic!("{batch:?}") };
+            let [ToRaft::Input(Input::Propose(requests))] = batch.as_slice() else {
+                panic!("other messages")
+            };
             assert_eq!(requests[0].0, RequestId(id));
             assert_eq!(requests.len(), 1);
         }
@@ -216,14 +218,18 @@ mod tests {
     #[test]
     fn applied_is_told_once() {
         let inbox = Inbox::default();
-        inbox.applied(LogIndex(5), false);
-        inbox.applied(LogIndex(9), false);
-        inbox.control(Input::Persisted(1));
-        inbox.applied(LogIndex(10), true);
+        inbox.control(ToRaft::Applied { index: LogIndex(5), urgent: false });
+        inbox.control(ToRaft::Applied { index: LogIndex(9), urgent: false });
+        inbox.control(ToRaft::Input(Input::Persisted(1)));
+        inbox.control(ToRaft::Applied { index: LogIndex(10), urgent: true });
         let batch = inbox.drain(now()).unwrap();
-        let [Input::Applied(first), Input::Persisted(1), Input::Applied(second)] = batch.as_slice()
+        let [
+            ToRaft::Applied { index: first, .. },
+            ToRaft::Input(Input::Persisted(1)),
+            ToRaft::Applied { index: second, .. },
+        ] = batch.as_slice()
         else {
-            panic!("{batch:?}");
+            panic!("other messages");
         };
         assert_eq!((*first, *second), (LogIndex(9), LogIndex(10)));
     }

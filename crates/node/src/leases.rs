@@ -10,23 +10,21 @@
 
 use std::time::Duration;
 
-use apply::Reply;
 use bytes::Bytes;
-use consensus::Input;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{HeaderMap, Method, StatusCode};
+use member::leasing::Attempt;
+use member::requests;
+use member::waiters::BatcherId;
 use prost::Message as _;
 use proto::etcdserverpb as pb;
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use transport::client::Call;
-use types::{EtcdError, LeaseId, NodeId, RequestId, Term};
+use types::{EtcdError, LeaseId, NodeId};
 
-use crate::handle::{Handle, Registered};
-use crate::lease_checkpoints;
-use crate::leasing::Attempt;
-use crate::waiters::BatcherId;
+use crate::handle::Handle;
 
 /// How long a lease request waits until this member has applied the current commit index.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -114,10 +112,10 @@ impl Handle {
     pub fn leases(&self) -> (Vec<LeaseId>, i64) {
         let shared = &self.inner().shared;
         let (mut expiries, revision) = {
-            let published = shared.read();
+            let published = shared.state.read();
             let machine = &published.machine;
             let revision = machine.store().current_revision();
-            let Some(expiries) = shared.leasing.expiries(&shared.raft) else {
+            let Some(expiries) = shared.leasing.expiries() else {
                 return (machine.leases().ids().collect(), revision);
             };
             (expiries, revision)
@@ -135,18 +133,15 @@ impl Handle {
         id: LeaseId,
         deadline: Instant,
     ) -> Result<Option<i64>, EtcdError> {
-        if !self.ensure_leadership(deadline).await {
-            return Ok(None);
-        }
-        let shared = &self.inner().shared;
         let mut is_applied = false;
         loop {
-            match shared.leasing.renew(&shared.raft, id) {
-                Attempt::Renewed(ttl_seconds) => {
-                    self.clear_checkpoint(id).await?;
-                    shared.counters.leases_renewed.add(1);
-                    return Ok(Some(ttl_seconds));
-                }
+            let linearize = async { timeout_at(deadline, self.linearize()).await == Ok(Ok(())) };
+            let propose = |request| {
+                let proposal = Box::pin(self.propose(request));
+                async { proposal.await.map(drop) }
+            };
+            match requests::renew_lease(&self.inner().shared, id, linearize, propose).await? {
+                Attempt::Renewed(ttl_seconds) => return Ok(Some(ttl_seconds)),
                 Attempt::NotLeading => return Ok(None),
                 Attempt::Checkpointing => pause(deadline).await?,
                 Attempt::Unknown if is_applied => return Err(EtcdError::LeaseNotFound),
@@ -178,9 +173,9 @@ impl Handle {
         with_keys: bool,
     ) -> Result<LeaseTtl, EtcdError> {
         let shared = &self.inner().shared;
-        let published = shared.read();
+        let published = shared.state.read();
         let lease = published.machine.leases().get(id).ok_or(EtcdError::LeaseNotFound)?;
-        let ttl_seconds = shared.leasing.remaining_seconds(&shared.raft, id);
+        let ttl_seconds = shared.leasing.remaining_seconds(id);
         let keys = lease.keys().filter(|_| with_keys).cloned().collect();
         Ok(LeaseTtl {
             ttl_seconds: ttl_seconds.ok_or(EtcdError::LeaderChanged)?,
@@ -194,75 +189,13 @@ impl Handle {
         let shared = &self.inner().shared;
         let (sender, receiver) = oneshot::channel();
         if let Some(id) = shared.waiters.read(BatcherId::NONE, vec![sender]) {
-            shared.waiters.reads_ready(vec![id], shared.committed());
+            shared.waiters.reads_ready(vec![id], shared.raft.committed());
         }
         match tokio::time::timeout(APPLY_TIMEOUT, receiver).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(EtcdError::Stopped),
             Err(_) => Err(EtcdError::TimeoutWaitAppliedIndex),
         }
-    }
-
-    /// Proposes a request as the leader of `term` and waits for the outcome. If this member no
-    /// longer leads that term, the request is dropped and not forwarded. The limits for client
-    /// requests do not apply, because the callers limit the number of these requests themselves.
-    pub(crate) async fn propose_as_leader(
-        &self,
-        term: Term,
-        make: impl FnOnce(RequestId) -> Bytes,
-    ) -> Result<(), EtcdError> {
-        let inner = self.inner();
-        let id = inner.ids.next();
-        let (sender, receiver) = oneshot::channel();
-        let waiting = [(id, sender)];
-        inner.shared.waiters.propose(BatcherId::NONE, inner.shared.local, term, waiting);
-        let _registered = Registered::new(inner, id);
-        let requests = vec![(id, make(id))];
-        inner.shared.inbox.control(Input::ProposeAsLeader { term, requests });
-        let outcome = match timeout_at(self.deadline(), receiver).await {
-            Ok(Ok(outcome)) => outcome,
-            Ok(Err(_)) => return Err(EtcdError::Stopped),
-            Err(_) => return Err(EtcdError::Timeout),
-        };
-        match outcome.reply? {
-            Reply::V3(result) => result.map(drop),
-            // The request was applied. Its effect is in the v2 tree, so there is no result to
-            // return.
-            Reply::V2(_) => Ok(()),
-            Reply::Members(_) => Err(EtcdError::Unhealthy),
-        }
-    }
-
-    /// Returns whether this member is certainly the leader. Normally its own view of its role is
-    /// enough. But if the raft thread was delayed (by a slow disk, or because the process was
-    /// suspended), the other members may have elected a new leader, so they are asked to confirm
-    /// the role.
-    async fn ensure_leadership(&self, deadline: Instant) -> bool {
-        let shared = &self.inner().shared;
-        let tick = self.options().timing.tick;
-        let Some(unconfirmed_stalls) =
-            shared.stall_detector.unconfirmed_stalls(std::time::Instant::now(), tick)
-        else {
-            return true;
-        };
-        let is_confirmed = matches!(timeout_at(deadline, self.linearize()).await, Ok(Ok(())))
-            && shared.raft.borrow().is_leader;
-        if is_confirmed {
-            shared.stall_detector.confirm(unconfirmed_stalls);
-        }
-        is_confirmed
-    }
-
-    /// Removes the checkpoint of a lease after a renewal, before the renewal is acknowledged. The
-    /// next leader would use the checkpoint in place of the full time to live.
-    async fn clear_checkpoint(&self, id: LeaseId) -> Result<(), EtcdError> {
-        let is_checkpointed = self.with_machine(|machine| {
-            machine.leases().get(id).is_some_and(|lease| lease.remaining_ttl_seconds > 0)
-        });
-        if !is_checkpointed {
-            return Ok(());
-        }
-        Box::pin(self.propose(lease_checkpoints::request(&[(id, 0)]))).await.map(drop)
     }
 
     async fn leader_to_ask(&self, deadline: Instant) -> Result<NodeId, EtcdError> {

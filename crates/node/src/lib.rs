@@ -1,79 +1,58 @@
-//! A running member: its threads, the consensus core and the replicated state.
+//! A running member: the steps of `member` on threads, connected to peers and clients.
 //!
-//! Owns:       the raft, wal, apply and flusher threads, their queues, request IDs and waiters.
-//! Uses:       the core crates, `wal`, `backend`, `transport`.
-//! Never:      HTTP, gRPC, flags.
-//! Invariants: a request is acknowledged only after it was applied, and applied only after a quorum
-//!             has stored it durably; a failed write or sync stops the member.
-//! Source:     raft-library.md 3.
+//! Owns:       the threads and their queues; time limits, retries and forwarding of requests.
+//! Uses:       `member`, `transport`.
+//! Never:      HTTP for clients, gRPC, flags; the order in which data becomes durable.
+//! Invariants: a fault of any step stops the member, and all waiting requests get an error.
+//! Source:     ARCHITECTURE.md.
 
-mod auto_compaction;
-mod batcher;
-pub mod boot;
-mod checkpoint;
-mod cluster_peer;
-pub mod counters;
-mod duties_task;
-mod expiry_task;
-mod handle;
-mod hash_peer;
 mod inbox;
-mod leadership;
-mod lease_checkpoints;
-mod lease_peer;
-mod leases;
-mod leasing;
-mod log_keeper;
-mod logins;
-mod lost_log;
+mod log_thread;
 mod mailbox;
-mod maintenance;
 mod node;
-mod options;
-mod peer_api;
-mod profile;
+mod queues;
+mod removal;
+mod router;
+mod step_thread;
+mod stop;
+mod threads;
+
+mod batcher;
+mod handle;
+mod leases;
+mod maintenance;
+mod member_changes;
 mod promotion;
 mod proposal_timeout;
+mod proposals;
 mod quota;
 mod read_threads;
-mod readers;
 mod reads;
+
+mod auto_compaction;
+mod background;
 mod releases;
-mod removal;
-mod request_id;
-mod shared;
-mod slow_log;
-mod sole_member;
-mod threads;
+mod restored;
+
+mod cluster_peer;
+mod hash_peer;
+mod lease_peer;
+mod peer_api;
+mod pinned_body;
 mod timed_sink;
-mod waiters;
 
-mod apply_thread;
-mod compactor;
-mod flusher;
-mod housekeeping;
-mod raft_thread;
-mod stall_detector;
-mod v2_history;
-mod v2_watch;
-mod wal_thread;
-mod watch;
-
-pub use checkpoint::{Capture, raft_snapshot};
-pub use compactor::CompactionBudget;
-pub use counters::Counters;
-pub use duties::Retention;
-pub use handle::{Handle, ProposeReply, Status};
-pub use leadership::Leadership;
+pub use handle::{Handle, Status};
 pub use leases::LeaseTtl;
+pub use member::counters::{self, Counters};
+pub use member::history::{OverlayHistory, ViewSource};
+pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};
+pub use member::{CompactionBudget, Leadership, Options, Paths, Policies, Timing, boot};
+pub use member::{WatchCharge, WatchFigures, WatchItem, WatchStream};
 pub use node::{Node, Start};
-pub use options::{Options, Paths, Policies, Timing};
 pub use peer_api::version_json;
+pub use proposals::ProposeReply;
 pub use reads::{RangeChunk, RangeStream};
 pub use releases::Release;
-pub use shared::{OverlayHistory, StopReason, ViewSource};
+pub use stop::StopReason;
 pub use threads::before_abort;
-pub use v2_history::EventRows;
-pub use v2_watch::{V2Events, V2Leave, V2Next, V2Notice, V2Registered, V2Watch, V2Watchers};
 pub use v2store::HistoryLimits;
-pub use watch::{WatchCharge, WatchFigures, WatchItem, WatchStream};

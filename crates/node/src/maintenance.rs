@@ -9,12 +9,13 @@ use std::time::Instant;
 use backend::Reader;
 use consensus::Input;
 use crc32c::crc32c_append;
+use member::history::fault;
+use member::message::{Message, ToFlush};
 use tokio::sync::oneshot;
 use types::{Bucket, EtcdError, NodeId};
 
 use crate::handle::Handle;
 use crate::reads::settle;
-use crate::shared::fault;
 
 /// Rows of the bucket `meta` that the hash leaves out, because they change without any write.
 const UNHASHED_ROWS: [&[u8]; 3] = [b"consistent_index", b"term", b"storageVersion"];
@@ -29,14 +30,14 @@ impl Handle {
     /// `Stopped` when the server stops.
     pub async fn defragment(&self) -> Result<(), EtcdError> {
         let shared = &self.inner().shared;
-        let (began, size_before) = (Instant::now(), shared.sizes().total_bytes);
+        let (began, size_before) = (Instant::now(), shared.state.sizes().total_bytes);
         let (done, finished) = oneshot::channel();
-        shared.flush_signals(|signals| signals.defragments.push(done));
+        self.send(Message::Flush(ToFlush::Defragment(done)));
         tokio::select! {
             finished = finished => finished.map_err(|_| EtcdError::Stopped)?,
             () = self.streams_closing() => return Err(EtcdError::Stopped),
         }
-        let (took, size) = (began.elapsed(), shared.sizes().total_bytes);
+        let (took, size) = (began.elapsed(), shared.state.sizes().total_bytes);
         shared.counters.defragments.observe(took);
         tracing::info!(size_before, size, ?took, "finished defragmenting the database");
         Ok(())
@@ -50,9 +51,9 @@ impl Handle {
         self.blocking(|inner, wanted| {
             let (shared, began) = (&inner.shared, Instant::now());
             let (overlay, view, revision) = {
-                let published = shared.read();
+                let published = shared.state.read();
                 let revision = published.machine.store().current_revision();
-                (published.overlay.clone(), shared.view(), revision)
+                (published.overlay.clone(), shared.state.view(), revision)
             };
             let mut hash = 0;
             for bucket in Bucket::ALL.into_iter().filter(|it| !UNHASHED_BUCKETS.contains(it)) {
@@ -64,7 +65,7 @@ impl Handle {
                     let is_wanted = wanted.load(Ordering::Relaxed);
                     if is_wanted { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
                 });
-                settle(shared, scanned.map(Ok).map_err(|error| fault(&error)))?;
+                settle(inner, scanned.map(Ok).map_err(|error| fault(&error)))?;
             }
             shared.counters.hashes.observe(began.elapsed());
             Ok((hash, revision))
@@ -89,7 +90,7 @@ impl Handle {
             return Err(EtcdError::BadLeaderTransferee);
         }
         tracing::info!(local = %shared.local, %target, "leadership transfer starting");
-        shared.inbox.control(Input::TransferLeader(target));
+        self.send(Input::TransferLeader(target));
         let mut raft = shared.raft.subscribe();
         let moved = raft.wait_for(|view| ![NodeId(0), shared.local].contains(&view.leader));
         match tokio::time::timeout_at(self.deadline(), moved).await {

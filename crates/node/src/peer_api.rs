@@ -1,10 +1,12 @@
 //! Implements the interface through which the transport calls this member.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use consensus::Input;
 use http::StatusCode;
+use member::Shared;
+use member::message::ToRaft;
 use membership::json::members_to_json;
 use proto::raftpb::{Message, MessageType};
 use transport::sink::DiskSink;
@@ -15,31 +17,32 @@ use crate::cluster_peer;
 use crate::handle::Handle;
 use crate::hash_peer;
 use crate::lease_peer;
-use crate::options::Options;
 use crate::promotion;
+use crate::queues::Queues;
 use crate::releases;
-use crate::removal::{self, Step};
-use crate::shared::Shared;
+use crate::removal::{Removal, Step};
 use crate::timed_sink::TimedSink;
 
 /// The functions of this member that its peers can call.
 pub(crate) struct NodeApi {
     shared: Arc<Shared>,
+    queues: Arc<Queues>,
+    removal: Arc<Removal>,
     sink: Arc<TimedSink>,
-    server_version: String,
     handle: OnceLock<Handle>,
+    forwarded: AtomicU64,
 }
 
 impl NodeApi {
-    pub(crate) fn new(shared: Arc<Shared>, options: &Options) -> Self {
-        let sink = DiskSink::new(Arc::clone(&options.disk), &options.paths.snap);
-        let sink = TimedSink { sink, counters: Arc::clone(&shared.counters) };
-        Self {
-            shared,
-            sink: Arc::new(sink),
-            server_version: options.server_version.clone(),
-            handle: OnceLock::new(),
-        }
+    pub(crate) fn new(shared: Arc<Shared>, queues: Arc<Queues>, removal: Arc<Removal>) -> Self {
+        let sink = DiskSink::new(Arc::clone(&shared.options.disk), &shared.options.paths.snap);
+        let sink = Arc::new(TimedSink { sink, counters: Arc::clone(&shared.counters) });
+        Self { shared, queues, removal, sink, handle: OnceLock::new(), forwarded: 0.into() }
+    }
+
+    /// Returns the number of messages with proposals that other members have sent to this one.
+    pub(crate) fn forwarded(&self) -> u64 {
+        self.forwarded.load(Ordering::Relaxed)
     }
 
     /// Sets the handle of the member. It cannot be passed to `new`, because creating the handle
@@ -58,40 +61,43 @@ impl PeerApi for NodeApi {
             return Err(StepError::Removed);
         }
         if message.message_type == MessageType::Prop {
-            self.shared.forwarded.fetch_add(1, Ordering::Relaxed);
+            self.forwarded.fetch_add(1, Ordering::Relaxed);
         }
-        self.shared.inbox.peer(Input::Message(message)).map_err(|_| StepError::Busy)
+        self.queues.raft.peer(Input::Message(message)).map_err(|_| StepError::Busy)
     }
 
     fn members_json(&self) -> Vec<u8> {
-        let published = self.shared.read();
+        let published = self.shared.state.read();
         members_to_json(published.machine.membership().members.values()).to_vec()
     }
 
     fn version_json(&self) -> Vec<u8> {
-        let cluster = self.shared.read().machine.cluster_version();
-        version_json(&self.server_version, cluster.map(|version| version.to_string()))
+        let cluster = self.shared.state.read().machine.cluster_version();
+        version_json(
+            &self.shared.options.server_version,
+            cluster.map(|version| version.to_string()),
+        )
     }
 
     fn is_removed(&self, id: NodeId) -> bool {
-        self.shared.read().machine.membership().removed.contains(&id)
+        self.shared.state.read().machine.membership().removed.contains(&id)
     }
 
     fn unreachable(&self, id: NodeId) {
-        self.shared.inbox.report(Input::Unreachable(id));
+        self.queues.raft.report(Input::Unreachable(id));
     }
 
     fn exited(&self, id: NodeId) {
         self.shared.waiters.process_ended(id);
-        self.shared.inbox.report(Input::PeerExited(id));
+        self.queues.raft.report(Input::PeerExited(id));
     }
 
     fn snapshot_sent(&self, id: NodeId, ok: bool) {
-        self.shared.inbox.control(Input::SnapshotSent { to: id, ok });
+        self.queues.raft.control(ToRaft::Input(Input::SnapshotSent { to: id, ok }));
     }
 
     fn removed_from_cluster(&self) {
-        removal::take_step(&self.shared, Step::Refused);
+        self.removal.record(Step::Refused);
     }
 
     fn receive_snapshot(&self) -> Arc<dyn SnapshotSink> {

@@ -45,7 +45,7 @@ impl Handle {
         let began = deadline.checked_sub(timing.request_timeout()).unwrap_or(deadline);
         TimeoutFacts {
             began,
-            leader_elected: self.inner().shared.leader_elected(),
+            leader_elected: self.inner().shared.raft.leader_elected(),
             election_timeout: timing.election_timeout(),
             connected: self.connected_since(began),
         }

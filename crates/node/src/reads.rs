@@ -12,6 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use member::Shared;
+use member::history::OverlayHistory;
 use mvcc::kv::Pair;
 use mvcc::{
     CursorStep, HashReply, HistoryFault, RangeCursor, RangeReply, ReadBranch, ReadTxn, TxnReply,
@@ -23,7 +25,7 @@ use v2store::Event;
 
 use crate::batcher;
 use crate::handle::{Handle, Inner};
-use crate::shared::{OverlayHistory, Shared, SharedHistory, StopReason};
+use crate::stop::StopReason;
 
 /// A transaction first runs while holding the lock on the replicated state. In this time, its
 /// compares may read this many keys, and its ranges may read as many again. Most transactions
@@ -62,11 +64,11 @@ impl Handle {
     /// The reason why it could not be confirmed in time that everything committed is applied.
     pub async fn linearize(&self) -> Result<(), EtcdError> {
         let shared = &self.inner().shared;
-        if shared.sole_member.is_up_to_date(shared.applied()) {
+        if shared.is_up_to_date() {
             return Ok(());
         }
         let counters = &shared.counters;
-        let receiver = batcher::post_read(shared);
+        let receiver = batcher::post_read(&self.inner().router);
         match timeout_at(self.deadline(), receiver).await {
             Ok(Ok(result)) => result.inspect_err(|_| counters.read_indexes_failed.add(1)),
             Ok(Err(_)) => Err(EtcdError::Stopped),
@@ -89,14 +91,14 @@ impl Handle {
         self.inner().shared.counters.ranges.add(1);
         let (mut cursor, open, revision) = {
             let shared = &self.inner().shared;
-            let published = shared.read();
+            let published = shared.state.read();
             let store = published.machine.store();
             let mut cursor = store.cursor(request)?;
             let step = cursor.step(store, limits::RANGE_CHUNK_KEYS)?;
             let revision = store.current_revision();
             if step == CursorStep::Done && !cursor.needs_history() {
                 drop(published);
-                return Ok((self.settle(cursor.into_reply(&SharedHistory(shared)))?, revision));
+                return Ok((self.settle(cursor.into_reply(&shared.state))?, revision));
             }
             let open = shared.readers.open(cursor.read_revision())?;
             (cursor, open, revision)
@@ -106,7 +108,7 @@ impl Handle {
                 let _open = open;
                 let shared = &inner.shared;
                 step_to_end(shared, wanted, |store, keys| cursor.step(store, keys))?;
-                settle(shared, cursor.into_reply(&SharedHistory(shared)))
+                settle(inner, cursor.into_reply(&shared.state))
             })
             .await?;
         Ok((reply, revision))
@@ -127,7 +129,7 @@ impl Handle {
     async fn run_read_txn(&self, request: &TxnRequest) -> Result<TxnReply, EtcdError> {
         let (at, open) = {
             let shared = &self.inner().shared;
-            let published = shared.read();
+            let published = shared.state.read();
             let store = published.machine.store();
             let mut txn = store.read_txn(request);
             let oldest = txn.oldest_revision();
@@ -135,13 +137,13 @@ impl Handle {
             if step == CursorStep::More || txn.needs_history() {
                 (Begun::Compares(txn), shared.readers.open(oldest)?)
             } else {
-                let view = shared.view();
+                let view = shared.state.view();
                 let history = OverlayHistory { overlay: &published.overlay, view: &view };
                 let mut branch = self.settle(txn.decide(&history))?;
                 let step = branch.step(store, READ_TXN_STEP_KEYS)?;
                 if step == CursorStep::Done && !branch.needs_history() {
                     drop(published);
-                    return self.settle(branch.into_reply(&SharedHistory(shared)));
+                    return self.settle(branch.into_reply(&shared.state));
                 }
                 (Begun::Ranges(branch), shared.readers.open(oldest)?)
             }
@@ -153,10 +155,10 @@ impl Handle {
                 Begun::Ranges(branch) => branch,
                 Begun::Compares(mut txn) => {
                     step_to_end(shared, wanted, |store, keys| txn.step(store, keys))?;
-                    settle(shared, txn.decide(&SharedHistory(shared)))?
+                    settle(inner, txn.decide(&shared.state))?
                 }
             };
-            finish_branch(shared, wanted, branch)
+            finish_branch(inner, wanted, branch)
         })
         .await
     }
@@ -174,7 +176,7 @@ impl Handle {
     /// Returns the number of reads in progress that protect a revision from compaction.
     #[must_use]
     pub fn open_reads(&self) -> usize {
-        self.inner().shared.readers.len()
+        self.inner().shared.readers.count()
     }
 
     /// Starts a range that is returned in chunks.
@@ -193,15 +195,15 @@ impl Handle {
     pub async fn hash_kv(&self, revision: i64) -> Result<(HashReply, i64), EtcdError> {
         self.blocking(move |inner, _| {
             let (overlay, view, prepared, current) = {
-                let published = inner.shared.read();
+                let published = inner.shared.state.read();
                 let store = published.machine.store();
                 let prepared = store.hash_plan(revision)?;
                 let current = store.current_revision();
-                (published.overlay.clone(), inner.shared.view(), prepared, current)
+                (published.overlay.clone(), inner.shared.state.view(), prepared, current)
             };
             let history = OverlayHistory { overlay: &overlay, view: &view };
             let began = Instant::now();
-            let hash = settle(&inner.shared, prepared.run(&history).map(Ok))?;
+            let hash = settle(inner, prepared.run(&history).map(Ok))?;
             inner.shared.counters.revision_hashes.observe(began.elapsed());
             Ok((hash, current))
         })
@@ -219,7 +221,7 @@ impl Handle {
     }
 
     fn settle<T>(&self, read: Result<Result<T, EtcdError>, HistoryFault>) -> Result<T, EtcdError> {
-        settle(&self.inner().shared, read)
+        settle(self.inner(), read)
     }
 }
 
@@ -238,7 +240,7 @@ impl RangeStream {
         let read = self.handle.blocking(move |inner, wanted| {
             let shared = &inner.shared;
             let step = step_chunk(shared, wanted, &mut cursor, pairs_max.max(1))?;
-            let kvs = settle(shared, cursor.drain(bytes_max, &SharedHistory(shared)))?;
+            let kvs = settle(inner, cursor.drain(bytes_max, &shared.state))?;
             let is_last = step == CursorStep::Done && cursor.pending() == 0;
             let summary = is_last.then(|| cursor.summary());
             Ok((RangeChunk { kvs, summary }, cursor))
@@ -258,7 +260,7 @@ fn step_chunk(
 ) -> Result<CursorStep, EtcdError> {
     loop {
         check_wanted(wanted)?;
-        let published = shared.read();
+        let published = shared.state.read();
         let store = published.machine.store();
         if cursor.read_revision() < store.compacted_revision() {
             return Err(EtcdError::Compacted);
@@ -271,12 +273,13 @@ fn step_chunk(
 }
 
 fn finish_branch(
-    shared: &Shared,
+    inner: &Inner,
     wanted: &AtomicBool,
     mut branch: ReadBranch,
 ) -> Result<TxnReply, EtcdError> {
+    let shared = &inner.shared;
     step_to_end(shared, wanted, |store, keys| branch.step(store, keys))?;
-    settle(shared, branch.into_reply(&SharedHistory(shared)))
+    settle(inner, branch.into_reply(&shared.state))
 }
 
 fn step_to_end(
@@ -286,7 +289,7 @@ fn step_to_end(
 ) -> Result<(), EtcdError> {
     loop {
         check_wanted(wanted)?;
-        let published = shared.read();
+        let published = shared.state.read();
         if step(published.machine.store(), limits::RANGE_CHUNK_KEYS)? == CursorStep::Done {
             return Ok(());
         }
@@ -301,11 +304,11 @@ fn check_wanted(wanted: &AtomicBool) -> Result<(), EtcdError> {
 /// Converts the result of a read. If the database could not be read, that is a fault of this
 /// member: the member stops, and the client gets an error in place of a wrong answer.
 pub(crate) fn settle<T>(
-    shared: &Shared,
+    inner: &Inner,
     read: Result<Result<T, EtcdError>, HistoryFault>,
 ) -> Result<T, EtcdError> {
     read.unwrap_or_else(|fault| {
-        shared.stop_for(StopReason::Fault(format!("read database: {fault}")));
+        inner.router.stop.begin(StopReason::Fault(format!("read database: {fault}")));
         Err(EtcdError::Stopped)
     })
 }

@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
+use membership::Member;
 use tokio::sync::Mutex;
 use transport::client::{Call, get_version};
+use transport::{CallPool, Transport};
 use types::NodeId;
-
-use crate::handle::Handle;
 
 /// A path on the peer port that only etch serves.
 pub(crate) const ETCH_PATH: &str = "/etch";
@@ -39,34 +39,37 @@ pub enum Release {
 #[derive(Default)]
 pub(crate) struct Releases(Mutex<BTreeMap<NodeId, (Release, Instant)>>);
 
-impl Handle {
-    /// Returns the releases of all other members. One that is down counts with its last answer.
-    pub async fn peer_releases(&self) -> Vec<Release> {
-        let mut peers = self.with_machine(|machine| machine.membership().members.clone());
-        peers.remove(&self.local());
-        let mut known = self.inner().releases.0.lock().await;
+impl Releases {
+    /// Returns the releases of `peers`. One that is down counts with its last answer.
+    pub(crate) async fn of(
+        &self,
+        peers: BTreeMap<NodeId, Member>,
+        transport: &Transport,
+        calls: &CallPool,
+    ) -> Vec<Release> {
+        let mut known = self.0.lock().await;
         known.retain(|id, _| peers.contains_key(id));
         for (id, peer) in &peers {
-            let Some(connected) = self.transport().active_since(*id) else { continue };
+            let Some(connected) = transport.active_since(*id) else { continue };
             let is_outdated = known.get(id).is_none_or(|(release, asked)| {
                 *asked < connected
                     || (*release == Release::Unknown && asked.elapsed() > RETRY_PAUSE)
             });
             if is_outdated {
                 let asked = Instant::now();
-                let release = self.ask_release(&peer.peer_urls).await;
+                let release = Self::ask(calls, &peer.peer_urls).await;
                 known.insert(*id, (release.unwrap_or(Release::Unknown), asked));
             }
         }
         peers.keys().map(|id| known.get(id).map_or(Release::Unknown, |known| known.0)).collect()
     }
 
-    async fn ask_release(&self, urls: &[String]) -> Option<Release> {
+    async fn ask(calls: &CallPool, urls: &[String]) -> Option<Release> {
         let path = ETCH_PATH.to_owned();
         let call =
             Call { method: Method::GET, path, headers: HeaderMap::new(), body: Bytes::new() };
         for url in urls {
-            let Ok(answer) = self.inner().calls.call(url, &call, TIMEOUT).await else { continue };
+            let Ok(answer) = calls.call(url, &call, TIMEOUT).await else { continue };
             if answer.status == StatusCode::OK {
                 return Some(Release::Etch);
             }

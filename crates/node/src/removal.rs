@@ -6,12 +6,10 @@
 //! - It has applied the removal itself. Before that, a client that requested the removal through
 //!   this member is still waiting for the reply.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use crate::shared::{Shared, StopReason};
-use crate::threads;
+use crate::stop::{Stop, StopReason};
 
 /// One of the two steps after which a removed member stops: the removal was applied, or another
 /// member has refused its messages. The step that comes first decides how long the member waits for
@@ -47,9 +45,9 @@ impl Step {
 
 /// Which of the two steps of the removal have happened.
 #[derive(Default)]
-pub(crate) struct Removal(AtomicU8);
+struct Progress(AtomicU8);
 
-impl Removal {
+impl Progress {
     /// Records a step. Returns whether it happened for the first time, and whether both steps have
     /// now happened.
     fn take(&self, step: Step) -> (bool, bool) {
@@ -59,23 +57,34 @@ impl Removal {
     }
 }
 
-/// Records a step of the removal. The member stops after the second step, or after a timeout if the
-/// second step does not follow.
-pub(crate) fn take_step(shared: &Arc<Shared>, step: Step) {
-    let (is_new, is_last) = shared.removal.take(step);
-    if is_last {
-        return shared.stop_for(StopReason::Removed);
+/// The removal of this member.
+pub(crate) struct Removal {
+    progress: Progress,
+    stop: Stop,
+    runtime: tokio::runtime::Handle,
+}
+
+impl Removal {
+    pub(crate) fn new(stop: Stop, runtime: tokio::runtime::Handle) -> Self {
+        Self { progress: Progress::default(), stop, runtime }
     }
-    if is_new {
-        tracing::warn!(?step, "the member has been permanently removed from the cluster");
-        let shared = Arc::clone(shared);
-        let later = move || {
-            if shared.pause_or_stop(step.timeout()).is_some() {
-                tracing::warn!("{}", step.missing());
-                shared.stop_for(StopReason::Removed);
-            }
-        };
-        drop(threads::spawn("leave", later));
+
+    /// Records a step. The member stops after the second one, or after a timeout without it.
+    pub(crate) fn record(&self, step: Step) {
+        let (is_new, is_last) = self.progress.take(step);
+        if is_last {
+            return self.stop.begin(StopReason::Removed);
+        }
+        if is_new {
+            tracing::warn!(?step, "the member has been permanently removed from the cluster");
+            let stop = self.stop.clone();
+            self.runtime.spawn(async move {
+                if tokio::time::timeout(step.timeout(), stop.wait()).await.is_err() {
+                    tracing::warn!("{}", step.missing());
+                    stop.begin(StopReason::Removed);
+                }
+            });
+        }
     }
 }
 
@@ -86,7 +95,7 @@ mod tests {
     #[test]
     fn both_steps_in_any_order() {
         for (first, second) in [(Step::Applied, Step::Refused), (Step::Refused, Step::Applied)] {
-            let removal = Removal::default();
+            let removal = Progress::default();
             assert_eq!(removal.take(first), (true, false));
             assert_eq!(removal.take(first), (false, false));
             assert_eq!(removal.take(second), (true, true));

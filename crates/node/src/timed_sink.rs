@@ -10,11 +10,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
+use member::counters::Counters;
 use proto::raftpb::Message;
 use transport::sink::DiskSink;
 use transport::{SnapshotSink, SnapshotWriter};
-
-use crate::counters::Counters;
 
 /// Wraps the sink that stores a received database, and measures its operations.
 pub(crate) struct TimedSink {

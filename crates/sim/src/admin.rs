@@ -15,18 +15,18 @@
 use std::collections::BTreeSet;
 
 use consensus::Input;
+use member::boot::Founding;
 use membership::strict::{Connections, Rule};
 use membership::{Member as Descriptor, Membership, json};
-use node::boot::Founding;
 use proto::raftpb::{ConfChange, ConfChangeType};
 use rand::Rng;
 use simdisk::SimDisk;
 use types::{ClusterId, NodeId};
 
 use crate::Violation;
-use crate::member::Member;
+use crate::members::Member;
+use crate::process::Process;
 use crate::schedule::{Event, ProcessRun};
-use crate::shell::Shell;
 use crate::world::World;
 
 /// How often the administrator checks the cluster, in microseconds.
@@ -46,10 +46,14 @@ pub(crate) struct Admin {
     urls: u64,
     /// When the last membership change was proposed, in microseconds of virtual time.
     changed_us: u64,
-    pub(crate) added: u64,
 }
 
 impl Admin {
+    /// Records that a change may be proposed up to this time, or be held up until then.
+    pub(crate) fn may_change_until(&mut self, at_us: u64) {
+        self.changed_us = self.changed_us.max(at_us);
+    }
+
     /// Returns whether the outcome of every proposed change is final: committed, or never to be
     /// committed.
     pub(crate) fn is_quiet(&self, now_us: u64) -> bool {
@@ -85,14 +89,15 @@ impl World {
     fn tell_removed(&mut self) {
         let is_told = |member: &Member| {
             self.members.values().filter(|other| other.id != member.id).any(|other| {
-                let knows =
-                    |shell: &Shell| shell.machine().membership().removed.contains(&member.id);
-                other.shell.as_deref().is_some_and(knows)
+                let knows = |running: &Process| {
+                    running.state().machine.membership().removed.contains(&member.id)
+                };
+                other.running.as_deref().is_some_and(knows)
                     && !self.network.is_cut((member.id, other.id))
                     && !self.network.is_cut((other.id, member.id))
             })
         };
-        let running = self.members.values().filter(|member| member.shell.is_some());
+        let running = self.members.values().filter(|member| member.running.is_some());
         let told: Vec<ProcessRun> =
             running.filter(|member| is_told(member)).map(Member::process).collect();
         told.into_iter().for_each(|process| self.leave(process));
@@ -102,19 +107,18 @@ impl World {
     /// this member knows them.
     pub(crate) fn best_informed(&self) -> Option<(ProcessRun, Membership)> {
         let running = self.members.values().filter_map(|member| {
-            let machine = member.shell.as_ref()?.machine();
-            Some((machine.consistent_index(), member.process(), machine))
+            let state = member.running.as_ref()?.state();
+            Some((state.machine.consistent_index(), member.process(), state))
         });
-        let (_, process, machine) =
-            running.max_by_key(|(index, process, _)| (*index, process.id))?;
-        Some((process, machine.membership().clone()))
+        let (_, process, state) = running.max_by_key(|(index, process, _)| (*index, process.id))?;
+        Some((process, state.machine.membership().clone()))
     }
 
     /// Returns whether every member of the cluster is running, so that the administrator has
     /// nothing left to do.
     pub(crate) fn is_membership_settled(&self, members: &Membership) -> bool {
         members.members.keys().all(|id| {
-            self.members.get(id).is_some_and(|member| !member.is_gone && member.shell.is_some())
+            self.members.get(id).is_some_and(|member| !member.is_gone && member.running.is_some())
         })
     }
 
@@ -133,7 +137,7 @@ impl World {
             let founding = Founding { local: id, cluster_id, members: Vec::new() };
             let disk = SimDisk::new(self.rng.random());
             self.members.insert(id, Member::new(id, founding, disk));
-            self.admin.added += 1;
+            self.tally.add("members added", 1);
             self.boot(id)?;
         }
         Ok(())
@@ -150,7 +154,10 @@ impl World {
         }
         let id = voters[self.rng.random_range(0..voters.len())];
         let knows = |other: &Member| {
-            other.shell.as_ref().is_some_and(|shell| shell.machine().membership() == members)
+            other
+                .running
+                .as_ref()
+                .is_some_and(|running| running.state().machine.membership() == members)
         };
         let is_quiet = self.admin.is_quiet(self.schedule.now_us());
         let others_are_safe = members.members.keys().filter(|other| **other != id).all(|other| {
@@ -171,6 +178,7 @@ impl World {
     fn lose_disk(&mut self, id: NodeId) -> Result<(), Violation> {
         let now_us = self.schedule.now_us();
         self.trace.line(now_us, || format!("{id}: loses its disk"));
+        self.tally.add("fault: disk lost", 1);
         if let Some(member) = self.members.get(&id) {
             let process = member.process();
             self.leave(process);
@@ -219,8 +227,8 @@ impl World {
     /// Promotes a learner to a voter when it has nearly all entries of its leader.
     fn promote_when_ready(&mut self, id: NodeId) -> Result<(), Violation> {
         let ready = self.members.values().find(|member| {
-            member.shell.as_ref().is_some_and(|shell| {
-                let status = shell.driver.status();
+            member.running.as_ref().is_some_and(|running| {
+                let status = running.driver().status();
                 let last = status.last_index.0;
                 status.progress.iter().any(|(learner, progress)| {
                     *learner == id && progress.matched.0 + LEARNER_LAG_MAX >= last
@@ -241,7 +249,7 @@ impl World {
     ) -> Result<(), Violation> {
         let request = self.clients.next_request();
         let now_us = self.schedule.now_us();
-        self.admin.changed_us = now_us;
+        self.admin.may_change_until(now_us);
         self.trace.line(now_us, || format!("{}: proposes {change_type:?} {node_id}", process.id));
         let change = ConfChange { id: request.0, change_type, node_id: node_id.0, context };
         self.post(process, Input::ProposeConfChange(request, change))

@@ -3,23 +3,24 @@
 //!
 //! Owns:       the requests in progress, and what the clients have learned from answers.
 //! Uses:       `world` to deliver the requests.
-//! Never:      repeats a request. A client that does not know the outcome of a request continues
-//!             with another one.
+//! Never:      repeats a request under the same ID; a retry is a new request.
 //! Invariants: a client receives an answer only from the process that it asked, and not from the
 //!             same member after a restart.
 
 use std::collections::BTreeMap;
 
-use consensus::Input;
+use member::steps::Fault;
 use rand::Rng;
 use rand::rngs::StdRng;
-use types::{NodeId, RequestId};
+use types::{EtcdError, NodeId, RequestId};
 
 use crate::Violation;
+use crate::members::EPOCH_US;
 use crate::oracle::Floor;
-use crate::requests::{self, Answer, Request, text_of};
+use crate::process::Task;
+use crate::requests::{Answer, AuthChange, Request};
 use crate::schedule::{Event, ProcessRun};
-use crate::shell::{Shell, Stop};
+use crate::service::{Ending, Failed};
 use crate::world::World;
 
 /// How long a client waits for the answer to a request, in microseconds.
@@ -27,10 +28,22 @@ const TIMEOUT_US: u64 = 1_500_000;
 /// Number of keys that clients use. It is small, so that many requests concern the same key.
 pub(crate) const KEYS: u8 = 4;
 
+/// Who waits for an answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Caller {
+    /// The client with this number, which reads and writes keys.
+    Keys(usize),
+    /// The client that contends for the lock with this key.
+    Lock(u8),
+    /// Nothing follows from the answer.
+    Other,
+}
+
 /// A request that is not answered yet.
 struct Call {
-    client: usize,
+    caller: Caller,
     at: ProcessRun,
+    sent_us: u64,
     floor: Floor,
     request: Request,
 }
@@ -46,15 +59,21 @@ pub(crate) struct Clients {
     revision: i64,
     leases: Vec<i64>,
     pub(crate) answered: u64,
-    /// The writes at the end of a run that test each member. Only writes that are not answered yet
-    /// are listed, each with the member that received it.
-    pub(crate) probes: BTreeMap<RequestId, NodeId>,
+    /// How many changes of [`AuthChange::SETUP`] are done.
+    auth_setup: usize,
+    /// Writes without an answer, which the next client repeats.
+    retries: Vec<Request>,
 }
 
 impl Clients {
     pub(crate) fn next_request(&mut self) -> RequestId {
         self.last_request += 1;
-        RequestId(1_000 + self.last_request)
+        RequestId(self.last_request)
+    }
+
+    /// Whether the ID is from a client, and not from a member.
+    pub(crate) fn has_issued(&self, id: RequestId) -> bool {
+        id.0 <= self.last_request
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -78,6 +97,12 @@ impl Clients {
                 self.seen.insert((true, *key), value.clone());
             }
             (Request::Grant { lease }, Answer::Granted) => self.leases.push(*lease),
+            (_, Answer::Deleted { revision, .. }) => self.revision = self.revision.max(*revision),
+            (Request::Auth(change), _)
+                if AuthChange::SETUP.get(self.auth_setup) == Some(change) =>
+            {
+                self.auth_setup += 1;
+            }
             _ => {}
         }
     }
@@ -86,22 +111,49 @@ impl Clients {
     fn draw(&mut self, rng: &mut StdRng, id: RequestId, now_us: u64) -> Request {
         let key = rng.random_range(0..KEYS);
         let value = format!("v{}", id.0);
+        let at = (self.revision - rng.random_range(-2..30)).max(1);
+        let expiration = ((EPOCH_US + now_us + 700_000) * 1_000).cast_signed();
         let expected = |v2| self.seen.get(&(v2, key)).cloned().unwrap_or_else(|| "no".to_owned());
         match rng.random_range(0..100) {
-            0..24 => Request::Put { key, value, lease: 0 },
+            0 if rng.random_bool(0.3) => Request::Defragment,
+            0 => Request::BackupRead { key },
+            1..4 => Request::ReadAt { key, at },
+            4..7 => Request::ReadAndPut { key, at, value },
+            7..24 => Request::Put { key, value, lease: 0 },
             24..28 => Request::Put { key, value, lease: self.some_lease(rng) },
             28..36 => Request::Delete { key },
             36..48 => Request::Swap { key, expected: expected(false), value },
-            48..51 => Request::Compact { revision: self.revision - rng.random_range(-1..6) },
+            48 => Request::Compact { revision: self.revision },
+            49..51 => Request::Compact { revision: self.revision - rng.random_range(-1..6) },
             51..53 => Request::Grant { lease: i64::try_from(id.0).unwrap_or(1) },
             53..55 => Request::Revoke { lease: self.some_lease(rng) },
             55..66 => Request::V2Set { key, value },
             66..71 => Request::V2Swap { key, expected: expected(true), value },
             71..74 => Request::V2Delete { key },
-            74..76 => Request::V2Fading { key, expiration: unix_ns(now_us + 700_000) },
+            74..76 => Request::V2Fading { key, expiration },
             76..88 => Request::Read { key },
             88..92 => Request::SerializableRead { key },
             _ => Request::V2Read { key },
+        }
+    }
+
+    /// Now and then, replaces a request with a change of permissions, or lets a user make it.
+    fn with_auth(&self, rng: &mut StdRng, request: Request) -> Request {
+        if let Some(change) = AuthChange::SETUP.get(self.auth_setup) {
+            return Request::Auth(*change);
+        }
+        match (rng.random_range(0..100), &request) {
+            (0, _) => Request::Auth(AuthChange::Disable),
+            (1..4, _) => Request::Auth(AuthChange::Enable),
+            (4..7, _) => Request::Auth(AuthChange::Permit(rng.random_range(0..KEYS))),
+            (7..10, _) => Request::Auth(AuthChange::Forbid(rng.random_range(0..KEYS))),
+            (
+                10..60,
+                &(Request::Put { key, lease: 0, .. }
+                | Request::Delete { key }
+                | Request::Swap { key, .. }),
+            ) => Request::AsUser { key, request: Box::new(request) },
+            _ => request,
         }
     }
 
@@ -113,114 +165,92 @@ impl Clients {
     }
 }
 
-/// Returns the simulated wall-clock time in nanoseconds for a virtual time in microseconds.
-pub(crate) fn unix_ns(now_us: u64) -> i64 {
-    1_700_000_000_000_000_000 + i64::try_from(now_us * 1_000).unwrap_or(0)
-}
-
 impl World {
     /// Lets a client send a request to a running member. If no member is running, the client tries
     /// again later.
-    pub(crate) fn client_turn(&mut self, client: usize) -> Result<(), Violation> {
-        let up = self.ids_up();
-        if up.is_empty() || !self.clients_work {
-            self.schedule.after(50_000, Event::Client(client));
-            return Ok(());
-        }
-        let id = up[self.rng.random_range(0..up.len())];
-        let request_id = self.clients.next_request();
-        let now_us = self.schedule.now_us();
-        let request = self.clients.draw(&mut self.rng, request_id, now_us);
-        self.call(client, id, request_id, request)
-    }
-
-    /// Sends a client's request to a member.
-    pub(crate) fn call(
-        &mut self,
-        client: usize,
-        id: NodeId,
-        request_id: RequestId,
-        request: Request,
-    ) -> Result<(), Violation> {
-        let at = self.members[&id].process();
-        self.trace.number(request_id.0 ^ id.0);
-        let now_us = self.schedule.now_us();
-        self.trace.line(now_us, || {
-            format!(
-                "{id}: client {client} requests {request_id} \
-            {request:?}"
-            )
-        });
-        let floor = self.oracles.invoked(request_id, &request);
-        self.lease_clients.asks(request_id, &request, now_us);
-        let input = match &request {
-            Request::SerializableRead { .. } => None,
-            Request::Read { .. } | Request::V2Read { .. } => {
-                Some(Input::ReadIndex(vec![request_id]))
-            }
-            other => Some(Input::Propose(vec![(request_id, other.encode(request_id))])),
+    pub(crate) fn client_turn(&mut self, client: usize) {
+        let Some(member) = self.random_member().filter(|_| self.clients_work) else {
+            return self.schedule.after(50_000, Event::Client(client));
         };
-        self.clients.calls.insert(request_id, Call { client, at, floor, request });
-        self.schedule.after(TIMEOUT_US, Event::GiveUp(request_id));
-        match input {
-            Some(input) => self.post(at, input),
-            None => self.serve_read(at, request_id),
-        }
+        let (clients, rng) = (&mut self.clients, &mut self.rng);
+        let (id, retry) = (clients.next_request(), clients.retries.pop());
+        self.tally.add("retries", u64::from(retry.is_some()));
+        let request = retry.unwrap_or_else(|| clients.draw(rng, id, self.schedule.now_us()));
+        let request = if self.config.auth { clients.with_auth(rng, request) } else { request };
+        self.call(Caller::Keys(client), member, id, request);
     }
 
-    /// Answers a client's read from the current state of a member.
-    pub(crate) fn serve_read(&mut self, at: ProcessRun, id: RequestId) -> Result<(), Violation> {
-        let Some(call) = self.clients.calls.get(&id).filter(|call| call.at == at) else {
-            return Ok(());
-        };
-        let shell = self.members.get(&at.id).and_then(|member| member.shell.as_ref());
-        let Some(shell) = shell else { return Ok(()) };
-        match read(shell, &call.request) {
-            Ok(answer) => self.answer(at, id, &answer),
-            Err(stop) => self.after_step(at, Err(stop)),
+    /// Sends a request to a member.
+    pub(crate) fn call(&mut self, caller: Caller, member: NodeId, id: RequestId, request: Request) {
+        let (at, sent_us) = (self.members[&member].process(), self.schedule.now_us());
+        self.trace.number(id.0 ^ member.0);
+        self.trace.line(sent_us, || format!("{member}: {caller:?} requests {id} {request:?}"));
+        let floor = self.oracles.invoked(id, &request);
+        if let Some(running) = self.running(at) {
+            running.calls.insert(id, Box::pin(running.service.clone().serve(id, request.clone())));
         }
+        self.clients.calls.insert(id, Call { caller, at, sent_us, floor, request });
+        self.schedule.after(TIMEOUT_US, Event::GiveUp(id));
+        self.wake(at, Task::Requests);
     }
 
-    /// Delivers the answer of a member to the client that sent the request.
-    pub(crate) fn answer(
-        &mut self,
-        at: ProcessRun,
-        id: RequestId,
-        answer: &Answer,
-    ) -> Result<(), Violation> {
-        if self.clients.calls.get(&id).is_none_or(|call| call.at != at) {
-            return Ok(());
-        }
-        let Some(call) = self.clients.calls.remove(&id) else { return Ok(()) };
-        let now_us = self.schedule.now_us();
-        self.trace.line(now_us, || format!("{}: answers {id} {answer:?}", at.id));
+    /// Tells a client how its call has ended.
+    pub(crate) fn end_call(&mut self, id: RequestId, ending: Ending) -> Result<(), Violation> {
+        let Some(at) = self.clients.calls.get(&id).map(|call| call.at) else { return Ok(()) };
+        self.trace.line(self.schedule.now_us(), || format!("{}: answers {id} {ending:?}", at.id));
         self.trace.number(id.0);
+        match ending {
+            Ok(answer) => return self.answer(id, &answer),
+            Err(Failed::Fault(text)) => self.after_step(at, Err(Fault(text)))?,
+            // These errors promise that the request is not in the log.
+            Err(Failed::Error(EtcdError::NoLeader | EtcdError::RequestTooManyRequests)) => {
+                self.oracles.refused(id)?;
+            }
+            Err(Failed::Error(_)) => {}
+        }
+        self.give_up(id);
+        Ok(())
+    }
+
+    fn answer(&mut self, id: RequestId, answer: &Answer) -> Result<(), Violation> {
+        let Some(call) = self.clients.calls.remove(&id) else { return Ok(()) };
         self.oracles.answered(id, call.floor, answer)?;
         self.clients.learn(&call.request, answer);
-        if let (Request::Grant { lease }, Answer::Granted) = (&call.request, answer) {
-            self.lease_clients.granted(*lease);
-        }
         self.clients.answered += 1;
-        self.clients.probes.remove(&id);
-        self.think(call.client);
+        let name = match (&call.request, answer) {
+            (Request::Grant { lease } | Request::Renew { lease }, _) => {
+                self.oracles.leases.renewed(*lease, call.sent_us, self.schedule.now_us())?;
+                "leases granted or renewed"
+            }
+            (Request::Defragment, _) => "defragmentations",
+            (Request::BackupRead { .. }, _) => "backups",
+            (_, Answer::Locked { .. }) => "locks won",
+            (_, Answer::Failed(EtcdError::PermissionDenied)) => "writes denied",
+            _ => "other answers",
+        };
+        self.tally.add(name, 1);
+        self.continue_caller(call.caller, Some(answer));
         Ok(())
     }
 
-    /// Tells the client that its request is not in the log, as the member has reported.
-    pub(crate) fn refuse(&mut self, at: ProcessRun, id: RequestId) -> Result<(), Violation> {
-        self.oracles.refused(id)?;
-        if self.clients.calls.get(&id).is_some_and(|call| call.at == at) {
-            self.give_up(id);
-        }
-        Ok(())
-    }
-
-    /// Ends a request whose outcome the client will never learn.
+    /// Ends a request without an answer.
     pub(crate) fn give_up(&mut self, id: RequestId) {
-        if let Some(call) = self.clients.calls.remove(&id) {
-            self.clients.probes.remove(&id);
-            self.think(call.client);
+        let Some(Call { caller, at, request, .. }) = self.clients.calls.remove(&id) else { return };
+        if let Some(running) = self.running(at) {
+            running.calls.remove(&id);
+            running.service.shared.waiters.forget(id);
         }
+        let may_repeat = matches!(
+            request,
+            Request::Put { .. }
+                | Request::Swap { .. }
+                | Request::V2Set { .. }
+                | Request::V2Swap { .. }
+        );
+        if may_repeat && matches!(caller, Caller::Keys(_)) {
+            self.clients.retries.push(request);
+        }
+        self.continue_caller(caller, None);
     }
 
     /// Ends all requests that were sent to this process, because the process has ended and will
@@ -234,32 +264,18 @@ impl World {
             .map(|(id, _)| *id)
             .collect();
         lost.into_iter().for_each(|id| self.give_up(id));
+        self.watch_clients.disconnect(at);
+        self.v2_watch_clients.disconnect(at);
     }
 
-    fn think(&mut self, client: usize) {
-        if client < self.config.clients {
-            let pause_us = self.rng.random_range(0..=self.config.think_us);
-            self.schedule.after(pause_us, Event::Client(client));
+    fn continue_caller(&mut self, caller: Caller, answer: Option<&Answer>) {
+        match caller {
+            Caller::Keys(client) => {
+                let pause_us = self.rng.random_range(0..=self.config.think_us);
+                self.schedule.after(pause_us, Event::Client(client));
+            }
+            Caller::Lock(key) => self.lock_client_continues(key, answer),
+            Caller::Other => {}
         }
-    }
-}
-
-fn read(shell: &Shell, request: &Request) -> Result<Answer, Stop> {
-    match request {
-        Request::Read { key } | Request::SerializableRead { key } => {
-            let revision = shell.machine().store().current_revision();
-            Ok(match shell.range(&requests::range(*key))? {
-                Ok(reply) => Answer::Read { revision, value: requests::value_of(&reply.kvs) },
-                Err(error) => Answer::Failed(error.to_string()),
-            })
-        }
-        Request::V2Read { key } => {
-            let found = shell.machine().v2().get(&requests::v2_path(*key), false, false);
-            Ok(match found {
-                Ok(event) => Answer::V2Read { index: event.index, value: text_of(&event.node) },
-                Err(error) => Answer::V2Read { index: error.index, value: None },
-            })
-        }
-        _ => Ok(Answer::Strange),
     }
 }

@@ -5,54 +5,14 @@
 //! Never:      holds the state of a run.
 //! Invariants: the seed and the requested kind of cluster determine the whole run.
 
+use std::time::Duration;
+
+use member::Tuning;
+use planted::Bug;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// A bug that is added to the simulated members on purpose, to show that the checks detect it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Plant {
-    /// A member reports a log write as durable before syncing it, and sends the messages that
-    /// depend on the write.
-    EarlyAck,
-    /// A member does not write its term and its vote to disk.
-    ForgottenVote,
-    /// Now and then, one member skips a committed entry instead of applying it.
-    SkippedApply,
-    /// A checkpoint truncates the log before the truncated entries are committed to the database.
-    EarlyCut,
-    /// For watchers that are behind, a member reads only the database. They miss changes that are
-    /// not in the database yet.
-    LostEvent,
-    /// A member reports the progress of a watch stream although one watcher of the stream is
-    /// behind.
-    EarlyProgress,
-    /// A new leader counts the TTL of leases from the start of its process instead of from its
-    /// election. So it revokes leases too early.
-    EarlyRevoke,
-    /// Now and then, watchers receive the same v2 event twice.
-    DuplicateV2,
-    /// Now and then, a v2 event is missing in the stored history.
-    LostV2Row,
-    /// After a start, a member asks the others how far their logs go. With this bug, the questions
-    /// are lost, so each member relies on its own log.
-    UnheardQuestions,
-}
-
-impl Plant {
-    /// All intentional bugs with their names.
-    pub const ALL: [(&'static str, Self); 10] = [
-        ("early-ack", Self::EarlyAck),
-        ("forgotten-vote", Self::ForgottenVote),
-        ("skipped-apply", Self::SkippedApply),
-        ("early-cut", Self::EarlyCut),
-        ("lost-event", Self::LostEvent),
-        ("early-progress", Self::EarlyProgress),
-        ("early-revoke", Self::EarlyRevoke),
-        ("duplicate-v2", Self::DuplicateV2),
-        ("lost-v2-row", Self::LostV2Row),
-        ("unheard-questions", Self::UnheardQuestions),
-    ];
-}
+use crate::known_bugs;
 
 /// The kind of cluster that a run simulates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,6 +71,10 @@ pub struct FaultConfig {
     pub partition_ms: u64,
     /// Mean time between disk failures.
     pub disk_ms: u64,
+    /// Mean time between stalls of a thread, a disk or a whole process.
+    pub stall_ms: u64,
+    /// Mean time between jumps of a wall clock.
+    pub clock_ms: u64,
     /// Mean time between leadership transfers.
     pub transfer_ms: u64,
     /// Mean time between restarts of a member with an older copy of its data directory.
@@ -142,8 +106,12 @@ pub struct Config {
     pub segment_bytes: u64,
     /// Maximum duration of a write to the log, and also of a sync of the log, in microseconds.
     pub sync_us: u64,
-    /// Longest time between two commits to the database, in microseconds.
-    pub flush_us: u64,
+    /// Sizes and intervals of the members.
+    pub tuning: Tuning,
+    /// Whether clients set up users and switch auth on and off.
+    pub auth: bool,
+    /// Whether the run is long and quiet enough for checkpoints of leases.
+    pub is_long: bool,
     /// Number of clients that read and write keys.
     pub clients: usize,
     /// Longest pause of a client between two requests, in microseconds.
@@ -156,7 +124,7 @@ pub struct Config {
     /// time.
     pub safety_us: u64,
     /// The bug that is added on purpose, if any.
-    pub plant: Option<Plant>,
+    pub plant: Option<Bug>,
     /// Whether to check only what clients and other members can observe, and not the internal state
     /// of members. An intentional bug that is detected nevertheless has visible consequences.
     pub outside_only: bool,
@@ -181,6 +149,8 @@ impl Config {
             Shape::Single | Shape::Three => false,
             Shape::Changing | Shape::Pair => true,
         };
+        let is_long = rng.random_ratio(1, 16);
+        let slowdown = if is_long { 6 } else { 1 };
         Self {
             seed,
             shape,
@@ -193,12 +163,14 @@ impl Config {
             catchup_entries: rng.random_range(0..=20),
             segment_bytes: [4 << 10, 16 << 10, 64 << 10][rng.random_range(0..3)],
             sync_us: [500, 5_000, 40_000][rng.random_range(0..3)],
-            flush_us: [10_000, 100_000, 500_000][rng.random_range(0..3)],
+            tuning: tuning(rng),
+            auth: rng.random_bool(0.4),
+            is_long,
             clients: rng.random_range(2..=5),
-            think_us: [5_000, 50_000][rng.random_range(0..2)],
+            think_us: if is_long { 500_000 } else { [5_000, 50_000][rng.random_range(0..2)] },
             network: network(rng),
             faults: faults(rng, seed, shape),
-            safety_us: rng.random_range(3_000_000..=8_000_000),
+            safety_us: slowdown * rng.random_range(3_000_000..=8_000_000),
             plant: None,
             outside_only: false,
             verbose: false,
@@ -207,7 +179,7 @@ impl Config {
 
     /// Returns the same configuration with an intentional bug added.
     #[must_use]
-    pub fn with_plant(self, plant: Plant) -> Self {
+    pub fn with_plant(self, plant: Bug) -> Self {
         Self { plant: Some(plant), ..self }
     }
 
@@ -220,15 +192,27 @@ impl Config {
                 command += &format!(" --shape {name}");
             }
         }
-        for (name, plant) in Plant::ALL {
-            if self.plant == Some(plant) {
-                command += &format!(" --plant {name}");
-            }
+        if let Some(bug) = self.plant {
+            command += &format!(" --plant {}", known_bugs::name(bug));
         }
         if self.outside_only {
             command += " --outside-only";
         }
         command
+    }
+}
+
+fn tuning(rng: &mut StdRng) -> Tuning {
+    Tuning {
+        flush_interval: Duration::from_millis([10, 100, 500][rng.random_range(0..3)]),
+        flush_rows: [10, 10_000][rng.random_range(0..2)],
+        apply_entries: rng.random_range(1..=16),
+        follower_catch_up: Duration::from_millis(rng.random_range(0..300)),
+        purge_interval: Duration::from_millis(rng.random_range(300..2_000)),
+        watch_responses: 6,
+        watch_revisions: 8,
+        watch_chunk_bytes: [200, 1 << 20][rng.random_range(0..2)],
+        caches_v2_events: rng.random_bool(0.3),
     }
 }
 
@@ -246,6 +230,11 @@ fn faults(rng: &mut StdRng, seed: u64, shape: Shape) -> FaultConfig {
         crash_ms: [0, 200, 600, 2_000][rng.random_range(0..4)],
         partition_ms: [0, 300, 1_000][rng.random_range(0..3)],
         disk_ms: [0, 0, 2_000][rng.random_range(0..3)],
+        stall_ms: match shape {
+            Shape::OldDirectory => 0,
+            _ => [0, 0, 700, 2_000][rng.random_range(0..4)],
+        },
+        clock_ms: [0, 0, 1_000][rng.random_range(0..3)],
         transfer_ms: [0, 0, 1_000][rng.random_range(0..3)],
         old_directory_ms: match shape {
             Shape::OldDirectory => 100,

@@ -25,6 +25,8 @@ impl World {
         self.plan(faults.partition_ms, Event::Partition);
         self.plan(faults.disk_ms, Event::DiskFault);
         self.plan(faults.transfer_ms, Event::TransferLeader);
+        self.plan(faults.stall_ms, Event::Stall);
+        self.plan(faults.clock_ms, Event::ClockJump);
         if faults.old_directory_ms > 0 {
             self.schedule.after(1_000, Event::OldDirectories);
         }
@@ -39,25 +41,36 @@ impl World {
         }
     }
 
-    pub(crate) fn crash_fault(&mut self) {
+    /// Schedules the next fault of a kind, and chooses a running member for the present one, unless
+    /// no fault may happen now.
+    pub(crate) fn next_victim(&mut self, mean_ms: u64, event: Event) -> Option<NodeId> {
         if !self.faults_last {
-            return;
+            return None;
         }
-        self.plan(self.config.faults.crash_ms, Event::Crash);
-        let up = self.ids_up();
-        if up.is_empty() || self.old_directories.is_under_way() {
-            return;
-        }
-        if self.rng.random_bool(0.1) {
-            up.into_iter().for_each(|id| self.power_loss(id));
-            return;
-        }
-        let id = up[self.rng.random_range(0..up.len())];
+        self.plan(mean_ms, event);
+        self.random_member().filter(|_| !self.old_directories.is_under_way())
+    }
+
+    pub(crate) fn crash_fault(&mut self) -> Result<(), Violation> {
+        let Some(id) = self.next_victim(self.config.faults.crash_ms, Event::Crash) else {
+            return Ok(());
+        };
         match self.rng.random_range(0..10) {
-            0..4 => self.power_loss(id),
+            0 => {
+                self.tally.add("fault: all down at once", 1);
+                self.ids_up().into_iter().for_each(|id| self.power_loss(id));
+            }
+            1..4 => self.power_loss(id),
             4..7 => self.cut_power_soon(id),
-            _ => self.kill(id),
+            7..9 => self.kill(id),
+            _ => {
+                let process = self.members[&id].process();
+                let finished = self.running(process).map_or(Ok(()), |running| running.finish());
+                self.after_step(process, finished)?;
+                self.kill(id);
+            }
         }
+        Ok(())
     }
 
     /// Schedules a power loss of a member during one of its next disk operations.
@@ -93,10 +106,10 @@ impl World {
     fn end_process(&mut self, id: NodeId, how: &str) {
         let Some(member) = self.members.get_mut(&id) else { return };
         let process = member.process();
-        if member.shell.take().is_none() {
+        if member.running.take().is_none() {
             return;
         }
-        self.crashes += 1;
+        self.tally.add("fault: crash", 1);
         let now_us = self.schedule.now_us();
         self.trace.line(now_us, || format!("{id}: {how}"));
         self.trace.number(id.0);
@@ -136,7 +149,7 @@ impl World {
     }
 
     pub(crate) fn restart(&mut self, id: NodeId) -> Result<(), Violation> {
-        let is_down = self.members.get(&id).is_some_and(|it| it.shell.is_none() && !it.is_gone);
+        let is_down = self.members.get(&id).is_some_and(|it| it.running.is_none() && !it.is_gone);
         if !is_down || self.old_directories.is_away(id, self.schedule.now_us()) {
             return Ok(());
         }
@@ -162,6 +175,7 @@ impl World {
         }
         let ids: Vec<NodeId> = self.members.keys().copied().collect();
         self.network.repartition(&mut self.rng, &ids);
+        self.tally.add("fault: partition changed", 1);
         self.report_false_exit();
         let now_us = self.schedule.now_us();
         let network = &self.network;
@@ -169,15 +183,10 @@ impl World {
     }
 
     pub(crate) fn disk_fault(&mut self) {
-        if !self.faults_last {
+        let Some(id) = self.next_victim(self.config.faults.disk_ms, Event::DiskFault) else {
             return;
-        }
-        self.plan(self.config.faults.disk_ms, Event::DiskFault);
-        let up = self.ids_up();
-        if up.is_empty() || self.old_directories.is_under_way() {
-            return;
-        }
-        let id = up[self.rng.random_range(0..up.len())];
+        };
+        self.tally.add("fault: disk full or failed", 1);
         let (is_full, after) = (self.rng.random_bool(0.5), self.rng.random_range(0..20));
         if let Some(member) = self.members.get_mut(&id) {
             member.is_disk_faulty = true;
@@ -194,8 +203,9 @@ impl World {
             return Ok(());
         }
         self.plan(self.config.faults.transfer_ms, Event::TransferLeader);
-        let leader = self.members.values().find(|it| it.shell.as_ref().is_some_and(|s| s.leads()));
-        let Some(process) = leader.map(crate::member::Member::process) else { return Ok(()) };
+        let leader =
+            self.members.values().find(|it| it.running.as_ref().is_some_and(|s| s.leads()));
+        let Some(process) = leader.map(crate::members::Member::process) else { return Ok(()) };
         let ids: Vec<NodeId> = self.members.keys().copied().collect();
         let to = ids[self.rng.random_range(0..ids.len())];
         self.post(process, Input::TransferLeader(to))
@@ -207,7 +217,7 @@ impl World {
         if let Some(member) = self.members.get_mut(&process.id)
             && member.process() == process
         {
-            member.shell = None;
+            member.running = None;
             member.is_gone = true;
         }
     }
@@ -216,12 +226,14 @@ impl World {
     pub(crate) fn heal(&mut self) {
         self.faults_last = false;
         self.network.heal();
+        self.end_stalls();
         let ids: Vec<NodeId> = self.members.keys().copied().collect();
         for id in ids {
             if self.members[&id].is_disk_faulty {
                 self.power_loss(id);
             }
             if let Some(member) = self.members.get_mut(&id) {
+                member.clock_offset_us = member.clock_offset_us.max(0);
                 member.cut_at = None;
                 member.disk.crash_at_write(u64::MAX);
             }

@@ -1,40 +1,45 @@
 //! A deterministic simulation of clusters with the production code: every member starts through
-//! `node::boot::open` on a simulated disk. One seed determines time, network, disks, faults and
+//! `member::boot::open` on a simulated disk. One seed determines time, network, disks, faults and
 //! clients.
 //!
-//! Owns:       virtual time, the network, the execution of consensus effects in small steps, and
-//!             the checks of the results.
-//! Uses:       the core crates, `wal`, `backend`, `simdisk`, `node::boot`.
+//! Owns:       virtual time, the network, the order in which steps run, and the checks.
+//! Uses:       `member`, `simdisk`.
 //! Never:      uses the machine's clock, threads, sockets or the system's random numbers.
 //! Invariants: equal configurations give equal traces; every step is a separate event, so that a
 //!             crash can happen between any two steps.
 //! Source:     docs/simulation.md.
 
 mod config;
+pub mod known_bugs;
 mod outcome;
 mod trace;
 
-mod member;
+mod host;
+mod members;
 mod network;
+mod notes;
+mod process;
 mod schedule;
-mod shell;
-mod turn;
+mod service;
 
-mod clients;
 mod oracle;
 mod requests;
 
 mod admin;
 mod chores;
+mod clients;
 mod faults;
+mod judge;
 mod lease_clients;
 mod liveness;
+mod lock_clients;
 mod old_directories;
+mod stalls;
 mod transfers;
 mod v2_watch_clients;
 mod watch_clients;
 mod world;
 
-pub use config::{Config, Plant, Shape};
-pub use outcome::{Failure, Outcome, Violation};
+pub use config::{Config, Shape};
+pub use outcome::{Failure, Outcome, Tally, Violation};
 pub use world::run;

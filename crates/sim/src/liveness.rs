@@ -6,13 +6,13 @@
 //! Never:      injects a fault.
 //! Invariants: at the end of a run, all members are equal, in memory and on disk.
 
+use member::Paths;
 use membership::Membership;
-use node::Paths;
 use types::NodeId;
 
 use crate::Violation;
-use crate::clients::KEYS;
-use crate::requests::{self, Request};
+use crate::clients::{Caller, KEYS};
+use crate::requests::{self, Answer, Request};
 use crate::world::World;
 
 /// How long clients continue after the faults have ended, in microseconds.
@@ -75,21 +75,21 @@ impl World {
         if let Some(why) = self.watchers_missing() {
             return Some(why);
         }
-        let shells = self.shells(&membership);
-        let leaders = shells.iter().filter(|(_, shell)| shell.leads()).count();
+        let processes = self.processes(&membership);
+        let leaders = processes.iter().filter(|(_, running)| running.leads()).count();
         if leaders != 1 {
             return Some(format!("{leaders} leaders"));
         }
-        let last = shells.iter().map(|(_, shell)| shell.driver.status().last_index).max();
-        let behind = shells.iter().find(|(_, shell)| {
-            !shell.is_settled() || Some(shell.machine().consistent_index()) != last
+        let last = processes.iter().map(|(_, running)| running.driver().status().last_index).max();
+        let behind = processes.iter().find(|(_, running)| {
+            !running.is_settled() || Some(running.state().machine.consistent_index()) != last
         });
-        behind.map(|(id, shell)| format!("{id} is behind: {:?}", shell.driver.status()))
+        behind.map(|(id, running)| format!("{id} is behind: {:?}", running.driver().status()))
     }
 
-    fn shells(&self, membership: &Membership) -> Vec<(NodeId, &crate::shell::Shell)> {
+    fn processes(&self, membership: &Membership) -> Vec<(NodeId, &crate::process::Process)> {
         let ids = membership.members.keys();
-        ids.filter_map(|id| Some((*id, self.members.get(id)?.shell.as_deref()?))).collect()
+        ids.filter_map(|id| Some((*id, self.members.get(id)?.running.as_deref()?))).collect()
     }
 
     /// Sends a write through each member, and checks that it is answered.
@@ -106,7 +106,7 @@ impl World {
                 let request_id = self.clients.next_request();
                 let value = format!("probe{}", request_id.0);
                 let request = Request::Put { key, value, lease: 0 };
-                self.call(usize::MAX, *id, request_id, request)?;
+                self.call(Caller::Other, *id, request_id, request);
                 self.wait_for_call()?;
             }
         }
@@ -125,10 +125,11 @@ impl World {
     fn judge_end(&self) -> Result<(), Violation> {
         let Some((_, membership)) = self.best_informed() else { return Ok(()) };
         let mut hashes = Vec::new();
-        for (id, shell) in self.shells(&membership) {
-            shell.machine().check_invariants();
-            self.judge_contents(id, shell)?;
-            let hash = shell.hash_kv().map_err(|stop| fault(id, &stop))?;
+        for (id, running) in self.processes(&membership) {
+            running.state().machine.check_invariants();
+            self.judge_contents(id, running)?;
+            let hash = running.state().machine.store().hash_kv(0, &running.service.shared.state);
+            let hash = hash.map_err(|stop| fault(id, &stop))?;
             let hash = hash.map_err(|error| fault(id, &error))?;
             hashes.push((hash.hash, hash.hash_revision, hash.compact_revision));
             self.judge_database(id)?;
@@ -140,13 +141,18 @@ impl World {
         Err(Violation::new("equal histories", format!("HashKV differs: {hashes:?}")))
     }
 
-    fn judge_contents(&self, id: NodeId, shell: &crate::shell::Shell) -> Result<(), Violation> {
+    fn judge_contents(
+        &self,
+        id: NodeId,
+        running: &crate::process::Process,
+    ) -> Result<(), Violation> {
         let model = self.oracles.model();
         for key in 0..KEYS {
-            let found = shell.range(&requests::range(key)).map_err(|stop| fault(id, &stop))?;
-            let found = found.map_err(|error| fault(id, &error))?;
-            let value = requests::value_of(&found.kvs);
-            let node = shell.machine().v2().get(&requests::v2_path(key), false, false);
+            let value = match running.service.read(key, 0) {
+                Ok(Answer::Read { value, .. }) => value,
+                other => return Err(fault(id, &format!("{other:?}"))),
+            };
+            let node = running.state().machine.v2().get(&requests::v2_path(key), false, false);
             let node = node.ok().and_then(|event| event.node.value);
             if !model.is_value(key, value.as_deref()) || !model.is_node(key, node.as_deref()) {
                 let detail = format!("{id} has {value:?} and {node:?} for key {key}");

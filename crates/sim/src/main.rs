@@ -7,125 +7,109 @@
 //! Source:     docs/simulation.md.
 
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
-use sim::{Config, Failure, Outcome, Plant, Shape, run};
+use planted::Bug;
+use sim::{Config, Shape, Tally, known_bugs, run};
 
-const USAGE: &str =
-    "usage: sim [--seeds N] [--from S] [--seed S] [--shape any|single|three|changing|pair|old-directory]
-           [--plant early-ack|forgotten-vote|skipped-apply|early-cut
-            |lost-event|early-progress|early-revoke|duplicate-v2|lost-v2-row|unheard-questions] [--outside-only] [--trace]";
+const USAGE: &str = "\
+usage: sim [--seeds N | --hours H | --seed S] [--from S] [--threads N] [--outside-only] [--trace]
+           [--shape any|single|three|changing|pair|old-directory] [--plant BUG]
+docs/reliability.md lists the bugs. They need a build with debug assertions.";
 
-struct Order {
+struct Arguments {
     from: u64,
     seeds: u64,
+    time_limit: Duration,
+    threads: usize,
     shape: Shape,
-    plant: Option<Plant>,
+    plant: Option<Bug>,
     outside_only: bool,
     trace: bool,
 }
 
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let Some(order) = parse(&arguments) else {
+    let Some(arguments) = parse(std::env::args().skip(1)) else {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
     };
-    let mut total = Total::default();
-    let mut failed = 0_u64;
-    for seed in order.from..order.from.saturating_add(order.seeds) {
-        let config = Config {
-            plant: order.plant,
-            outside_only: order.outside_only,
-            verbose: order.trace,
-            ..Config::new(seed, order.shape)
-        };
-        match run(&config) {
-            Ok(outcome) => total.add(&outcome, order.trace),
-            Err(failure) => {
-                failed += 1;
-                report(&failure);
-            }
+    let (began, started) = (Instant::now(), AtomicU64::new(0));
+    let next_config = || {
+        let number = started.fetch_add(1, Ordering::Relaxed);
+        (number < arguments.seeds && began.elapsed() < arguments.time_limit).then(|| Config {
+            plant: arguments.plant,
+            outside_only: arguments.outside_only,
+            verbose: arguments.trace,
+            ..Config::new(arguments.from.wrapping_add(number), arguments.shape)
+        })
+    };
+    let (mut tally, mut simulated, mut seeds, mut failed) =
+        (Tally::default(), Duration::ZERO, 0, 0);
+    std::thread::scope(|scope| {
+        let (sender, results) = mpsc::sync_channel(arguments.threads);
+        for sender in std::iter::repeat_n(sender, arguments.threads) {
+            let configs = std::iter::from_fn(next_config);
+            scope.spawn(move || configs.for_each(|config| drop(sender.send(run(&config)))));
         }
-    }
-    println!("{} of {} seeds failed; {total:?}", failed, order.seeds);
+        for result in results {
+            seeds += 1_u64;
+            let Ok(outcome) = result.inspect_err(|failure| println!("{failure}")) else {
+                failed += 1_u64;
+                continue;
+            };
+            if arguments.trace {
+                println!("{}\ntrace {:016x}", outcome.lines.join("\n"), outcome.trace);
+            }
+            tally.merge(&outcome.tally);
+            simulated += Duration::from_micros(outcome.simulated_us);
+        }
+    });
+    let hours = simulated.as_secs_f64() / 3_600.0;
+    let years_per_day = simulated.div_duration_f64(began.elapsed()) / 365.0;
+    println!("{tally}{failed} of {seeds} seeds failed");
+    println!("{hours:.2} hours simulated, {years_per_day:.2} years per day of this machine");
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn report(failure: &Failure) {
-    println!("{failure}");
-}
-
-/// The combined results of all simulation runs.
-#[derive(Debug, Default)]
-struct Total {
-    events: u64,
-    committed: u64,
-    answered: u64,
-    crashes: u64,
-    ahead: u64,
-    checkpoints: u64,
-    installs: u64,
-    added: u64,
-    old_directories: u64,
-    told: u64,
-    resumed: u64,
-    gaps: u64,
-    progressed: u64,
-    renewals: u64,
-    expired: u64,
-    v2_told: u64,
-}
-
-impl Total {
-    fn add(&mut self, outcome: &Outcome, trace: bool) {
-        if trace {
-            outcome.lines.iter().for_each(|line| println!("{line}"));
-            println!("trace {:016x}", outcome.trace);
-        }
-        self.events += outcome.events;
-        self.committed += outcome.committed;
-        self.answered += outcome.answered;
-        self.crashes += outcome.crashes;
-        self.ahead += outcome.ahead;
-        self.checkpoints += outcome.checkpoints;
-        self.installs += outcome.installs;
-        self.added += outcome.added;
-        self.old_directories += outcome.old_directories;
-        self.told += outcome.told;
-        self.resumed += outcome.resumed;
-        self.gaps += outcome.gaps;
-        self.progressed += outcome.progressed;
-        self.renewals += outcome.renewals;
-        self.expired += outcome.expired;
-        self.v2_told += outcome.v2_told;
-    }
-}
-
-fn parse(arguments: &[String]) -> Option<Order> {
-    let mut order = Order {
+fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
+    let mut parsed = Arguments {
         from: 0,
         seeds: 100,
+        time_limit: Duration::MAX,
+        threads: std::thread::available_parallelism().map_or(1, usize::from),
         shape: Shape::Any,
         plant: None,
         outside_only: false,
         trace: false,
     };
-    let mut words = arguments.iter().map(String::as_str);
     while let Some(word) = words.next() {
-        match word {
-            "--seeds" => order.seeds = words.next()?.parse().ok()?,
-            "--from" => order.from = words.next()?.parse().ok()?,
-            "--seed" => (order.from, order.seeds) = (words.next()?.parse().ok()?, 1),
-            "--shape" => order.shape = named(&Shape::ALL, words.next()?)?,
-            "--plant" => order.plant = Some(named(&Plant::ALL, words.next()?)?),
-            "--outside-only" => order.outside_only = true,
-            "--trace" => order.trace = true,
+        match word.as_str() {
+            "--seeds" => parsed.seeds = words.next()?.parse().ok()?,
+            "--from" => parsed.from = words.next()?.parse().ok()?,
+            "--seed" => (parsed.from, parsed.seeds) = (words.next()?.parse().ok()?, 1),
+            "--hours" => {
+                let hours: f64 = words.next()?.parse().ok()?;
+                parsed.time_limit = Duration::try_from_secs_f64(hours * 3_600.0).ok()?;
+                parsed.seeds = u64::MAX;
+            }
+            "--threads" => {
+                parsed.threads = words.next()?.parse().ok().filter(|count| *count > 0)?
+            }
+            "--shape" => {
+                let name = words.next()?;
+                parsed.shape = Shape::ALL.iter().find(|(known, _)| *known == name)?.1;
+            }
+            "--plant" if planted::AVAILABLE => {
+                let name = words.next()?;
+                let mut bugs = known_bugs::ALL.iter().map(|known| known.0);
+                parsed.plant = Some(bugs.find(|bug| known_bugs::name(*bug) == name)?);
+            }
+            "--outside-only" => parsed.outside_only = true,
+            "--trace" => parsed.trace = true,
             _ => return None,
         }
     }
-    Some(order)
-}
-
-fn named<T: Copy>(all: &[(&str, T)], name: &str) -> Option<T> {
-    all.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
+    Some(parsed)
 }

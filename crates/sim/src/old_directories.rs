@@ -14,7 +14,7 @@
 //!             reached.
 //! Invariants: when the member starts again, the messages that it sent before have arrived or are
 //!             lost, because replacing a directory takes longer than delivering a message.
-//! Source:     docs/simulation.md, "A directory from yesterday".
+//! Source:     docs/simulation.md.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ use simdisk::SimDisk;
 use types::NodeId;
 
 use crate::Violation;
-use crate::member::Member;
+use crate::members::Member;
 use crate::schedule::Event;
 use crate::world::World;
 
@@ -63,14 +63,12 @@ pub(crate) struct OldDirectories {
     stage: Stage,
     /// The voters that stayed connected to each other when the minority was disconnected.
     connected: Vec<NodeId>,
-    /// Number of disks that were replaced with an outdated copy.
-    pub(crate) count: u64,
 }
 
 impl OldDirectories {
     pub(crate) fn new(seed: u64) -> Self {
         let rng = StdRng::seed_from_u64(seed ^ 0x01d_d15c);
-        Self { rng, copies: BTreeMap::new(), stage: Stage::Ready, connected: Vec::new(), count: 0 }
+        Self { rng, copies: BTreeMap::new(), stage: Stage::Ready, connected: Vec::new() }
     }
 
     /// Returns whether a disk is being replaced with an outdated copy, or its member has not
@@ -124,8 +122,8 @@ impl World {
     /// Returns whether a member has all committed entries, and has finished checking its log after
     /// the start.
     fn has_recovered(&self, id: NodeId) -> bool {
-        let shell = self.members.get(&id).and_then(|member| member.shell.as_deref());
-        shell.is_some_and(|shell| shell.driver.has_complete_log())
+        let running = self.members.get(&id).and_then(|member| member.running.as_deref());
+        running.is_some_and(|running| running.driver().has_complete_log())
             && self.oracles.has_all_committed(id)
     }
 
@@ -135,8 +133,8 @@ impl World {
             // A copy from a time when the member knew no other members is not used. With such a
             // copy, the member would become leader on its own.
             let knows_others = |member: &Member| {
-                let shell = member.shell.as_deref();
-                shell.is_some_and(|shell| shell.driver.conf_state().voters.len() > 2)
+                let running = member.running.as_deref();
+                running.is_some_and(|running| running.driver().conf_state().voters.len() > 2)
             };
             let is_voter = membership.voters().any(|voter| voter.id == *id);
             if is_voter
@@ -159,11 +157,11 @@ impl World {
     fn others_can_do_without_one(&self) -> bool {
         let Some((_, membership)) = self.best_informed() else { return false };
         let is_fine = |id: &NodeId| {
-            self.members.get(id).is_some_and(|it| it.shell.is_some() && !it.is_disk_faulty)
+            self.members.get(id).is_some_and(|it| it.running.is_some() && !it.is_disk_faulty)
         };
         let agrees = |member: &Member| {
-            let shell = member.shell.as_deref();
-            shell.is_none_or(|shell| *shell.machine().membership() == membership)
+            let running = member.running.as_deref();
+            running.is_none_or(|running| *running.state().machine.membership() == membership)
         };
         membership.voters().count() > 2
             && membership.members.keys().all(is_fine)
@@ -205,7 +203,7 @@ impl World {
         let Some((id, copy)) = copy else { return self.network.join() };
         let starts_us = now_us + AWAY_US + old.rng.random_range(0..AWAY_US);
         old.stage = Stage::Returned { id, starts_us, limit_us: starts_us + RECOVERY_US };
-        old.count += 1;
+        self.tally.add("fault: old directory", 1);
         self.trace.line(now_us, || format!("{id}: gets an outdated copy of its directory"));
         self.trace.number(id.0 ^ now_us);
         self.kill(id);
@@ -216,8 +214,9 @@ impl World {
         self.schedule.after(starts_us - now_us, Event::Restart(id));
     }
 
-    fn leader_id(&self) -> Option<NodeId> {
-        let leader = self.members.values().find(|it| it.shell.as_ref().is_some_and(|s| s.leads()));
+    pub(crate) fn leader_id(&self) -> Option<NodeId> {
+        let leader =
+            self.members.values().find(|it| it.running.as_ref().is_some_and(|s| s.leads()));
         leader.map(|member| member.id)
     }
 }

@@ -8,12 +8,16 @@
 
 mod acknowledged;
 mod applied_durable;
+mod compaction_safety;
 mod election_safety;
 mod leader_completeness;
+mod lease_lifetime;
 mod linearizable;
+mod lock_exclusion;
 mod log_book;
 mod log_matching;
 mod model;
+mod permissions;
 mod persistence;
 mod state_hash;
 mod state_machine_safety;
@@ -26,19 +30,19 @@ use types::{NodeId, RequestId};
 use v2store::{Event, Watch};
 
 use crate::Violation;
-use crate::member::LogOnDisk;
-use crate::requests::{self, Answer, Request};
-use crate::shell::{WatchedEvent, position};
-use crate::turn::{AppliedNote, LogNote};
+use crate::members::LogOnDisk;
+use crate::notes::{AppliedNote, LogNote, StateNote, position};
+use crate::requests::{Answer, Request, SHORT_LEASES};
 
 pub(crate) use linearizable::Floor;
-pub(crate) use watched::Interest;
+pub(crate) use watched::{Interest, WatchedEvent};
 
 type Verdict = Result<(), Violation>;
 
 /// All checks, with the information that they have collected.
 pub(crate) struct Oracles {
     outside_only: bool,
+    pub(crate) leases: lease_lifetime::LeaseLifetimes,
     logs: log_book::LogBooks,
     elections: election_safety::ElectionSafety,
     matching: log_matching::LogMatching,
@@ -55,6 +59,7 @@ impl Oracles {
     pub(crate) fn new(outside_only: bool) -> Self {
         Self {
             outside_only,
+            leases: lease_lifetime::LeaseLifetimes::default(),
             logs: log_book::LogBooks::default(),
             elections: election_safety::ElectionSafety::default(),
             matching: log_matching::LogMatching::default(),
@@ -95,14 +100,15 @@ impl Oracles {
         }
     }
 
-    /// Checks an entry that a member has applied, and the result of applying it.
-    pub(crate) fn applied(&mut self, id: NodeId, note: &AppliedNote) -> Verdict {
+    /// Checks an entry that a member has applied during `term`, and the result.
+    pub(crate) fn applied(&mut self, id: NodeId, note: &AppliedNote, term: u64) -> Verdict {
         let at = position(&note.entry);
-        let is_first = self.committed.applied(id, at, note.term)?;
+        let is_first = self.committed.applied(id, at, term)?;
         if let Some(hash) = note.state_hash {
             self.hashes.check(id, at.0, hash)?;
         }
         if is_first {
+            self.hashes.check_revision(id, at.0, note.revision)?;
             if !self.outside_only {
                 self.durable.first_applied(id, note, &self.logs)?;
             }
@@ -112,13 +118,15 @@ impl Oracles {
             self.acknowledged.applied(note)?;
         }
         match &note.reply {
-            Some(reply) => self.acknowledged.check_reply(note.request, &requests::answer(reply)),
+            Some(reply) => self.acknowledged.check_reply(note.request, reply),
             None => Ok(()),
         }
     }
 
     /// Checks the state of a member after a restart or after it installed a snapshot.
-    pub(crate) fn restored(&mut self, id: NodeId, index: u64, hash: Option<u64>) -> Verdict {
+    pub(crate) fn restored(&mut self, id: NodeId, state: StateNote) -> Verdict {
+        let StateNote { index, revision, hash } = state;
+        self.hashes.check_revision(id, index, revision)?;
         hash.map_or(Ok(()), |hash| self.hashes.check(id, index, hash))
     }
 
@@ -166,7 +174,7 @@ impl Oracles {
 
     /// Checks the answer that a client has received to a request.
     pub(crate) fn answered(&mut self, id: RequestId, floor: Floor, answer: &Answer) -> Verdict {
-        let request = self.acknowledged.answered(id, answer)?;
+        let request = self.acknowledged.answered(id, floor, answer)?;
         self.history.returned(id, floor, &request, answer)
     }
 
@@ -239,6 +247,14 @@ impl Oracles {
     pub(crate) fn has_all_committed(&self, id: NodeId) -> bool {
         let log = self.logs.durable(id);
         self.committed.last().is_none_or(|(index, term)| log.has(index, term))
+    }
+
+    /// Returns the existing leases with a short TTL that clients know of.
+    pub(crate) fn live_leases(&self) -> Vec<i64> {
+        self.model()
+            .leases_from(SHORT_LEASES)
+            .filter(|it| self.leases.is_acknowledged(*it))
+            .collect()
     }
 
     pub(crate) fn committed_entries(&self) -> u64 {

@@ -1,5 +1,6 @@
 //! The result of a simulation run.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::Config;
@@ -9,41 +10,39 @@ use crate::Config;
 pub struct Outcome {
     /// Hash of everything that happened in the run, in order.
     pub trace: u64,
-    /// Number of simulation events that were processed.
-    pub events: u64,
-    /// Number of different log entries that were committed.
-    pub committed: u64,
-    /// Number of requests that were answered.
-    pub answered: u64,
-    /// Number of crashes of all kinds, of all members.
-    pub crashes: u64,
-    /// Number of member starts at which the database contained more entries than the commit index
-    /// in the log.
-    pub ahead: u64,
-    /// Number of checkpoints whose record in the log became durable.
-    pub checkpoints: u64,
-    /// Number of snapshots that members received from a leader and installed.
-    pub installs: u64,
-    /// Number of members added during the run.
-    pub added: u64,
-    /// Number of members restarted with an outdated copy of their data directory.
-    pub old_directories: u64,
-    /// Number of events received by v3 watchers.
-    pub told: u64,
-    /// Number of opened watch streams. Nearly all of them replace a lost stream.
-    pub resumed: u64,
-    /// Number of times that a watcher was told that revisions which it needs are compacted.
-    pub gaps: u64,
-    /// Number of progress notifications received by v3 watchers.
-    pub progressed: u64,
-    /// Number of successful lease renewals.
-    pub renewals: u64,
-    /// Number of leases that were revoked because their TTL had ended.
-    pub expired: u64,
-    /// Number of events received by v2 watchers.
-    pub v2_told: u64,
+    /// Virtual time of the whole run, in microseconds.
+    pub simulated_us: u64,
+    /// What happened how often.
+    pub tally: Tally,
     /// The readable trace of the run, if it was requested.
     pub lines: Vec<String>,
+}
+
+/// Counts of faults and of finished work, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tally(BTreeMap<&'static str, u64>);
+
+impl Tally {
+    pub(crate) fn add(&mut self, name: &'static str, count: u64) {
+        *self.0.entry(name).or_default() += count;
+    }
+
+    /// Adds the counts of another run.
+    pub fn merge(&mut self, other: &Self) {
+        other.0.iter().for_each(|(name, count)| self.add(name, *count));
+    }
+
+    /// Returns the count with this name, or 0.
+    #[must_use]
+    pub fn get(&self, name: &str) -> u64 {
+        self.0.get(name).copied().unwrap_or(0)
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|(name, count)| writeln!(f, "{count:>12} {name}"))
+    }
 }
 
 /// A violation of an invariant.

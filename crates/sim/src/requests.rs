@@ -6,6 +6,8 @@
 //! Invariants: every written value is unique, so the value in an answer shows which write the
 //!             client has read.
 
+mod users;
+
 use apply::{Reply, Response};
 use bytes::Bytes;
 use mvcc::OpReply;
@@ -18,16 +20,28 @@ use proto::etcdserverpb::{
     LeaseRevokeRequest, PutRequest, RangeRequest, RequestHeader, RequestOp, TxnRequest,
 };
 use proto::v2_request::V2Request;
-use types::RequestId;
+use types::{EtcdError, RequestId};
+
+pub(crate) use users::AuthChange;
 
 /// TTL in seconds of leases that must not expire. It is longer than any simulation run.
 const LEASE_TTL: i64 = 100_000;
 /// Leases with this ID or a higher one have a short TTL, so that they expire during a run.
 pub(crate) const SHORT_LEASES: i64 = 1_000_000_000;
+/// From this ID on, the TTL is just long enough for checkpoints.
+pub(crate) const CHECKPOINTED_LEASES: i64 = 2_000_000_000;
+/// The keys of the clients that contend for the lock.
+pub(crate) const LOCK_KEYS: std::ops::Range<u8> = 100..103;
+/// It sorts before the other keys, so that no watcher sees the lock.
+pub(crate) const LOCK_NAME: &str = "a-lock";
 
 /// Returns the TTL of a lease in seconds.
 pub(crate) fn lease_ttl(lease: i64) -> i64 {
-    if lease < SHORT_LEASES { LEASE_TTL } else { 1 + lease % 2 }
+    match lease {
+        ..SHORT_LEASES => LEASE_TTL,
+        SHORT_LEASES..CHECKPOINTED_LEASES => 1 + lease % 2,
+        _ => 14,
+    }
 }
 
 /// A request of a simulated client. Keys are small numbers.
@@ -47,6 +61,43 @@ pub(crate) enum Request {
         key: u8,
         expected: String,
         value: String,
+    },
+    /// A transaction that reads the key at the revision `at`, and writes it.
+    ReadAndPut {
+        key: u8,
+        at: i64,
+        value: String,
+    },
+    /// The holder of the lock writes key 0. If `is_fenced`, the write happens only if the key
+    /// `lock` is still the one that was created at the revision `token`.
+    LockedPut {
+        lock: u8,
+        token: i64,
+        is_fenced: bool,
+        value: String,
+    },
+    /// Waits until a key is the first in the queue of the lock.
+    AwaitLock {
+        key: u8,
+    },
+    Auth(AuthChange),
+    /// A write to `key` by a user other than root.
+    AsUser {
+        key: u8,
+        request: Box<Self>,
+    },
+    Defragment,
+    Renew {
+        lease: i64,
+    },
+    /// Reads a key at a past revision.
+    ReadAt {
+        key: u8,
+        at: i64,
+    },
+    /// Saves the database, and reads a key from the saved file.
+    BackupRead {
+        key: u8,
     },
     Compact {
         revision: i64,
@@ -101,6 +152,16 @@ pub(crate) enum Answer {
         revision: i64,
         seen: Option<Option<String>>,
     },
+    ReadAndPut {
+        revision: i64,
+        seen: Option<String>,
+    },
+    /// At `revision`, the client held the lock with a key that was created at `token`.
+    Locked {
+        revision: i64,
+        token: i64,
+    },
+    Done,
     Compacted,
     Granted,
     Revoked,
@@ -120,23 +181,24 @@ pub(crate) enum Answer {
         index: u64,
         value: Option<String>,
     },
-    Failed(String),
+    Failed(EtcdError),
     /// An answer of a type that does not fit the request.
     Strange,
 }
 
 impl Request {
-    pub(crate) fn is_read(&self) -> bool {
-        matches!(self, Self::Read { .. } | Self::SerializableRead { .. } | Self::V2Read { .. })
-    }
-
     /// Returns the request encoded as a log entry. The result is empty for reads, which are not in
     /// the log.
     pub(crate) fn encode(&self, id: RequestId) -> Bytes {
         match self.to_v2() {
             Some(request) => V2Request { id: id.0, ..request }.encode(),
             None => {
-                let header = Some(RequestHeader { id: id.0, ..RequestHeader::default() });
+                let user = if let Self::AsUser { .. } = self { users::USER } else { users::ROOT };
+                let header = Some(RequestHeader {
+                    id: id.0,
+                    username: user.into(),
+                    auth_revision: u64::MAX,
+                });
                 InternalRaftRequest { header, ..self.to_v3() }.encode_to_vec().into()
             }
         }
@@ -151,7 +213,23 @@ impl Request {
                 request.delete_range =
                     Some(DeleteRangeRequest { key, ..DeleteRangeRequest::default() });
             }
-            Self::Swap { key, expected, value } => request.txn = Some(swap(*key, expected, value)),
+            Self::Swap { key, expected, value } => {
+                let expected = TargetUnion::Value(Bytes::copy_from_slice(expected.as_bytes()));
+                let compare = equal(*key, CompareTarget::Value, expected);
+                request.txn = Some(put_if(Some(compare), *key, value));
+            }
+            Self::LockedPut { lock, token, is_fenced, value } => {
+                let fence =
+                    equal(*lock, CompareTarget::Create, TargetUnion::CreateRevision(*token));
+                request.txn = Some(put_if(is_fenced.then_some(fence), 0, value));
+            }
+            Self::ReadAndPut { key, at, value } => {
+                let read = OpRequest::RequestRange(RangeRequest { revision: *at, ..range(*key) });
+                let txn = request.txn.insert(put_if(None, *key, value));
+                txn.success.insert(0, RequestOp { request: Some(read) });
+            }
+            Self::Auth(change) => return change.to_request(),
+            Self::AsUser { request, .. } => return request.to_v3(),
             Self::Compact { revision } => {
                 request.compaction =
                     Some(CompactionRequest { revision: *revision, physical: false });
@@ -203,7 +281,8 @@ fn refreshes(expiration: i64) -> bool {
 }
 
 pub(crate) fn v3_key(key: u8) -> Bytes {
-    Bytes::from(format!("key/{key}"))
+    let prefix = if LOCK_KEYS.contains(&key) { LOCK_NAME } else { "key" };
+    Bytes::from(format!("{prefix}/{key}"))
 }
 
 pub(crate) fn v2_path(key: u8) -> String {
@@ -224,17 +303,21 @@ fn put(key: u8, value: &str, lease: i64) -> PutRequest {
     }
 }
 
-fn swap(key: u8, expected: &str, value: &str) -> TxnRequest {
-    let compare = Compare {
+fn equal(key: u8, target: CompareTarget, expected: TargetUnion) -> Compare {
+    Compare {
         result: CompareResult::Equal.into(),
-        target: CompareTarget::Value.into(),
+        target: target.into(),
         key: v3_key(key),
         range_end: Bytes::new(),
-        target_union: Some(TargetUnion::Value(Bytes::copy_from_slice(expected.as_bytes()))),
-    };
+        target_union: Some(expected),
+    }
+}
+
+/// Returns a transaction that writes a key if the condition holds, and otherwise reads it.
+fn put_if(compare: Option<Compare>, key: u8, value: &str) -> TxnRequest {
     let op = |request| RequestOp { request: Some(request) };
     TxnRequest {
-        compare: vec![compare],
+        compare: compare.into_iter().collect(),
         success: vec![op(OpRequest::RequestPut(put(key, value, 0)))],
         failure: vec![op(OpRequest::RequestRange(range(key)))],
     }
@@ -255,7 +338,7 @@ pub(crate) fn text_of(node: &v2store::NodeView) -> Option<String> {
 pub(crate) fn answer(reply: &Reply) -> Answer {
     match reply {
         Reply::V3(Ok(response)) => v3_answer(response),
-        Reply::V3(Err(error)) => Answer::Failed(error.to_string()),
+        Reply::V3(Err(error)) => Answer::Failed(*error),
         Reply::V2(Ok(event)) => Answer::V2 {
             index: event.node.modified_index,
             previous: event.prev_node.as_ref().and_then(text_of),
@@ -275,10 +358,17 @@ fn v3_answer(response: &Response) -> Answer {
             let seen = match reply.responses.as_slice() {
                 [OpReply::Put(_)] if reply.succeeded => None,
                 [OpReply::Range(range)] if !reply.succeeded => Some(value_of(&range.kvs)),
+                [OpReply::Range(range), OpReply::Put(_)] => {
+                    return Answer::ReadAndPut {
+                        revision: reply.revision,
+                        seen: value_of(&range.kvs),
+                    };
+                }
                 _ => return Answer::Strange,
             };
             Answer::Swapped { revision: reply.revision, seen }
         }
+        Response::Empty => Answer::Done,
         Response::Compaction => Answer::Compacted,
         Response::LeaseGrant { .. } => Answer::Granted,
         Response::LeaseRevoke => Answer::Revoked,

@@ -12,7 +12,7 @@ use consensus::Input;
 use proto::raftpb::Message;
 use types::{NodeId, RequestId};
 
-use crate::turn::Task;
+use crate::process::Task;
 
 /// Identifies one process of a member, from its start to its end. The number is different after
 /// each restart.
@@ -23,10 +23,13 @@ pub(crate) struct ProcessRun {
 }
 
 /// An event of the simulation.
-#[derive(Debug)]
 pub(crate) enum Event {
-    Tick(ProcessRun),
+    /// A task runs because it has work.
     Task(ProcessRun, Task),
+    /// A task runs because it has asked for this time.
+    Timer(ProcessRun, Task),
+    /// Stalled tasks continue.
+    Resume(ProcessRun),
     Post(ProcessRun, Box<Input>),
     /// A raft message arrives at its receiver. It is still encoded.
     Deliver(Bytes),
@@ -35,7 +38,7 @@ pub(crate) enum Event {
     SnapshotArrives {
         sender: ProcessRun,
         message: Box<Message>,
-        image: Vec<u8>,
+        transfer: usize,
     },
     /// A follower has written the database of a snapshot. The file gets its final name, and raft
     /// gets the message about the snapshot.
@@ -56,20 +59,22 @@ pub(crate) enum Event {
     V2WatchClient(usize),
     /// The clients with leases take an action.
     LeaseClient,
-    /// A member sends new events to its v3 watchers, or old events to watchers that are behind.
-    Watch(ProcessRun),
+    /// A client that wants the lock takes an action.
+    LockClient(u8),
     GiveUp(RequestId),
     Admin,
     Crash,
     Partition,
     DiskFault,
+    Stall,
+    ClockJump,
     TransferLeader,
     /// The disks of members are copied. Now and then, a disk is replaced with an outdated copy.
     OldDirectories,
 }
 
 /// The queue of simulation events, and the current virtual time.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Schedule {
     now_us: u64,
     added: u64,

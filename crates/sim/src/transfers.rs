@@ -5,24 +5,52 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use backend::View;
 use bytes::Bytes;
 use consensus::Input;
 use disk::{Disk, OpenMode};
+use member::message::ToPeers;
+use member::steps::Fault;
+use planted::Bug;
 use proto::raftpb::{Message, MessageType};
 use rand::Rng;
 use types::NodeId;
+use wal::snap::SnapStore;
 
+use crate::Violation;
+use crate::process::{Process, Task};
 use crate::schedule::{Event, ProcessRun};
 use crate::trace::fingerprint;
-use crate::turn::Transfer;
 use crate::world::World;
-use crate::{Plant, Violation};
 
 /// Number of bytes that a follower writes at once when it stores a received database.
 const CHUNK_BYTES: usize = 8 << 10;
 
 impl World {
-    pub(crate) fn send(&mut self, sender: ProcessRun, message: &Message) -> Result<(), Violation> {
+    pub(crate) fn send_to_peers(
+        &mut self,
+        sender: ProcessRun,
+        message: ToPeers,
+    ) -> Result<(), Violation> {
+        match message {
+            ToPeers::Send(messages) => messages.iter().try_for_each(|it| self.send(sender, it))?,
+            ToPeers::Snapshot(message, view) => {
+                self.oracles.sent(&message)?;
+                let now_us = self.schedule.now_us();
+                self.trace.line(now_us, || format!("{}: snapshot to {:x}", sender.id, message.to));
+                let delay_us = self.network.delay_us(&mut self.rng) * 3;
+                // The image is read later, while the sender commits further changes.
+                let transfer = self.running(sender).map_or(0, |it| it.keep_for_transfer(view));
+                self.schedule.after(delay_us, Event::SnapshotArrives { sender, message, transfer });
+            }
+            ToPeers::AskVersions => self.report_versions(sender),
+            // The simulated network needs no addresses.
+            ToPeers::Add(..) | ToPeers::Update(..) | ToPeers::Remove(_) | ToPeers::Replace(_) => {}
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, sender: ProcessRun, message: &Message) -> Result<(), Violation> {
         self.oracles.sent(message)?;
         let bytes = message.encode();
         self.trace.number(fingerprint(&bytes) ^ message.to);
@@ -38,7 +66,7 @@ impl World {
         });
         let link = (NodeId(message.from), NodeId(message.to));
         let is_question = message.message_type == MessageType::HeartbeatResp && message.term == 0;
-        if is_question && self.config.plant == Some(Plant::UnheardQuestions) {
+        if is_question && Bug::UnheardQuestions.is_on() {
             return Ok(());
         }
         let may_repeat = message.message_type != MessageType::Prop;
@@ -58,9 +86,9 @@ impl World {
         let message = Message::decode(bytes)
             .map_err(|error| Violation::new("codec", format!("message: {error}")))?;
         let Some(receiver) = self.members.get(&NodeId(message.to)) else { return Ok(()) };
-        let Some(shell) = &receiver.shell else { return Ok(()) };
+        let Some(running) = &receiver.running else { return Ok(()) };
         let from = NodeId(message.from);
-        if shell.machine().membership().removed.contains(&from) {
+        if running.state().machine.membership().removed.contains(&from) {
             if let Some(sender) = self.members.get(&from) {
                 self.schedule.after(10_000, Event::Leave(sender.process()));
             }
@@ -70,49 +98,29 @@ impl World {
         self.post(process, Input::Message(message))
     }
 
-    /// Sends the database of the leader to a follower. The follower gets the database as it was
-    /// when the snapshot was created, even if the leader commits further changes meanwhile.
-    pub(crate) fn send_snapshot(
-        &mut self,
-        sender: ProcessRun,
-        transfer: Transfer,
-    ) -> Result<(), Violation> {
-        self.oracles.sent(&transfer.message)?;
-        let image = read_image(&transfer).map_err(|error| {
-            Violation::new("fault", format!("{}: image for a snapshot: {error}", sender.id))
-        });
-        let image = match image {
-            Ok(image) => image,
-            Err(_) if self.is_excused(sender.id) => return Ok(()),
-            Err(violation) => return Err(violation),
-        };
-        self.trace.bytes(&image);
-        let now_us = self.schedule.now_us();
-        self.trace.line(now_us, || {
-            format!("{}: snapshot of {} bytes to {:x}", sender.id, image.len(), transfer.message.to)
-        });
-        let delay_us = self.network.delay_us(&mut self.rng) * 3;
-        let message = Box::new(transfer.message);
-        self.schedule.after(delay_us, Event::SnapshotArrives { sender, message, image });
-        Ok(())
-    }
-
     /// Writes the database that a follower has received to a temporary file.
     pub(crate) fn snapshot_arrives(
         &mut self,
         sender: ProcessRun,
         message: Box<Message>,
-        image: &[u8],
+        transfer: usize,
     ) -> Result<(), Violation> {
+        let view = self.running(sender).and_then(|running| running.take_transfer(transfer));
+        let image = match view.map(|view| read_image(view.as_ref())) {
+            None => return Ok(()),
+            Some(Ok(image)) => image,
+            Some(Err(error)) => return self.after_step(sender, Err(Fault(error.to_string()))),
+        };
+        self.trace.bytes(&image);
         let to = NodeId(message.to);
         let fate = self.network.fate(&mut self.rng, (sender.id, to), false);
-        let receiver = self.members.get(&to).filter(|it| it.shell.is_some());
+        let receiver = self.members.get(&to).filter(|it| it.running.is_some());
         let Some(receiver) = receiver.filter(|_| !fate.is_empty()) else {
             return self.snapshot_sent(sender, to, false);
         };
-        let Some(shell) = &receiver.shell else { return Ok(()) };
-        let (temporary, _) = names(shell.snaps(), &message);
-        let written = write_image(receiver.disk.disk().as_ref(), &temporary, image);
+        let Some(running) = &receiver.running else { return Ok(()) };
+        let (temporary, _) = names(&snaps(running), &message);
+        let written = write_image(receiver.disk.disk().as_ref(), &temporary, &image);
         let process = receiver.process();
         match written {
             Ok(()) => {
@@ -134,15 +142,22 @@ impl World {
         message: Message,
     ) -> Result<(), Violation> {
         let receiver = self.members.get(&process.id).filter(|it| it.process() == process);
-        let Some(shell) = receiver.and_then(|it| it.shell.as_ref()) else {
+        let Some(running) = receiver.and_then(|it| it.running.as_ref()) else {
             return self.snapshot_sent(sender, process.id, false);
         };
-        let (temporary, target) = names(shell.snaps(), &message);
-        let disk = shell.options.disk.clone();
+        let (temporary, target) = names(&snaps(running), &message);
+        let disk = running.service.shared.options.disk.clone();
+        if Bug::SecondSnapshot.is_on() {
+            drop(snaps(running).release_snap_dbs(u64::MAX));
+        }
         if let Err(error) = finish_image(disk.as_ref(), &temporary, &target) {
             return self.receiving_failed(sender, process, &error);
         }
         self.post(process, Input::Message(message))?;
+        let may_stall = self.config.faults.stall_ms > 0 && !self.old_directories.is_under_way();
+        if self.faults_last && may_stall && self.rng.random_bool(0.5) {
+            self.stall(process.id, "fault: slow installation", &[Task::Apply]);
+        }
         let is_told = !self.faults_last || self.rng.random_bool(0.9);
         self.snapshot_sent(sender, process.id, is_told)
     }
@@ -167,12 +182,12 @@ impl World {
     }
 }
 
-fn read_image(transfer: &Transfer) -> Result<Vec<u8>, backend::EngineError> {
-    let len = usize::try_from(transfer.view.image_len()).unwrap_or(0);
+pub(crate) fn read_image(view: &dyn View) -> Result<Vec<u8>, backend::EngineError> {
+    let len = usize::try_from(view.image_len()).unwrap_or(0);
     let mut image = vec![0; len];
     let mut at = 0;
     while at < len {
-        let got = transfer.view.read_image(at as u64, &mut image[at..])?;
+        let got = view.read_image(at as u64, &mut image[at..])?;
         if got == 0 {
             break;
         }
@@ -182,14 +197,19 @@ fn read_image(transfer: &Transfer) -> Result<Vec<u8>, backend::EngineError> {
     Ok(image)
 }
 
+fn snaps(process: &Process) -> SnapStore {
+    let options = &process.service.shared.options;
+    SnapStore::new(options.disk.clone(), &options.paths.snap)
+}
+
 /// Returns the temporary and the final path for the database file that a follower receives.
-fn names(snaps: &wal::snap::SnapStore, message: &Message) -> (PathBuf, PathBuf) {
+fn names(snaps: &SnapStore, message: &Message) -> (PathBuf, PathBuf) {
     let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
     let target = snaps.db_snapshot_path(index);
     (target.with_file_name(format!("tmp{:x}-{index:x}", message.from)), target)
 }
 
-fn write_image(disk: &dyn Disk, temporary: &Path, image: &[u8]) -> io::Result<()> {
+pub(crate) fn write_image(disk: &dyn Disk, temporary: &Path, image: &[u8]) -> io::Result<()> {
     if disk.exists(temporary)? {
         disk.remove_file(temporary)?;
     }

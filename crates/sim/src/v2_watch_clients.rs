@@ -6,16 +6,17 @@
 //! Invariants: a client continues with the index after the last event that it received.
 //! Source:     api-v2.md 3.
 
-use node::{V2Events, V2Next};
+use member::v2_watch::{V2Events, V2Next, V2Watch};
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use v2store::Watch;
 
 use crate::Violation;
 use crate::clients::KEYS;
+use crate::process::{Pending, poll_once};
 use crate::requests::v2_path;
 use crate::schedule::{Event, ProcessRun};
-use crate::shell::v2_poll;
 use crate::world::World;
 
 /// Number of clients with v2 watches.
@@ -43,6 +44,7 @@ struct Client {
     watch: Watch,
     /// The index after the last event that the client received; 0 when it has received none.
     next: u64,
+    registering: Option<(ProcessRun, Pending<Option<V2Watch>>)>,
     registered: Option<Registered>,
 }
 
@@ -50,14 +52,20 @@ struct Client {
 pub(crate) struct V2WatchClients {
     rng: StdRng,
     clients: Vec<Option<Client>>,
-    pub(crate) told: u64,
 }
 
 impl V2WatchClients {
     pub(crate) fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed ^ 0x0f2a_77c4);
         let clients = (0..CLIENTS).map(|_| Some(Client::draw(&mut rng))).collect();
-        Self { rng, clients, told: 0 }
+        Self { rng, clients }
+    }
+
+    /// Ends the registrations at a process that has ended.
+    pub(crate) fn disconnect(&mut self, process: ProcessRun) {
+        for client in self.clients.iter_mut().flatten() {
+            client.registering.take_if(|(at, _)| *at == process);
+        }
     }
 }
 
@@ -71,7 +79,12 @@ impl Client {
             _ => v2_path(number),
         };
         let (recursive, stream) = (rng.random_bool(0.7), rng.random_bool(0.5));
-        Self { watch: Watch { key, recursive, stream, since: 0 }, next: 0, registered: None }
+        Self {
+            watch: Watch { key, recursive, stream, since: 0 },
+            next: 0,
+            registering: None,
+            registered: None,
+        }
     }
 }
 
@@ -96,19 +109,23 @@ impl World {
     }
 
     fn v2_register(&mut self, client: &mut Client) -> Result<(), Violation> {
-        let up = self.ids_worth_watching();
-        if up.is_empty() {
-            return Ok(());
+        if client.registering.is_none() {
+            let up = self.ids_worth_watching();
+            let Some(id) = up.choose(&mut self.v2_watch_clients.rng) else { return Ok(()) };
+            let process = self.members[id].process();
+            let Some(running) = self.running(process) else { return Ok(()) };
+            client.watch.since = client.next;
+            let call = running.service.clone().watch_v2(client.watch.clone());
+            client.registering = Some((process, Box::pin(call)));
         }
-        let id = up[self.v2_watch_clients.rng.random_range(0..up.len())];
-        let Some(member) = self.members.get_mut(&id) else { return Ok(()) };
-        let process = member.process();
-        let Some(shell) = &mut member.shell else { return Ok(()) };
-        let index = shell.machine().v2().index();
-        let watch = Watch { since: client.next, ..client.watch.clone() };
-        let registered = shell.v2_watch(&watch);
-        self.trace.number(index ^ id.0);
-        let Ok(registered) = registered else {
+        let Some((process, mut call)) = client.registering.take() else { return Ok(()) };
+        let Some(registered) = poll_once(&mut call) else {
+            client.registering = Some((process, call));
+            return self.pass_on_output(process);
+        };
+        let (id, watch) = (process.id, &client.watch);
+        let Some(registered) = registered else {
+            let index = self.running(process).map_or(0, |it| it.state().machine.v2().index());
             // If the events that a client needs are no longer available, the client starts again
             // and accepts the gap. But every member must have the latest events, no matter how the
             // member got its state.
@@ -119,8 +136,10 @@ impl World {
             client.next = 0;
             return Ok(());
         };
+        let index = registered.index;
+        self.trace.number(index ^ id.0);
         let from = if client.next == 0 { index + 1 } else { client.next };
-        let past = self.oracles.v2_past(&watch, from, index);
+        let past = self.oracles.v2_past(watch, from, index);
         let now_us = self.schedule.now_us();
         self.trace.line(now_us, || format!("{id}: at {index} {watch:?}, answered by {past:?}"));
         let from = from.max(index + 1);
@@ -132,14 +151,14 @@ impl World {
 
     fn v2_read(&mut self, client: &mut Client) -> Result<(), Violation> {
         let Some(mut registered) = client.registered.take() else { return Ok(()) };
-        while let Some(next) = v2_poll(&mut registered.events) {
+        while let Some(next) = poll_once(registered.events.next()) {
             let V2Next::Event(notice) = next else { return Ok(()) };
             let event = notice.event();
             let index = event.node.modified_index;
             let now_us = self.schedule.now_us();
             self.trace.line(now_us, || format!("{}: v2 tells {event:?}", registered.process.id));
             self.trace.number(index);
-            self.v2_watch_clients.told += 1;
+            self.tally.add("v2 watch events", 1);
             let right = match registered.past {
                 Some(past) => Some((past, 1)),
                 None => self.oracles.v2_next(&client.watch, registered.from),

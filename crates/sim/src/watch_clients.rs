@@ -1,8 +1,7 @@
 //! Clients with v3 watches. Each client has one stream to one member, with some watchers. It reads
 //! the stream quickly or slowly, loses the stream, and continues at another member.
 //!
-//! Owns:       the watchers from the clients' point of view, and random numbers used only here. So
-//!             the rest of a simulation run is the same with and without watchers.
+//! Owns:       the watchers from the clients' point of view.
 //! Uses:       `world` to reach members.
 //! Never:      uses information that a client has not received.
 //! Invariants: a client resumes as real client libraries do, after the last event or progress
@@ -10,20 +9,22 @@
 //!             lost do not count.
 //! Source:     api-v3.md 3.
 
-use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use bytes::Bytes;
+use member::{WatchItem, WatchStream};
 use mvcc::watch::WatchSpec;
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use types::{KeyRange, NodeId};
 
 use crate::Violation;
 use crate::clients::KEYS;
-use crate::oracle::Interest;
+use crate::oracle::{Interest, WatchedEvent};
+use crate::process::{Pending, poll_once};
 use crate::requests::v3_key;
 use crate::schedule::{Event, ProcessRun};
-use crate::shell::WatchItem;
 use crate::world::World;
 
 /// Number of clients with v3 watches. Each client has one stream.
@@ -42,40 +43,54 @@ struct Watcher {
     /// The next revision that the client expects. It is 0 until the client knows where the watch
     /// started.
     next: i64,
-    /// The ID of the watcher on the current stream, if it has been created there.
-    id: Option<i64>,
+    /// The ID of the watcher on the current stream.
+    id: i64,
     /// Whether the client has read the response to the creation of the watcher.
     is_made: bool,
+}
+
+/// The connection of a client.
+struct Stream {
+    process: ProcessRun,
+    server: Rc<WatchStream>,
+    last_id: i64,
+    /// The progress request that the member has not answered yet.
+    progress: Option<Pending<()>>,
+}
+
+impl Stream {
+    fn create(&mut self, watcher: &mut Watcher) {
+        self.last_id += 1;
+        (watcher.id, watcher.is_made) = (self.last_id, false);
+        self.server.create(watcher.id, watcher.spec(), watcher.next);
+    }
 }
 
 /// A client with v3 watches.
 #[derive(Default)]
 struct Client {
-    stream: Option<(ProcessRun, u64)>,
+    stream: Option<Stream>,
     watchers: Vec<Watcher>,
 }
 
 /// All clients with v3 watches.
 pub(crate) struct WatchClients {
-    pub(crate) rng: StdRng,
+    rng: StdRng,
     clients: Vec<Client>,
-    /// The members for which a step of the watch hub is already scheduled.
-    armed: BTreeMap<NodeId, u64>,
-    /// Number of events that the clients have received.
-    pub(crate) told: u64,
-    /// Number of streams that were opened to replace a lost one.
-    pub(crate) resumed: u64,
-    /// Number of times that a client was told that revisions which it needs are compacted.
-    pub(crate) gaps: u64,
-    pub(crate) progressed: u64,
 }
 
 impl WatchClients {
     pub(crate) fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed ^ 0x77a7_c4e5);
         let clients = (0..CLIENTS).map(|_| Client::new(&mut rng)).collect();
-        let armed = BTreeMap::new();
-        Self { rng, clients, armed, told: 0, resumed: 0, gaps: 0, progressed: 0 }
+        Self { rng, clients }
+    }
+
+    /// Closes the streams to a process that has ended.
+    pub(crate) fn disconnect(&mut self, process: ProcessRun) {
+        for client in &mut self.clients {
+            client.stream.take_if(|stream| stream.process == process);
+        }
     }
 }
 
@@ -104,7 +119,7 @@ impl Watcher {
             _ => revision + rng.random_range(1..6),
         };
         let progress_notify = rng.random_bool(0.5);
-        Self { interest, progress_notify, next, id: None, is_made: false }
+        Self { interest, progress_notify, next, id: 0, is_made: false }
     }
 
     fn spec(&self) -> WatchSpec {
@@ -127,35 +142,6 @@ impl Watcher {
 }
 
 impl World {
-    /// Schedules a step of a member's watch hub if the hub has work.
-    pub(crate) fn arm_watch(&mut self, process: ProcessRun) {
-        let has_work = self
-            .members
-            .get(&process.id)
-            .and_then(|member| member.shell.as_ref())
-            .is_some_and(|shell| shell.watch_has_work());
-        let armed = &mut self.watch_clients.armed;
-        if has_work && armed.insert(process.id, process.number) != Some(process.number) {
-            let delay_us = self.watch_clients.rng.random_range(1..8_000);
-            self.schedule.after(delay_us, Event::Watch(process));
-        }
-    }
-
-    /// Executes one step of a member's watch hub, which sends events to v3 watchers.
-    pub(crate) fn watch_turn(&mut self, process: ProcessRun) -> Result<(), Violation> {
-        if self.watch_clients.armed.get(&process.id) == Some(&process.number) {
-            self.watch_clients.armed.remove(&process.id);
-        }
-        let Some(member) = self.members.get_mut(&process.id).filter(|it| it.process() == process)
-        else {
-            return Ok(());
-        };
-        let Some(shell) = &mut member.shell else { return Ok(()) };
-        let result = shell.watch_step(&mut self.watch_clients.rng);
-        self.arm_watch(process);
-        self.after_step(process, result)
-    }
-
     /// Executes one action of a client with v3 watches.
     pub(crate) fn watch_client_turn(&mut self, number: usize) -> Result<(), Violation> {
         let is_slow = self.faults_last && self.watch_clients.rng.random_bool(0.05);
@@ -167,29 +153,22 @@ impl World {
             return Ok(());
         };
         let result = self.watch_client_acts(&mut client);
-        let at = client.stream;
+        let at = client.stream.as_ref().map(|stream| stream.process);
         self.watch_clients.clients[number] = client;
-        if let Some((process, _)) = at {
-            self.arm_watch(process);
-        }
-        result
+        result.and_then(|()| at.map_or(Ok(()), |process| self.pass_on_output(process)))
     }
 
     fn watch_client_acts(&mut self, client: &mut Client) -> Result<(), Violation> {
-        if client.stream.is_some_and(|(process, _)| !self.is_alive(process)) {
-            client.stream = None;
+        let Client { stream, watchers } = client;
+        let hangs_up = self.faults_last && self.watch_clients.rng.random_bool(0.02);
+        // The responses that the client has not read yet are lost.
+        stream.take_if(|stream| hangs_up || !self.is_worth_watching(stream.process.id));
+        if stream.is_none() {
+            *stream = self.watch_connect(watchers);
         }
-        if client.stream.is_some_and(|(process, _)| !self.is_worth_watching(process.id)) {
-            self.watch_hang_up(client);
-        }
-        if self.faults_last && self.watch_clients.rng.random_bool(0.02) {
-            self.watch_hang_up(client);
-        }
-        if client.stream.is_none() {
-            self.watch_connect(client);
-        }
-        self.watch_read(client)?;
-        self.watch_ask(client);
+        let Some(stream) = stream else { return Ok(()) };
+        self.watch_read(stream, watchers)?;
+        self.watch_ask(stream, watchers);
         Ok(())
     }
 
@@ -204,63 +183,41 @@ impl World {
         self.ids_up().into_iter().filter(|id| self.is_worth_watching(*id)).collect()
     }
 
-    /// Closes the connection of a client. All responses that the client has not read yet are lost.
-    fn watch_hang_up(&mut self, client: &mut Client) {
-        let Some((process, stream)) = client.stream.take() else { return };
-        let shell = self.members.get_mut(&process.id).and_then(|member| member.shell.as_mut());
-        if let Some(shell) = shell {
-            shell.watch_close(stream);
-        }
-    }
-
-    fn watch_connect(&mut self, client: &mut Client) {
-        let up = self.ids_worth_watching();
-        if up.is_empty() {
-            return;
-        }
-        let id = up[self.watch_clients.rng.random_range(0..up.len())];
-        let Some(member) = self.members.get_mut(&id) else { return };
-        let process = member.process();
-        let Some(shell) = &mut member.shell else { return };
-        let stream = shell.watch_open();
-        client.stream = Some((process, stream));
-        self.watch_clients.resumed += 1;
-        for watcher in &mut client.watchers {
-            watcher.id = shell.watch_create(stream, watcher.spec(), watcher.next);
-            watcher.is_made = false;
-        }
-        let now_us = self.schedule.now_us();
-        self.trace.line(now_us, || {
-            let from: Vec<i64> = client.watchers.iter().map(|watcher| watcher.next).collect();
-            format!("{id}: stream {stream} with watchers from {from:?}")
+    fn watch_connect(&mut self, watchers: &mut [Watcher]) -> Option<Stream> {
+        let id = *self.ids_worth_watching().choose(&mut self.watch_clients.rng)?;
+        let process = self.members[&id].process();
+        let server = Rc::new(self.running(process)?.service.watch_stream());
+        let mut stream = Stream { process, server, last_id: 0, progress: None };
+        watchers.iter_mut().for_each(|watcher| stream.create(watcher));
+        self.tally.add("watch streams", 1);
+        self.trace.line(self.schedule.now_us(), || {
+            let from: Vec<i64> = watchers.iter().map(|watcher| watcher.next).collect();
+            format!("{id}: stream with watchers from {from:?}")
         });
-        self.trace.number(id.0 ^ stream);
+        self.trace.number(id.0);
+        Some(stream)
     }
 
     /// Lets a client read some of the responses that wait on its stream.
-    fn watch_read(&mut self, client: &mut Client) -> Result<(), Violation> {
-        let Some((process, stream)) = client.stream else { return Ok(()) };
-        for _ in 0..self.watch_clients.rng.random_range(0..=12) {
-            let shell = self.members.get_mut(&process.id).and_then(|member| member.shell.as_mut());
-            let Some(item) = shell.and_then(|shell| shell.watch_next(stream)) else { break };
+    fn watch_read(
+        &mut self,
+        stream: &mut Stream,
+        watchers: &mut [Watcher],
+    ) -> Result<(), Violation> {
+        let Some((items, _charge)) = poll_once(stream.server.next()) else { return Ok(()) };
+        for item in items {
             let now_us = self.schedule.now_us();
-            self.trace.line(now_us, || format!("{}: stream {stream} tells {item:?}", process.id));
-            self.watch_item(client, &item)?;
-        }
-        Ok(())
-    }
-
-    fn watch_item(&mut self, client: &mut Client, item: &WatchItem) -> Result<(), Violation> {
-        let of = match item {
-            WatchItem::Progress { id, .. } => *id,
-            WatchItem::Created { id, .. }
-            | WatchItem::Compacted { id, .. }
-            | WatchItem::Events { id, .. } => Some(*id),
-        };
-        let stream = client.stream;
-        for watcher in &mut client.watchers {
-            if of.is_none_or(|of| watcher.id == Some(of)) {
-                self.watcher_item(stream, watcher, item)?;
+            self.trace.line(now_us, || format!("{}: stream tells {item:?}", stream.process.id));
+            let of = match item {
+                WatchItem::Refused { .. } => None,
+                WatchItem::Progress { id, .. } => id,
+                WatchItem::Created { id, .. }
+                | WatchItem::Canceled { id, .. }
+                | WatchItem::Compacted { id, .. }
+                | WatchItem::Events { id, .. } => Some(id),
+            };
+            for watcher in watchers.iter_mut().filter(|it| of.is_none_or(|of| it.id == of)) {
+                self.watcher_item(stream, watcher, &item)?;
             }
         }
         Ok(())
@@ -268,7 +225,7 @@ impl World {
 
     fn watcher_item(
         &mut self,
-        stream: Option<(ProcessRun, u64)>,
+        stream: &mut Stream,
         watcher: &mut Watcher,
         item: &WatchItem,
     ) -> Result<(), Violation> {
@@ -280,9 +237,11 @@ impl World {
                 }
                 self.trace.number(revision.unsigned_abs());
             }
-            WatchItem::Events { events, .. } => {
+            WatchItem::Events { events, prev_kv, .. } => {
+                let events: &Vec<_> =
+                    &events.iter().map(|it| WatchedEvent::of(it, *prev_kv)).collect();
                 watcher.next = self.oracles.watched(&watcher.interest, watcher.next, events)?;
-                self.watch_clients.told += events.len() as u64;
+                self.tally.add("watch events", events.len() as u64);
                 self.trace.number(watcher.next.unsigned_abs());
             }
             WatchItem::Progress { revision, .. } => {
@@ -291,47 +250,42 @@ impl World {
                 if watcher.is_made {
                     let next = self.oracles.progress(&watcher.interest, watcher.next, *revision)?;
                     watcher.next = next;
-                    self.watch_clients.progressed += 1;
+                    self.tally.add("watch progress", 1);
                 }
             }
             WatchItem::Compacted { id, compact_revision } => {
                 self.oracles.watch_compacted(watcher.next, *compact_revision)?;
-                self.watch_clients.gaps += 1;
+                self.tally.add("watchers compacted", 1);
                 watcher.next = *compact_revision;
-                watcher.is_made = false;
-                let Some((process, stream)) = stream else { return Ok(()) };
-                let shell = self.members.get_mut(&process.id).and_then(|it| it.shell.as_mut());
-                if let Some(shell) = shell {
-                    shell.watch_cancel(stream, *id);
-                    watcher.id = shell.watch_create(stream, watcher.spec(), watcher.next);
-                }
+                stream.server.cancel(*id);
+                stream.create(watcher);
+            }
+            WatchItem::Refused { .. } | WatchItem::Canceled { .. } => {
+                return Err(Violation::new("watch", format!("unexpected {item:?}")));
             }
         }
         Ok(())
     }
 
     /// Lets a client request progress, or replace one of its watchers with a new one.
-    fn watch_ask(&mut self, client: &mut Client) {
-        let Some((process, stream)) = client.stream else { return };
-        let revision = self.oracles.model().revision();
-        let Some(member) = self.members.get_mut(&process.id) else { return };
-        let Some(shell) = &mut member.shell else { return };
+    fn watch_ask(&mut self, stream: &mut Stream, watchers: &mut [Watcher]) {
         let rng = &mut self.watch_clients.rng;
         match rng.random_range(0..100) {
-            0..20 => shell.watch_request_progress(stream),
-            20..30 => shell.watch_notify_progress(stream),
+            0..20 => {
+                let server = Rc::clone(&stream.server);
+                stream.progress = Some(Box::pin(async move { server.request_progress().await }));
+            }
+            20..30 => stream.server.notify_progress(),
             30..33 => {
-                let position = rng.random_range(0..client.watchers.len());
-                let watcher = &mut client.watchers[position];
-                // The old watcher is cancelled, and the client ignores further responses to it.
-                if let Some(id) = watcher.id {
-                    shell.watch_cancel(stream, id);
-                }
-                *watcher = Watcher::draw(rng, revision);
-                watcher.id = shell.watch_create(stream, watcher.spec(), watcher.next);
+                let watcher = &mut watchers[rng.random_range(0..watchers.len())];
+                // The client ignores further responses to the old watcher.
+                stream.server.cancel(watcher.id);
+                *watcher = Watcher::draw(rng, self.oracles.model().revision());
+                stream.create(watcher);
             }
             _ => {}
         }
+        stream.progress.take_if(|request| poll_once(request).is_some());
     }
 
     /// Returns a description of a v3 watcher that has not received all its changes, if there is

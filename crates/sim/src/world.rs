@@ -9,31 +9,33 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use consensus::Input;
-use node::boot::Founding;
+use member::Host as _;
+use member::boot::Founding;
+use member::message::{Message, ToCheckpoint};
+use member::steps::{Fault, Next};
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use simdisk::SimDisk;
 use types::NodeId;
 
 use crate::admin::Admin;
-use crate::chores::CLOCK_SKEW_MAX_US;
-use crate::clients::{Clients, unix_ns};
-use crate::lease_clients::LeaseClients;
-use crate::member::{Member, describe};
+use crate::clients::Clients;
+use crate::host::Output;
+use crate::lock_clients::LockClients;
+use crate::members::Member;
 use crate::network::Network;
 use crate::old_directories::OldDirectories;
 use crate::oracle::Oracles;
-use crate::requests;
+use crate::process::{Process, Task};
 use crate::schedule::{Event, ProcessRun, Schedule};
-use crate::shell::{Shell, Stop};
 use crate::trace::Trace;
-use crate::turn::{AppliedNote, Note, Task, Turn};
 use crate::v2_watch_clients::V2WatchClients;
 use crate::watch_clients::WatchClients;
-use crate::{Config, Failure, Outcome, Violation};
+use crate::{Config, Failure, Outcome, Tally, Violation};
 
 /// Maximum time in microseconds for which a removed member keeps running until another member knows
-/// of the removal (see `node::departure`).
+/// of the removal (see `node::removal`).
 const REMOVED_TIMEOUT_US: u64 = 60_000_000;
 
 /// The whole state of a simulation run.
@@ -46,7 +48,7 @@ pub(crate) struct World {
     pub(crate) oracles: Oracles,
     pub(crate) clients: Clients,
     pub(crate) watch_clients: WatchClients,
-    pub(crate) lease_clients: LeaseClients,
+    pub(crate) lock_clients: LockClients,
     pub(crate) v2_watch_clients: V2WatchClients,
     pub(crate) admin: Admin,
     pub(crate) old_directories: OldDirectories,
@@ -55,11 +57,9 @@ pub(crate) struct World {
     pub(crate) faults_last: bool,
     /// Whether clients currently send new requests.
     pub(crate) clients_work: bool,
-    pub(crate) crashes: u64,
-    ahead: u64,
-    checkpoints: u64,
-    installs: u64,
-    events: u64,
+    /// The latest time that any wall clock has shown, in microseconds.
+    pub(crate) latest_wall_us: u64,
+    pub(crate) tally: Tally,
 }
 
 /// Runs a simulation with the given configuration.
@@ -68,7 +68,9 @@ pub(crate) struct World {
 /// The violated invariant, with the configuration that repeats the run.
 pub fn run(config: &Config) -> Result<Outcome, Box<Failure>> {
     let mut world = World::new(config.clone());
+    planted::switch_to(config.plant);
     let result = catch_unwind(AssertUnwindSafe(|| world.run()));
+    planted::switch_to(None);
     let violation = match result {
         Ok(Ok(())) => return Ok(world.outcome()),
         Ok(Err(violation)) => violation,
@@ -98,18 +100,15 @@ impl World {
             oracles: Oracles::new(config.outside_only),
             clients: Clients::default(),
             watch_clients: WatchClients::new(config.seed),
-            lease_clients: LeaseClients::new(config.seed),
+            lock_clients: LockClients::default(),
             v2_watch_clients: V2WatchClients::new(config.seed),
             admin: Admin::default(),
             old_directories: OldDirectories::new(config.seed),
             trace: Trace::new(config.verbose),
             faults_last: true,
             clients_work: true,
-            crashes: 0,
-            ahead: 0,
-            checkpoints: 0,
-            installs: 0,
-            events: 0,
+            latest_wall_us: 0,
+            tally: Tally::default(),
             config,
         };
         world.found();
@@ -139,6 +138,7 @@ impl World {
         for client in 0..self.config.clients {
             self.schedule.after(1_000, Event::Client(client));
         }
+        self.start_lock_clients();
         self.start_watch_clients();
         self.start_v2_watch_clients();
         self.schedule.after(50_000, Event::LeaseClient);
@@ -152,7 +152,6 @@ impl World {
     pub(crate) fn run_until(&mut self, end_us: u64) -> Result<(), Violation> {
         while self.schedule.now_us() < end_us {
             let Some(event) = self.schedule.next() else { return Ok(()) };
-            self.events += 1;
             self.trace.number(self.schedule.now_us());
             self.event(event)?;
         }
@@ -161,129 +160,160 @@ impl World {
 
     fn event(&mut self, event: Event) -> Result<(), Violation> {
         match event {
-            Event::Tick(process) => self.tick(process),
-            Event::Task(process, task) => self.with_shell(process, |shell, turn| {
-                shell.armed.remove(&task);
-                shell.run(task, turn)
-            }),
-            Event::Post(process, input) => self.post(process, *input),
-            Event::Deliver(bytes) => self.deliver(bytes),
-            Event::SnapshotArrives { sender, message, image } => {
-                self.snapshot_arrives(sender, message, &image)
+            Event::Task(process, task) => self.task_turn(process, task)?,
+            Event::Timer(process, task) => self.timer_turn(process, task)?,
+            Event::Resume(process) => self.wake_all(process),
+            Event::Post(process, input) => self.post(process, *input)?,
+            Event::Deliver(bytes) => self.deliver(bytes)?,
+            Event::SnapshotArrives { sender, message, transfer } => {
+                self.snapshot_arrives(sender, message, transfer)?;
             }
             Event::SnapshotReceived { sender, receiver, message } => {
-                self.snapshot_received(sender, receiver, *message)
+                self.snapshot_received(sender, receiver, *message)?;
             }
-            Event::Chores(process) => self.chores_turn(process),
-            Event::Leave(process) => {
-                self.leave(process);
-                Ok(())
-            }
-            Event::Restart(id) => self.restart(id),
+            Event::Chores(process) => self.chores_turn(process)?,
+            Event::Leave(process) => self.leave(process),
+            Event::Restart(id) => self.restart(id)?,
             Event::Client(client) => self.client_turn(client),
-            Event::WatchClient(number) => self.watch_client_turn(number),
-            Event::V2WatchClient(number) => self.v2_watch_client_turn(number),
+            Event::WatchClient(number) => self.watch_client_turn(number)?,
+            Event::V2WatchClient(number) => self.v2_watch_client_turn(number)?,
             Event::LeaseClient => self.lease_client_turn(),
-            Event::Watch(process) => self.watch_turn(process),
-            Event::GiveUp(id) => {
-                self.give_up(id);
-                Ok(())
-            }
-            Event::Admin => self.admin_turn(),
-            Event::TransferLeader => self.transfer_fault(),
-            Event::OldDirectories => self.old_directories_turn(),
-            Event::Crash | Event::Partition | Event::DiskFault => {
-                self.fault(&event);
-                Ok(())
-            }
-        }
-    }
-
-    fn fault(&mut self, event: &Event) {
-        match event {
-            Event::Crash => self.crash_fault(),
+            Event::LockClient(key) => self.lock_client_turn(key),
+            Event::GiveUp(id) => self.give_up(id),
+            Event::Admin => self.admin_turn()?,
+            Event::TransferLeader => self.transfer_fault()?,
+            Event::OldDirectories => self.old_directories_turn()?,
+            Event::Crash => self.crash_fault()?,
             Event::Partition => self.partition_fault(),
-            _ => self.disk_fault(),
+            Event::DiskFault => self.disk_fault(),
+            Event::Stall => self.stall_fault(),
+            Event::ClockJump => self.clock_fault(),
         }
+        Ok(())
     }
 
-    fn tick(&mut self, process: ProcessRun) -> Result<(), Violation> {
-        if self.is_alive(process) {
-            // The clocks of the members run at different speeds.
-            let skew = 90 + process.id.0 % 21;
-            self.schedule.after(self.config.tick_us * skew / 100, Event::Tick(process));
-        }
-        self.post(process, Input::Tick)
+    /// Returns a process unless it has ended, with its clocks set to the present.
+    pub(crate) fn running(&mut self, process: ProcessRun) -> Option<&mut Process> {
+        let member = self.members.get_mut(&process.id).filter(|it| it.process() == process)?;
+        let now_us = self.schedule.now_us();
+        let wall_us = member.wall_us(now_us);
+        self.latest_wall_us = self.latest_wall_us.max(wall_us);
+        member.running.as_deref_mut().inspect(|it| it.service.host.set_time(now_us, wall_us))
     }
 
     pub(crate) fn is_alive(&self, process: ProcessRun) -> bool {
         self.members
             .get(&process.id)
-            .is_some_and(|it| it.process() == process && it.shell.is_some())
+            .is_some_and(|it| it.process() == process && it.running.is_some())
     }
 
     /// Returns the IDs of all running members.
     pub(crate) fn ids_up(&self) -> Vec<NodeId> {
-        let up = self.members.values().filter(|member| member.shell.is_some());
+        let up = self.members.values().filter(|member| member.running.is_some());
         up.map(|member| member.id).collect()
+    }
+
+    /// Chooses a running member.
+    pub(crate) fn random_member(&mut self) -> Option<NodeId> {
+        self.ids_up().choose(&mut self.rng).copied()
     }
 
     /// Passes an input to raft at a member.
     pub(crate) fn post(&mut self, process: ProcessRun, input: Input) -> Result<(), Violation> {
-        self.with_shell(process, |shell, turn| {
-            shell.post(input, turn);
-            Ok(())
-        })
+        let Some(running) = self.running(process) else { return Ok(()) };
+        if let Input::PeerExited(id) = input {
+            running.service.shared.waiters.process_ended(id);
+        }
+        running.service.host.send(input.into());
+        self.pass_on_output(process)
     }
 
-    /// Lets a member's process do something, and then executes everything that follows from it:
-    /// messages, further steps and checks.
-    pub(crate) fn with_shell(
-        &mut self,
-        process: ProcessRun,
-        work: impl FnOnce(&mut Shell, &mut Turn<'_>) -> Result<(), Stop>,
-    ) -> Result<(), Violation> {
-        let member = self.members.get_mut(&process.id).filter(|member| member.process() == process);
-        let Some(mut shell) = member.and_then(|member| member.shell.take()) else {
+    fn timer_turn(&mut self, process: ProcessRun, task: Task) -> Result<(), Violation> {
+        let now_us = self.schedule.now_us();
+        let timing = self.running(process).map(|running| *running.timing(task));
+        let is_due = timing.is_some_and(|timing| timing.timer_us == now_us && !timing.is_scheduled);
+        if is_due { self.task_turn(process, task) } else { Ok(()) }
+    }
+
+    /// Runs a task once, and executes all that follows from it.
+    fn task_turn(&mut self, process: ProcessRun, task: Task) -> Result<(), Violation> {
+        let now_us = self.schedule.now_us();
+        let Some(running) = self.running(process) else { return Ok(()) };
+        running.timing(task).is_scheduled = false;
+        if now_us < running.timing(task).stalled_until_us {
             return Ok(());
-        };
-        let mut turn = Turn::new(&mut self.rng, self.schedule.now_us());
-        let result = work(&mut shell, &mut turn);
-        let Turn { messages, transfers, wake, notes, .. } = turn;
-        for task in wake {
-            if shell.armed.insert(task) {
-                let delay_us = self.task_delay_us(task);
-                self.schedule.after(delay_us, Event::Task(process, task));
+        }
+        let next = running.run(task);
+        if matches!(task, Task::Publish | Task::CatchUp | Task::Duties) {
+            running.service.shared.check_invariants();
+        }
+        let ended = std::mem::take(&mut running.ended);
+        match next {
+            Ok(Next::Again | Next::Yield) if Task::WRITERS.contains(&task) => {
+                self.wake_within(process, task, self.config.sync_us);
+            }
+            Ok(Next::Again | Next::Yield) => self.wake(process, task),
+            Ok(Next::At(at)) => {
+                let at_us = running.service.host.virtual_us(at).max(now_us + 1);
+                if std::mem::replace(&mut running.timing(task).timer_us, at_us) != at_us {
+                    self.schedule.after(at_us - now_us, Event::Timer(process, task));
+                }
+            }
+            Ok(Next::Idle) | Err(_) => {}
+        }
+        self.pass_on_output(process)?;
+        for (id, ending) in ended {
+            self.end_call(id, ending)?;
+        }
+        self.after_step(process, next.map(drop))
+    }
+
+    /// Checks what a process has done, and delivers what it has sent.
+    pub(crate) fn pass_on_output(&mut self, process: ProcessRun) -> Result<(), Violation> {
+        let Some(running) = self.running(process) else { return Ok(()) };
+        let Output { messages, notes, wakes_requests } = running.service.host.take_output();
+        self.judge(process, notes)?;
+        if wakes_requests {
+            self.wake(process, Task::Requests);
+        }
+        for message in messages {
+            if let Message::Checkpoint(ToCheckpoint::Recorded) = message {
+                self.tally.add("checkpoints", 1);
+            }
+            match message {
+                Message::Peers(message) => self.send_to_peers(process, message)?,
+                Message::Removed => self.schedule.after(REMOVED_TIMEOUT_US, Event::Leave(process)),
+                message => {
+                    if let Some(task) = self.running(process).and_then(|it| it.receive(message)) {
+                        self.wake(process, task);
+                    }
+                }
             }
         }
-        if let Some(member) = self.members.get_mut(&process.id) {
-            member.shell = Some(shell);
-        }
-        self.arm_watch(process);
-        self.judge(process, notes)?;
-        for message in &messages {
-            self.send(process, message)?;
-        }
-        for transfer in transfers {
-            self.send_snapshot(process, transfer)?;
-        }
-        self.after_step(process, result)
+        Ok(())
     }
 
-    /// Chooses a random delay before a step of a member starts.
-    fn task_delay_us(&mut self, task: Task) -> u64 {
-        let Config { sync_us, flush_us, .. } = self.config;
+    pub(crate) fn wake_all(&mut self, process: ProcessRun) {
+        Task::ALL.into_iter().for_each(|task| self.wake(process, task));
+    }
+
+    /// Lets a task run after a random delay.
+    pub(crate) fn wake(&mut self, process: ProcessRun, task: Task) {
         let longest_us = match task {
-            Task::Raft => 60,
-            Task::LogWrite => 100,
-            Task::LogSync => sync_us,
-            Task::Apply => 800,
-            Task::FlushTake => flush_us,
-            Task::FlushCommit | Task::CheckpointSave | Task::CheckpointRelease => 2 * sync_us,
-            Task::SnapshotBuild | Task::Compact => 20_000,
-            Task::Purge => 1_000,
+            Task::Raft | Task::Log | Task::Requests => 100,
+            Task::Apply | Task::Flush | Task::Duties => 800,
+            Task::Checkpoint => 2 * self.config.sync_us,
+            Task::Compact | Task::Publish | Task::CatchUp | Task::V2Search => 8_000,
         };
-        self.rng.random_range(1..=longest_us)
+        self.wake_within(process, task, longest_us);
+    }
+
+    fn wake_within(&mut self, process: ProcessRun, task: Task, longest_us: u64) {
+        let Some(running) = self.running(process) else { return };
+        if !std::mem::replace(&mut running.timing(task).is_scheduled, true) {
+            let delay_us = self.rng.random_range(1..=longest_us);
+            self.schedule.after(delay_us, Event::Task(process, task));
+        }
     }
 
     /// Returns whether errors of a member's disk are expected, because a disk fault was injected or
@@ -297,26 +327,24 @@ impl World {
     pub(crate) fn after_step(
         &mut self,
         process: ProcessRun,
-        result: Result<(), Stop>,
+        result: Result<(), Fault>,
     ) -> Result<(), Violation> {
         if self.members.get(&process.id).is_some_and(Member::is_cut) {
             self.power_loss(process.id);
             return Ok(());
         }
-        let Err(stop) = result else { return Ok(()) };
+        let Err(fault) = result else { return Ok(()) };
         if self.is_excused(process.id) {
             self.kill(process.id);
             return Ok(());
         }
-        Err(Violation::new("fault", describe(process.id, &stop)))
+        Err(Violation::new("fault", format!("member {} stopped: {fault}", process.id)))
     }
 
     /// Starts a member from the data on its disk.
     pub(crate) fn boot(&mut self, id: NodeId) -> Result<(), Violation> {
         let Some(mut member) = self.members.remove(&id) else { return Ok(()) };
-        let mut turn = Turn::new(&mut self.rng, self.schedule.now_us());
-        let booted = member.boot(&self.config, &mut turn);
-        let wake = turn.wake;
+        let booted = member.boot(&self.config, self.schedule.now_us());
         let (process, is_cut) = (member.process(), member.is_cut());
         let found = if booted.is_ok() && !is_cut { Some(member.read_log()) } else { None };
         self.members.insert(id, member);
@@ -330,18 +358,15 @@ impl World {
         let log = found.unwrap_or(Ok(None));
         let log = log.map_err(|error| Violation::new("start", format!("log of {id}: {error}")))?;
         self.judge_start(id, &log.unwrap_or_default())?;
-        self.schedule.after(1, Event::Tick(process));
         self.schedule.after(1_000, Event::Chores(process));
-        self.with_shell(process, |_, turn| {
-            turn.wake = wake;
-            Ok(())
-        })
+        self.wake_all(process);
+        Ok(())
     }
 
     fn lose_power_in_boot(&mut self, id: NodeId) {
         self.power_loss(id);
         if let Some(member) = self.members.get_mut(&id) {
-            member.shell = None;
+            member.running = None;
             member.cut_at = None;
             member.disk.crash();
         }
@@ -349,120 +374,13 @@ impl World {
         self.schedule.after(pause_us, Event::Restart(id));
     }
 
-    fn judge_start(&mut self, id: NodeId, log: &crate::member::LogOnDisk) -> Result<(), Violation> {
-        let Some(shell) = self.members.get(&id).and_then(|member| member.shell.as_ref()) else {
-            return Ok(());
-        };
-        let status = shell.driver.status();
-        shell.machine().check_invariants();
-        let (index, hash) = (shell.machine().consistent_index().0, shell.state_hash());
-        self.ahead += u64::from(index > log.commit);
-        self.oracles.restarted(id, log, (status.term.0, status.vote.0))?;
-        if index == 0 { Ok(()) } else { self.oracles.restored(id, index, hash) }
-    }
-
-    /// Passes the reports from a member's step to the checks.
-    fn judge(&mut self, process: ProcessRun, notes: Vec<Note>) -> Result<(), Violation> {
-        let (roles, others): (Vec<Note>, Vec<Note>) =
-            notes.into_iter().partition(|note| matches!(note, Note::Role { .. }));
-        // Reports about the role of a member are checked last, because the log of a new leader must
-        // be known when its election is checked.
-        for note in others.into_iter().chain(roles) {
-            self.judge_note(process, note)?;
-        }
-        Ok(())
-    }
-
-    fn judge_note(&mut self, process: ProcessRun, note: Note) -> Result<(), Violation> {
-        let id = process.id;
-        let now_us = self.schedule.now_us();
-        match note {
-            Note::Role { term, leader, role } => {
-                self.trace.line(now_us, || format!("{id}: {role:?}, term {term} led by {leader}"));
-                self.trace.number(term ^ id.0);
-                self.oracles.role(id, term, role)
-            }
-            Note::Handed(write) => {
-                self.oracles.handed(id, &write);
-                Ok(())
-            }
-            Note::Synced(write) => {
-                self.trace.line(now_us, || format!("{id}: synced {write:?}"));
-                self.oracles.synced(id, &write)
-            }
-            Note::V2Event(event, removed) => {
-                let latest_ns = unix_ns(now_us + CLOCK_SKEW_MAX_US);
-                self.oracles.v2_event(&event, &removed, latest_ns)
-            }
-            Note::Applied(note) => self.judge_applied(process, &note),
-            Note::Rejected(requests, reason) => {
-                self.trace.line(now_us, || format!("{id}: rejects {requests:?}: {reason:?}"));
-                requests.into_iter().try_for_each(|request| self.refuse(process, request))
-            }
-            Note::ReadReady(request) => self.serve_read(process, request),
-            Note::ReadDropped(requests) => {
-                requests.into_iter().for_each(|request| self.give_up(request));
-                Ok(())
-            }
-            Note::Installed { index, state_hash } => {
-                self.installs += 1;
-                self.trace.line(now_us, || format!("{id}: installed snapshot {index}"));
-                self.oracles.restored(id, index, state_hash)
-            }
-            Note::Checkpoint(index) => {
-                self.checkpoints += 1;
-                self.trace.line(now_us, || format!("{id}: checkpoint {index}"));
-                Ok(())
-            }
-            Note::LostEntries(text) => {
-                self.trace.line(now_us, || format!("{id}: {text}"));
-                Ok(())
-            }
-            Note::CommittedConflict(text) => {
-                Err(Violation::new("leader completeness", format!("{id}: {text}")))
-            }
-            Note::SelfRemoved => {
-                self.schedule.after(REMOVED_TIMEOUT_US, Event::Leave(process));
-                Ok(())
-            }
-        }
-    }
-
-    fn judge_applied(&mut self, process: ProcessRun, note: &AppliedNote) -> Result<(), Violation> {
-        let now_us = self.schedule.now_us();
-        self.trace.number(note.state_hash.unwrap_or(note.entry.index));
-        self.trace.line(now_us, || {
-            let (index, term) = (note.entry.index, note.entry.term);
-            format!("{}: applied {index} of term {term}: request {}", process.id, note.request)
-        });
-        self.oracles.applied(process.id, note)?;
-        self.lease_clients.applied(note.request, now_us)?;
-        match &note.reply {
-            Some(reply) => self.answer(process, note.request, &requests::answer(reply)),
-            None => Ok(()),
-        }
-    }
-
-    fn outcome(&mut self) -> Outcome {
+    fn outcome(mut self) -> Outcome {
+        self.tally.add("committed entries", self.oracles.committed_entries());
         Outcome {
             trace: self.trace.hash(),
-            events: self.events,
-            committed: self.oracles.committed_entries(),
-            answered: self.clients.answered,
-            crashes: self.crashes,
-            ahead: self.ahead,
-            checkpoints: self.checkpoints,
-            installs: self.installs,
-            added: self.admin.added,
-            old_directories: self.old_directories.count,
-            told: self.watch_clients.told,
-            resumed: self.watch_clients.resumed,
-            gaps: self.watch_clients.gaps,
-            progressed: self.watch_clients.progressed,
-            renewals: self.lease_clients.renewals,
-            expired: self.lease_clients.expired,
-            v2_told: self.v2_watch_clients.told,
+            simulated_us: self.schedule.now_us(),
             lines: self.trace.take_lines(),
+            tally: self.tally,
         }
     }
 }

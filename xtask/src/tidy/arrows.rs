@@ -27,6 +27,7 @@ enum Kind {
 /// allows. Adding or moving a line is a design change and needs a decision record.
 const LAYERS: &[(&str, Kind)] = &[
     ("types", Kind::Plain),
+    ("planted", Kind::Plain),
     ("gojson", Kind::Plain),
     ("disk", Kind::Plain),
     ("proto", Kind::Plain),
@@ -43,6 +44,7 @@ const LAYERS: &[(&str, Kind)] = &[
     ("bolt", Kind::Format),
     ("wal", Kind::Format),
     ("backend", Kind::Shell),
+    ("member", Kind::Shell),
     ("osdisk", Kind::Shell),
     ("tls", Kind::Shell),
     ("inbound", Kind::Shell),
@@ -64,6 +66,7 @@ const LAYERS: &[(&str, Kind)] = &[
     ("simdisk", Kind::Test),
     ("sim", Kind::Test),
     ("e2e", Kind::Test),
+    ("fuzz", Kind::Test),
     ("bench", Kind::Tool),
     ("micro", Kind::Tool),
     ("xtask", Kind::Tool),

@@ -10,11 +10,11 @@
 
 use bytes::Bytes;
 use mvcc::kv::{KvView, Pair};
+use mvcc::lock_queue::{self, Place, first_of};
 use mvcc::watch::WatchSpec;
 use node::{Handle, WatchItem, WatchStream};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
-use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
 use types::error::GrpcCode;
@@ -70,19 +70,6 @@ pub(super) struct Winner {
     pub(super) joined_revision: i64,
     /// A revision at which the contender had the first place.
     pub(super) won_revision: i64,
-}
-
-/// Returns the request for the oldest key in the queue of `name`.
-pub(super) fn first_of(name: &[u8]) -> pb::RangeRequest {
-    pb::RangeRequest {
-        key: [name, b"/"].concat().into(),
-        // This is the byte after the slash.
-        range_end: [name, b"0"].concat().into(),
-        sort_target: SortTarget::Create.into(),
-        sort_order: SortOrder::Ascend.into(),
-        limit: 1,
-        ..pb::RangeRequest::default()
-    }
 }
 
 /// Joins the queue of `name` and waits for the first place. `value` replaces the value of an
@@ -141,27 +128,19 @@ async fn join(
 /// applied the contender's own entry, and no older key can appear later.
 async fn wait(call: &Call, contender: &Contender, queue: &pb::RangeRequest) -> Result<i64> {
     let handle = call.handle();
-    let last_two = pb::RangeRequest {
-        max_create_revision: contender.create_revision,
-        sort_order: SortOrder::Descend.into(),
-        limit: 2,
-        ..queue.clone()
-    };
+    let last_two = lock_queue::last_two(queue, contender.create_revision);
     loop {
         let (found, revision) = handle.range(&last_two).await?;
-        let keys = || found.kvs.iter().map(|pair| view(pair).key);
-        if !keys().any(|key| key == contender.key) {
-            return Err(EtcdError::SessionExpired.into());
-        }
-        if found.kvs.len() == 1 {
-            call.still_may(|may| may.read(&queue.key, &queue.range_end))?;
-            return Ok(revision);
-        }
+        let watchers = match lock_queue::place(&contender.key, &found.kvs) {
+            Place::Lost => return Err(EtcdError::SessionExpired.into()),
+            Place::First => {
+                call.still_may(|may| may.read(&queue.key, &queue.range_end))?;
+                return Ok(revision);
+            }
+            Place::Behind(watchers) => watchers,
+        };
         let stream = handle.watch_stream();
-        for key in keys() {
-            let spec = watch_spec(KeyRange::One(Bytes::copy_from_slice(key)));
-            stream.create(0, WatchSpec { no_put: true, ..spec }, revision + 1);
-        }
+        watchers.into_iter().for_each(|spec| stream.create(0, spec, revision + 1));
         tokio::select! {
             events = next_events(&stream) => drop(events?),
             error = Box::pin(interrupted(handle.clone(), call.caller.needs_leader, None)) => {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use mvcc::kv::Pair;
+use mvcc::lock_queue::first_of;
 use mvcc::{Event, EventKind};
 use node::WatchStream;
 use proto::StoredKeyValue;
@@ -11,9 +12,7 @@ use proto::etcdserverpb::RangeRequest;
 use proto::v3electionpb as pb;
 use types::{EtcdError, KeyRange};
 
-use super::contenders::{
-    Contender, contend, first_of, next_events, view, watch_spec, without_code,
-};
+use super::contenders::{Contender, contend, next_events, view, watch_spec, without_code};
 use super::kv;
 use crate::call::Call;
 use crate::error::Result;

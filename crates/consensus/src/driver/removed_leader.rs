@@ -94,8 +94,8 @@ impl Driver {
     /// Passes a proposal of another member to raft, which appends it or forwards it to the leader.
     /// While there is no leader, the proposal is held until there is one.
     pub(super) fn pass_on(&mut self, mut proposal: eraftpb::Message) {
-        // The others refuse a removed member sooner or later. They count what they had sent to it
-        // as lost once the next term begins, so none of it may be applied after that.
+        // The others refuse a removed member sooner or later. They stop waiting for what they had
+        // sent to it when the next term begins, and clients should not get an error for a success.
         if self.removed {
             return;
         }

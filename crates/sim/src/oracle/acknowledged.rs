@@ -7,16 +7,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use types::RequestId;
 
-use super::Verdict;
+use super::lock_exclusion::{self, Fence};
 use super::model::Model;
+use super::permissions::Permissions;
+use super::{Floor, Verdict, compaction_safety};
 use crate::Violation;
-use crate::requests::{self, Answer, Request};
-use crate::turn::AppliedNote;
+use crate::notes::AppliedNote;
+use crate::requests::{Answer, Request};
 
 /// All requests of clients, with their outcomes.
 #[derive(Debug, Default)]
 pub(super) struct Acknowledged {
     model: Model,
+    permissions: Permissions,
+    fence: Fence,
     issued: BTreeMap<RequestId, Request>,
     /// For every applied request, the answer that is correct according to the model.
     applied: BTreeMap<RequestId, Answer>,
@@ -37,8 +41,10 @@ impl Acknowledged {
         }
         // A member that replays entries after a restart creates no reply. The client then has the
         // reply of another member, or does not wait for one.
-        let told = note.reply.as_ref().map_or(Answer::Strange, requests::answer);
-        let right = self.model.apply(request, &told);
+        let told = note.reply.clone().unwrap_or(Answer::Strange);
+        self.fence.applied(request, &told)?;
+        let is_permitted = self.permissions.applied(request, &told)?;
+        let right = if is_permitted { self.model.apply(request, &told) } else { told };
         if note.revision != self.model.revision() {
             let (found, right) = (note.revision, self.model.revision());
             let detail = format!("revision {found} after entry {}, not {right}", note.entry.index);
@@ -64,17 +70,30 @@ impl Acknowledged {
     }
 
     /// Checks the answer that a client received, and returns the request of the client.
-    pub(super) fn answered(&self, id: RequestId, answer: &Answer) -> Result<Request, Violation> {
+    pub(super) fn answered(
+        &self,
+        id: RequestId,
+        floor: Floor,
+        answer: &Answer,
+    ) -> Result<Request, Violation> {
         let Some(request) = self.issued.get(&id) else {
             return Err(Violation::new("acknowledged", format!("request {id} does not exist")));
         };
-        if request.is_read() {
-            self.model.check_read(request, answer)?;
-        } else if self.applied.contains_key(&id) {
-            self.check_reply(id, answer)?;
-        } else {
-            let detail = format!("request {id} is answered, but not applied");
-            return Err(Violation::new("acknowledged", detail));
+        match *request {
+            Request::Read { key }
+            | Request::SerializableRead { key }
+            | Request::BackupRead { key }
+            | Request::V2Read { key } => self.model.check_read(key, answer)?,
+            Request::ReadAt { key, at } => {
+                compaction_safety::check(&self.model, floor, (key, at), answer)?
+            }
+            Request::AwaitLock { key } => lock_exclusion::check_holder(&self.model, key, answer)?,
+            Request::Renew { .. } | Request::Defragment => {}
+            _ if self.applied.contains_key(&id) => self.check_reply(id, answer)?,
+            _ => {
+                let detail = format!("request {id} is answered, but not applied");
+                return Err(Violation::new("acknowledged", detail));
+            }
         }
         Ok(request.clone())
     }

@@ -11,7 +11,7 @@ use types::NodeId;
 use super::Verdict;
 use super::log_book::LogBooks;
 use crate::Violation;
-use crate::turn::AppliedNote;
+use crate::notes::AppliedNote;
 
 /// Term of the log entries that describe the founding members. Each founding member writes these
 /// entries itself.

@@ -16,8 +16,10 @@ use crate::requests::{Answer, Request};
 /// The highest revision and the highest v2 index that clients knew at some moment.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Floor {
-    revision: i64,
+    pub(super) revision: i64,
     index: u64,
+    /// The highest revision at which a compaction was acknowledged.
+    pub(super) compacted: i64,
 }
 
 /// The revisions and v2 indexes in all answers that clients have received.
@@ -40,6 +42,9 @@ impl History {
     ) -> Verdict {
         if matches!(request, Request::SerializableRead { .. }) {
             return Ok(());
+        }
+        if let (Request::Compact { revision }, Answer::Compacted) = (request, answer) {
+            self.latest.compacted = self.latest.compacted.max(*revision);
         }
         if let Some((revision, is_new)) = revision(answer) {
             check(id, revision, floor.revision, is_new)?;
@@ -64,10 +69,10 @@ fn check<T: Ord + std::fmt::Display>(id: RequestId, at: T, floor: T, is_new: boo
 /// Returns the revision in an answer, and whether the answered operation created this revision.
 fn revision(answer: &Answer) -> Option<(i64, bool)> {
     match answer {
-        Answer::Put { revision } => Some((*revision, true)),
+        Answer::Put { revision } | Answer::ReadAndPut { revision, .. } => Some((*revision, true)),
         Answer::Deleted { revision, count } => Some((*revision, *count > 0)),
         Answer::Swapped { revision, seen } => Some((*revision, seen.is_none())),
-        Answer::Read { revision, .. } => Some((*revision, false)),
+        Answer::Read { revision, .. } | Answer::Locked { revision, .. } => Some((*revision, false)),
         _ => None,
     }
 }

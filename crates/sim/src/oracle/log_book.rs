@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use types::NodeId;
 
-use crate::member::LogOnDisk;
-use crate::turn::LogNote;
+use crate::members::LogOnDisk;
+use crate::notes::LogNote;
 
 /// The log of one member.
 #[derive(Clone, Debug, Default)]

@@ -15,7 +15,7 @@ use types::NodeId;
 use super::Verdict;
 use super::log_book::Book;
 use crate::Violation;
-use crate::turn::LogNote;
+use crate::notes::LogNote;
 
 /// The hash of each log entry and the term of the entry before it, by the index and term of the
 /// entry.

@@ -9,6 +9,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use types::EtcdError;
+
 use super::Verdict;
 use crate::Violation;
 use crate::requests::{Answer, Request};
@@ -80,9 +82,9 @@ impl Model {
         changes
     }
 
-    /// Returns the number of leases whose ID is `lease` or higher.
-    pub(crate) fn leases_from(&self, lease: i64) -> usize {
-        self.leases.range(lease..).count()
+    /// Returns the leases whose ID is `lease` or higher.
+    pub(crate) fn leases_from(&self, lease: i64) -> impl Iterator<Item = i64> {
+        self.leases.range(lease..).map(|(lease, _)| *lease)
     }
 
     /// Applies a request to the model and returns the correct answer. `told` is the answer of the
@@ -92,7 +94,9 @@ impl Model {
         match request {
             Request::Put { key, value, lease } => self.put(*key, value, *lease),
             Request::Delete { key } => self.delete(*key),
-            Request::Swap { key, expected, value } => self.swap(*key, expected, value),
+            Request::Swap { key, expected, value } => {
+                self.put_if(self.is_value(*key, Some(expected)), *key, value)
+            }
             Request::Compact { revision } => self.compact(*revision),
             Request::Grant { lease } => {
                 self.leases.insert(*lease, BTreeSet::new());
@@ -113,15 +117,30 @@ impl Model {
                 }
                 None => self.v2_failed(KEY_NOT_FOUND, told),
             },
-            Request::V2Fading { .. } => told.clone(),
-            Request::Read { .. } | Request::SerializableRead { .. } | Request::V2Read { .. } => {
-                Answer::Strange
+            Request::ReadAndPut { key, at, value } => self.read_and_put(*key, *at, value),
+            Request::LockedPut { lock, token, is_fenced, value } => {
+                let holds = self.created(*lock, self.revision) == Some(*token);
+                self.put_if(holds || !is_fenced, 0, value)
             }
+            Request::AsUser { request, .. } => self.apply(request, told),
+            Request::V2Fading { .. } | Request::Auth(_) => told.clone(),
+            // The other requests are never in the log.
+            _ => Answer::Strange,
         }
     }
 
+    pub(super) fn value_at(&self, key: u8, revision: i64) -> Option<String> {
+        latest(self.keys.get(&key), revision)
+    }
+
+    /// Returns the revision at which a key was created, if it exists at the revision `at`.
+    pub(super) fn created(&self, key: u8, at: i64) -> Option<i64> {
+        let versions = self.keys.get(&key)?.range(..=at).rev();
+        versions.take_while(|(_, value)| value.is_some()).last().map(|(revision, _)| *revision)
+    }
+
     fn value(&self, key: u8) -> Option<String> {
-        latest(self.keys.get(&key), self.revision)
+        self.value_at(key, self.revision)
     }
 
     fn node(&self, key: u8) -> Option<String> {
@@ -137,7 +156,7 @@ impl Model {
 
     fn put(&mut self, key: u8, value: &str, lease: i64) -> Answer {
         if lease != 0 && !self.leases.contains_key(&lease) {
-            return Answer::Failed(types::EtcdError::LeaseNotFound.to_string());
+            return Answer::Failed(EtcdError::LeaseNotFound);
         }
         self.revision += 1;
         self.write(key, Some(value.to_owned()));
@@ -156,10 +175,20 @@ impl Model {
         Answer::Deleted { revision: self.revision, count }
     }
 
-    fn swap(&mut self, key: u8, expected: &str, value: &str) -> Answer {
-        let found = self.value(key);
-        if found.as_deref() != Some(expected) {
-            return Answer::Swapped { revision: self.revision, seen: Some(found) };
+    fn read_and_put(&mut self, key: u8, at: i64, value: &str) -> Answer {
+        if at > self.revision {
+            return Answer::Failed(EtcdError::FutureRev);
+        }
+        if at < self.compacted {
+            return Answer::Failed(EtcdError::Compacted);
+        }
+        self.put(key, value, 0);
+        Answer::ReadAndPut { revision: self.revision, seen: self.value_at(key, at) }
+    }
+
+    fn put_if(&mut self, condition: bool, key: u8, value: &str) -> Answer {
+        if !condition {
+            return Answer::Swapped { revision: self.revision, seen: Some(self.value(key)) };
         }
         self.put(key, value, 0);
         Answer::Swapped { revision: self.revision, seen: None }
@@ -167,10 +196,10 @@ impl Model {
 
     fn compact(&mut self, revision: i64) -> Answer {
         if revision <= self.compacted {
-            return Answer::Failed(types::EtcdError::Compacted.to_string());
+            return Answer::Failed(EtcdError::Compacted);
         }
         if revision > self.revision {
-            return Answer::Failed(types::EtcdError::FutureRev.to_string());
+            return Answer::Failed(EtcdError::FutureRev);
         }
         self.compacted = revision;
         Answer::Compacted
@@ -178,7 +207,7 @@ impl Model {
 
     fn revoke(&mut self, lease: i64) -> Answer {
         let Some(keys) = self.leases.remove(&lease) else {
-            return Answer::Failed(types::EtcdError::LeaseNotFound.to_string());
+            return Answer::Failed(EtcdError::LeaseNotFound);
         };
         if !keys.is_empty() {
             self.revision += 1;
@@ -214,24 +243,18 @@ impl Model {
     }
 
     /// Checks that a read returned the value that the key had at the revision in the answer.
-    pub(super) fn check_read(&self, request: &Request, answer: &Answer) -> Verdict {
-        let right = match (request, answer) {
-            (
-                Request::Read { key } | Request::SerializableRead { key },
-                Answer::Read { revision, value },
-            ) => {
-                let right = latest(self.keys.get(key), *revision);
-                *revision <= self.revision && right == *value
+    pub(super) fn check_read(&self, key: u8, answer: &Answer) -> Verdict {
+        let right = match answer {
+            Answer::Read { revision, value } => {
+                *revision <= self.revision && self.value_at(key, *revision) == *value
             }
-            (Request::V2Read { key }, Answer::V2Read { index, value }) => {
-                latest(self.nodes.get(key), *index) == *value
-            }
+            Answer::V2Read { index, value } => latest(self.nodes.get(&key), *index) == *value,
             _ => false,
         };
         if right {
             return Ok(());
         }
-        Err(Violation::new("model", format!("{request:?} is answered {answer:?}")))
+        Err(Violation::new("model", format!("a read of key {key} is answered {answer:?}")))
     }
 
     /// Returns whether a v3 key currently has this value in the model.

@@ -11,7 +11,7 @@ use types::NodeId;
 use super::Verdict;
 use super::log_book::Book;
 use crate::Violation;
-use crate::member::LogOnDisk;
+use crate::members::LogOnDisk;
 
 /// The terms and votes that members have sent to other members.
 #[derive(Debug, Default)]
@@ -34,6 +34,7 @@ impl Persistence {
                 | MessageType::PreVoteResp
                 | MessageType::Prop
                 | MessageType::ReadIndex
+                | MessageType::TransferLeader
         );
         if is_bound {
             let term = self.terms.entry(id).or_default();

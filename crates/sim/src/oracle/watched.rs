@@ -9,11 +9,39 @@
 //!
 //! Source:     api-v3.md 3.
 
+use bytes::Bytes;
+use mvcc::kv::{KvView, Pair};
+use mvcc::{Event, EventKind};
+
 use super::Verdict;
 use super::model::{Change, Model};
 use crate::Violation;
 use crate::requests::v3_key;
-use crate::shell::WatchedEvent;
+
+/// A change of a key, as a watcher receives it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct WatchedEvent {
+    pub(crate) revision: i64,
+    pub(crate) key: Bytes,
+    /// The new value of the key; `None` for a delete.
+    pub(crate) value: Option<String>,
+    pub(crate) previous: Option<String>,
+}
+
+impl WatchedEvent {
+    pub(crate) fn of(event: &Event, prev_kv: bool) -> Self {
+        let value = |pair: &Pair| {
+            let view = KvView::parse(pair).ok()?;
+            Some(String::from_utf8_lossy(view.value).into_owned())
+        };
+        Self {
+            revision: KvView::parse(&event.kv).map_or(0, |view| view.mod_revision),
+            key: event.key.clone(),
+            value: if event.kind == EventKind::Put { value(&event.kv) } else { None },
+            previous: event.previous().filter(|_| prev_kv).and_then(value),
+        }
+    }
+}
 
 /// The changes that a watcher has requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +98,7 @@ impl Interest {
     }
 
     /// Checks a progress notification. The notification promises that all changes up to its
-    /// revision were sent.
+    /// revision were sent, and must not take the client back.
     pub(super) fn progress(
         &self,
         model: &Model,
@@ -78,8 +106,8 @@ impl Interest {
         revision: i64,
     ) -> Result<i64, Violation> {
         let missing = self.changes(model, next, revision);
-        if missing.is_empty() && revision <= model.revision() {
-            return Ok(next.max(revision + 1));
+        if missing.is_empty() && (next - 1..=model.revision()).contains(&revision) {
+            return Ok(revision + 1);
         }
         let detail = format!("progress {revision} for {self:?} at {next}, which lacks {missing:?}");
         Err(Violation::new("watch progress", detail))

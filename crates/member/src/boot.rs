@@ -1,0 +1,530 @@
+//! Opens or creates the files of a member and returns it ready to run.
+//!
+//! Owns:       the order in which the files of a data directory are opened at start.
+//! Uses:       `wal`, `backend`, `consensus`, `apply`, over any [`disk::Disk`].
+//! Never:      uses clocks or the network, because the simulation starts its members here too.
+//!             Threads are started only if the options allow them, to restore the state while the
+//!             database is checked.
+//! Invariants: raft starts at the newest valid snapshot record of the log; no entry is applied
+//!             twice.
+//! Source:     disk-formats.md 4.
+
+mod pair;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use apply::{Machine, Restored, Settings, SnapshotBase};
+use backend::{Engine, EngineError, UncheckedEngine, View};
+use bolt::BoltError;
+use consensus::{Driver, Recovered};
+use disk::Disk;
+use membership::Member;
+use proto::raftpb::{ConfState, HardState, Snapshot};
+use types::{Bucket, ClusterId, LogIndex, NodeId, Op, Term};
+use wal::snap::SnapStore;
+use wal::{Metadata, Replay, Wal, WalError, WalSnapshot};
+
+use self::pair::Pair;
+use crate::history::ViewSource;
+use crate::options::Options;
+
+pub use self::pair::Contradiction;
+
+/// Row of the bucket `etchV2Meta` that marks a data directory created by another etcd
+/// implementation.
+const ADOPTED_KEY: &[u8] = b"adopted";
+
+/// How many directories above `member/snap` the first start may have created: `member`, the data
+/// directory and its parent.
+const LEVELS_SYNCED: usize = 3;
+
+/// The data from which a member's log is created when the data directory has none.
+#[derive(Clone, Debug)]
+pub struct Founding {
+    /// ID of this member.
+    pub local: NodeId,
+    /// ID of the cluster.
+    pub cluster_id: ClusterId,
+    /// Members of a new cluster. Empty when this member joins a running cluster.
+    pub members: Vec<Member>,
+}
+
+/// The opened files of a member, and the state restored from them.
+pub struct Booted {
+    /// The member ID and cluster ID recorded in the log.
+    pub metadata: Metadata,
+    /// The raft log, ready for appending entries.
+    pub wal: Wal,
+    /// The snapshot files.
+    pub snaps: SnapStore,
+    /// The database.
+    pub engine: Box<dyn Engine>,
+    /// The replicated state after the last entry that was applied to the database.
+    pub machine: Machine,
+    /// Changes that resulted from restoring the state. They must be written to the database before
+    /// any others.
+    pub restored: Restored,
+    /// The raft driver. It has the log entries that follow the newest snapshot.
+    pub driver: Driver,
+    /// Index of the snapshot that the log starts from.
+    pub snapshot_index: LogIndex,
+    /// The settings with which the state machine was restored. They are needed again when a
+    /// snapshot is received.
+    pub settings: Settings,
+    /// Whether the first start was interrupted before this member took part in its cluster. If the
+    /// member belongs to a new cluster, its files must then be opened again with a [`Founding`].
+    pub unfounded: bool,
+    /// Whether another etcd implementation created the data directory. In that case the v2 API is
+    /// on by default only if the directory holds v2 keys.
+    pub adopted: bool,
+}
+
+/// Why a member cannot start from its files.
+#[derive(Debug, thiserror::Error)]
+pub enum BootError {
+    /// The log or a snapshot file cannot be used.
+    #[error(transparent)]
+    Wal(#[from] WalError),
+    /// The database cannot be used.
+    #[error("open database")]
+    Engine(#[from] EngineError),
+    /// The replicated state cannot be restored.
+    #[error("restore state")]
+    State(#[from] apply::Fault),
+    /// Raft cannot start, because the entries read from the log contradict each other.
+    #[error("start raft")]
+    Raft(#[from] consensus::StartError),
+    /// Another process uses the data directory.
+    #[error("cannot open database {path}: another process has locked it")]
+    InUse {
+        /// The file that the other process has locked.
+        path: PathBuf,
+    },
+    /// The log and the database of the member belong to different clusters or histories.
+    #[error("the log in {log} and the database {database} do not belong together: {why}; {advice}")]
+    Mismatch {
+        /// The directory of the log.
+        log: PathBuf,
+        /// The database file.
+        database: PathBuf,
+        /// The contradiction between the log and the database.
+        why: Contradiction,
+        /// Advice for the operator on how to solve the problem.
+        advice: String,
+    },
+    /// A snapshot file contains a v2 tree that cannot be read.
+    #[error("v2 tree of snapshot {index}: {reason}")]
+    BadTree {
+        /// Index of the snapshot.
+        index: u64,
+        /// Why the v2 tree cannot be read.
+        reason: String,
+    },
+    /// A directory is missing and cannot be created.
+    #[error("create directory {path}")]
+    Directory {
+        /// The directory.
+        path: PathBuf,
+        /// The error of the file system.
+        source: std::io::Error,
+    },
+    /// A file operation failed.
+    #[error("{operation}")]
+    Io {
+        /// What the member tried to do when the error occurred.
+        operation: &'static str,
+        /// The error of the file system.
+        source: std::io::Error,
+    },
+    /// The data directory has no log, and no [`Founding`] was given from which to create one.
+    #[error("no log in {path} and no cluster to bootstrap")]
+    NothingToFound {
+        /// The directory in which the log was expected.
+        path: PathBuf,
+    },
+}
+
+/// Whether the data directory already holds a log. If so, the settings for bootstrapping a cluster
+/// are ignored.
+///
+/// # Errors
+/// The errors of the file system.
+pub fn has_log(options: &Options) -> std::io::Result<bool> {
+    Wal::exists(options.disk.as_ref(), &options.paths.wal)
+}
+
+/// Opens the data directory of a member. If the directory is empty, creates the files first.
+///
+/// # Errors
+/// See [`BootError`]. After an error the files are unchanged, except for repairs that etcd makes as
+/// well.
+pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, BootError> {
+    let disk = Arc::clone(&options.disk);
+    for dir in [&options.paths.snap, &options.paths.wal] {
+        create_durably(disk.as_ref(), dir)?;
+    }
+    let snaps = SnapStore::new(Arc::clone(&disk), &options.paths.snap);
+    let mut database = open_database(options)?;
+    // The database is locked, so no other process can be using the temporary files of snapshots.
+    snaps.remove_temp_files()?;
+    let had_log = has_log(options).map_err(io("look for log"))?;
+    if !had_log {
+        let LogIndex(end) = consistent_index(database.view().as_ref())?;
+        if end > 0 {
+            return Err(mismatch(options, Contradiction::NoLog { database: end }));
+        }
+        let founding = founding
+            .ok_or_else(|| BootError::NothingToFound { path: options.paths.wal.clone() })?;
+        create_log(options, founding)?;
+    }
+    let snapshot = newest_snapshot(disk.as_ref(), &options.paths.wal, &snaps)?;
+    if let Some(snapshot) = &snapshot {
+        database = catch_up_database(options, &snaps, database, snapshot)?;
+    }
+    let start = start_of(snapshot.as_ref());
+    let opened = Wal::open(disk, &options.paths.wal, start, wal_options(options));
+    let (mut wal, mut replay) = opened.map_err(|error| match error {
+        WalError::SegmentNotFound { .. } => mismatch(options, Contradiction::BeginsLater),
+        error => error.into(),
+    })?;
+    if replay.repaired {
+        tracing::warn!("cut a torn record off the end of the log; the file was copied to .broken");
+    }
+    Pair {
+        disk: options.disk.as_ref(),
+        paths: &options.paths,
+        snaps: &snaps,
+        view: database.view().as_ref(),
+        end: consistent_index(database.view().as_ref())?.0,
+        log: &replay,
+    }
+    .check()?;
+    if options.force_new_cluster && had_log && !is_unfounded(&replay) {
+        let conf_state = conf_state_of(&replay, snapshot.as_ref());
+        let consistent = consistent_index(database.view().as_ref())?;
+        force_new_cluster(&mut wal, &mut replay, &conf_state, consistent)?;
+    }
+    if let Some(founding) = founding.filter(|founding| lacks(founding, &replay)) {
+        append_founding_entries(&mut wal, &mut replay, founding)?;
+    }
+    let unfounded = is_unfounded(&replay);
+    let mut booted = assemble(options, wal, replay, snapshot, snaps, database)?;
+    let adoption = Adoption::look(booted.engine.view().as_ref(), had_log)?;
+    booted.unfounded = unfounded;
+    booted.adopted = adoption != Adoption::Ours;
+    if adoption == Adoption::New {
+        booted.restored.ops.push(adoption_op(true));
+    }
+    Ok(booted)
+}
+
+fn mismatch(options: &Options, why: Contradiction) -> BootError {
+    pair::refuse(options.disk.as_ref(), &options.paths, why)
+}
+
+/// Builds the database operation that records whether another implementation created the data
+/// directory.
+pub(crate) fn adoption_op(is_adopted: bool) -> Op {
+    if is_adopted {
+        Op::put(Bucket::V2Meta, ADOPTED_KEY, &b"1"[..])
+    } else {
+        Op::delete(Bucket::V2Meta, ADOPTED_KEY)
+    }
+}
+
+/// Which implementation created a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Adoption {
+    /// This implementation created the directory.
+    Ours,
+    /// Another implementation created the directory, and this implementation opens it for the first
+    /// time.
+    New,
+    /// Another implementation created the directory, as was recorded when this implementation first
+    /// opened it.
+    Known,
+}
+
+impl Adoption {
+    fn look(view: &dyn View, had_log: bool) -> Result<Self, BootError> {
+        let mut rows = 0;
+        let mut marked = false;
+        view.scan(Bucket::V2Meta, b"", &mut |key, _| {
+            rows += 1;
+            marked |= key == ADOPTED_KEY;
+            std::ops::ControlFlow::Continue(())
+        })?;
+        Ok(match (marked, rows) {
+            (true, _) => Self::Known,
+            // A database to which nothing was ever committed belongs to an interrupted first start
+            // of this implementation. It does not count as created by another one.
+            (false, 0) if had_log && consistent_index(view)?.0 > 0 => Self::New,
+            (false, _) => Self::Ours,
+        })
+    }
+}
+
+/// Creates a directory below the data directory, and syncs the directories above it. Without that,
+/// a crash could remove the directory together with the files synced inside it. The sync is
+/// repeated at each start, because an earlier start may have been killed before it.
+fn create_durably(disk: &dyn Disk, dir: &Path) -> Result<(), BootError> {
+    disk.create_dir_all(dir)
+        .map_err(|source| BootError::Directory { path: dir.to_owned(), source })?;
+    disk::sync_names_above(disk, dir, LEVELS_SYNCED).map_err(io("sync directory"))
+}
+
+fn open_database(options: &Options) -> Result<UncheckedEngine, BootError> {
+    let path = options.paths.db();
+    match UncheckedEngine::open(options.disk.as_ref(), &path, options.no_sync) {
+        Ok(database) => Ok(database),
+        Err(EngineError::Bolt(BoltError::Locked)) => Err(BootError::InUse { path }),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn wal_options(options: &Options) -> wal::Options {
+    wal::Options { segment_bytes: options.segment_bytes, no_sync: options.no_sync }
+}
+
+fn create_log(options: &Options, founding: &Founding) -> Result<(), BootError> {
+    let metadata = Metadata { node_id: founding.local, cluster_id: founding.cluster_id };
+    let disk = Arc::clone(&options.disk);
+    drop(Wal::create(disk, &options.paths.wal, metadata, wal_options(options))?);
+    Ok(())
+}
+
+/// Writes the first entries of a new cluster's log, which every founding member writes for itself.
+/// A crash after the log was created and before this step leaves an empty log. The next start then
+/// writes the same entries.
+fn append_founding_entries(
+    wal: &mut Wal,
+    replay: &mut Replay,
+    founding: &Founding,
+) -> Result<(), BootError> {
+    if founding.members.is_empty() {
+        return Ok(());
+    }
+    let (entries, hard_state) = consensus::bootstrap::new_cluster(&founding.members);
+    wal.append(&entries, Some(&hard_state))?;
+    wal.flush(true)?;
+    replay.entries = entries;
+    replay.hard_state = hard_state;
+    Ok(())
+}
+
+/// Whether this member has never voted or acknowledged anything, which is the case if its log has
+/// no hard state. The log may still have entries, if a crash interrupted the write of the first
+/// ones.
+fn is_unfounded(replay: &Replay) -> bool {
+    replay.hard_state.is_empty() && replay.snapshot.index == 0
+}
+
+/// Whether the log was created for the member described by `founding`, and still lacks the first
+/// entries.
+fn lacks(founding: &Founding, replay: &Replay) -> bool {
+    let Metadata { node_id, cluster_id } = replay.metadata;
+    is_unfounded(replay) && (node_id, cluster_id) == (founding.local, founding.cluster_id)
+}
+
+/// Returns the newest snapshot that has both a record in the log and a `.snap` file. Usually it is
+/// enough to read the log from the index of the newest file on. The whole log is read only if that
+/// finds no such snapshot.
+fn newest_snapshot(
+    disk: &dyn Disk,
+    wal: &Path,
+    snaps: &SnapStore,
+) -> Result<Option<Snapshot>, BootError> {
+    let Some(index) = snaps.newest_index()? else { return Ok(None) };
+    let newest = snaps.load_newest(&Wal::valid_snapshots_from(disk, wal, index)?)?;
+    if newest.is_some() {
+        return Ok(newest);
+    }
+    Ok(snaps.load_newest(&Wal::valid_snapshots(disk, wal)?)?)
+}
+
+/// Returns the position in the log from which entries are read: directly after the snapshot.
+fn start_of(snapshot: Option<&Snapshot>) -> WalSnapshot {
+    snapshot.map_or_else(WalSnapshot::default, |snapshot| WalSnapshot {
+        index: snapshot.metadata.index,
+        term: snapshot.metadata.term,
+        conf_state: None,
+    })
+}
+
+/// Finishes the installation of a received snapshot, if a crash interrupted it: replaces the file
+/// `db` with the received database.
+fn catch_up_database(
+    options: &Options,
+    snaps: &SnapStore,
+    database: UncheckedEngine,
+    snapshot: &Snapshot,
+) -> Result<UncheckedEngine, BootError> {
+    let consistent = consistent_index(database.view().as_ref())?;
+    if snapshot.metadata.index <= consistent.0 {
+        return Ok(database);
+    }
+    let received = snaps.db_snapshot_path(snapshot.metadata.index);
+    let disk = options.disk.as_ref();
+    if !disk.exists(&received).map_err(io("look for received database"))? {
+        let (database, snapshot) = (consistent.0, snapshot.metadata.index);
+        let why = Contradiction::OlderThanSnapshot { database, snapshot, received };
+        return Err(mismatch(options, why));
+    }
+    drop(database);
+    disk.rename(&received, &options.paths.db()).map_err(io("rename received database"))?;
+    disk.sync_dir(&options.paths.snap).map_err(io("sync snapshot directory"))?;
+    open_database(options)
+}
+
+/// Returns the index of the last entry applied to the database; 0 when the database is empty.
+fn consistent_index(view: &dyn View) -> Result<LogIndex, BootError> {
+    let row = view.get(Bucket::Meta, b"consistent_index")?;
+    let bytes = row.and_then(|row| <[u8; 8]>::try_from(row.as_ref()).ok());
+    Ok(LogIndex(bytes.map_or(0, u64::from_be_bytes)))
+}
+
+/// Returns the cluster configuration at the snapshot from which the log was read.
+fn conf_state_of(replay: &Replay, snapshot: Option<&Snapshot>) -> ConfState {
+    let recorded = replay.snapshot.conf_state.clone();
+    let of_file = || snapshot.map(|snapshot| snapshot.metadata.conf_state.clone());
+    recorded.or_else(of_file).unwrap_or_default()
+}
+
+fn assemble(
+    options: &Options,
+    wal: Wal,
+    replay: Replay,
+    snapshot: Option<Snapshot>,
+    snaps: SnapStore,
+    database: UncheckedEngine,
+) -> Result<Booted, BootError> {
+    let consistent = consistent_index(database.view().as_ref())?;
+    let conf_state = conf_state_of(&replay, snapshot.as_ref());
+    let metadata = replay.metadata;
+    let settings = Settings {
+        local: metadata.node_id,
+        cluster_id: metadata.cluster_id,
+        max_learners: options.max_learners,
+        quota_bytes: options.quota_bytes,
+        election_timeout_ms: election_timeout_ms(options),
+        v2_history: options.v2_history,
+        server_version: options.cluster_version_max(),
+    };
+    let base = snapshot_base(snapshot.as_ref(), conf_state.clone())?;
+    let snapshot_index = base.index;
+    let (engine, (machine, restored)) = restore(options, database, settings.clone(), base)?;
+    let recovered = Recovered {
+        snapshot: proto::raftpb::SnapshotMetadata {
+            conf_state,
+            index: replay.snapshot.index,
+            term: replay.snapshot.term,
+        },
+        hard_state: replay.hard_state,
+        entries: replay.entries,
+        consistent_index: consistent,
+    };
+    let driver = Driver::new(driver_options(options, metadata.node_id), recovered)?;
+    Ok(Booted {
+        metadata,
+        wal,
+        snaps,
+        engine,
+        machine,
+        restored,
+        driver,
+        snapshot_index,
+        settings,
+        unfounded: false,
+        adopted: false,
+    })
+}
+
+/// A checked database and the state restored from it.
+type Opened = (Box<dyn Engine>, (Machine, Restored));
+
+/// Checks the database, and restores the state from it. Both happen in parallel if the options
+/// allow threads. The restored state is used only if the check passes.
+fn restore(
+    options: &Options,
+    database: UncheckedEngine,
+    settings: Settings,
+    base: SnapshotBase,
+) -> Result<Opened, BootError> {
+    let view = database.view();
+    let threads = options.start_threads;
+    let restore =
+        move || Machine::restore(&ViewSource { view: view.as_ref(), threads }, settings, base);
+    if threads <= 1 {
+        let engine = Box::new(database.check()?);
+        return Ok((engine, restore()?));
+    }
+    let restoring = std::thread::Builder::new()
+        .name("restore".to_owned())
+        .spawn(restore)
+        .map_err(io("start thread"))?;
+    let checked = database.check();
+    let restored = restoring.join();
+    let engine = Box::new(checked?);
+    let restored = restored.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    Ok((engine, restored?))
+}
+
+fn driver_options(options: &Options, id: NodeId) -> consensus::Options {
+    consensus::Options {
+        id,
+        election_ticks: options.timing.election_ticks,
+        heartbeat_ticks: 1,
+        pre_vote: options.pre_vote,
+        seed: options.seed,
+    }
+}
+
+fn election_timeout_ms(options: &Options) -> u64 {
+    u64::try_from(options.timing.election_timeout().as_millis()).unwrap_or(u64::MAX)
+}
+
+fn snapshot_base(
+    snapshot: Option<&Snapshot>,
+    conf_state: ConfState,
+) -> Result<SnapshotBase, BootError> {
+    let Some(snapshot) = snapshot else { return Ok(SnapshotBase::default()) };
+    let index = snapshot.metadata.index;
+    let v2 = v2store::Store::from_json(&snapshot.data)
+        .map_err(|error| BootError::BadTree { index, reason: error.to_string() })?;
+    Ok(SnapshotBase {
+        index: LogIndex(index),
+        term: Term(snapshot.metadata.term),
+        v2: Some(v2),
+        conf_state,
+    })
+}
+
+/// Rewrites the end of the log so that this member is the only one of its cluster, for
+/// `--force-new-cluster` (disk-formats.md 4, point 8).
+fn force_new_cluster(
+    wal: &mut Wal,
+    replay: &mut Replay,
+    conf_state: &ConfState,
+    consistent: LogIndex,
+) -> Result<(), BootError> {
+    let forced = consensus::bootstrap::force_new_cluster(
+        replay.metadata.node_id,
+        replay.hard_state,
+        LogIndex(replay.snapshot.index),
+        std::mem::take(&mut replay.entries),
+        conf_state,
+        consistent,
+    );
+    let hard_state: HardState = forced.hard_state;
+    wal.append(&forced.appended, Some(&hard_state))?;
+    wal.flush(true)?;
+    replay.entries = forced.kept;
+    replay.entries.extend(forced.appended);
+    replay.hard_state = hard_state;
+    Ok(())
+}
+
+fn io(operation: &'static str) -> impl Fn(std::io::Error) -> BootError {
+    move |source| BootError::Io { operation, source }
+}

@@ -1,0 +1,495 @@
+//! The counters of a member, for `/metrics`: plain atomic numbers.
+//!
+//! Owns:       the counts since the start of the process.
+//! Never:      takes a lock; makes a decision that depends on the counters.
+//! Source:     server-config.md 10, which lists the metric names and buckets.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use apply::{Applied, Local, Reply, RequestKind, Response};
+use mvcc::kv::KvView;
+use mvcc::{EventKind, OpReply, TxnReply};
+use types::EtcdError;
+use v2store::Stats;
+
+/// All counters of a member.
+#[derive(Debug, Default)]
+pub struct Counters {
+    /// `etcd_server_leader_changes_seen_total`.
+    pub leader_changes: Count,
+    /// `etcd_server_proposals_failed_total`.
+    pub proposals_failed: Count,
+    /// `etcd_server_read_indexes_failed_total`.
+    pub read_indexes_failed: Count,
+    /// `etcd_server_slow_read_indexes_total`.
+    pub slow_read_indexes: Count,
+    /// `etcd_server_slow_apply_total`.
+    pub slow_applies: Count,
+    /// `etcd_server_apply_duration_seconds`, by kind of request, separately for failed and
+    /// successful requests.
+    pub applies: ApplyTimes,
+    /// `etcd_server_heartbeat_send_failures_total`: how often this member, as the leader, sent
+    /// heartbeats too late.
+    pub late_heartbeats: Count,
+    /// `etcd_server_snapshot_apply_in_progress_total`, a gauge.
+    pub snapshot_installs: Count,
+    /// `etcd_mvcc_put_total`.
+    pub puts: Count,
+    /// `etcd_mvcc_delete_total`.
+    pub deletes: Count,
+    /// `etcd_mvcc_range_total`.
+    pub ranges: Count,
+    /// `etcd_mvcc_txn_total`: requests with more than one key-value operation.
+    pub txns: Count,
+    /// `etcd_debugging_mvcc_total_put_size_in_bytes`: the size of all keys and values written by
+    /// puts.
+    pub put_bytes: Count,
+    /// `etcd_mvcc_hash_rev_duration_seconds`.
+    pub revision_hashes: Times<HashBounds>,
+    /// `etcd_debugging_mvcc_db_compaction_keys_total`.
+    pub compacted_rows: Count,
+    /// `etcd_debugging_mvcc_db_compaction_last`: time of the last compaction, in seconds since the
+    /// Unix epoch.
+    pub compaction_last: Count,
+    /// `etcd_debugging_mvcc_db_compaction_total_duration_milliseconds`.
+    pub compactions: Times<CompactionBounds>,
+    /// `etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds`: how long each batch of a
+    /// compaction blocked apply while it removed revisions from the index and the database.
+    pub compaction_pauses: Times<PauseBounds>,
+    /// `etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds`, with the same values as
+    /// `compaction_pauses`.
+    pub index_pauses: Times<IndexPauseBounds>,
+    /// `etcd_debugging_lease_granted_total`.
+    pub leases_granted: Count,
+    /// `etcd_debugging_lease_revoked_total`.
+    pub leases_revoked: Count,
+    /// `etcd_debugging_lease_renewed_total`: leases that this member has renewed as the leader.
+    pub leases_renewed: Count,
+    /// `etcd_debugging_server_lease_expired_total`: expired leases that this member has revoked as
+    /// the leader.
+    pub leases_expired: Count,
+    /// `etcd_debugging_lease_ttl_total`: the times to live of granted leases.
+    pub lease_ttls: Times<TtlBounds>,
+    /// `etcd_disk_wal_fsync_duration_seconds`.
+    pub wal_syncs: Times<DiskBounds>,
+    /// `etcd_disk_wal_write_duration_seconds`.
+    pub wal_writes: Times<DiskBounds>,
+    /// `etcd_disk_wal_write_bytes_total`.
+    pub wal_bytes: Count,
+    /// `etcd_disk_backend_commit_duration_seconds`.
+    pub commits: Times<DiskBounds>,
+    /// `etcd_disk_backend_snapshot_duration_seconds`: time to read the whole database for a
+    /// follower or a backup.
+    pub database_reads: Times<SnapshotBounds>,
+    /// `etcd_debugging_snap_save_marshalling_duration_seconds`: time to encode a `.snap` file.
+    pub snap_encodings: Times<DiskBounds>,
+    /// `etcd_snap_fsync_duration_seconds`. As in etcd, this includes writing the `.snap` file.
+    pub snap_syncs: Times<DiskBounds>,
+    /// `etcd_debugging_snap_save_total_duration_seconds`.
+    pub snap_saves: Times<DiskBounds>,
+    /// `etcd_snap_db_fsync_duration_seconds`: time to sync a database received from the leader.
+    pub snap_db_syncs: Times<DiskBounds>,
+    /// `etcd_snap_db_save_total_duration_seconds`.
+    pub snap_db_saves: Times<DatabaseBounds>,
+    /// Operations on the v2 tree.
+    pub v2: V2Counters,
+    /// Learners that this member has promoted as the leader.
+    pub promotions: Count,
+    /// Promotions that failed while this member was the leader.
+    pub promotions_failed: Count,
+    /// 1 while the database is close to its quota.
+    pub quota_warning: Count,
+    /// 1 while the database is being defragmented.
+    pub defragmenting: Count,
+    /// Durations of defragmentations.
+    pub defragments: Times<DatabaseBounds>,
+    /// Durations of hashing the whole database.
+    pub hashes: Times<HashBounds>,
+}
+
+/// For each kind of request, the durations of applying the failed and the successful ones.
+#[derive(Debug)]
+pub struct ApplyTimes(pub [[Times<ApplyBounds>; 2]; RequestKind::ALL.len()]);
+
+impl Default for ApplyTimes {
+    fn default() -> Self {
+        Self(std::array::from_fn(|_| Default::default()))
+    }
+}
+
+/// Operations on the v2 tree, `etcd_debugging_store_*`: successful and failed ones for each action,
+/// named as in etcd's own statistics.
+#[derive(Debug, Default)]
+pub struct V2Counters {
+    reads: [[Count; 2]; 2],
+    writes: [[Count; 2]; WRITES.len()],
+    /// `etcd_debugging_store_expires_total`.
+    pub expires: Count,
+    /// `etcd_debugging_store_watch_requests_total`.
+    pub watch_requests: Count,
+}
+
+/// The read actions on the v2 tree, as named in etcd's metric label.
+const READS: [&str; 2] = ["get", "getRecursive"];
+
+/// A write action on the v2 tree: its name, and a function that reads the numbers of successful and
+/// failed operations from the tree's statistics.
+type Write = (&'static str, fn(&Stats) -> [u64; 2]);
+
+const WRITES: [Write; 6] = [
+    ("set", |stats| [stats.sets_success, stats.sets_fail]),
+    ("create", |stats| [stats.create_success, stats.create_fail]),
+    ("update", |stats| [stats.update_success, stats.update_fail]),
+    ("delete", |stats| [stats.delete_success, stats.delete_fail]),
+    ("compareAndSwap", |stats| [stats.compare_and_swap_success, stats.compare_and_swap_fail]),
+    ("compareAndDelete", |stats| [stats.compare_and_delete_success, stats.compare_and_delete_fail]),
+];
+
+impl V2Counters {
+    /// Returns the read actions on the v2 tree, each with the numbers of successful and failed
+    /// operations.
+    #[must_use]
+    pub fn reads(&self) -> [(&'static str, [u64; 2]); 2] {
+        std::array::from_fn(|at| (READS[at], self.reads[at].each_ref().map(Count::value)))
+    }
+
+    /// Returns the write actions on the v2 tree, each with the numbers of successful and failed
+    /// operations.
+    #[must_use]
+    pub fn writes(&self) -> [(&'static str, [u64; 2]); WRITES.len()] {
+        std::array::from_fn(|at| (WRITES[at].0, self.writes[at].each_ref().map(Count::value)))
+    }
+
+    /// Counts a read of the v2 tree.
+    pub fn read(&self, recursive: bool, worked: bool) {
+        self.reads[usize::from(recursive)][usize::from(!worked)].add(1);
+    }
+
+    /// Adds the operations done between two states of the v2 tree's statistics.
+    pub(crate) fn wrote(&self, before: &Stats, after: &Stats) {
+        for (counts, (_, of)) in self.writes.iter().zip(WRITES) {
+            for (count, (after, before)) in counts.iter().zip(of(after).into_iter().zip(of(before)))
+            {
+                if after != before {
+                    count.add(after.saturating_sub(before));
+                }
+            }
+        }
+        self.expires.add(after.expire_count.saturating_sub(before.expire_count));
+    }
+}
+
+/// A counter or gauge.
+#[derive(Debug, Default)]
+pub struct Count(AtomicU64);
+
+impl Count {
+    /// Returns the current value.
+    #[must_use]
+    pub fn value(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// Increases the value.
+    #[inline]
+    pub fn add(&self, by: u64) {
+        self.0.fetch_add(by, Ordering::Relaxed);
+    }
+
+    /// Replaces the value.
+    pub fn set(&self, value: u64) {
+        self.0.store(value, Ordering::Relaxed);
+    }
+}
+
+/// The upper bounds of a histogram's buckets. There are `COUNT` bounds, and each is twice the
+/// previous one.
+pub trait Bounds {
+    /// The smallest bound.
+    const FIRST: Duration;
+    /// Number of bounds in the histogram.
+    const COUNT: usize;
+}
+
+/// Bounds for disk operations: 1 ms to 8 s.
+#[derive(Debug, Default)]
+pub struct DiskBounds;
+
+impl Bounds for DiskBounds {
+    const FIRST: Duration = Duration::from_millis(1);
+    const COUNT: usize = 14;
+}
+
+/// Bounds for applying an entry: 0.1 ms to 52 s.
+#[derive(Debug, Default)]
+pub struct ApplyBounds;
+
+impl Bounds for ApplyBounds {
+    const FIRST: Duration = Duration::from_micros(100);
+    const COUNT: usize = 20;
+}
+
+/// Bounds for hashing the key-value history: 10 ms to 164 s.
+#[derive(Debug, Default)]
+pub struct HashBounds;
+
+impl Bounds for HashBounds {
+    const FIRST: Duration = Duration::from_millis(10);
+    const COUNT: usize = 15;
+}
+
+/// Bounds for reading the whole database: 10 ms to 11 minutes.
+#[derive(Debug, Default)]
+pub struct SnapshotBounds;
+
+impl Bounds for SnapshotBounds {
+    const FIRST: Duration = Duration::from_millis(10);
+    const COUNT: usize = 17;
+}
+
+/// Bounds for storing a received database: 100 ms to 51 s.
+#[derive(Debug, Default)]
+pub struct DatabaseBounds;
+
+impl Bounds for DatabaseBounds {
+    const FIRST: Duration = Duration::from_millis(100);
+    const COUNT: usize = 10;
+}
+
+/// Bounds for the pauses that a compaction causes in the database: 1 ms to 4 s.
+#[derive(Debug, Default)]
+pub struct PauseBounds;
+
+impl Bounds for PauseBounds {
+    const FIRST: Duration = Duration::from_millis(1);
+    const COUNT: usize = 13;
+}
+
+/// Bounds for the pauses that a compaction causes in the index: 0.5 ms to 4 s.
+#[derive(Debug, Default)]
+pub struct IndexPauseBounds;
+
+impl Bounds for IndexPauseBounds {
+    const FIRST: Duration = Duration::from_micros(500);
+    const COUNT: usize = 14;
+}
+
+/// Bounds for a whole compaction: 100 ms to 14 minutes.
+#[derive(Debug, Default)]
+pub struct CompactionBounds;
+
+impl Bounds for CompactionBounds {
+    const FIRST: Duration = Duration::from_millis(100);
+    const COUNT: usize = 14;
+}
+
+/// Bounds for the times to live of leases: 1 s to 97 days.
+#[derive(Debug, Default)]
+pub struct TtlBounds;
+
+impl Bounds for TtlBounds {
+    const FIRST: Duration = Duration::from_secs(1);
+    const COUNT: usize = 24;
+}
+
+/// Largest number of bounds that a histogram may have.
+const BOUNDS_MAX: usize = 24;
+
+/// A histogram of durations.
+#[derive(Debug, Default)]
+pub struct Times<B> {
+    buckets: [Count; BOUNDS_MAX],
+    count: Count,
+    sum_micros: Count,
+    bounds: std::marker::PhantomData<B>,
+}
+
+impl<B: Bounds> Times<B> {
+    /// Returns each bound with the number of recorded durations at or below it.
+    #[must_use]
+    pub fn cumulative(&self) -> Vec<(Duration, u64)> {
+        let mut bound = B::FIRST;
+        let mut sum = 0;
+        let entry = |bucket: &Count| {
+            sum += bucket.value();
+            let entry = (bound, sum);
+            bound *= 2;
+            entry
+        };
+        self.buckets.iter().take(B::COUNT).map(entry).collect()
+    }
+
+    /// Returns the number of recorded durations and their sum.
+    #[must_use]
+    pub fn total(&self) -> (u64, Duration) {
+        (self.count.value(), Duration::from_micros(self.sum_micros.value()))
+    }
+
+    /// Counts one duration.
+    pub fn observe(&self, time: Duration) {
+        let mut bound = B::FIRST;
+        for bucket in self.buckets.iter().take(B::COUNT) {
+            if time <= bound {
+                bucket.add(1);
+                break;
+            }
+            bound *= 2;
+        }
+        self.count.add(1);
+        self.sum_micros.add(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
+    }
+}
+
+/// The numbers of key-value operations in one request.
+#[derive(Default)]
+struct Operations {
+    puts: u64,
+    deletes: u64,
+    ranges: u64,
+}
+
+impl Operations {
+    fn of(reply: &TxnReply) -> Self {
+        let mut sum = Self::default();
+        for op in &reply.responses {
+            let op = match op {
+                OpReply::Range(_) => Self { ranges: 1, ..Self::default() },
+                OpReply::Put(_) => Self { puts: 1, ..Self::default() },
+                OpReply::DeleteRange(_) => Self { deletes: 1, ..Self::default() },
+                OpReply::Txn(nested) => Self::of(nested),
+            };
+            sum.puts += op.puts;
+            sum.deletes += op.deletes;
+            sum.ranges += op.ranges;
+        }
+        sum
+    }
+}
+
+impl Counters {
+    /// Counts the operations of an applied entry, and records how long applying it took.
+    pub(crate) fn applied(&self, applied: &Applied, took: Duration) {
+        self.leases(&applied.local);
+        self.operations(applied);
+        let puts = applied.events.iter().filter(|event| event.kind == EventKind::Put);
+        let sizes = puts.map(|event| {
+            let value = KvView::parse(&event.kv).map_or(0, |pair| pair.value.len());
+            (event.key.len() + value) as u64
+        });
+        self.put_bytes.add(sizes.sum());
+        if let Some(kind) = applied.kind {
+            self.applies.0[kind as usize][usize::from(has_worked(applied))].observe(took);
+        }
+    }
+
+    /// Counts the key-value operations of an applied entry.
+    fn operations(&self, applied: &Applied) {
+        match applied.reply.as_ref() {
+            Some(Reply::V3(Ok(Response::Put(_)))) => self.puts.add(1),
+            Some(Reply::V3(Ok(Response::DeleteRange(_)))) => self.deletes.add(1),
+            Some(Reply::V3(Ok(Response::Range(_)))) => self.ranges.add(1),
+            Some(Reply::V3(Ok(Response::Txn(txn)))) => self.txn(txn),
+            // Revoking a lease deletes its keys one by one, in one transaction.
+            Some(Reply::V3(Ok(Response::LeaseRevoke))) => {
+                self.deletes.add(applied.events.len() as u64);
+                self.txns.add(u64::from(applied.events.len() > 1));
+            }
+            _ => {}
+        }
+    }
+
+    /// Counts the lease operations of an applied entry.
+    fn leases(&self, locals: &[Local]) {
+        for local in locals {
+            match local {
+                Local::LeaseGranted { ttl_seconds, .. } => {
+                    self.leases_granted.add(1);
+                    let seconds = u64::try_from(*ttl_seconds).unwrap_or(0);
+                    self.lease_ttls.observe(Duration::from_secs(seconds));
+                }
+                Local::LeaseRevoked(_) => self.leases_revoked.add(1),
+                _ => {}
+            }
+        }
+    }
+
+    /// Counts the operations of a transaction.
+    pub fn txn(&self, reply: &TxnReply) {
+        let ops = Operations::of(reply);
+        self.puts.add(ops.puts);
+        self.deletes.add(ops.deletes);
+        self.ranges.add(ops.ranges);
+        if ops.puts + ops.deletes + ops.ranges > 1 {
+            self.txns.add(1);
+        }
+    }
+}
+
+/// Whether the request of an applied entry counts as successful. As in etcd, this includes requests
+/// that failed because their revision was compacted.
+fn has_worked(applied: &Applied) -> bool {
+    match &applied.reply {
+        Some(Reply::V3(Err(error))) => *error == EtcdError::Compacted,
+        Some(Reply::V2(Err(_)) | Reply::Members(Err(_))) => false,
+        Some(Reply::V3(Ok(_)) | Reply::V2(Ok(_)) | Reply::Members(Ok(_))) | None => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_cumulated() {
+        let times = Times::<DiskBounds>::default();
+        for millis in [0, 1, 2, 3, 8192, 8193] {
+            times.observe(Duration::from_millis(millis));
+        }
+        let counts: Vec<u64> = times.cumulative().iter().map(|(_, count)| *count).collect();
+        assert_eq!(counts, [2, 3, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 5]);
+        assert_eq!(times.cumulative()[13].0, Duration::from_millis(8192));
+        assert_eq!(times.total(), (6, Duration::from_millis(16_391)));
+    }
+
+    #[test]
+    fn operations_of_nested_transactions_count() {
+        let counters = Counters::default();
+        let txn = |responses| TxnReply { succeeded: true, responses, revision: 0 };
+        let put = || OpReply::Put(mvcc::PutReply { prev_kv: None, revision: 2 });
+        let nested = OpReply::Txn(txn(vec![put(), OpReply::Range(mvcc::RangeReply::default())]));
+        counters.txn(&txn(vec![put(), nested]));
+        counters.txn(&txn(vec![put()]));
+        let values = [&counters.puts, &counters.ranges, &counters.deletes, &counters.txns];
+        assert_eq!(values.map(Count::value), [3, 1, 0, 1]);
+    }
+
+    #[test]
+    fn v2_operations_are_counted_by_difference() {
+        let counters = V2Counters::default();
+        // Operations contained in the statistics of a received snapshot were not done by this
+        // member.
+        let before = Stats { sets_success: 7, expire_count: 2, ..Stats::default() };
+        let after = Stats { sets_success: 9, expire_count: 5, delete_fail: 1, ..before };
+        counters.wrote(&before, &after);
+        counters.read(true, true);
+        counters.read(false, false);
+        let gained: Vec<_> = counters.writes().into_iter().filter(|(_, n)| *n != [0, 0]).collect();
+        assert_eq!(gained, [("set", [2, 0]), ("delete", [0, 1])]);
+        assert_eq!(counters.reads(), [("get", [0, 1]), ("getRecursive", [1, 0])]);
+        assert_eq!(counters.expires.value(), 3);
+    }
+
+    #[test]
+    fn a_compacted_error_counts_as_success() {
+        let reply = |reply| Applied { reply, ..Applied::default() };
+        for (applied, expected) in [
+            (reply(None), true),
+            (reply(Some(Reply::V3(Ok(Response::Empty)))), true),
+            (reply(Some(Reply::V3(Err(EtcdError::Compacted)))), true),
+            (reply(Some(Reply::V3(Err(EtcdError::LeaseNotFound)))), false),
+        ] {
+            assert_eq!(has_worked(&applied), expected, "{:?}", applied.reply);
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! The database as the core crates read it.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use backend::{EngineError, Overlay, Reader, View};
+use bytes::Bytes;
+use mvcc::{History, HistoryFault};
+use types::{Bucket, RevKey, with_causes};
+
+/// Reads values by revision for callers that hold the lock on the replicated state.
+pub struct OverlayHistory<'a> {
+    /// The changes that may not be in `view` yet.
+    pub overlay: &'a Overlay,
+    /// A view of the database. Take it only while holding the lock on the overlay.
+    pub view: &'a Arc<dyn View>,
+}
+
+impl History for OverlayHistory<'_> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+        let reader = Reader::new(self.overlay, self.view);
+        reader.get(Bucket::Key, &revision.to_live()).map_err(|error| fault(&error))
+    }
+
+    fn scan(
+        &self,
+        from: RevKey,
+        visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+    ) -> Result<(), HistoryFault> {
+        let mut malformed = None;
+        let reader = Reader::new(self.overlay, self.view);
+        let scanned = reader.scan(Bucket::Key, &from.to_live(), &mut |key, value| {
+            let Some((revision, tombstone)) = RevKey::parse(key) else {
+                malformed = Some(format!("malformed revision key {key:x?}"));
+                return ControlFlow::Break(());
+            };
+            visit(revision, tombstone, &Bytes::copy_from_slice(value))
+        });
+        scanned.map_err(|error| fault(&error))?;
+        malformed.map_or(Ok(()), |text| Err(HistoryFault(text)))
+    }
+}
+
+/// Supplies the rows from which a state machine is restored, out of a view of the database.
+pub struct ViewSource<'a> {
+    /// The view of the database.
+    pub view: &'a dyn View,
+    /// Number of threads that share the work on the rows of bucket `key`. With 1, no thread is
+    /// started.
+    pub threads: usize,
+}
+
+impl apply::Source for ViewSource<'_> {
+    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryFault> {
+        self.view.get(bucket, key).map_err(|error| fault(&error))
+    }
+
+    fn scan(
+        &self,
+        bucket: Bucket,
+        from: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), HistoryFault> {
+        self.view.scan(bucket, from, visit).map_err(|error| fault(&error))
+    }
+
+    fn key_runs(&self) -> Result<Vec<mvcc::Run>, apply::Fault> {
+        if self.threads <= 1 {
+            return Ok(vec![apply::read_run(self, b"", None)?]);
+        }
+        let cuts = self.view.split(Bucket::Key, self.threads).map_err(|error| fault(&error))?;
+        let starts = std::iter::once(Bytes::new()).chain(cuts.iter().cloned());
+        let ends = cuts.iter().map(Some).chain([None]);
+        std::thread::scope(|scope| {
+            let read = |(from, below): (Bytes, Option<&'_ Bytes>)| {
+                let below = below.cloned();
+                scope.spawn(move || apply::read_run(self, &from, below.as_deref()))
+            };
+            let reading: Vec<_> = starts.zip(ends).map(read).collect();
+            let runs = reading.into_iter().map(std::thread::ScopedJoinHandle::join);
+            runs.map(|run| run.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
+        })
+    }
+}
+
+/// Converts an error of the database, keeping its causes.
+#[must_use]
+pub fn fault(error: &EngineError) -> HistoryFault {
+    HistoryFault(with_causes(error))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use apply::Source as _;
+    use backend::{BoltEngine, Engine as _};
+    use mvcc::Restorer;
+    use prost::Message as _;
+    use types::Op;
+
+    use super::*;
+
+    #[test]
+    fn disk_errors_contain_their_cause() {
+        let refused = || std::io::Error::from_raw_os_error(5);
+        let engine =
+            EngineError::Bolt(bolt::BoltError::Io { path: "/db".into(), source: refused() });
+        let HistoryFault(text) = fault(&engine);
+        assert_eq!(text, format!("access database /db: {}", refused()));
+        // The apply thread reports a database error in this form.
+        let fault = apply::Fault::from(HistoryFault(text.clone()));
+        assert_eq!(fault.to_string(), format!("read database: read key history: {text}"));
+    }
+
+    #[test]
+    fn rows_read_by_several_threads_restore_the_same_store() {
+        let disk = simdisk::SimDisk::new(1).disk();
+        let mut engine = BoltEngine::open(disk.as_ref(), Path::new("/db"), true).unwrap();
+        let mut overlay = Overlay::new();
+        overlay.extend((2..5_000).map(|main| {
+            let pair = proto::mvccpb::KeyValue {
+                key: format!("key-{}", main * 7919 % 1_000).into_bytes().into(),
+                create_revision: main,
+                mod_revision: main,
+                version: 1,
+                value: vec![7; 200].into(),
+                ..Default::default()
+            };
+            Op::put(Bucket::Key, RevKey::new(main, 0).to_live().to_vec(), pair.encode_to_vec())
+        }));
+        engine.commit(&overlay.begin_flush().to_batch()).unwrap();
+        let view = engine.view();
+        let restored = |threads| {
+            let runs = ViewSource { view: view.as_ref(), threads }.key_runs().unwrap();
+            let count = runs.len();
+            let mut restorer = Restorer::new(None, None);
+            runs.into_iter().for_each(|run| restorer.add(run).unwrap());
+            (count, restorer.finish().unwrap())
+        };
+        let (one, expected) = restored(1);
+        let (several, found) = restored(4);
+        assert_eq!((one, several), (1, 4));
+        assert!(expected == found);
+    }
+}

@@ -1,0 +1,36 @@
+//! What the steps need from the driver that runs them.
+
+use apply::{Applied, Machine};
+use consensus::Effect;
+use proto::raftpb::Entry;
+
+use crate::message::{LogWrite, Message, ToLog};
+
+/// The surroundings of a member.
+pub trait Host: Send + Sync {
+    /// Queues a message without waiting. Each step receives its messages in the order of sending.
+    fn send(&self, message: Message);
+
+    /// Like sending [`ToLog::Write`], but the host may call
+    /// [`Log::write_now`](crate::steps::Log::write_now) instead and return its result.
+    fn write_now(&self, write: LogWrite) -> Option<u64> {
+        self.send(Message::Log(ToLog::Write(write)));
+        None
+    }
+
+    /// Shows the host what a step does, so that the simulation can check it.
+    fn observe(&self, _: Observed<'_>) {}
+}
+
+/// Something that happens within a step.
+#[derive(Clone, Copy)]
+pub enum Observed<'a> {
+    /// An effect of raft is about to be executed.
+    Effect(&'a Effect),
+    /// The log writes up to this number are finished.
+    Synced(u64),
+    /// An entry was applied with this result, and has led to this state.
+    Applied(&'a Entry, &'a Applied, &'a Machine),
+    /// This state from a snapshot replaces the present one; with the notes from restoring it.
+    Installed(&'a Machine, &'a [String]),
+}

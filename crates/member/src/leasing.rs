@@ -1,0 +1,215 @@
+//! The lease deadlines that this member keeps while it is the leader.
+//!
+//! Owns:       `lease::Deadlines`, `lease::Revokes`, their clock, and the renewals that wait until
+//!             an expired lease is revoked.
+//! Uses:       the role that the raft thread has published.
+//! Never:      proposes a request; waits.
+//! Invariants: the deadlines belong to one term. Each use first discards them unless this member
+//!             still leads that term, so no caller that knows about a change of the role sees
+//!             outdated deadlines. Grants and revokes are recorded here while the replicated state
+//!             is locked, so a caller that holds the lock on the replicated state sees deadlines
+//!             that match the lease table. That lock is always taken before the lock of this
+//!             module.
+//! Source:     api-v3.md 4.5.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use apply::Local;
+use lease::{Checkpoints, Deadlines, Renewal, Revokes, Table};
+use planted::Bug;
+use tokio::sync::watch;
+use types::{LeaseId, Term};
+
+use crate::clock::{Stopwatch, millis};
+use crate::raft_state::RaftView;
+
+/// The result of an attempt to renew a lease.
+pub enum Attempt {
+    /// The lease was renewed, and now expires after this many seconds.
+    Renewed(i64),
+    /// The lease has expired and is being revoked. The receiver ends when the lease is revoked, or
+    /// when this member stops leading.
+    Expired(watch::Receiver<()>),
+    /// The lease does not exist.
+    Unknown,
+    /// This member does not lead, or has not applied the first entry of its term yet.
+    NotLeading,
+    /// A checkpoint of the lease is being written; the renewal must be repeated afterwards.
+    Checkpointing,
+}
+
+/// The deadlines of all leases, kept while this member leads.
+pub struct Leasing {
+    raft: watch::Receiver<RaftView>,
+    stopwatch: Stopwatch,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    term: Term,
+    deadlines: Deadlines,
+    revokes: Revokes,
+    checkpoints: Checkpoints,
+    /// The leases whose revoke was proposed in this term, and may be applied at any time.
+    revoking: BTreeSet<LeaseId>,
+    /// For each expired lease that a client tried to renew: the sender whose end tells the waiting
+    /// renewals that the lease is revoked.
+    waiting: BTreeMap<LeaseId, watch::Sender<()>>,
+}
+
+impl Leasing {
+    pub(crate) fn new(raft: watch::Receiver<RaftView>, stopwatch: Stopwatch) -> Self {
+        Self { raft, stopwatch, state: Mutex::default() }
+    }
+
+    /// Called when the first entry of `term` is applied. If this member leads that term, all leases
+    /// get their deadlines. Raft may append another empty entry in the same term (in place of a
+    /// configuration change that came too early). Applying that entry must not extend all leases
+    /// again.
+    pub(crate) fn promote(&self, term: Term, table: &Table, extend: Duration) {
+        let mut state = self.enter();
+        let has_begun = state.deadlines.is_leading() && state.term == term;
+        if has_begun || !self.leads(term) {
+            return;
+        }
+        state.step_down();
+        state.term = term;
+        let now_ms = if Bug::EarlyRevoke.is_on() { 0 } else { self.stopwatch.now_ms() };
+        let table = if Bug::NoRevoke.is_on() { &Table::new() } else { table };
+        state.deadlines.promote(now_ms, table, millis(extend));
+        tracing::debug!(%term, leases = table.ids().len(), "leases have deadlines");
+    }
+
+    /// Restarts the deadlines of all leases with their full time to live. This is needed when the
+    /// member could not receive renewals for a while.
+    pub(crate) fn start_over(&self, table: &Table, extend: Duration) {
+        let (state, now_ms) = (&mut *self.enter(), self.stopwatch.now_ms());
+        if state.deadlines.is_leading() {
+            state.waiting.clear();
+            state.deadlines.promote(now_ms, table, millis(extend));
+            // These stay expired, because a renewal could not stop their revoke.
+            state.revoking.iter().for_each(|id| state.deadlines.granted(now_ms, *id, 0));
+        }
+    }
+
+    /// Updates the deadlines after an entry was applied. The caller must hold the lock on the
+    /// replicated state.
+    pub(crate) fn applied(&self, locals: &[Local]) {
+        for local in locals {
+            match local {
+                Local::LeaseGranted { id, ttl_seconds } => {
+                    let now_ms = self.stopwatch.now_ms();
+                    self.enter().deadlines.granted(now_ms, *id, *ttl_seconds);
+                }
+                Local::LeaseRevoked(id) => {
+                    let mut state = self.enter();
+                    state.deadlines.revoked(*id);
+                    state.revoking.remove(id);
+                    state.waiting.remove(id);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(crate) fn renew(&self, id: LeaseId) -> Attempt {
+        let mut state = self.enter();
+        if state.checkpoints.is_pending(id) {
+            return Attempt::Checkpointing;
+        }
+        match state.deadlines.renew(self.stopwatch.now_ms(), id) {
+            Renewal::Renewed(ttl_seconds) => Attempt::Renewed(ttl_seconds),
+            Renewal::Expired => {
+                let waiting = state.waiting.entry(id).or_insert_with(|| watch::Sender::new(()));
+                Attempt::Expired(waiting.subscribe())
+            }
+            Renewal::Unknown => Attempt::Unknown,
+            Renewal::NotLeading => Attempt::NotLeading,
+        }
+    }
+
+    /// Returns the remaining seconds of a lease; `None` when this member has no deadline for the
+    /// lease.
+    pub fn remaining_seconds(&self, id: LeaseId) -> Option<i64> {
+        self.enter().deadlines.remaining_seconds(self.stopwatch.now_ms(), id)
+    }
+
+    /// Returns all leases with their expiry times; `None` when this member does not lead and so has
+    /// no deadlines.
+    pub fn expiries(&self) -> Option<Vec<(u64, LeaseId)>> {
+        let state = self.enter();
+        state.deadlines.is_leading().then(|| state.deadlines.expiries())
+    }
+
+    /// Finds the leases that have expired, so that `next_revoke` returns them.
+    pub(crate) fn check(&self) {
+        let state = &mut *self.enter();
+        state.revokes.check(self.stopwatch.now_ms(), &mut state.deadlines);
+    }
+
+    /// Returns the next expired lease to revoke, and the only term in which this member may revoke
+    /// it.
+    pub(crate) fn next_revoke(&self) -> Option<(Term, LeaseId)> {
+        let state = &mut *self.enter();
+        let id = state.revokes.next(self.stopwatch.now_ms(), &state.deadlines)?;
+        state.revoking.insert(id);
+        Some((state.term, id))
+    }
+
+    pub(crate) fn revoke_finished(&self, id: LeaseId) {
+        self.lock().revokes.finished(id);
+    }
+
+    /// Returns the next checkpoints, if any, and the only term in which they may be proposed.
+    /// Unless checkpoints are `wanted`, they clear the existing ones.
+    pub(crate) fn begin_checkpoints(
+        &self,
+        table: &Table,
+        wanted: bool,
+    ) -> Option<(Term, Vec<(LeaseId, i64)>)> {
+        let State { term, deadlines, checkpoints, .. } = &mut *self.enter();
+        if !deadlines.is_leading() {
+            return None;
+        }
+        let due = checkpoints.begin(self.stopwatch.now_ms(), table, wanted.then_some(deadlines));
+        (!due.is_empty()).then_some((*term, due))
+    }
+
+    pub(crate) fn finish_checkpoints(&self) {
+        self.lock().checkpoints.finish();
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        self.lock().deadlines.check_invariants();
+    }
+
+    fn enter(&self) -> MutexGuard<'_, State> {
+        let mut state = self.lock();
+        if state.deadlines.is_leading() && !self.leads(state.term) {
+            state.step_down();
+        }
+        state
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn leads(&self, term: Term) -> bool {
+        self.raft.borrow().led_term() == Some(term)
+    }
+}
+
+impl State {
+    fn step_down(&mut self) {
+        self.deadlines.demote();
+        self.revoking.clear();
+        self.waiting.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,92 @@
+//! What requests need to know about v3 auth without locking the replicated state.
+//!
+//! Owns:       the simple tokens, their clock, and a copy of the auth revision.
+//! Invariants: both change while the replicated state is locked for writing. Tokens are removed
+//!             before the revision changes, so a token that is found after the revision was read is
+//!             valid at that revision.
+//! Source:     api-v3.md 5.3.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use apply::Local;
+use auth::Tokens;
+use bytes::Bytes;
+use prost::Message as _;
+use proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
+use types::RequestId;
+
+use crate::clock::{Stopwatch, millis};
+
+/// The users that have logged in.
+pub struct Logins {
+    stopwatch: Stopwatch,
+    tokens: Mutex<Tokens>,
+    /// The auth revision, or 0 while auth is off.
+    revision: AtomicU64,
+}
+
+impl Logins {
+    pub(crate) fn new(store: &auth::Store, token_ttl: Duration, stopwatch: Stopwatch) -> Self {
+        let tokens = Mutex::new(Tokens::new(millis(token_ttl)));
+        Self { stopwatch, tokens, revision: AtomicU64::new(revision_of(store)) }
+    }
+
+    /// Returns the auth revision, or `None` while v3 auth is off; takes no lock.
+    #[inline]
+    pub fn auth_revision(&self) -> Option<u64> {
+        let revision = self.revision.load(Ordering::Acquire);
+        (revision != 0).then_some(revision)
+    }
+
+    /// Returns the user of the simple token with this random part, and extends its lifetime.
+    pub fn token_user(&self, secret: &str) -> Option<Arc<str>> {
+        self.lock().user(self.stopwatch.now_ms(), secret)
+    }
+
+    /// Encodes a request of the member itself, which has the permissions of `root`.
+    pub fn encode_own(&self, RequestId(id): RequestId, mut request: InternalRaftRequest) -> Bytes {
+        request.header = Some(match self.auth_revision() {
+            Some(auth_revision) => RequestHeader { id, username: auth::ROOT.into(), auth_revision },
+            None => RequestHeader { id, ..RequestHeader::default() },
+        });
+        request.encode_to_vec().into()
+    }
+
+    /// Records the logins and changes of an applied entry.
+    pub(crate) fn applied(&self, store: &auth::Store, locals: &[Local]) {
+        for local in locals {
+            match local {
+                Local::LoggedIn { user, secret } => {
+                    self.lock().add(self.stopwatch.now_ms(), secret, user)
+                }
+                Local::AuthChanged { .. } if !store.is_enabled() => self.reset(store),
+                Local::AuthChanged { logged_out } => {
+                    if let Some(user) = logged_out {
+                        self.lock().remove_user(user);
+                    }
+                    self.revision.store(store.revision(), Ordering::Release);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Forgets all tokens if the auth revision of `store` is a different one. A snapshot does not
+    /// tell whose passwords have changed in between.
+    pub(crate) fn reset(&self, store: &auth::Store) {
+        if self.revision.load(Ordering::Acquire) != revision_of(store) {
+            self.lock().clear();
+            self.revision.store(revision_of(store), Ordering::Release);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Tokens> {
+        self.tokens.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn revision_of(store: &auth::Store) -> u64 {
+    if store.is_enabled() { store.revision() } else { 0 }
+}

@@ -1,0 +1,79 @@
+//! What operators are told about a data directory that does not match the cluster.
+//!
+//! Source:     `consensus::Effect`; docs/decisions/0039.
+
+use membership::Membership;
+use types::{LogIndex, NodeId};
+
+/// Logs that this member has lost entries that it had acknowledged, and is fetching them from the
+/// leader.
+pub(crate) fn report_lost(local: NodeId, first: LogIndex, last: LogIndex) {
+    tracing::warn!(
+        %local,
+        missing = %format_args!("{first}..={last}"),
+        "this member has lost log entries that it had acknowledged: its data directory is an \
+        older copy, or its disk has lost writes; it fetches them from the leader and until then \
+        votes only for members that have them"
+    );
+}
+
+/// Logs that this member has received its lost entries again.
+pub(crate) fn report_regained(local: NodeId, last: LogIndex) {
+    tracing::info!(%local, %last, "this member has received its lost log entries again");
+}
+
+/// Returns the reason to stop for a member that has committed entries that its leader lacks.
+pub(crate) fn contradicted(
+    membership: &Membership,
+    (local, leader): (NodeId, NodeId),
+    (first, last): (LogIndex, LogIndex),
+) -> String {
+    let replace = how_to_replace(membership, local);
+    format!(
+        "the other members have lost committed log entries: {first} to {last} of member {local} \
+        are not those of its leader {leader}. This member may hold the only copy, and its data \
+        directory is left as it is. To continue with its data, stop the others and start it with \
+        --force-new-cluster; to continue without its data, {replace}"
+    )
+}
+
+/// Returns the commands with which an operator replaces a member. The text completes a sentence of
+/// a log message.
+#[must_use]
+pub fn how_to_replace(membership: &Membership, id: NodeId) -> String {
+    let member = membership.members.get(&id);
+    let (name, urls) = member.map_or_else(
+        || ("NAME".to_owned(), "URLS".to_owned()),
+        |member| (member.name.clone(), member.peer_urls.join(",")),
+    );
+    format!(
+        "run `etcdctl member remove {id}` and `etcdctl member add {name} --peer-urls={urls}` at \
+        another member, empty this member's data directory, and start it with \
+        --initial-cluster-state=existing"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use membership::Member;
+
+    use super::*;
+
+    #[test]
+    fn the_commands_name_the_member() {
+        let mut membership = Membership::new(types::ClusterId(1));
+        let member = Member {
+            id: NodeId(0xab),
+            name: "m2".to_owned(),
+            peer_urls: vec!["http://a:1".to_owned(), "http://b:1".to_owned()],
+            ..Member::default()
+        };
+        membership.members.insert(member.id, member);
+        let text = how_to_replace(&membership, NodeId(0xab));
+        assert!(text.contains("`etcdctl member remove ab`"), "{text}");
+        assert!(
+            text.contains("`etcdctl member add m2 --peer-urls=http://a:1,http://b:1`"),
+            "{text}"
+        );
+    }
+}

@@ -1,0 +1,230 @@
+//! All messages between the steps of a member, and from the steps to the outside.
+//!
+//! ```text
+//!  peers <--> raft <--> log <--> checkpoint <-- flush <--> compact
+//!              ^ |       |                        ^           ^
+//!   duties ----' '-----> apply <------------------+-----------'
+//!                          '--> publish --> catch-up
+//! ```
+//!
+//! Invariants: the queues need no limits of their own. Raft limits uncommitted and unapplied
+//!             entries, watchers are counted, and each other message answers an earlier one or
+//!             belongs to a waiting client.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use apply::Frozen;
+use backend::View;
+use bytes::Bytes;
+use consensus::Input;
+use proto::raftpb::{self, ConfState, Entry, HardState, Snapshot};
+use tokio::sync::oneshot;
+use types::{LogIndex, NodeId, RevKey, V2Error};
+use v2store::{Search, WatcherId};
+use wal::WalSnapshot;
+
+use crate::v2_notice::V2Notice;
+use crate::v2_watch::V2Registration;
+
+/// A message with its receiver.
+pub enum Message {
+    /// To [`Raft`](crate::steps::Raft).
+    Raft(ToRaft),
+    /// To [`Log`](crate::steps::Log).
+    Log(ToLog),
+    /// To [`Apply`](crate::steps::Apply).
+    Apply(ToApply),
+    /// To [`Flush`](crate::steps::Flush).
+    Flush(ToFlush),
+    /// To [`Checkpoint`](crate::steps::Checkpoint).
+    Checkpoint(ToCheckpoint),
+    /// To [`Compact`](crate::steps::Compact).
+    Compact(ToCompact),
+    /// To [`Duties`](crate::steps::Duties).
+    Duties(ToDuties),
+    /// To [`Publish`](crate::steps::Publish): new events wait.
+    Publish,
+    /// To [`CatchUp`](crate::steps::CatchUp): a watcher is behind, or a stream has ended.
+    CatchUp,
+    /// To [`V2Search`](crate::steps::V2Search).
+    V2Search(ToV2Search),
+    /// To the transport.
+    Peers(ToPeers),
+    /// To the driver: this member has applied its own removal from the cluster.
+    Removed,
+}
+
+/// A message to the step that runs raft.
+pub enum ToRaft {
+    /// An input for the consensus core.
+    Input(Input),
+    /// The entries up to `index` are applied.
+    Applied {
+        /// Index of the last applied entry.
+        index: LogIndex,
+        /// Whether raft waits for this. Otherwise it may read the message when it next runs.
+        urgent: bool,
+    },
+    /// A snapshot for a follower, and the database that belongs to it.
+    Snapshot(Snapshot, Arc<dyn View>),
+}
+
+/// A message to the step that writes the log.
+pub enum ToLog {
+    /// Write what raft has asked for.
+    Write(LogWrite),
+    /// Write the record of a checkpoint; answered with [`ToCheckpoint::Recorded`].
+    Checkpoint(WalSnapshot),
+    /// Segments that end before this index may be deleted.
+    Release(u64),
+}
+
+/// One `Effect::Persist` of raft.
+pub struct LogWrite {
+    pub(crate) number: u64,
+    pub(crate) entries: Vec<Entry>,
+    pub(crate) hard_state: Option<HardState>,
+    /// A snapshot from the leader.
+    pub(crate) received: Option<Box<Snapshot>>,
+    pub(crate) must_sync: bool,
+    /// Messages to peers that must wait until the write is durable.
+    pub(crate) then: Vec<raftpb::Message>,
+}
+
+/// Rows of the key-value history: the revision, whether it is a deletion, and the key.
+pub type HistoryRows = Vec<(RevKey, bool, Bytes)>;
+
+/// A message to the step that changes the replicated state.
+pub enum ToApply {
+    /// Work that is done in order.
+    Job(ApplyJob),
+    /// The configuration that results from the change at this index.
+    ConfState(LogIndex, Box<ConfState>),
+    /// The answer to [`ToFlush::Replace`]: the first view of the new database.
+    Replaced(Arc<dyn View>),
+    /// The answer to [`ToFlush::MakeRoom`].
+    RoomMade,
+    /// A checkpoint has ended, with this index and this size of the v2 tree in bytes.
+    Checkpointed(LogIndex, u64),
+    /// The connection of this v2 watcher has closed.
+    V2Leave(WatcherId),
+}
+
+/// Work on the replicated state.
+pub enum ApplyJob {
+    /// Apply committed entries.
+    Entries(std::vec::IntoIter<Entry>),
+    /// Install a received snapshot. Its file and its record in the log are durable.
+    Install(Box<Snapshot>),
+    /// Delete those of the rows that the compaction at this revision removes; answered with
+    /// [`ToCompact::Continue`].
+    CompactRows(HistoryRows, i64),
+    /// Record that the compaction at this revision is finished; answered likewise.
+    CompactFinish(i64),
+    /// Register watchers of the v2 tree.
+    V2Watch(Vec<V2Registration>),
+}
+
+/// A message to the step that writes the database.
+pub enum ToFlush {
+    /// Commit without waiting for the interval.
+    Hurry,
+    /// Commit now, because apply waits for [`ToApply::RoomMade`].
+    MakeRoom,
+    /// Commit everything applied so far, and pass on the state at that commit.
+    Capture(CaptureFor),
+    /// Replace the database with the one received for the snapshot at this index. Nothing is
+    /// committed until [`ToFlush::Resume`], because the old state would end up in the new file.
+    Replace(u64),
+    /// The state that belongs to the new database is in place.
+    Resume,
+    /// Make the file as short as possible, and then tell the client.
+    Defragment(oneshot::Sender<()>),
+}
+
+/// Who waits for a commit to the database.
+pub enum CaptureFor {
+    /// Answered with [`ToCheckpoint::Save`].
+    Checkpoint,
+    /// Answered with [`ToCheckpoint::ForFollower`].
+    Follower,
+    /// Answered with [`ToCompact::Continue`].
+    Compaction,
+    /// A client that saves the database.
+    Backup(oneshot::Sender<Arc<dyn View>>),
+}
+
+/// A message to the step that makes snapshots.
+pub enum ToCheckpoint {
+    /// Write a checkpoint of this state, which the database has committed.
+    Save(Box<Frozen>),
+    /// The record of the checkpoint is durable in the log.
+    Recorded,
+    /// Make a snapshot of this state and database; answered with [`ToRaft::Snapshot`].
+    ForFollower(Box<Frozen>, Arc<dyn View>),
+    /// A snapshot with this index was installed, so older checkpoints are useless.
+    Installed(LogIndex),
+}
+
+/// A message to the step that deletes compacted rows.
+pub enum ToCompact {
+    /// A compaction at this revision was applied.
+    Schedule(i64),
+    /// Another step has done what this one had asked for.
+    Continue,
+}
+
+/// A message to the step that does the leader's periodic work.
+pub enum ToDuties {
+    /// The role of this member has changed.
+    RoleChanged,
+    /// One of the step's proposals has its outcome.
+    Answered,
+    /// The answer to [`ToPeers::AskVersions`]; `None` for a member that did not answer.
+    Versions(Vec<Option<String>>),
+    /// Look for leases that need a checkpoint.
+    CheckpointLeases {
+        /// Whether all members understand checkpoints. If not, existing ones are cleared.
+        is_safe: bool,
+    },
+}
+
+/// A search of the v2 history, and the watcher that waits for the first matching event, if any.
+pub type ToV2Search = (Search, oneshot::Sender<Result<Option<Arc<V2Notice>>, V2Error>>);
+
+/// A message to the transport.
+pub enum ToPeers {
+    /// Send raft messages.
+    Send(Vec<raftpb::Message>),
+    /// Send a snapshot with its database; answered with `Input::SnapshotSent`.
+    Snapshot(Box<raftpb::Message>, Arc<dyn View>),
+    /// Connect to a new peer at these URLs.
+    Add(NodeId, Vec<String>),
+    /// A peer has these URLs now.
+    Update(NodeId, Vec<String>),
+    /// Disconnect from a removed peer.
+    Remove(NodeId),
+    /// Replace all peers.
+    Replace(BTreeMap<NodeId, Vec<String>>),
+    /// Ask all members for their versions.
+    AskVersions,
+}
+
+impl From<Input> for Message {
+    fn from(input: Input) -> Self {
+        Self::Raft(ToRaft::Input(input))
+    }
+}
+
+impl From<ApplyJob> for Message {
+    fn from(job: ApplyJob) -> Self {
+        Self::Apply(ToApply::Job(job))
+    }
+}
+
+impl From<CaptureFor> for Message {
+    fn from(purpose: CaptureFor) -> Self {
+        Self::Flush(ToFlush::Capture(purpose))
+    }
+}

@@ -1,0 +1,169 @@
+//! Validated settings of a member.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use disk::Disk;
+use membership::ClusterVersion;
+use types::limits;
+
+pub use disk::Paths;
+
+/// Timing of raft and of requests.
+#[derive(Clone, Copy, Debug)]
+pub struct Timing {
+    /// One raft tick: `--heartbeat-interval`.
+    pub tick: Duration,
+    /// Number of raft ticks without a leader before an election starts.
+    pub election_ticks: usize,
+}
+
+impl Timing {
+    /// Returns how long a member waits without a leader before it starts an election, not counting
+    /// the random part.
+    #[must_use]
+    #[inline]
+    pub fn election_timeout(&self) -> Duration {
+        self.tick * u32::try_from(self.election_ticks).unwrap_or(u32::MAX)
+    }
+
+    /// Returns how long a request waits for its outcome: 5 s plus two election timeouts.
+    #[must_use]
+    #[inline]
+    pub fn request_timeout(&self) -> Duration {
+        Duration::from_secs(5) + 2 * self.election_timeout()
+    }
+}
+
+/// Limits how fast a compaction deletes rows.
+#[derive(Clone, Copy, Debug)]
+pub struct CompactionBudget {
+    /// `--compaction-batch-limit`: number of rows that are checked in one batch; above 0.
+    pub batch_rows: usize,
+    /// `--compaction-sleep-interval`: pause between two batches.
+    pub pause: Duration,
+}
+
+/// The defaults of etcd's flags.
+impl Default for CompactionBudget {
+    fn default() -> Self {
+        Self { batch_rows: 1000, pause: Duration::from_millis(10) }
+    }
+}
+
+/// What a member does by itself as time passes.
+#[derive(Clone, Copy, Debug)]
+pub struct Policies {
+    /// How much history automatic compactions keep; `None` turns them off.
+    pub retention: Option<duties::Retention>,
+    /// `--quota-alarm`: whether the member disarms its NOSPACE alarm when there is space again.
+    pub clears_quota_alarm: bool,
+    /// Whether the leader writes the remaining time of leases to the log.
+    pub checkpoints_leases: bool,
+    /// `--auth-token-ttl`: how long a simple token is valid after its last use.
+    pub token_ttl: Duration,
+}
+
+/// The default writes nothing to the log, as tools need it.
+impl Default for Policies {
+    fn default() -> Self {
+        let token_ttl = Duration::from_secs(300);
+        Self { retention: None, clears_quota_alarm: false, checkpoints_leases: false, token_ttl }
+    }
+}
+
+/// The settings that a member needs to run.
+#[derive(Clone)]
+pub struct Options {
+    /// The file system that holds the data directory.
+    pub disk: Arc<dyn Disk>,
+    /// Paths of the files in the data directory.
+    pub paths: Paths,
+    /// Timing of raft and of requests.
+    pub timing: Timing,
+    /// `--pre-vote`.
+    pub pre_vote: bool,
+    /// `--initial-election-tick-advance`.
+    pub tick_advance: bool,
+    /// `--snapshot-count`.
+    pub snapshot_count: u64,
+    /// `--snapshot-catchup-entries`.
+    pub catchup_entries: u64,
+    /// `--max-wals`: number of log segments to keep; 0 keeps all.
+    pub max_wals: u64,
+    /// `--max-snapshots`: number of snapshot files to keep; 0 keeps all.
+    pub max_snapshots: u64,
+    /// `--quota-backend-bytes`: size limit for the database in bytes; 0 or less disables it.
+    pub quota_bytes: i64,
+    /// `--v2-history-events` and `--v2-history-bytes`.
+    pub v2_history: v2store::HistoryLimits,
+    /// `--max-request-bytes`.
+    pub max_request_bytes: u64,
+    /// `--warning-apply-duration`.
+    pub warning_apply_duration: Duration,
+    /// How fast a compaction deletes rows.
+    pub compaction: CompactionBudget,
+    /// What the member does by itself as time passes.
+    pub policies: Policies,
+    /// `--max-learners`.
+    pub max_learners: usize,
+    /// `--unsafe-no-fsync`.
+    pub no_sync: bool,
+    /// `--strict-reconfig-check`.
+    pub strict_reconfig_check: bool,
+    /// `--force-new-cluster`.
+    pub force_new_cluster: bool,
+    /// Version reported to peers and clients, `major.minor.patch`.
+    pub server_version: String,
+    /// Seed for the random part of election timeouts and of request IDs.
+    pub seed: u64,
+    /// Target size of a log segment in bytes.
+    pub segment_bytes: u64,
+    /// Number of threads that restore the state at a start, while another thread checks the
+    /// database. With 1, all steps run one after the other on the calling thread, as the simulation
+    /// requires.
+    pub start_threads: usize,
+}
+
+impl Options {
+    /// Returns settings for a member that a tool runs for a moment, without other members and
+    /// without listeners.
+    #[must_use]
+    pub fn alone(disk: Arc<dyn Disk>, paths: Paths, server_version: ClusterVersion) -> Self {
+        Self {
+            disk,
+            paths,
+            timing: Timing { tick: Duration::from_millis(10), election_ticks: 10 },
+            pre_vote: true,
+            tick_advance: true,
+            snapshot_count: 10_000,
+            catchup_entries: 5_000,
+            max_wals: 0,
+            max_snapshots: 0,
+            quota_bytes: 0,
+            v2_history: v2store::HistoryLimits::UNLIMITED,
+            // A value of the v2 API may be as large as a form body, and is proposed in a single
+            // request.
+            max_request_bytes: limits::V2_FORM_MAX_BYTES as u64 + limits::REQUEST_SIZE_MAX_BYTES,
+            warning_apply_duration: Duration::from_secs(1),
+            compaction: CompactionBudget::default(),
+            policies: Policies::default(),
+            max_learners: membership::MAX_LEARNERS_DEFAULT,
+            no_sync: false,
+            strict_reconfig_check: true,
+            force_new_cluster: false,
+            server_version: server_version.to_string(),
+            seed: 0,
+            segment_bytes: wal::Options::default().segment_bytes,
+            start_threads: 1,
+        }
+    }
+
+    /// Returns the highest cluster version that this server supports.
+    #[must_use]
+    pub fn cluster_version_max(&self) -> ClusterVersion {
+        let mut numbers = self.server_version.split('.').map(|part| part.parse().unwrap_or(0));
+        let (major, minor) = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
+        ClusterVersion::new(major, minor)
+    }
+}

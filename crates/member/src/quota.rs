@@ -1,0 +1,72 @@
+//! The space that the database uses, and the alarm of this member.
+//!
+//! Source:     api-v3.md 9.3; docs/guides/space.md.
+
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+
+use apply::Machine;
+use backend::Sizes;
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest};
+use types::NodeId;
+
+/// The quota of one member.
+pub struct Quota {
+    local: NodeId,
+    limit_bytes: i64,
+    used_bytes: AtomicU64,
+    refused_bytes: AtomicI64,
+}
+
+impl Quota {
+    pub(crate) fn new(local: NodeId, limit_bytes: i64) -> Self {
+        Self { local, limit_bytes, used_bytes: 0.into(), refused_bytes: 0.into() }
+    }
+
+    /// Records the pages in use, without the v2 history, which has its own limits. Unlike in etcd,
+    /// free pages do not count, because many of them may come from the v2 history.
+    pub(crate) fn measure(&self, machine: &Machine, sizes: Sizes) {
+        let bytes = sizes.in_use_bytes.saturating_sub(machine.v2_events().held_bytes());
+        self.used_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Returns the size that counts towards the quota.
+    #[inline]
+    pub fn used_bytes(&self) -> u64 {
+        self.used_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether the database stays below `percent` of the quota if `cost` bytes are added.
+    #[inline]
+    pub fn is_below(&self, percent: i64, cost: i64) -> bool {
+        let quota = i128::from(self.limit_bytes);
+        let size = i128::from(self.used_bytes()) + i128::from(cost);
+        quota <= 0 || size * 100 < quota * i128::from(percent)
+    }
+
+    /// Returns the size of the write that raised this member's alarm, or 1 if it is unknown. It is
+    /// 0 if the quota has raised no alarm, though an operator may have raised one.
+    pub fn refused_bytes(&self) -> i64 {
+        self.refused_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Changes [`Quota::refused_bytes`], unless another write was refused since it was `from`.
+    pub fn replace_refused(&self, from: i64, to: i64) {
+        let _ = self.refused_bytes.compare_exchange(from, to, Ordering::Relaxed, Ordering::Relaxed);
+    }
+
+    /// Records that a write of `cost` bytes did not fit, and returns the request for the alarm.
+    pub fn alarm_for_write(&self, cost: i64) -> InternalRaftRequest {
+        let (size, quota) = (self.used_bytes(), self.limit_bytes);
+        tracing::warn!(size, quota, "alarm raised: database space exceeded");
+        self.refused_bytes.store(cost, Ordering::Relaxed);
+        self.alarm_request(AlarmAction::Activate)
+    }
+
+    /// Returns the request that raises or disarms this member's alarm.
+    pub fn alarm_request(&self, action: AlarmAction) -> InternalRaftRequest {
+        let (member_id, alarm) = (self.local.0, AlarmType::Nospace.into());
+        let alarm = Some(AlarmRequest { action: action.into(), member_id, alarm });
+        InternalRaftRequest { alarm, ..InternalRaftRequest::default() }
+    }
+}

@@ -1,0 +1,137 @@
+//! What the step `Raft` publishes for requests and for the other steps.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use consensus::Status;
+use tokio::sync::watch;
+use types::{LogIndex, NodeId, Term};
+
+use crate::clock::Clock;
+use crate::leadership::Leadership;
+use crate::sole_member::SoleMember;
+use crate::stall_detector::StallDetector;
+
+/// The term and its leader, as this member knows them.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RaftView {
+    /// The current term.
+    pub term: Term,
+    /// The leader; 0 when unknown.
+    pub leader: NodeId,
+    /// Whether this member leads.
+    pub is_leader: bool,
+}
+
+impl RaftView {
+    /// Returns the term if this member leads it.
+    pub(crate) fn led_term(&self) -> Option<Term> {
+        self.is_leader.then_some(self.term)
+    }
+}
+
+/// The state of raft after its last run.
+pub struct RaftState {
+    view: watch::Sender<RaftView>,
+    commit: AtomicU64,
+    log_bytes: AtomicU64,
+    log_is_slow: AtomicBool,
+    details: Mutex<Details>,
+    pub(crate) sole_member: SoleMember,
+    pub(crate) stall_detector: StallDetector,
+}
+
+struct Details {
+    status: Option<Status>,
+    leader_elected: Option<Instant>,
+    leadership: Leadership,
+}
+
+impl RaftState {
+    pub(crate) fn new(clock: &dyn Clock) -> Self {
+        let leadership = Leadership::of(NodeId(0), clock);
+        Self {
+            view: watch::Sender::default(),
+            commit: AtomicU64::default(),
+            log_bytes: AtomicU64::default(),
+            log_is_slow: AtomicBool::default(),
+            details: Mutex::new(Details { status: None, leader_elected: None, leadership }),
+            sole_member: SoleMember::default(),
+            stall_detector: StallDetector::new(clock.now()),
+        }
+    }
+
+    /// Returns the term and its leader.
+    #[inline]
+    pub fn view(&self) -> RaftView {
+        *self.view.borrow()
+    }
+
+    /// Returns a channel that reports changes of the term, the leader and the role.
+    pub fn subscribe(&self) -> watch::Receiver<RaftView> {
+        self.view.subscribe()
+    }
+
+    /// Returns the commit index.
+    #[inline]
+    pub fn committed(&self) -> LogIndex {
+        LogIndex(self.commit.load(Ordering::Acquire))
+    }
+
+    /// Returns raft's status; `None` before its first run.
+    pub fn status(&self) -> Option<Status> {
+        self.details().status.clone()
+    }
+
+    /// Returns when this member learned of the last election.
+    pub fn leader_elected(&self) -> Option<Instant> {
+        self.details().leader_elected
+    }
+
+    /// Returns the last known leader, and since when no other member has led.
+    pub fn leadership(&self) -> Leadership {
+        self.details().leadership
+    }
+
+    /// Returns the size of the log in memory.
+    pub(crate) fn log_bytes(&self) -> u64 {
+        self.log_bytes.load(Ordering::Acquire)
+    }
+
+    /// Whether a log write has taken longer than an election timeout so far. During such a write
+    /// this member applies nothing, and lease renewals through other members do not reach it.
+    pub(crate) fn log_is_slow(&self) -> bool {
+        self.log_is_slow.load(Ordering::Relaxed)
+    }
+
+    /// Publishes a new view, and returns the one before.
+    pub(crate) fn replace_view(&self, view: RaftView) -> RaftView {
+        self.view.send_replace(view)
+    }
+
+    pub(crate) fn set_committed(&self, LogIndex(index): LogIndex) {
+        self.commit.store(index, Ordering::Release);
+    }
+
+    pub(crate) fn set_log_is_slow(&self, is_slow: bool) {
+        self.log_is_slow.store(is_slow, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_status(&self, status: Status, log_bytes: u64) {
+        self.log_bytes.store(log_bytes, Ordering::Release);
+        self.details().status = Some(status);
+    }
+
+    pub(crate) fn leader_found(&self, leader: NodeId, clock: &dyn Clock) {
+        let mut details = self.details();
+        details.leader_elected = Some(clock.now());
+        if details.leadership.leader != leader {
+            details.leadership = Leadership::of(leader, clock);
+        }
+    }
+
+    fn details(&self) -> MutexGuard<'_, Details> {
+        self.details.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,132 @@
+//! Reads in progress whose revision a compaction must not delete yet.
+//!
+//! Owns:       the revisions of the reads in progress.
+//! Never:      holds data of a read; decides which revisions a compaction keeps (`mvcc` does that).
+//! Invariants: after a readable revision was registered under the read lock, all of it stays
+//!             available until the guard is dropped or the time limit ends. After that, the store
+//!             refuses the next step of the read, so an answer is never incomplete.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use types::{EtcdError, limits};
+
+use crate::clock::Clock;
+
+/// How long a read can delay the deletion of the revision that it reads.
+const PROTECTED_MAX: Duration = Duration::from_secs(limits::READ_PROTECTED_MAX_SECONDS);
+
+/// The registered reads of a member.
+pub struct Readers {
+    clock: Arc<dyn Clock>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    next: u64,
+    /// The registered reads. The key is the revision and a number that distinguishes reads of the
+    /// same revision. The value is the time at which the read started.
+    registered: BTreeMap<(i64, u64), Instant>,
+}
+
+/// Guard that keeps a revision readable until it is dropped.
+#[must_use]
+pub struct OpenRevision {
+    readers: Arc<Readers>,
+    key: (i64, u64),
+}
+
+impl Drop for OpenRevision {
+    fn drop(&mut self) {
+        self.readers.lock().registered.remove(&self.key);
+    }
+}
+
+impl Readers {
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { clock, state: Mutex::default() }
+    }
+
+    /// Registers a read of this revision. The caller must still hold the read lock on the
+    /// replicated state under which it found the revision readable.
+    ///
+    /// # Errors
+    /// `RequestTooManyRequests` when too many reads are registered.
+    pub fn open(self: &Arc<Self>, revision: i64) -> Result<OpenRevision, EtcdError> {
+        let mut state = self.lock();
+        if state.registered.len() >= limits::READS_PROTECTED_MAX {
+            return Err(EtcdError::RequestTooManyRequests);
+        }
+        state.next += 1;
+        let key = (revision, state.next);
+        state.registered.insert(key, self.clock.now());
+        drop(state);
+        Ok(OpenRevision { readers: Arc::clone(self), key })
+    }
+
+    /// Returns the number of registered reads.
+    pub fn count(&self) -> usize {
+        self.lock().registered.len()
+    }
+
+    /// Whether a compaction at `at` must wait, because a read within its time limit needs an older
+    /// revision.
+    pub(crate) fn hold_back(&self, at: i64, now: Instant) -> bool {
+        let latest = self.lock().registered.range(..(at, 0)).map(|(_, began)| *began).max();
+        let Some(began) = latest else { return false };
+        let is_in_time = now < began + PROTECTED_MAX;
+        if !is_in_time {
+            tracing::warn!(
+                revision = at,
+                "compaction continues although a read still needs a revision; the read has taken \
+                too long"
+            );
+        }
+        is_in_time
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::SystemClock;
+
+    fn readers() -> Arc<Readers> {
+        Arc::new(Readers::new(Arc::new(SystemClock)))
+    }
+
+    #[test]
+    fn only_reads_of_older_revisions_keep_a_compaction_waiting() {
+        let (readers, now) = (readers(), Instant::now());
+        let at_seven = readers.open(7).unwrap();
+        assert!(!readers.hold_back(7, now) && readers.hold_back(8, now));
+        let at_five = readers.open(5).unwrap();
+        drop(at_seven);
+        assert!(!readers.hold_back(5, now) && readers.hold_back(6, now));
+        drop(at_five);
+        assert!(!readers.hold_back(8, now));
+    }
+
+    #[test]
+    fn a_stuck_read_delays_a_compaction_only_for_a_while() {
+        let readers = readers();
+        let _stuck = readers.open(5).unwrap();
+        assert!(!readers.hold_back(6, Instant::now() + PROTECTED_MAX));
+    }
+
+    #[test]
+    fn reads_are_counted() {
+        let readers = readers();
+        let open: Vec<_> =
+            (0..limits::READS_PROTECTED_MAX).map(|_| readers.open(1).unwrap()).collect();
+        assert_eq!(readers.open(1).err(), Some(EtcdError::RequestTooManyRequests));
+        drop(open);
+        assert!(readers.open(1).is_ok());
+    }
+}

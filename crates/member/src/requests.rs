@@ -1,0 +1,124 @@
+//! The ways of requests into a member. The callers add time limits, retries and forwarding.
+
+use bytes::Bytes;
+use proto::etcdserverpb::{InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest};
+use tokio::sync::oneshot;
+use types::{EtcdError, LeaseId, NodeId, RequestId, V2Error};
+use v2store::Watch;
+
+use crate::host::Host;
+use crate::leasing::Attempt;
+use crate::message::Message;
+use crate::raft_state::RaftView;
+use crate::shared::Shared;
+use crate::v2_watch::{Slot, V2Registered, V2Registration, V2Watch};
+use crate::waiters::{BatcherId, Outcome};
+
+/// A write of a client.
+pub struct Proposal {
+    /// The ID that is encoded in `data`.
+    pub id: RequestId,
+    /// The leader at the time when the proposal was made.
+    pub leader: NodeId,
+    /// The content of the log entry.
+    pub data: Bytes,
+    /// Receives the outcome. `NoLeader` means that the proposal may be repeated.
+    pub sender: oneshot::Sender<Outcome>,
+}
+
+/// Registers the waiters of proposals. Returns the proposals that must be passed to raft.
+pub fn register(
+    shared: &Shared,
+    batcher: BatcherId,
+    proposals: impl Iterator<Item = Proposal>,
+) -> Vec<(RequestId, Bytes)> {
+    let RaftView { leader, term, .. } = shared.raft.view();
+    let wanted = proposals.filter(|proposal| !proposal.sender.is_closed());
+    let mut accepted = Vec::with_capacity(wanted.size_hint().1.unwrap_or(0));
+    let mut waiting = Vec::with_capacity(accepted.capacity());
+    for Proposal { id, leader: chosen, data, sender } in wanted {
+        if chosen == leader {
+            accepted.push((id, data));
+            waiting.push((id, sender));
+        } else {
+            let _ = sender.send(Outcome::not_taken());
+        }
+    }
+    shared.waiters.propose(batcher, leader, term, waiting);
+    // The leader may have changed after it was compared above. In that case `waiters` learned of
+    // the change before these proposals were registered, and will not reject them.
+    if shared.raft.view().leader != leader {
+        let ids: Vec<RequestId> = accepted.drain(..).map(|(id, _)| id).collect();
+        shared.waiters.reject(&ids, EtcdError::NoLeader);
+    }
+    accepted
+}
+
+/// Tries to renew a lease as the leader. `linearize` tells whether a linearizable read succeeds,
+/// and `propose` writes an entry; both are seldom needed.
+///
+/// # Errors
+/// Those of `propose`.
+pub async fn renew_lease<F: Future<Output = Result<(), EtcdError>>>(
+    shared: &Shared,
+    id: LeaseId,
+    linearize: impl Future<Output = bool>,
+    propose: impl FnOnce(InternalRaftRequest) -> F,
+) -> Result<Attempt, EtcdError> {
+    // If raft was delayed, by a slow disk or because the process was suspended, the other members
+    // may have elected a new leader.
+    let (detector, tick) = (&shared.raft.stall_detector, shared.options.timing.tick);
+    if let Some(stalls) = detector.unconfirmed_stalls(shared.clock.now(), tick) {
+        if !(linearize.await && shared.raft.view().is_leader) {
+            return Ok(Attempt::NotLeading);
+        }
+        detector.confirm(stalls);
+    }
+    let attempt = shared.leasing.renew(id);
+    if let Attempt::Renewed(_) = attempt {
+        // The next leader would use the checkpoint in place of the full time to live.
+        if has_checkpoint(shared, id) {
+            propose(lease_checkpoints(&[(id, 0)])).await?;
+        }
+        shared.counters.leases_renewed.add(1);
+    }
+    Ok(attempt)
+}
+
+fn has_checkpoint(shared: &Shared, id: LeaseId) -> bool {
+    shared.state.read().machine.leases().get(id).is_some_and(|it| it.remaining_ttl_seconds > 0)
+}
+
+/// Returns the request that records the remaining seconds of leases; 0 clears a checkpoint.
+pub(crate) fn lease_checkpoints(leases: &[(LeaseId, i64)]) -> InternalRaftRequest {
+    let checkpoint = |&(LeaseId(id), remaining_ttl)| LeaseCheckpoint { id, remaining_ttl };
+    let checkpoints = leases.iter().map(checkpoint).collect();
+    let lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints });
+    InternalRaftRequest { lease_checkpoint, ..InternalRaftRequest::default() }
+}
+
+/// Registers a watcher of the v2 tree. `post` must pass the registration to the step `Apply`.
+///
+/// # Errors
+/// `Stopped` when the member stops. The inner error has code 401: the events that the watcher asks
+/// for have been deleted from the history.
+pub async fn watch_v2(
+    shared: &Shared,
+    host: &dyn Host,
+    (watch, slot): (Watch, Slot),
+    post: impl FnOnce(V2Registration),
+) -> Result<Result<V2Watch, V2Error>, EtcdError> {
+    let (reply, registered) = oneshot::channel();
+    post(V2Registration { watch, slot, waker: shared.watch.current_waker(), reply });
+    let V2Registered { watch, search } = match registered.await.map_err(|_| EtcdError::Stopped)? {
+        Ok(registered) => registered,
+        Err(refusal) => return Ok(Err(refusal)),
+    };
+    let Some(search) = search else { return Ok(Ok(watch)) };
+    let (reply, found) = oneshot::channel();
+    host.send(Message::V2Search((search, reply)));
+    Ok(found.await.map_err(|_| EtcdError::Stopped)?.map(|found| match found {
+        Some(notice) => watch.answered(notice),
+        None => watch,
+    }))
+}

@@ -1,0 +1,125 @@
+//! What the steps publish for requests. Each part guards its own fields.
+
+use std::sync::Arc;
+
+use planted::Bug;
+use tokio::sync::watch;
+use types::{NodeId, RequestId};
+
+use crate::clock::{Clock, Stopwatch};
+use crate::counters::Counters;
+use crate::leasing::Leasing;
+use crate::logins::Logins;
+use crate::options::Options;
+use crate::quota::Quota;
+use crate::raft_state::RaftState;
+use crate::readers::Readers;
+use crate::request_id::RequestIds;
+use crate::state::State;
+use crate::tuning::Tuning;
+use crate::waiters::Waiters;
+use crate::watch::{WatchFigures, WatchHub};
+
+/// The parts of a member that requests use from any thread.
+pub struct Shared {
+    /// ID of this member.
+    pub local: NodeId,
+    /// The settings from flags.
+    pub options: Options,
+    pub(crate) tuning: Tuning,
+    pub(crate) clock: Arc<dyn Clock>,
+    /// The replicated state and the database.
+    pub state: State,
+    /// The role of this member and the commit index.
+    pub raft: RaftState,
+    /// The requests that wait for an outcome.
+    pub waiters: Waiters,
+    /// The reads that a compaction waits for.
+    pub readers: Arc<Readers>,
+    /// The deadlines of leases.
+    pub leasing: Leasing,
+    /// The simple tokens.
+    pub logins: Logins,
+    /// The space that the database uses.
+    pub quota: Quota,
+    /// The values for metrics.
+    pub counters: Arc<Counters>,
+    pub(crate) watch: WatchHub,
+    ids: RequestIds,
+    closing: watch::Sender<bool>,
+}
+
+impl Shared {
+    pub(crate) fn new(
+        local: NodeId,
+        state: State,
+        options: Options,
+        tuning: Tuning,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        let raft = RaftState::new(clock.as_ref());
+        let stopwatch = || Stopwatch::start(Arc::clone(&clock));
+        let published = state.read();
+        let machine = &published.machine;
+        let logins = Logins::new(machine.auth(), options.policies.token_ttl, stopwatch());
+        let watch = WatchHub::new(machine.store().current_revision(), tuning);
+        let quota = Quota::new(local, options.quota_bytes);
+        quota.measure(machine, state.sizes());
+        drop(published);
+        Self {
+            waiters: Waiters::new(local),
+            readers: Arc::new(Readers::new(Arc::clone(&clock))),
+            leasing: Leasing::new(raft.subscribe(), stopwatch()),
+            counters: Arc::default(),
+            ids: RequestIds::new(local, clock.since_epoch()),
+            closing: watch::Sender::new(false),
+            local,
+            options,
+            tuning,
+            clock,
+            state,
+            raft,
+            logins,
+            quota,
+            watch,
+        }
+    }
+
+    /// Returns a new ID for a proposal.
+    #[inline]
+    pub fn next_id(&self) -> RequestId {
+        self.ids.next()
+    }
+
+    /// Whether the state is known to have everything that was ever acknowledged, so that a
+    /// linearizable read need not ask raft.
+    #[inline]
+    pub fn is_up_to_date(&self) -> bool {
+        self.raft.sole_member.is_up_to_date(self.state.applied())
+            || (Bug::LeaderReadsLocally.is_on() && self.raft.view().is_leader)
+    }
+
+    /// Returns numbers about watch streams and their watchers.
+    pub fn watch_figures(&self) -> WatchFigures {
+        self.watch.figures()
+    }
+
+    /// Checks the tables of watchers and of lease deadlines, in a time linear in their size.
+    ///
+    /// # Panics
+    /// If one of them contradicts itself.
+    pub fn check_invariants(&self) {
+        self.watch.lock_table().watchers.check_invariants();
+        self.leasing.check_invariants();
+    }
+
+    /// Ends all streams to clients.
+    pub fn close_streams(&self) {
+        self.closing.send_replace(true);
+    }
+
+    /// Returns a channel whose value turns true when streams to clients must end.
+    pub fn closing(&self) -> watch::Receiver<bool> {
+        self.closing.subscribe()
+    }
+}

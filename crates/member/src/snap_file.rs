@@ -1,0 +1,26 @@
+//! Writes `.snap` files, for checkpoints and for received snapshots.
+
+use proto::raftpb::Snapshot;
+use wal::snap::SnapStore;
+use wal::{WalError, WalSnapshot};
+
+use crate::shared::Shared;
+
+/// Durably writes the file of a snapshot. Returns the log record that will make the file valid.
+pub(crate) fn save(
+    shared: &Shared,
+    snaps: &SnapStore,
+    snapshot: &Snapshot,
+) -> Result<WalSnapshot, WalError> {
+    let (counters, metadata) = (&shared.counters, &snapshot.metadata);
+    let began = shared.clock.now();
+    let encoded = wal::snap::encode_file(snapshot);
+    let encoded_at = shared.clock.now();
+    snaps.save_encoded(metadata, &encoded)?;
+    let ended = shared.clock.now();
+    counters.snap_encodings.observe(encoded_at - began);
+    counters.snap_syncs.observe(ended - encoded_at);
+    counters.snap_saves.observe(ended - began);
+    let conf_state = Some(metadata.conf_state.clone());
+    Ok(WalSnapshot { index: metadata.index, term: metadata.term, conf_state })
+}

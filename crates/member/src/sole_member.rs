@@ -1,0 +1,95 @@
+//! Whether this member is the only one of its cluster and has applied everything that was ever
+//! acknowledged.
+//!
+//! Owns:       the term that this member leads as the only member; the latest term whose first
+//!             entry was applied.
+//! Invariants: the raft thread records a second member before any message can tell that member that
+//!             it belongs to the cluster.
+//! Source:     docs/decisions/0023.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use types::{LogIndex, Term};
+
+/// What is known about this member being the only one. The raft and apply threads write it, and any
+/// thread may read it.
+#[derive(Debug, Default)]
+pub(crate) struct SoleMember {
+    /// The term that this member leads as the only member of its cluster; 0 if it does not.
+    sole_term: AtomicU64,
+    /// Raft's commit index when this member became the only one of its cluster. Other members may
+    /// have applied and acknowledged entries up to this index.
+    committed: AtomicU64,
+    /// The latest term whose first entry this member has applied.
+    begun_term: AtomicU64,
+}
+
+impl SoleMember {
+    /// Records the term that this member leads as the only member of its cluster (`None` if it does
+    /// not), and raft's commit index. Called by the raft thread.
+    pub(crate) fn set_sole_term(&self, term: Option<Term>, committed: LogIndex) {
+        let term = term.map_or(0, |term| term.0);
+        if self.sole_term.load(Ordering::SeqCst) != term {
+            self.committed.store(committed.0, Ordering::SeqCst);
+            self.sole_term.store(term, Ordering::SeqCst);
+        }
+    }
+
+    /// Called by the apply thread when it has applied the first entry of this term. By then it has
+    /// applied everything from earlier terms.
+    pub(crate) fn term_begun(&self, term: Term) {
+        self.begun_term.store(term.0, Ordering::SeqCst);
+    }
+
+    /// Whether the entries up to `applied` include everything that was ever acknowledged to a
+    /// client. That is so if this member is the only one and has applied everything that was
+    /// committed before it became the only one: no other member can acknowledge anything now, and
+    /// this member acknowledges only what it has applied.
+    #[inline]
+    pub(crate) fn is_up_to_date(&self, applied: LogIndex) -> bool {
+        let term = self.sole_term.load(Ordering::SeqCst);
+        term != 0
+            && self.begun_term.load(Ordering::SeqCst) == term
+            && self.committed.load(Ordering::SeqCst) <= applied.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_sole_voter_that_has_applied_the_start_of_its_term_is_up_to_date() {
+        let sole_member = SoleMember::default();
+        for (sole_term, begun_term, expected) in [
+            (None, 0, false),
+            (Some(0), 0, false),
+            (None, 2, false),
+            // The member has just become leader. Entries that it acknowledged before a crash may
+            // not be applied yet.
+            (Some(3), 2, false),
+            (Some(3), 3, true),
+            // There is a second voter, which may have acknowledged further entries.
+            (None, 3, false),
+            (Some(4), 3, false),
+        ] {
+            sole_member.set_sole_term(sole_term.map(Term), LogIndex(7));
+            sole_member.term_begun(Term(begun_term));
+            assert_eq!(
+                sole_member.is_up_to_date(LogIndex(7)),
+                expected,
+                "{sole_term:?} {begun_term}"
+            );
+        }
+    }
+
+    #[test]
+    fn entries_acknowledged_by_others_must_be_applied_first() {
+        let sole_member = SoleMember::default();
+        sole_member.term_begun(Term(3));
+        sole_member.set_sole_term(Some(Term(3)), LogIndex(100));
+        assert!(!sole_member.is_up_to_date(LogIndex(99)));
+        sole_member.set_sole_term(Some(Term(3)), LogIndex(200));
+        assert!(sole_member.is_up_to_date(LogIndex(100)), "it has been the only member since then");
+    }
+}

@@ -1,0 +1,102 @@
+//! Detects whether the raft thread was delayed. If it was not, this member can trust its own view
+//! of its role.
+//!
+//! Owns:       the time of the raft thread's last tick, and how often the thread was delayed.
+//! Never:      sends requests to other members; `requests::renew_lease` asks them when the raft
+//!             thread was delayed.
+//! Invariants: after a delay, this member does not trust its role until other members have
+//!             confirmed it.
+//! Source:     etcd's `ensureLeadership` (its issue 15247).
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+/// If the raft thread does not run for more than this many ticks, it counts as delayed. By then the
+/// other members may be about to elect a new leader.
+const MISSED_TICKS_MAX: u32 = 3;
+
+/// Records the regular ticks of the raft thread.
+#[derive(Debug)]
+pub(crate) struct StallDetector {
+    origin: Instant,
+    last_ms: AtomicU64,
+    /// How often the raft thread was delayed.
+    stalls: AtomicU64,
+    /// The value of `stalls` when other members last confirmed the role of this member.
+    confirmed: AtomicU64,
+}
+
+impl StallDetector {
+    pub(crate) fn new(origin: Instant) -> Self {
+        let zero = || AtomicU64::new(0);
+        Self { origin, last_ms: zero(), stalls: zero(), confirmed: zero() }
+    }
+
+    /// Called by the raft thread at every tick. Returns whether the thread was delayed before this
+    /// tick.
+    pub(crate) fn record_tick(&self, now: Instant, tick: Duration) -> bool {
+        let now_ms = self.millis(now);
+        let is_late = is_late(self.last_ms.load(Ordering::Acquire), now_ms, tick);
+        // Count the delay before storing the time of this tick. Otherwise another thread could
+        // trust the role in between.
+        if is_late {
+            self.stalls.fetch_add(1, Ordering::AcqRel);
+        }
+        self.last_ms.store(now_ms, Ordering::Release);
+        is_late
+    }
+
+    /// Returns `None` when this member can trust its role. Otherwise other members must confirm the
+    /// role first. After that, pass the returned value to [`StallDetector::confirm`].
+    pub(crate) fn unconfirmed_stalls(&self, now: Instant, tick: Duration) -> Option<u64> {
+        let stalls = self.stalls.load(Ordering::Acquire);
+        let is_silent = is_late(self.last_ms.load(Ordering::Acquire), self.millis(now), tick);
+        let is_confirmed = self.confirmed.load(Ordering::Acquire) >= stalls;
+        (is_silent || !is_confirmed).then_some(stalls)
+    }
+
+    /// Records that other members have confirmed the role of this member. `unconfirmed_stalls` is
+    /// the value that was returned before they were asked.
+    pub(crate) fn confirm(&self, unconfirmed_stalls: u64) {
+        self.confirmed.fetch_max(unconfirmed_stalls, Ordering::AcqRel);
+    }
+
+    fn millis(&self, now: Instant) -> u64 {
+        let since = now.saturating_duration_since(self.origin);
+        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    }
+}
+
+fn is_late(before_ms: u64, now_ms: u64, tick: Duration) -> bool {
+    let allowed = u64::try_from((tick * MISSED_TICKS_MAX).as_millis()).unwrap_or(u64::MAX);
+    now_ms.saturating_sub(before_ms) > allowed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TICK: Duration = Duration::from_millis(100);
+
+    #[test]
+    fn after_a_stall_the_role_must_be_confirmed() {
+        let stall_detector = StallDetector::new(Instant::now());
+        let at = |ms: u64| stall_detector.origin + Duration::from_millis(ms);
+        assert!(!stall_detector.record_tick(at(100), TICK));
+        assert_eq!(stall_detector.unconfirmed_stalls(at(400), TICK), None);
+        assert_eq!(stall_detector.unconfirmed_stalls(at(401), TICK), Some(0), "silent now");
+        assert!(stall_detector.record_tick(at(900), TICK));
+        assert_eq!(
+            stall_detector.unconfirmed_stalls(at(900), TICK),
+            Some(1),
+            "the thread runs again, but the role may \
+            have changed meanwhile"
+        );
+        stall_detector.confirm(0);
+        assert_eq!(stall_detector.unconfirmed_stalls(at(1_000), TICK), Some(1));
+        stall_detector.confirm(1);
+        assert_eq!(stall_detector.unconfirmed_stalls(at(1_000), TICK), None);
+        assert!(stall_detector.record_tick(at(1_500), TICK));
+        assert_eq!(stall_detector.unconfirmed_stalls(at(1_500), TICK), Some(2));
+    }
+}

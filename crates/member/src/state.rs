@@ -1,0 +1,145 @@
+//! The replicated state and the newest view of the database. Only the steps `Apply` and `Flush`
+//! change them.
+//!
+//! Invariants: each row is in the overlay or in the view. A reader takes the view while or after it
+//!             looks at the overlay, and a commit publishes its view before the overlay drops rows.
+
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use apply::Machine;
+use backend::{Engine, Overlay, Sizes, View};
+use bytes::Bytes;
+use mvcc::{History, HistoryFault};
+use types::{Bucket, LogIndex, NodeId, Op, RevKey};
+
+use crate::history::{OverlayHistory, fault};
+
+/// What the lock on the replicated state guards.
+pub struct Published {
+    /// The replicated state.
+    pub machine: Machine,
+    /// Its changes that are not committed to the database file yet.
+    pub overlay: Overlay,
+}
+
+impl Published {
+    pub(crate) fn new(machine: Machine, ops: Vec<Op>) -> Self {
+        let mut overlay = Overlay::new();
+        overlay.extend(ops);
+        Self { machine, overlay }
+    }
+}
+
+/// The replicated state, with copies of the values that requests need without a lock.
+pub struct State {
+    published: RwLock<Published>,
+    view: RwLock<Arc<dyn View>>,
+    total_bytes: AtomicU64,
+    in_use_bytes: AtomicU64,
+    applied: AtomicU64,
+    is_learner: AtomicBool,
+    is_v2_auth_on: AtomicBool,
+}
+
+impl State {
+    pub(crate) fn new(local: NodeId, machine: Machine, ops: Vec<Op>, engine: &dyn Engine) -> Self {
+        let state = Self {
+            published: RwLock::new(Published::new(machine, ops)),
+            view: RwLock::new(engine.view()),
+            total_bytes: engine.sizes().total_bytes.into(),
+            in_use_bytes: engine.sizes().in_use_bytes.into(),
+            applied: AtomicU64::default(),
+            is_learner: AtomicBool::default(),
+            is_v2_auth_on: AtomicBool::default(),
+        };
+        state.copy_flags(local, &state.read().machine);
+        state
+    }
+
+    /// Locks the replicated state for reading. Nothing is applied meanwhile, so be brief.
+    #[inline]
+    pub fn read(&self) -> RwLockReadGuard<'_, Published> {
+        self.published.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the view of the database after the newest commit.
+    pub fn view(&self) -> Arc<dyn View> {
+        Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns the size of the database file after the newest commit.
+    pub fn sizes(&self) -> Sizes {
+        Sizes {
+            total_bytes: self.total_bytes.load(Ordering::Relaxed),
+            in_use_bytes: self.in_use_bytes.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Returns the index of the last entry that this process has applied.
+    #[inline]
+    pub fn applied(&self) -> LogIndex {
+        LogIndex(self.applied.load(Ordering::Acquire))
+    }
+
+    /// Whether this member is a learner.
+    #[inline]
+    pub fn is_learner(&self) -> bool {
+        self.is_learner.load(Ordering::Relaxed)
+    }
+
+    /// Whether v2 auth is enabled.
+    #[inline]
+    pub fn is_v2_auth_on(&self) -> bool {
+        self.is_v2_auth_on.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn write(&self) -> RwLockWriteGuard<'_, Published> {
+        self.published.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_view(&self, view: Arc<dyn View>, sizes: Sizes) {
+        *self.view.write().unwrap_or_else(PoisonError::into_inner) = view;
+        self.total_bytes.store(sizes.total_bytes, Ordering::Relaxed);
+        self.in_use_bytes.store(sizes.in_use_bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_applied(&self, LogIndex(index): LogIndex) {
+        self.applied.store(index, Ordering::Release);
+    }
+
+    /// Updates the copies after the members or the v2 auth setting may have changed.
+    pub(crate) fn copy_flags(&self, local: NodeId, machine: &Machine) {
+        let member = machine.membership().members.get(&local);
+        self.is_learner.store(member.is_some_and(|member| member.is_learner), Ordering::Relaxed);
+        // The function `get` of the v2 tree would count as a read by a client.
+        let setting = machine.v2().files(v2auth::paths::ENABLED);
+        let is_on = setting.iter().any(|(_, value)| v2auth::paths::is_enabled(value));
+        self.is_v2_auth_on.store(is_on, Ordering::Relaxed);
+    }
+}
+
+/// Reads values by revision for callers that hold no lock on the replicated state.
+impl History for State {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+        let key = revision.to_live();
+        let change = self.read().overlay.get(Bucket::Key, &key).cloned();
+        match change {
+            Some(change) => Ok(change),
+            None => self.view().get(Bucket::Key, &key).map_err(|error| fault(&error)),
+        }
+    }
+
+    fn scan(
+        &self,
+        from: RevKey,
+        visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+    ) -> Result<(), HistoryFault> {
+        let (overlay, view) = {
+            let published = self.read();
+            (published.overlay.clone(), self.view())
+        };
+        OverlayHistory { overlay: &overlay, view: &view }.scan(from, visit)
+    }
+}

@@ -1,0 +1,151 @@
+//! The steps of a member. Each owns its state, receives [messages](crate::message), and does a
+//! bounded piece of work when its driver runs it. A step may wait for the disk, but never for
+//! another step.
+
+mod apply;
+mod catch_up;
+mod checkpoint;
+mod compact;
+mod duties;
+mod flush;
+mod log;
+mod publish;
+mod raft;
+mod v2_search;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use types::with_causes;
+
+pub use self::apply::Apply;
+pub use self::catch_up::CatchUp;
+pub use self::checkpoint::Checkpoint;
+pub use self::compact::Compact;
+pub use self::duties::Duties;
+pub use self::flush::Flush;
+pub use self::log::Log;
+pub use self::publish::Publish;
+pub use self::raft::Raft;
+pub use self::v2_search::V2Search;
+use crate::boot::Booted;
+use crate::clock::Clock;
+use crate::host::Host;
+use crate::message::ToCompact;
+use crate::options::Options;
+use crate::shared::Shared;
+use crate::state::State;
+use crate::tuning::Tuning;
+
+/// One activity of a member. The driver runs it once at the start, after it has received messages,
+/// and as [`Next`] asks. Running it more often does no harm.
+pub trait Step {
+    /// What the step receives.
+    type Message;
+
+    /// Accepts a message.
+    fn receive(&mut self, message: Self::Message);
+
+    /// Does the next piece of work.
+    ///
+    /// # Errors
+    /// The member must stop, and the step must not run again.
+    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault>;
+
+    /// Does the last work before the member stops.
+    ///
+    /// # Errors
+    /// As [`Step::run`].
+    fn finish(&mut self, _: &dyn Host) -> Result<(), Fault> {
+        Ok(())
+    }
+}
+
+/// When a step wants to run again if no message arrives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// At once.
+    Again,
+    /// As soon as others have had a chance to take the lock that the step has just released.
+    Yield,
+    /// At this time of the member's clock.
+    At(Instant),
+    /// Not at all.
+    Idle,
+}
+
+/// Why a member cannot continue: the failed operation, and the error with its causes.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Fault(pub String);
+
+impl Fault {
+    fn during<E: std::error::Error>(operation: &'static str) -> impl Fn(E) -> Self {
+        move |error| Self(format!("{operation}: {}", with_causes(&error)))
+    }
+}
+
+/// All steps of one member.
+#[expect(missing_docs, reason = "each field is described at its type")]
+pub struct Steps {
+    pub shared: Arc<Shared>,
+    pub raft: Raft,
+    pub log: Log,
+    pub apply: Apply,
+    pub flush: Flush,
+    pub checkpoint: Checkpoint,
+    pub compact: Compact,
+    pub duties: Duties,
+    pub publish: Publish,
+    pub catch_up: CatchUp,
+    pub v2_search: V2Search,
+}
+
+/// The settings with which a member runs.
+pub struct Setup {
+    /// The settings from flags.
+    pub options: Options,
+    /// The settings without flags.
+    pub tuning: Tuning,
+    /// What the member does for the v2 API while it leads.
+    pub duties: ::duties::Settings,
+    /// The clocks of the machine.
+    pub clock: Arc<dyn Clock>,
+}
+
+impl Steps {
+    /// Divides the opened files and the restored state among the steps. `connect` creates the host,
+    /// and a value for the caller.
+    pub fn new<T>(
+        booted: Booted,
+        Setup { options, tuning, duties, clock }: Setup,
+        connect: impl FnOnce(&Arc<Shared>) -> (Arc<dyn Host>, T),
+    ) -> (Self, T) {
+        let Booted { metadata, wal, snaps, engine, machine, restored, driver, .. } = booted;
+        for note in &restored.notes {
+            tracing::info!(note, "restored");
+        }
+        let state = State::new(metadata.node_id, machine, restored.ops, engine.as_ref());
+        let shared = Arc::new(Shared::new(metadata.node_id, state, options, tuning, clock));
+        let (host, connected) = connect(&shared);
+        let mut compact = Compact::new(&shared);
+        if let Some(revision) = restored.resume_compaction {
+            compact.receive(ToCompact::Schedule(revision));
+        }
+        let Booted { settings, adopted, snapshot_index, .. } = booted;
+        let steps = Self {
+            raft: Raft::new(&shared, driver),
+            log: Log::new(&shared, wal, snaps.clone()),
+            apply: Apply::new(&shared, &host, settings, adopted, snapshot_index),
+            flush: Flush::new(&shared, engine, snaps.clone()),
+            checkpoint: Checkpoint::new(&shared, snaps, snapshot_index),
+            compact,
+            duties: Duties::new(&shared, host, duties),
+            publish: Publish::new(&shared),
+            catch_up: CatchUp::new(&shared),
+            v2_search: V2Search::new(&shared),
+            shared,
+        };
+        (steps, connected)
+    }
+}

@@ -1,0 +1,286 @@
+//! The only step that changes the replicated state.
+//!
+//! Invariants: jobs are done in order. While one waits for another step, so do all later ones.
+
+mod checkpoint_trigger;
+mod install;
+mod results;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::vec;
+
+use apply::{ConfDecision, Local, Settings};
+use backend::View;
+use consensus::Input;
+use planted::Bug;
+use proto::raftpb::{ConfState, Entry, EntryType, Snapshot};
+use types::{LogIndex, limits};
+
+use super::{Fault, Next, Step};
+use crate::history::OverlayHistory;
+use crate::host::{Host, Observed};
+use crate::message::{ApplyJob, HistoryRows, Message, ToApply, ToCompact, ToFlush};
+use crate::profile::{self, Stage};
+use crate::shared::Shared;
+use crate::state::Published;
+use crate::v2_watch::{V2Registration, V2Watchers};
+use checkpoint_trigger::CheckpointTrigger;
+
+/// Longest time for which the replicated state is locked to apply entries.
+const CHUNK_TIME: Duration = Duration::from_millis(1);
+/// Maximum number of v2 watchers that are registered while the replicated state is locked once.
+/// Each registration may search a thousand events.
+const V2_REGISTRATIONS_MAX: usize = 64;
+
+/// Applies entries, installs snapshots, deletes compacted rows, and serves v2 watchers.
+pub struct Apply {
+    shared: Arc<Shared>,
+    settings: Settings,
+    /// Whether another etcd implementation created the data directory.
+    is_adopted: bool,
+    jobs: VecDeque<ApplyJob>,
+    waiting: Option<Waiting>,
+    checkpoints: CheckpointTrigger,
+    v2_watchers: V2Watchers,
+    /// The last applied index for which raft was woken.
+    reported: LogIndex,
+    /// When the alarm for an exceeded quota was last proposed.
+    alarm_proposed_at: Option<Instant>,
+}
+
+/// What the step waits for. The options hold the answer once it has arrived.
+enum Waiting {
+    Room,
+    ConfState(Entry, Box<ConfDecision>, Option<Box<ConfState>>),
+    Database(Box<Snapshot>, Option<Arc<dyn View>>),
+}
+
+impl Step for Apply {
+    type Message = ToApply;
+
+    fn receive(&mut self, message: ToApply) {
+        match (message, &mut self.waiting) {
+            (ToApply::Job(job), _) => self.jobs.push_back(job),
+            (ToApply::V2Leave(id), _) => self.v2_watchers.leave(id),
+            (ToApply::Checkpointed(index, bytes), _) => self.checkpoints.ended(index, bytes),
+            (ToApply::RoomMade, Some(Waiting::Room)) => self.waiting = None,
+            (ToApply::Replaced(view), Some(Waiting::Database(_, answer))) => *answer = Some(view),
+            (ToApply::ConfState(index, state), Some(Waiting::ConfState(entry, _, answer)))
+                if index.0 == entry.index =>
+            {
+                *answer = Some(state);
+            }
+            (ToApply::RoomMade | ToApply::Replaced(_) | ToApply::ConfState(..), _) => {}
+        }
+    }
+
+    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+        match self.waiting.take() {
+            None => self.next_job(host)?,
+            Some(Waiting::ConfState(entry, decision, Some(conf_state))) => {
+                self.finish_conf_change(&entry, *decision, &conf_state, host)?;
+            }
+            Some(Waiting::Database(snapshot, Some(view))) => self.install(*snapshot, view, host)?,
+            Some(waiting) => self.waiting = Some(waiting),
+        }
+        Ok(if self.waiting.is_some() || self.jobs.is_empty() { Next::Idle } else { Next::Again })
+    }
+}
+
+impl From<apply::Fault> for Fault {
+    fn from(fault: apply::Fault) -> Self {
+        Self(format!("apply: {fault}"))
+    }
+}
+
+impl Apply {
+    pub(super) fn new(
+        shared: &Arc<Shared>,
+        host: &Arc<dyn Host>,
+        settings: Settings,
+        is_adopted: bool,
+        snapshot_index: LogIndex,
+    ) -> Self {
+        let host = Arc::clone(host);
+        let leave = Arc::new(move |id| host.send(Message::Apply(ToApply::V2Leave(id))));
+        Self {
+            shared: Arc::clone(shared),
+            settings,
+            is_adopted,
+            jobs: VecDeque::new(),
+            waiting: None,
+            checkpoints: CheckpointTrigger::new(shared.options.snapshot_count, snapshot_index),
+            v2_watchers: V2Watchers::new(leave, shared.closing()),
+            reported: LogIndex(0),
+            alarm_proposed_at: None,
+        }
+    }
+
+    fn next_job(&mut self, host: &dyn Host) -> Result<(), Fault> {
+        let Some(job) = self.jobs.pop_front() else { return Ok(()) };
+        match job {
+            // Nothing else slows down apply when the database falls behind.
+            ApplyJob::Entries(_) | ApplyJob::CompactRows(..) if self.overlay_fills_commits(2) => {
+                self.jobs.push_front(job);
+                self.waiting = Some(Waiting::Room);
+                host.send(Message::Flush(ToFlush::MakeRoom));
+            }
+            ApplyJob::Entries(entries) => self.entries(entries, host)?,
+            ApplyJob::Install(snapshot) => self.begin_install(snapshot, host),
+            ApplyJob::CompactRows(rows, at) => {
+                self.compact_rows(&rows, at);
+                host.send(Message::Compact(ToCompact::Continue));
+            }
+            ApplyJob::CompactFinish(at) => {
+                self.compact_finish(at);
+                host.send(Message::Compact(ToCompact::Continue));
+            }
+            ApplyJob::V2Watch(registrations) => self.register_v2(registrations),
+        }
+        Ok(())
+    }
+
+    /// Whether enough changes wait to fill this many commits to the database.
+    fn overlay_fills_commits(&self, commits: usize) -> bool {
+        let published = self.shared.state.read();
+        let rows = published.overlay.active();
+        rows.ops() >= commits * self.shared.tuning.flush_rows
+            || rows.bytes() >= commits * limits::OVERLAY_BYTES_MAX
+    }
+
+    /// Applies the first of the entries, and queues the rest again.
+    fn entries(&mut self, mut entries: vec::IntoIter<Entry>, host: &dyn Host) -> Result<(), Fault> {
+        profile::mark(Stage::Applying);
+        let Some(first) = entries.as_slice().first() else { return Ok(()) };
+        let taken = match first.entry_type {
+            EntryType::Normal => self.normal_chunk(entries.as_slice(), host)?,
+            EntryType::ConfChange | EntryType::ConfChangeV2 => {
+                self.begin_conf_change(first.clone(), host)?;
+                1
+            }
+        };
+        if taken < entries.len() {
+            entries.nth(taken - 1);
+            self.jobs.push_front(ApplyJob::Entries(entries));
+        }
+        Ok(())
+    }
+
+    /// Applies entries up to the next configuration change while the replicated state is locked
+    /// once. Returns how many it has applied, at least one.
+    fn normal_chunk(&mut self, entries: &[Entry], host: &dyn Host) -> Result<usize, Fault> {
+        let shared = &*self.shared;
+        let entries = entries.iter().take(shared.tuning.apply_entries);
+        let mut done = Vec::with_capacity(entries.len());
+        {
+            let Published { machine, overlay } = &mut *shared.state.write();
+            let view = &shared.state.view();
+            // Used only for the `ttl` shown in v2 events. It never affects the result of an entry.
+            machine.observe_time(shared.clock.unix_ns());
+            let v2_before = machine.v2().stats();
+            let began = shared.clock.now();
+            let mut started = began;
+            for entry in entries {
+                if entry.entry_type != EntryType::Normal || started - began > CHUNK_TIME {
+                    break;
+                }
+                let mut applied = machine.apply(entry, &OverlayHistory { overlay, view })?;
+                if Bug::LostV2Row.is_on_sometimes() {
+                    applied.ops.retain(|op| op.bucket != types::Bucket::V2Events);
+                }
+                overlay.extend(std::mem::take(&mut applied.ops));
+                // The clock is read once per entry: the end of one is the start of the next.
+                let ended = shared.clock.now();
+                let took = ended - started;
+                started = ended;
+                self.warn_if_slow(entry, took);
+                shared.leasing.applied(&applied.local);
+                shared.logins.applied(machine.auth(), &applied.local);
+                shared.counters.applied(&applied, took);
+                host.observe(Observed::Applied(entry, &applied, machine));
+                done.push(applied);
+            }
+            shared.counters.v2.wrote(&v2_before, &machine.v2().stats());
+        }
+        let count = done.len();
+        // After an election, raft accepts a configuration change only once the first entry of the
+        // term is applied.
+        let urgent = done.iter().any(|applied| applied.local.contains(&Local::FirstEntryOfTerm));
+        self.pass_on_results(done, urgent, host);
+        Ok(count)
+    }
+
+    fn warn_if_slow(&self, entry: &Entry, took: Duration) {
+        let expected_duration = self.shared.options.warning_apply_duration;
+        if took > expected_duration {
+            self.shared.counters.slow_applies.add(1);
+            let (index, size) = (entry.index, entry.data.len());
+            tracing::warn!(?took, ?expected_duration, index, size, "apply request took too long");
+        }
+    }
+
+    /// Checks a configuration change, and asks raft for the configuration that results from it.
+    fn begin_conf_change(&mut self, entry: Entry, host: &dyn Host) -> Result<(), Fault> {
+        let decision = self.shared.state.read().machine.check_conf_change(&entry)?;
+        let (index, change) = (LogIndex(entry.index), decision.change.clone());
+        host.send(Input::ConfChangeApplied { index, change }.into());
+        self.waiting = Some(Waiting::ConfState(entry, Box::new(decision), None));
+        Ok(())
+    }
+
+    fn finish_conf_change(
+        &mut self,
+        entry: &Entry,
+        decision: ConfDecision,
+        conf_state: &ConfState,
+        host: &dyn Host,
+    ) -> Result<(), Fault> {
+        let applied = {
+            let Published { machine, overlay } = &mut *self.shared.state.write();
+            let v2_before = machine.v2().stats();
+            let mut applied = machine.apply_conf_change(entry, decision, conf_state)?;
+            self.shared.counters.v2.wrote(&v2_before, &machine.v2().stats());
+            overlay.extend(std::mem::take(&mut applied.ops));
+            self.shared.state.copy_flags(self.shared.local, machine);
+            host.observe(Observed::Applied(entry, &applied, machine));
+            applied
+        };
+        // Raft accepts the next configuration change only when it knows that this one is applied.
+        self.pass_on_results(vec![applied], true, host);
+        Ok(())
+    }
+
+    fn compact_rows(&self, rows: &HistoryRows, at: i64) {
+        let Shared { counters, clock, state, .. } = &*self.shared;
+        let Published { machine, overlay } = &mut *state.write();
+        let began = clock.now();
+        let ops = machine.compact_step(rows, at);
+        counters.compacted_rows.add(ops.len() as u64);
+        overlay.extend(ops);
+        let pause = clock.now() - began;
+        counters.index_pauses.observe(pause);
+        counters.compaction_pauses.observe(pause);
+    }
+
+    fn compact_finish(&self, at: i64) {
+        let Published { machine, overlay } = &mut *self.shared.state.write();
+        overlay.extend(machine.compact_finish(at));
+        self.shared.counters.compaction_last.set(self.shared.clock.since_epoch().as_secs());
+    }
+
+    fn register_v2(&mut self, registrations: Vec<V2Registration>) {
+        self.shared.counters.v2.watch_requests.add(registrations.len() as u64);
+        let mut registrations = registrations.into_iter().peekable();
+        while registrations.peek().is_some() {
+            let published = self.shared.state.read();
+            let (store, oldest) = (published.machine.v2(), published.machine.v2_events().first());
+            let is_cached = self.shared.tuning.caches_v2_events;
+            let store = if is_cached { store } else { &store.clone().without_history() };
+            for registration in registrations.by_ref().take(V2_REGISTRATIONS_MAX) {
+                self.v2_watchers.serve(store, oldest, registration);
+            }
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Replaces the whole state with a snapshot from the leader.
+//!
+//! Invariants: the `.snap` file and its record in the log are durable before this begins. So after
+//!             a crash at any point, the next start finishes the installation.
+//! Source:     disk-formats.md 4, point 4.
+
+use std::sync::Arc;
+
+use apply::{Machine, SnapshotBase};
+use backend::View;
+use consensus::Input;
+use proto::raftpb::Snapshot;
+use types::{LogIndex, NodeId, Term};
+
+use super::{Apply, Waiting};
+use crate::boot;
+use crate::history::ViewSource;
+use crate::host::{Host, Observed};
+use crate::message::{Message, ToCheckpoint, ToCompact, ToFlush, ToPeers};
+use crate::state::Published;
+use crate::steps::Fault;
+
+impl Apply {
+    /// Asks for the database file to be replaced.
+    pub(super) fn begin_install(&mut self, snapshot: Box<Snapshot>, host: &dyn Host) {
+        let (index, term) = (snapshot.metadata.index, snapshot.metadata.term);
+        tracing::info!(index, term, "installing snapshot");
+        self.shared.counters.snapshot_installs.set(1);
+        host.send(Message::Flush(ToFlush::Replace(index)));
+        self.waiting = Some(Waiting::Database(snapshot, None));
+    }
+
+    /// Restores the state from the new database, and tells all who depend on the state.
+    pub(super) fn install(
+        &mut self,
+        Snapshot { data, metadata }: Snapshot,
+        view: Arc<dyn View>,
+        host: &dyn Host,
+    ) -> Result<(), Fault> {
+        let index = LogIndex(metadata.index);
+        let v2 = v2store::Store::from_json(&data).map_err(Fault::during("v2 tree of snapshot"))?;
+        let conf_state = metadata.conf_state.clone();
+        let base = SnapshotBase { index, term: Term(metadata.term), v2: Some(v2), conf_state };
+        let source = ViewSource { view: view.as_ref(), threads: 1 };
+        let (machine, mut restored) = Machine::restore(&source, self.settings.clone(), base)?;
+        host.observe(Observed::Installed(&machine, &restored.notes));
+        // This row must describe the directory of this member, not that of the sender.
+        restored.ops.push(boot::adoption_op(self.is_adopted));
+        let members = machine.membership().members.values();
+        let peers = members.filter(|member| ![self.shared.local, NodeId(0)].contains(&member.id));
+        let peers = peers.map(|member| (member.id, member.peer_urls.clone())).collect();
+        self.replace_state(Published::new(machine, restored.ops), view)?;
+        host.send(Message::Publish);
+        self.checkpoints.advance(index);
+        host.send(Message::Checkpoint(ToCheckpoint::Installed(index)));
+        host.send(Message::Flush(ToFlush::Resume));
+        if let Some(revision) = restored.resume_compaction {
+            // The sender had not finished this compaction.
+            host.send(Message::Compact(ToCompact::Schedule(revision)));
+        }
+        host.send(Message::Peers(ToPeers::Replace(peers)));
+        self.shared.state.set_applied(index);
+        self.reported = index;
+        self.shared.waiters.applied(index, Vec::new());
+        self.shared.waiters.overtaken();
+        host.send(Input::SnapshotInstalled(metadata).into());
+        self.shared.counters.snapshot_installs.set(0);
+        Ok(())
+    }
+
+    fn replace_state(&mut self, new: Published, view: Arc<dyn View>) -> Result<(), apply::Fault> {
+        let (shared, state) = (&self.shared, &self.shared.state);
+        let old = {
+            let mut published = state.write();
+            state.set_view(Arc::clone(&view), state.sizes());
+            state.copy_flags(shared.local, &new.machine);
+            shared.logins.reset(new.machine.auth());
+            std::mem::replace(&mut *published, new)
+        };
+        let new = state.read();
+        self.v2_watchers.jumped((old.machine.v2(), new.machine.v2()), &new.overlay, view)?;
+        shared.watch.skip_to(new.machine.store().current_revision());
+        Ok(())
+    }
+}

@@ -1,0 +1,145 @@
+//! What follows from applied entries once the replicated state is unlocked: replies to clients,
+//! events for watchers, and messages to other steps.
+
+use std::time::Duration;
+
+use apply::{Applied, Local};
+use consensus::Input;
+use planted::Bug;
+use types::{LogIndex, Term, limits};
+
+use super::Apply;
+use crate::host::Host;
+use crate::message::{CaptureFor, Message, ToCheckpoint, ToCompact, ToFlush, ToPeers, ToRaft};
+use crate::profile::{self, Stage};
+use crate::waiters::Outcome;
+
+/// Writes that are applied above the quota propose the alarm at most this often.
+const ALARM_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Apply {
+    /// Passes on the results of entries. If `urgent`, raft waits for them.
+    pub(super) fn pass_on_results(&mut self, results: Vec<Applied>, urgent: bool, host: &dyn Host) {
+        let Some(last) = results.last().map(|applied| applied.index) else { return };
+        self.shared.state.set_applied(last);
+        let mut outcomes = Vec::with_capacity(results.len());
+        let (mut is_removed, mut has_events) = (false, false);
+        for applied in results {
+            let Applied { request_id, revision, term, .. } = applied;
+            for local in applied.local {
+                match local {
+                    // The first entry of a term makes earlier proposals fail if they have no
+                    // outcome yet. So the outcomes known so far are delivered first.
+                    Local::FirstEntryOfTerm => self.shared.waiters.settle(outcomes.split_off(0)),
+                    Local::SelfRemoved => is_removed = true,
+                    _ => {}
+                }
+                self.act_on(local, term, host);
+            }
+            if applied.v2_events.iter().any(|event| &*event.node.key == v2auth::paths::ENABLED) {
+                // The client may rely on auth checks as soon as it has the reply.
+                let state = &self.shared.state;
+                state.copy_flags(self.shared.local, &state.read().machine);
+            }
+            if Bug::DuplicateV2.is_on_sometimes() {
+                self.v2_watchers.notify(applied.v2_events.iter().cloned().zip(&applied.v2_removed));
+            }
+            self.v2_watchers.notify(applied.v2_events.into_iter().zip(&applied.v2_removed));
+            if !applied.events.is_empty() {
+                has_events |= self.shared.watch.add(revision, applied.events);
+            }
+            if request_id.0 != 0
+                && let Some(reply) = applied.reply
+            {
+                outcomes.push((request_id, Outcome { reply: Ok(reply), revision, term }));
+            }
+        }
+        if has_events {
+            host.send(Message::Publish);
+        }
+        profile::mark(Stage::Applied);
+        self.shared.waiters.applied(last, outcomes);
+        if is_removed {
+            host.send(Message::Removed);
+        }
+        self.report(last, urgent, host);
+        if self.overlay_fills_commits(1) {
+            host.send(Message::Flush(ToFlush::Hurry));
+        }
+        if self.checkpoints.begin(last, self.shared.raft.log_bytes()) {
+            if Bug::EarlyCut.is_on()
+                && let Some(frozen) = self.shared.state.read().machine.freeze()
+            {
+                return host.send(Message::Checkpoint(ToCheckpoint::Save(Box::new(frozen))));
+            }
+            host.send(CaptureFor::Checkpoint.into());
+        }
+    }
+
+    /// Reports the applied index to raft. That also becomes urgent after half of the entries that
+    /// raft passes on without a report.
+    fn report(&mut self, index: LogIndex, urgent: bool, host: &dyn Host) {
+        let urgent =
+            urgent || index.0.saturating_sub(self.reported.0) >= limits::APPLIED_LAG_MAX / 2;
+        if urgent {
+            self.reported = index;
+        }
+        host.send(Message::Raft(ToRaft::Applied { index, urgent }));
+    }
+
+    fn act_on(&mut self, local: Local, term: Term, host: &dyn Host) {
+        let own = self.shared.local;
+        match local {
+            Local::MemberAdded(member) | Local::MemberUpdated(member) if member.id == own => {}
+            Local::MemberRemoved(id) if id == own => {}
+            Local::MemberAdded(member) => {
+                host.send(Message::Peers(ToPeers::Add(member.id, member.peer_urls)));
+            }
+            Local::MemberUpdated(member) => {
+                host.send(Message::Peers(ToPeers::Update(member.id, member.peer_urls)));
+            }
+            Local::MemberRemoved(id) => {
+                self.shared.waiters.member_removed(id);
+                host.send(Message::Peers(ToPeers::Remove(id)));
+            }
+            // This is reported after the client that requested the removal has its reply.
+            Local::SelfRemoved => {}
+            Local::ProposeNoSpaceAlarm => self.propose_alarm(host),
+            Local::CompactionScheduled(at) => host.send(Message::Compact(ToCompact::Schedule(at))),
+            Local::FirstEntryOfTerm => self.term_began(term),
+            // Deadlines and tokens were already updated while the replicated state was locked.
+            Local::LeaseGranted { .. } | Local::LeaseRevoked(_) | Local::LoggedIn { .. } => {}
+            Local::AuthChanged { .. } => {
+                let enabled = self.shared.state.read().machine.auth().is_enabled();
+                tracing::info!(enabled, "updated users, roles or the auth setting");
+            }
+            Local::ClusterVersionSet(version) => {
+                tracing::info!(%version, "updated cluster version");
+            }
+            Local::AlarmsChanged => tracing::warn!("the set of alarms changed"),
+        }
+    }
+
+    /// Nothing waits for the outcome: if the proposal fails, a later write proposes it again.
+    fn propose_alarm(&mut self, host: &dyn Host) {
+        let (shared, now) = (&self.shared, self.shared.clock.now());
+        if self.alarm_proposed_at.is_none_or(|at| now - at >= ALARM_INTERVAL) {
+            self.alarm_proposed_at = Some(now);
+            let id = shared.next_id();
+            let data = shared.logins.encode_own(id, shared.quota.alarm_for_write(1));
+            host.send(Input::Propose(vec![(id, data)]).into());
+        }
+    }
+
+    /// Handles the first applied entry of a term. Until this entry is applied, a leader lets no
+    /// lease expire, because its lease table may lack changes that earlier leaders acknowledged.
+    fn term_began(&self, term: Term) {
+        let shared = &self.shared;
+        shared.waiters.term_began(term);
+        shared.raft.sole_member.term_begun(term);
+        // An earlier leader may have been replaced before the election timeout (decision 0025). It
+        // still renews leases until it notices that, so all leases are extended.
+        let extend = 2 * shared.options.timing.election_timeout();
+        shared.leasing.promote(term, shared.state.read().machine.leases(), extend);
+    }
+}

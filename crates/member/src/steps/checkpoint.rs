@@ -1,0 +1,116 @@
+//! The step that makes snapshots.
+//!
+//! Invariants: a checkpoint becomes durable in this order: the database is committed, the `.snap`
+//!             file is written, then its record in the log. Only then may older entries be deleted.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
+
+use apply::Frozen;
+use bytes::Bytes;
+use consensus::Input;
+use proto::raftpb::{Snapshot, SnapshotMetadata};
+use types::LogIndex;
+use wal::WalError;
+use wal::snap::SnapStore;
+
+use super::{Fault, Next, Step};
+use crate::host::Host;
+use crate::message::{Message, ToApply, ToCheckpoint, ToLog, ToRaft};
+use crate::purge::purge_files;
+use crate::shared::Shared;
+use crate::snap_file;
+
+/// Writes checkpoints, makes snapshots for followers, and deletes old files. Encoding a large v2
+/// tree takes long, and delays nothing else here.
+pub struct Checkpoint {
+    shared: Arc<Shared>,
+    snaps: SnapStore,
+    jobs: VecDeque<ToCheckpoint>,
+    /// Index of the newest checkpoint or installed snapshot.
+    newest: LogIndex,
+    /// Index and size in bytes of the last `.snap` file that this step has written.
+    saved: (LogIndex, u64),
+    purge_at: Instant,
+}
+
+impl Checkpoint {
+    pub(super) fn new(shared: &Arc<Shared>, snaps: SnapStore, newest: LogIndex) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            snaps,
+            jobs: VecDeque::new(),
+            newest,
+            saved: (newest, 0),
+            purge_at: shared.clock.now() + shared.tuning.purge_interval,
+        }
+    }
+
+    fn save(&mut self, frozen: &Frozen, host: &dyn Host) -> Result<(), WalError> {
+        if frozen.index <= self.newest {
+            host.send(Message::Apply(ToApply::Checkpointed(self.newest, self.saved.1)));
+            return Ok(());
+        }
+        let snapshot = raft_snapshot(frozen);
+        let record = snap_file::save(&self.shared, &self.snaps, &snapshot)?;
+        self.saved = (frozen.index, snapshot.data.len() as u64);
+        host.send(Message::Log(ToLog::Checkpoint(record)));
+        Ok(())
+    }
+
+    /// Releases the entries and files that the checkpoint replaces.
+    fn release(&mut self, host: &dyn Host) -> Result<(), WalError> {
+        let (LogIndex(index), bytes) = self.saved;
+        tracing::info!(index, bytes, "saved snapshot to disk");
+        self.newest = self.newest.max(LogIndex(index));
+        host.send(Message::Log(ToLog::Release(index)));
+        let kept = self.shared.options.catchup_entries;
+        host.send(Input::Compact(LogIndex(index.saturating_sub(kept))).into());
+        host.send(Message::Apply(ToApply::Checkpointed(self.newest, bytes)));
+        self.snaps.release_snap_dbs(index).map(drop)
+    }
+}
+
+impl Step for Checkpoint {
+    type Message = ToCheckpoint;
+
+    fn receive(&mut self, message: ToCheckpoint) {
+        match message {
+            // It overtakes the checkpoint that it makes useless.
+            ToCheckpoint::Installed(_) => self.jobs.push_front(message),
+            _ => self.jobs.push_back(message),
+        }
+    }
+
+    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+        let now = self.shared.clock.now();
+        if now >= self.purge_at {
+            purge_files(&self.shared.options);
+            self.purge_at = now + self.shared.tuning.purge_interval;
+        }
+        let fault = Fault::during("save snapshot");
+        match self.jobs.pop_front() {
+            None => {}
+            Some(ToCheckpoint::Save(frozen)) => self.save(&frozen, host).map_err(fault)?,
+            Some(ToCheckpoint::Recorded) => self.release(host).map_err(fault)?,
+            Some(ToCheckpoint::ForFollower(frozen, view)) => {
+                host.send(Message::Raft(ToRaft::Snapshot(raft_snapshot(&frozen), view)));
+            }
+            Some(ToCheckpoint::Installed(index)) => self.newest = self.newest.max(index),
+        }
+        Ok(if self.jobs.is_empty() { Next::At(self.purge_at) } else { Next::Again })
+    }
+}
+
+/// Builds a raft snapshot from the state in `frozen`. Its data is the v2 tree as JSON.
+fn raft_snapshot(frozen: &Frozen) -> Snapshot {
+    Snapshot {
+        data: Bytes::from(frozen.v2.to_json()),
+        metadata: SnapshotMetadata {
+            conf_state: frozen.conf_state.clone(),
+            index: frozen.index.0,
+            term: frozen.term.0,
+        },
+    }
+}

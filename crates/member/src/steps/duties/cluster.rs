@@ -1,0 +1,134 @@
+//! The leader's work on the cluster version and on expired v2 nodes. The crate `duties` decides
+//! what is due.
+
+use std::time::{Duration, Instant};
+
+use duties::{Action, Input, Proposal, Settings};
+use prost::Message as _;
+use proto::etcdserverpb::RequestHeader;
+use types::{EtcdError, Term};
+
+use super::proposer::{Pending, Proposer};
+use crate::clock::millis;
+use crate::host::Host;
+use crate::message::{Message, ToPeers};
+use crate::shared::Shared;
+
+/// How often the leader checks whether something is due.
+const TICK: Duration = Duration::from_millis(500);
+/// Minimum pause between removing two batches of expired v2 nodes, which gives event streams time
+/// to read the events. After a large batch it is [`EXPIRE_PAUSE_PER_NODE`] for each node.
+const EXPIRE_PAUSE: Duration = Duration::from_millis(5);
+const EXPIRE_PAUSE_PER_NODE: Duration = Duration::from_micros(100);
+
+pub(super) struct ClusterDuties {
+    schedule: duties::Duties,
+    origin: Instant,
+    tick_at: Instant,
+    led_term: Option<Term>,
+    versions: Option<Vec<Option<String>>>,
+    /// The entry that sets the cluster version.
+    version_entry: Option<Pending>,
+    /// The SYNC entry, which removes expired v2 nodes. There is one at a time, so that other writes
+    /// wait only briefly even if many nodes expire together.
+    sync_entry: Option<Pending>,
+    /// Whether that entry leaves expired nodes for the next one.
+    sync_is_full: bool,
+}
+
+impl ClusterDuties {
+    pub(super) fn new(settings: Settings, now: Instant) -> Self {
+        Self {
+            schedule: duties::Duties::new(settings),
+            origin: now,
+            tick_at: now,
+            led_term: None,
+            versions: None,
+            version_entry: None,
+            sync_entry: None,
+            sync_is_full: false,
+        }
+    }
+
+    pub(super) fn versions_seen(&mut self, versions: Vec<Option<String>>) {
+        self.versions = Some(versions);
+    }
+
+    /// Returns the time of the next tick.
+    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer, host: &dyn Host) -> Instant {
+        let (now, led_term) = (shared.clock.now(), shared.raft.view().led_term());
+        let mut inputs = Vec::new();
+        if std::mem::replace(&mut self.led_term, led_term) != led_term {
+            // As in etcd, a new leader sets the version of a new cluster before clients connect.
+            (self.tick_at, self.version_entry, self.sync_entry) = (now, None, None);
+            inputs
+                .push(led_term.map_or(Input::LostLeadership, |term| Input::BecameLeader { term }));
+        }
+        proposer.take_result(&mut self.version_entry).inspect(warn_of_failure);
+        if let Some(result) = proposer.take_result(&mut self.sync_entry).inspect(warn_of_failure) {
+            let was_full = self.sync_is_full && result.is_ok();
+            if was_full {
+                let nodes = u32::try_from(self.schedule.v2_batch_size()).unwrap_or(u32::MAX);
+                self.tick_at = now + EXPIRE_PAUSE.max(EXPIRE_PAUSE_PER_NODE.saturating_mul(nodes));
+            }
+            inputs.push(Input::V2Synced { was_full });
+        }
+        inputs.push(Input::ClusterVersion(shared.state.read().machine.cluster_version()));
+        inputs.extend(self.versions.take().map(Input::ClusterVersionsSeen));
+        let (is_tick, now_ms) = (now >= self.tick_at, millis(now - self.origin));
+        if is_tick {
+            self.tick_at = now + TICK;
+            inputs.extend(shared.state.read().machine.downgrade_target().map(Input::Downgrading));
+            inputs.push(Input::Tick { now_ms });
+        }
+        for input in inputs {
+            perform(self.schedule.step(input), &mut self.version_entry, proposer, host);
+        }
+        if is_tick && led_term.is_some() && self.sync_entry.is_none() {
+            let input = self.v2_clock(shared, now_ms);
+            perform(self.schedule.step(input), &mut self.sync_entry, proposer, host);
+        }
+        self.tick_at
+    }
+
+    /// Finds the time up to which the next SYNC entry removes nodes.
+    fn v2_clock(&mut self, shared: &Shared, now_ms: u64) -> Input {
+        let (now_ns, batch_size) = (shared.clock.unix_ns(), self.schedule.v2_batch_size());
+        let time = shared.state.read().machine.v2().sync_time(now_ns, batch_size);
+        self.sync_is_full = time.is_some_and(|time| time != now_ns);
+        Input::V2Clock { now_ms, unix_ns: time.unwrap_or(now_ns), has_ttl: time.is_some() }
+    }
+}
+
+/// Executes actions. While `slot` holds a proposal, no other is made; it becomes due again.
+fn perform(actions: Vec<Action>, slot: &mut Option<Pending>, proposer: &Proposer, host: &dyn Host) {
+    for action in actions {
+        match action {
+            Action::AskVersions => host.send(Message::Peers(ToPeers::AskVersions)),
+            Action::Propose { term, proposal } => {
+                slot.get_or_insert_with(|| propose(proposer, term, proposal));
+            }
+        }
+    }
+}
+
+fn propose(proposer: &Proposer, term: Term, proposal: Proposal) -> Pending {
+    proposer.propose(term, |id| match proposal {
+        Proposal::V2(mut request) => {
+            request.id = id.0;
+            request.encode()
+        }
+        Proposal::V3(mut request) => {
+            request.header = Some(RequestHeader { id: id.0, ..RequestHeader::default() });
+            request.encode_to_vec().into()
+        }
+    })
+}
+
+fn warn_of_failure(result: &Result<(), EtcdError>) {
+    match result {
+        // The next leader has the same duties.
+        Ok(()) | Err(EtcdError::NotLeader | EtcdError::Stopped) => {}
+        Err(error) => tracing::warn!(%error, "failed to propose a periodic task of the leader"),
+    }
+}

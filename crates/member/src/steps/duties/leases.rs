@@ -1,0 +1,99 @@
+//! The leader's work on leases. `Leasing` selects the leases and limits their number.
+//!
+//! Source:     api-v3.md 4.5; docs/decisions/0010-lease-expiry.md.
+
+use std::time::{Duration, Instant};
+
+use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest};
+use types::{EtcdError, LeaseId, Term};
+
+use super::proposer::{Pending, Proposer};
+use crate::requests::lease_checkpoints;
+use crate::shared::Shared;
+
+/// Revokes expired leases.
+pub(super) struct LeaseExpiry {
+    check_at: Instant,
+    log_was_slow: bool,
+    revokes: Vec<(LeaseId, Pending)>,
+}
+
+impl LeaseExpiry {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { check_at: now, log_was_slow: false, revokes: Vec::new() }
+    }
+
+    /// Returns the time of the next check.
+    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Instant {
+        self.revokes.retain_mut(|(id, pending)| {
+            proposer.result(pending).map(|result| revoke_ended(shared, *id, result)).is_none()
+        });
+        let now = shared.clock.now();
+        if now >= self.check_at {
+            self.check_at = now + Duration::from_millis(lease::CHECK_INTERVAL_MS);
+            shared.leasing.check();
+        }
+        let is_slow = shared.raft.log_is_slow();
+        if std::mem::replace(&mut self.log_was_slow, is_slow) && !is_slow {
+            let extend = 2 * shared.options.timing.election_timeout();
+            shared.leasing.start_over(shared.state.read().machine.leases(), extend);
+        }
+        while !is_slow && let Some((term, lease)) = shared.leasing.next_revoke() {
+            let lease_revoke = Some(LeaseRevokeRequest { id: lease.0 });
+            let request = InternalRaftRequest { lease_revoke, ..InternalRaftRequest::default() };
+            let pending = proposer.propose(term, |id| shared.logins.encode_own(id, request));
+            self.revokes.push((lease, pending));
+        }
+        self.check_at
+    }
+}
+
+fn revoke_ended(shared: &Shared, lease: LeaseId, result: Result<(), EtcdError>) {
+    shared.leasing.revoke_finished(lease);
+    match result {
+        Ok(()) => {
+            shared.counters.leases_expired.add(1);
+            tracing::debug!(%lease, "revoked expired lease");
+        }
+        // A client has revoked the lease, or this member is no longer the leader, or it stops.
+        Err(EtcdError::LeaseNotFound | EtcdError::NotLeader | EtcdError::Stopped) => {}
+        Err(error) => tracing::warn!(%lease, %error, "failed to revoke expired lease"),
+    }
+}
+
+/// Writes the remaining time of leases to the log, one batch for each request.
+#[derive(Default)]
+pub(super) struct LeaseCheckpoints {
+    /// If a batch is requested: whether all members understand checkpoints.
+    requested: Option<bool>,
+    /// The batch that is not known to be applied. An entry that timed out may still be applied, so
+    /// renewals of these leases wait until a later copy of it is applied, or the term ends.
+    batch: Option<(Term, Vec<(LeaseId, i64)>)>,
+    pending: Option<Pending>,
+}
+
+impl LeaseCheckpoints {
+    pub(super) fn request(&mut self, is_safe: bool) {
+        self.requested = Some(is_safe);
+    }
+
+    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) {
+        let is_applied = proposer.take_result(&mut self.pending) == Some(Ok(()));
+        let led_term = shared.raft.view().led_term();
+        if self.batch.take_if(|(term, _)| is_applied || led_term != Some(*term)).is_some() {
+            self.pending = None;
+            shared.leasing.finish_checkpoints();
+        }
+        let Some(is_safe) = self.requested.take().filter(|_| self.pending.is_none()) else {
+            return;
+        };
+        if self.batch.is_none() {
+            let published = shared.state.read();
+            self.batch = shared.leasing.begin_checkpoints(published.machine.leases(), is_safe);
+        }
+        if let Some((term, leases)) = &self.batch {
+            let encode = |id| shared.logins.encode_own(id, lease_checkpoints(leases));
+            self.pending = Some(proposer.propose(*term, encode));
+        }
+    }
+}

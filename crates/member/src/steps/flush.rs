@@ -1,0 +1,219 @@
+//! The step that owns the database file.
+//!
+//! Invariants: the rows of an entry and its index are committed together. Raft passes on only
+//!             entries that are synced in the local log, so the file never gets ahead of the log.
+
+mod defragment;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use apply::Frozen;
+use backend::{BoltEngine, Engine, EngineError, Overlay, Rows, View};
+use planted::Bug;
+use types::LogIndex;
+use wal::snap::SnapStore;
+
+use super::{Fault, Next, Step};
+use crate::host::Host;
+use crate::message::{CaptureFor, Message, ToApply, ToCheckpoint, ToCompact, ToFlush};
+use crate::shared::Shared;
+use defragment::Defragment;
+
+/// Commits applied rows to the database, defragments it, and replaces it with a received one.
+pub struct Flush {
+    shared: Arc<Shared>,
+    snaps: SnapStore,
+    /// `None` only if replacing the database has failed.
+    engine: Option<Box<dyn Engine>>,
+    /// Index of the last entry in the last commit; `None` before the first commit to this file,
+    /// which may lack buckets.
+    flushed: Option<LogIndex>,
+    commit_at: Instant,
+    is_hurried: bool,
+    apply_waits: bool,
+    /// While the log is replayed, these stay here: parts of the state are at different indexes.
+    captures: Vec<CaptureFor>,
+    taken: Option<Taken>,
+    replacement: Replacement,
+    defragment: Defragment,
+}
+
+/// The content of the next commit.
+struct Taken {
+    index: LogIndex,
+    rows: Arc<Rows>,
+    captured: Option<(Frozen, Vec<CaptureFor>)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Replacement {
+    None,
+    Requested(u64),
+    /// The file is new, but the state in memory is still the old one.
+    AwaitsState,
+}
+
+impl Flush {
+    pub(super) fn new(shared: &Arc<Shared>, engine: Box<dyn Engine>, snaps: SnapStore) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            snaps,
+            engine: Some(engine),
+            flushed: None,
+            commit_at: shared.clock.now() + shared.tuning.flush_interval,
+            is_hurried: false,
+            apply_waits: false,
+            captures: Vec::new(),
+            taken: None,
+            replacement: Replacement::None,
+            defragment: Defragment::default(),
+        }
+    }
+
+    /// Takes the changes of all entries applied so far, unless there is no reason for a commit.
+    fn take_rows(&mut self) {
+        let published = &mut *self.shared.state.write();
+        let index = published.machine.consistent_index();
+        let is_wanted = !self.captures.is_empty() && !published.machine.is_replaying();
+        if published.overlay.active().ops() == 0 && self.flushed == Some(index) && !is_wanted {
+            return;
+        }
+        if !(Bug::DefragmentWithoutIndex.is_on() && self.defragment.is_wanted()) {
+            published.overlay.extend(published.machine.meta_ops());
+        }
+        if Bug::IndexBeforeRows.is_on()
+            && let Some(engine) = &mut self.engine
+        {
+            let mut index = Overlay::new();
+            index.extend(published.machine.meta_ops());
+            drop(engine.commit(&index.begin_flush().to_first_batch()));
+        }
+        let frozen = if is_wanted { published.machine.freeze() } else { None };
+        let captured = frozen.map(|frozen| (frozen, std::mem::take(&mut self.captures)));
+        self.taken = Some(Taken { index, rows: published.overlay.begin_flush(), captured });
+    }
+
+    /// Commits the rows that were taken, if any.
+    fn commit(&mut self, host: &dyn Host) -> Result<(), Fault> {
+        let (Some(taken), Some(engine)) = (self.taken.take(), &mut self.engine) else {
+            return Ok(());
+        };
+        let (shared, Taken { index, rows, captured }) = (&self.shared, taken);
+        let is_first = self.flushed.replace(index).is_none();
+        let batch = if is_first { rows.to_first_batch() } else { rows.to_batch() };
+        let began = shared.clock.now();
+        engine.commit(&batch).map_err(Fault::during("commit database"))?;
+        shared.counters.commits.observe(shared.clock.now() - began);
+        let view = engine.view();
+        shared.state.set_view(Arc::clone(&view), engine.sizes());
+        {
+            let published = &mut *shared.state.write();
+            published.overlay.finish_flush();
+            shared.quota.measure(&published.machine, engine.sizes());
+            published.machine.set_storage_bytes(shared.quota.used_bytes());
+        }
+        if let Some((frozen, purposes)) = captured {
+            purposes.into_iter().for_each(|purpose| pass_on(purpose, &frozen, &view, host));
+        }
+        Ok(())
+    }
+
+    /// Starts the next interval after a commit, or after there was nothing to commit.
+    fn start_interval(&mut self, host: &dyn Host) -> Next {
+        if std::mem::take(&mut self.apply_waits) {
+            host.send(Message::Apply(ToApply::RoomMade));
+        }
+        self.commit_at = self.shared.clock.now() + self.shared.tuning.flush_interval;
+        let is_defragmenting = self.defragment.is_wanted();
+        self.shared.counters.defragmenting.set(u64::from(is_defragmenting));
+        let has_work = self.is_hurried || is_defragmenting || self.replacement != Replacement::None;
+        if has_work { Next::Again } else { Next::At(self.commit_at) }
+    }
+
+    fn move_pages(&mut self) -> Result<(), EngineError> {
+        let Some(engine) = &mut self.engine else { return Ok(()) };
+        let finished = self.defragment.move_pages(engine.as_mut())?;
+        self.shared.state.set_view(engine.view(), engine.sizes());
+        self.shared.counters.defragmenting.set(u64::from(self.defragment.is_wanted()));
+        for client in finished {
+            let _ = client.send(());
+        }
+        Ok(())
+    }
+
+    /// A single rename replaces the file, so after a crash either the old or the received database
+    /// is complete.
+    fn replace(&mut self, index: u64) -> Result<Arc<dyn View>, EngineError> {
+        // The old engine locks the file.
+        (self.engine, self.flushed) = (None, None);
+        let options = &self.shared.options;
+        let (received, db) = (self.snaps.db_snapshot_path(index), options.paths.db());
+        let io = |source| bolt::BoltError::Io { path: received.clone(), source };
+        options.disk.rename(&received, &db).map_err(io)?;
+        options.disk.sync_dir(&options.paths.snap).map_err(io)?;
+        let engine = BoltEngine::open(options.disk.as_ref(), &db, options.no_sync)?;
+        Ok(self.engine.insert(Box::new(engine)).view())
+    }
+}
+
+impl Step for Flush {
+    type Message = ToFlush;
+
+    fn receive(&mut self, message: ToFlush) {
+        self.is_hurried = true;
+        match message {
+            ToFlush::Hurry => {}
+            ToFlush::MakeRoom => self.apply_waits = true,
+            ToFlush::Capture(purpose) => self.captures.push(purpose),
+            ToFlush::Replace(index) => self.replacement = Replacement::Requested(index),
+            ToFlush::Resume => self.replacement = Replacement::None,
+            ToFlush::Defragment(client) => self.defragment.add(client),
+        }
+    }
+
+    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+        if self.taken.is_some() {
+            self.commit(host)?;
+            return Ok(self.start_interval(host));
+        }
+        if let Replacement::Requested(index) = self.replacement {
+            self.replacement = Replacement::AwaitsState;
+            let view = self.replace(index).map_err(Fault::during("open received database"))?;
+            host.send(Message::Apply(ToApply::Replaced(view)));
+        }
+        if self.replacement == Replacement::AwaitsState {
+            return Ok(Next::Idle);
+        }
+        let now = self.shared.clock.now();
+        if self.defragment.is_due(now, self.commit_at) {
+            self.move_pages().map_err(Fault::during("defragment database"))?;
+            return Ok(Next::Again);
+        }
+        if !std::mem::take(&mut self.is_hurried) && now < self.commit_at {
+            return Ok(Next::At(self.commit_at));
+        }
+        self.defragment.plan_round();
+        self.take_rows();
+        Ok(if self.taken.is_some() { Next::Again } else { self.start_interval(host) })
+    }
+
+    fn finish(&mut self, host: &dyn Host) -> Result<(), Fault> {
+        if self.replacement != Replacement::None {
+            return Ok(());
+        }
+        self.commit(host)?;
+        self.take_rows();
+        self.commit(host)
+    }
+}
+
+fn pass_on(purpose: CaptureFor, frozen: &Frozen, view: &Arc<dyn View>, host: &dyn Host) {
+    let (frozen, view) = (|| Box::new(frozen.clone()), Arc::clone(view));
+    host.send(match purpose {
+        CaptureFor::Checkpoint => Message::Checkpoint(ToCheckpoint::Save(frozen())),
+        CaptureFor::Follower => Message::Checkpoint(ToCheckpoint::ForFollower(frozen(), view)),
+        CaptureFor::Compaction => Message::Compact(ToCompact::Continue),
+        CaptureFor::Backup(client) => return drop(client.send(view)),
+    });
+}

@@ -1,0 +1,153 @@
+//! The step that owns the log files.
+//!
+//! Never:      retries a failed write.
+//! Invariants: writes happen in the order of their messages; whatever depends on a write follows
+//!             its sync.
+//! Source:     docs/decisions/0023.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use consensus::Input;
+use planted::Bug;
+use proto::raftpb;
+use wal::snap::SnapStore;
+use wal::{Wal, WalError};
+
+use super::{Fault, Next, Step};
+use crate::host::{Host, Observed};
+use crate::message::{ApplyJob, LogWrite, Message, ToCheckpoint, ToLog, ToPeers};
+use crate::profile::{self, Stage};
+use crate::shared::Shared;
+use crate::snap_file;
+
+/// Writes the log in groups: all that has arrived is written in one run and synced in the next.
+pub struct Log {
+    shared: Arc<Shared>,
+    wal: Wal,
+    snaps: SnapStore,
+    jobs: Vec<ToLog>,
+    /// The group that waits for its sync, and when it was written.
+    unsynced: Option<(Group, Instant)>,
+}
+
+/// What follows when a group of writes is durable.
+#[derive(Default)]
+struct Group {
+    must_sync: bool,
+    /// Number of the last write for raft.
+    last: Option<u64>,
+    to_peers: Vec<raftpb::Message>,
+    to_steps: Vec<Message>,
+    release: Option<u64>,
+}
+
+impl Log {
+    pub(super) fn new(shared: &Arc<Shared>, wal: Wal, snaps: SnapStore) -> Self {
+        Self { shared: Arc::clone(shared), wal, snaps, jobs: Vec::new(), unsynced: None }
+    }
+
+    /// Writes and syncs at once. Returns the number of the write, in place of sending it to raft.
+    ///
+    /// # Errors
+    /// As [`Step::run`].
+    ///
+    /// # Panics
+    /// If the step is not idle.
+    pub fn write_now(&mut self, write: LogWrite, host: &dyn Host) -> Result<Option<u64>, Fault> {
+        assert!(self.jobs.is_empty() && self.unsynced.is_none(), "earlier writes come first");
+        let written = self.write([ToLog::Write(write)]);
+        written.and_then(|written| self.sync(written, host)).map_err(Fault::during("write log"))
+    }
+
+    fn write(
+        &mut self,
+        jobs: impl IntoIterator<Item = ToLog>,
+    ) -> Result<(Group, Instant), WalError> {
+        let mut group = Group::default();
+        for job in jobs {
+            match job {
+                ToLog::Write(write) => self.append(write, &mut group)?,
+                ToLog::Checkpoint(record) => {
+                    self.wal.save_snapshot(&record)?;
+                    group.to_steps.push(Message::Checkpoint(ToCheckpoint::Recorded));
+                }
+                ToLog::Release(index) => group.release = Some(index),
+            }
+        }
+        let began = self.shared.clock.now();
+        self.wal.flush(false)?;
+        let written = self.shared.clock.now();
+        self.shared.counters.wal_writes.observe(written - began);
+        Ok((group, written))
+    }
+
+    fn append(&mut self, write: LogWrite, group: &mut Group) -> Result<(), WalError> {
+        let LogWrite { number, entries, mut hard_state, received, must_sync, then } = write;
+        if Bug::ForgottenVote.is_on() {
+            hard_state.iter_mut().for_each(|state| state.vote = 0);
+        }
+        if let Some(snapshot) = received {
+            self.wal.save_snapshot(&snap_file::save(&self.shared, &self.snaps, &snapshot)?)?;
+            group.to_steps.push(ApplyJob::Install(snapshot).into());
+        }
+        self.wal.append(&entries, hard_state.as_ref())?;
+        group.must_sync |= must_sync;
+        group.last = Some(number);
+        group.to_peers.extend(then);
+        Ok(())
+    }
+
+    /// Makes a group durable and sends what has waited for that. Returns the number for raft.
+    fn sync(
+        &mut self,
+        (group, written): (Group, Instant),
+        host: &dyn Host,
+    ) -> Result<Option<u64>, WalError> {
+        let counters = &self.shared.counters;
+        if group.must_sync {
+            self.wal.flush(true)?;
+            profile::mark(Stage::Durable);
+            counters.wal_syncs.observe(self.shared.clock.now() - written);
+        }
+        counters.wal_bytes.set(self.wal.written_bytes());
+        if let Some(index) = group.release {
+            self.wal.release_to(index)?;
+        }
+        if let Some(number) = group.last {
+            host.observe(Observed::Synced(number));
+        }
+        if !group.to_peers.is_empty() {
+            host.send(Message::Peers(ToPeers::Send(group.to_peers)));
+        }
+        group.to_steps.into_iter().for_each(|message| host.send(message));
+        Ok(group.last)
+    }
+}
+
+impl Step for Log {
+    type Message = ToLog;
+
+    fn receive(&mut self, job: ToLog) {
+        self.jobs.push(job);
+    }
+
+    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+        let fault = Fault::during("write log");
+        if let Some(written) = self.unsynced.take() {
+            if let Some(number) = self.sync(written, host).map_err(fault)? {
+                host.send(Input::Persisted(number).into());
+            }
+        } else if !self.jobs.is_empty() {
+            let jobs = std::mem::take(&mut self.jobs);
+            let (group, written) = self.write(jobs).map_err(fault)?;
+            if Bug::EarlyAck.is_on()
+                && let Some(number) = group.last
+            {
+                host.send(Input::Persisted(number).into());
+            }
+            self.unsynced = Some((group, written));
+        }
+        Ok(if self.unsynced.is_none() && self.jobs.is_empty() { Next::Idle } else { Next::Again })
+    }
+}

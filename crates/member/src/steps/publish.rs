@@ -1,0 +1,64 @@
+//! The step that sends new events to the watchers that have received all earlier ones.
+
+use std::sync::Arc;
+
+use types::limits;
+
+use super::{Fault, Next, Step};
+use crate::host::Host;
+use crate::message::Message;
+use crate::shared::Shared;
+use crate::watch::{Table, Waiting};
+
+/// Maximum number of revisions that are sent while the table of watchers is locked once.
+const CHUNK_REVISIONS: usize = 64;
+
+/// Sends new events to v3 watchers, so that apply need not.
+pub struct Publish {
+    shared: Arc<Shared>,
+    taken: Waiting,
+    /// Whether more events wait in the hub.
+    has_more: bool,
+}
+
+impl Publish {
+    pub(super) fn new(shared: &Arc<Shared>) -> Self {
+        Self { shared: Arc::clone(shared), taken: Waiting::default(), has_more: false }
+    }
+}
+
+impl Step for Publish {
+    type Message = ();
+
+    fn receive(&mut self, (): ()) {
+        self.has_more = true;
+    }
+
+    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+        let hub = &self.shared.watch;
+        if self.taken.revisions.is_empty() {
+            (self.taken, self.has_more) = (hub.take_waiting(), false);
+        }
+        let Table { watchers, queues, .. } = &mut *hub.lock_table();
+        if let Some(revision) = self.taken.skip_to.take() {
+            watchers.skip_to(revision);
+        }
+        let mut sink = hub.sink(queues);
+        for _ in 0..CHUNK_REVISIONS {
+            let Some((revision, events)) = self.taken.revisions.pop_front() else { break };
+            watchers.publish(revision, Arc::from(events), &mut sink);
+            if sink.deliveries >= limits::WATCH_PUBLISH_DELIVERIES {
+                break;
+            }
+        }
+        drop(sink);
+        if !self.taken.revisions.is_empty() {
+            return Ok(Next::Again);
+        }
+        hub.published.send_replace(watchers.published());
+        if watchers.wanted_history().is_some() {
+            host.send(Message::CatchUp);
+        }
+        Ok(if self.has_more { Next::Again } else { Next::Idle })
+    }
+}

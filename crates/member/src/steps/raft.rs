@@ -1,0 +1,283 @@
+//! The step that owns the consensus core. It never waits for the disk while it has peers.
+
+mod log_keeper;
+mod slow_log;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use backend::View;
+use consensus::{Driver, Effect, Input, RejectReason, Role};
+use proto::raftpb;
+use types::{EtcdError, LogIndex, NodeId};
+
+use super::{Fault, Next, Step};
+use crate::host::{Host, Observed};
+use crate::lost_log;
+use crate::message::{
+    ApplyJob, CaptureFor, LogWrite, Message, ToApply, ToDuties, ToLog, ToPeers, ToRaft,
+};
+use crate::profile::{self, Stage};
+use crate::raft_state::RaftView;
+use crate::shared::Shared;
+use log_keeper::LogKeeper;
+use slow_log::SlowLog;
+
+/// Limit for the ticks that are made up for after a delay. More would only start elections.
+const LATE_TICKS_MAX: u32 = 3;
+
+/// Passes inputs and ticks to the consensus core, and executes its effects.
+pub struct Raft {
+    shared: Arc<Shared>,
+    driver: Driver,
+    election_timeout: Duration,
+    next_tick: Instant,
+    /// Index and database of the snapshot that raft was given since the last run.
+    offered: Option<(u64, Arc<dyn View>)>,
+    /// When the leader last changed or was lost. Cleared once all proposals made before that have
+    /// been answered.
+    leader_changed_at: Option<Instant>,
+    log_keeper: LogKeeper,
+    slow_log: SlowLog,
+}
+
+impl Step for Raft {
+    type Message = ToRaft;
+
+    fn receive(&mut self, message: ToRaft) {
+        let clock = &self.shared.clock;
+        let input = match message {
+            ToRaft::Input(input) => input,
+            ToRaft::Applied { index, .. } => Input::Applied(index),
+            ToRaft::Snapshot(snapshot, view) => {
+                self.log_keeper.made(clock.now());
+                self.offered = Some((snapshot.metadata.index, view));
+                Input::SnapshotReady(snapshot)
+            }
+        };
+        match &input {
+            Input::Propose(_) => profile::mark(Stage::Stepped),
+            Input::Persisted(number) => self.slow_log.ended(*number, clock.now()),
+            Input::SnapshotSent { to, .. } => self.log_keeper.sent(*to, clock.now()),
+            Input::Compact(index) => return self.log_keeper.put_off(*index),
+            _ => {}
+        }
+        self.driver.step(input);
+    }
+
+    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+        let now = self.shared.clock.now();
+        if let Some(index) = self.log_keeper.due(now, self.driver.log_bytes()) {
+            self.driver.step(Input::Compact(index));
+        }
+        self.tick_until(now);
+        self.work(host)?;
+        // If the snapshot is being sent, the transfer holds its own reference to the database.
+        self.offered = None;
+        self.shared.raft.set_status(self.driver.status(), self.driver.log_bytes());
+        Ok(Next::At(self.next_tick))
+    }
+
+    fn finish(&mut self, _: &dyn Host) -> Result<(), Fault> {
+        self.shared.raft.sole_member.set_sole_term(None, LogIndex(0));
+        Ok(())
+    }
+}
+
+impl Raft {
+    pub(super) fn new(shared: &Arc<Shared>, driver: Driver) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            driver,
+            election_timeout: shared.options.timing.election_timeout(),
+            next_tick: shared.clock.now() + shared.options.timing.tick,
+            offered: None,
+            leader_changed_at: None,
+            log_keeper: LogKeeper::new(shared.tuning.follower_catch_up),
+            slow_log: SlowLog::default(),
+        }
+    }
+
+    /// Returns the consensus core.
+    #[must_use]
+    pub fn driver(&self) -> &Driver {
+        &self.driver
+    }
+
+    /// Executes the effects that raft has produced from its inputs, and those that follow from log
+    /// writes that are finished at once.
+    fn work(&mut self, host: &dyn Host) -> Result<(), Fault> {
+        loop {
+            let effects = self.driver.drain();
+            let sole_term = self.driver.sole_term().filter(|_| !self.driver.has_peers());
+            self.shared.raft.sole_member.set_sole_term(sole_term, self.driver.committed());
+            // Publish the commit index in this process before other members learn of it. As soon as
+            // they know it, they may confirm a lease to a client. A question about this lease must
+            // then wait here until the entry that granted it is applied.
+            self.shared.raft.set_committed(self.driver.committed());
+            let Some(written) = self.execute(effects, host)? else { return Ok(()) };
+            self.driver.step(Input::Persisted(written));
+        }
+    }
+
+    fn tick_until(&mut self, now: Instant) {
+        let tick = self.shared.options.timing.tick;
+        let was_held_up = self.shared.raft.stall_detector.record_tick(now, tick);
+        if was_held_up && self.shared.raft.view().is_leader {
+            self.shared.counters.late_heartbeats.add(1);
+        }
+        let mut ticks = 0;
+        while self.next_tick <= now && ticks < LATE_TICKS_MAX {
+            self.driver.step(Input::Tick);
+            self.next_tick += tick;
+            ticks += 1;
+        }
+        if self.next_tick <= now {
+            self.next_tick = now + tick;
+        }
+        let is_slow = self.slow_log.is_slow(now, self.election_timeout);
+        self.shared.raft.set_log_is_slow(is_slow);
+        if self.slow_log.is_stuck(now, self.election_timeout)
+            && let Some(next) = self.successor()
+        {
+            tracing::warn!(%next, "the disk of the log does not respond, transferring the \
+                leadership");
+            self.slow_log.tried_transfer(now);
+            self.driver.step(Input::TransferLeader(next));
+        }
+        if self.leader_changed_at.is_some_and(|since| now - since >= 3 * self.election_timeout) {
+            self.leader_changed_at = None;
+            let leader = self.shared.raft.view().leader;
+            self.shared.waiters.leader_settled(leader);
+        }
+    }
+
+    /// Returns the member that should take over while the disk of this leader hangs. There is such
+    /// a member only if the others have committed entries without this leader. Only then can they
+    /// also elect a new leader without this member's vote, which waits for the same disk.
+    fn successor(&self) -> Option<NodeId> {
+        let (voters, status) = (self.driver.conf_state().voters, self.driver.status());
+        let own = status.progress.iter().find(|(id, _)| *id == self.shared.local)?.1.matched;
+        let others = status.progress.iter().filter(|(id, progress)| {
+            voters.contains(&id.0) && own < status.commit && progress.matched >= status.commit
+        });
+        others
+            .max_by_key(|(_, progress)| (progress.recent_active, progress.matched))
+            .map(|(id, _)| *id)
+    }
+
+    /// Executes effects. If log writes were finished at once, returns the number of the last one.
+    fn execute(&mut self, effects: Vec<Effect>, host: &dyn Host) -> Result<Option<u64>, Fault> {
+        let mut received = None;
+        let mut written = None;
+        for effect in effects {
+            host.observe(Observed::Effect(&effect));
+            match effect {
+                Effect::Send(messages) => host.send(Message::Peers(ToPeers::Send(messages))),
+                Effect::Persist { number, entries, hard_state, snapshot, must_sync, then } => {
+                    if !entries.is_empty() {
+                        profile::mark(Stage::Written);
+                    }
+                    let received = snapshot.and_then(|_| received.take());
+                    let write = LogWrite { number, entries, hard_state, received, must_sync, then };
+                    written = self.persist(write, host).or(written);
+                }
+                Effect::Apply(entries) => {
+                    profile::mark(Stage::Committed);
+                    host.send(ApplyJob::Entries(entries.into_iter()).into());
+                }
+                Effect::InstallSnapshot(snapshot) => received = Some(Box::new(snapshot)),
+                Effect::ConfState { index, conf_state } => {
+                    host.send(Message::Apply(ToApply::ConfState(index, Box::new(conf_state))));
+                }
+                Effect::ReadReady { requests, index } => {
+                    self.shared.waiters.reads_ready(requests, index);
+                }
+                Effect::ReadDropped { requests } => {
+                    self.shared.waiters.reads_failed(&requests, EtcdError::RequestTooManyRequests);
+                }
+                Effect::Rejected { requests, reason } => {
+                    self.shared.waiters.reject(&requests, reject_error(reason));
+                }
+                Effect::Role { term, leader, role, lost_leader } => {
+                    let is_leader = role == Role::Leader;
+                    self.role_changed(RaftView { term, leader, is_leader }, lost_leader);
+                    host.send(Message::Duties(ToDuties::RoleChanged));
+                }
+                Effect::WantSnapshot { to } => {
+                    tracing::info!(%to, "preparing snapshot for follower");
+                    self.log_keeper.wanted(to, self.shared.clock.now());
+                    host.send(CaptureFor::Follower.into());
+                }
+                Effect::SendSnapshot(message) => self.send_snapshot(message, host),
+                Effect::LostEntries { first, last } => {
+                    lost_log::report_lost(self.shared.local, first, last);
+                }
+                Effect::RegainedEntries { last } => {
+                    lost_log::report_regained(self.shared.local, last);
+                }
+                Effect::CommittedConflict { leader, first, last } => {
+                    let membership = self.shared.state.read().machine.membership().clone();
+                    let members = (self.shared.local, leader);
+                    return Err(Fault(lost_log::contradicted(&membership, members, (first, last))));
+                }
+            }
+        }
+        Ok(written)
+    }
+
+    /// Passes a write to the log. A member without peers may wait for it: it has no heartbeats that
+    /// could be delayed and no replication that could run in parallel, and switching to another
+    /// thread and back takes about a third as long as a sync (decision 0023).
+    fn persist(&mut self, write: LogWrite, host: &dyn Host) -> Option<u64> {
+        let is_alone = self.driver.sole_term().is_some() && !self.driver.has_peers();
+        if is_alone && write.received.is_none() {
+            return host.write_now(write);
+        }
+        self.slow_log.began(write.number, self.shared.clock.now());
+        host.send(Message::Log(ToLog::Write(write)));
+        None
+    }
+
+    fn role_changed(&mut self, view: RaftView, lost_leader: bool) {
+        let (local, RaftView { term, leader, .. }) = (self.shared.local, view);
+        let before = self.shared.raft.replace_view(view).leader;
+        if lost_leader || leader != before {
+            self.leader_changed_at = Some(self.shared.clock.now());
+        }
+        if leader == before {
+            return;
+        }
+        if leader == NodeId(0) {
+            tracing::info!(%local, %term, lost = %before, "lost the leader");
+        } else {
+            tracing::info!(%local, %term, %leader, "leader elected");
+            self.shared.raft.leader_found(leader, self.shared.clock.as_ref());
+            self.shared.counters.leader_changes.add(1);
+            self.shared.waiters.leader_found(leader);
+        }
+    }
+
+    fn send_snapshot(&mut self, message: raftpb::Message, host: &dyn Host) {
+        let to = NodeId(message.to);
+        self.log_keeper.sending(to, self.shared.clock.now());
+        let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
+        match &self.offered {
+            Some((offered, view)) if *offered == index => {
+                tracing::info!(%to, index, bytes = view.image_len(), "sending snapshot");
+                host.send(Message::Peers(ToPeers::Snapshot(Box::new(message), Arc::clone(view))));
+            }
+            _ => host.send(Input::SnapshotSent { to, ok: false }.into()),
+        }
+    }
+}
+
+fn reject_error(reason: RejectReason) -> EtcdError {
+    match reason {
+        RejectReason::NoLeader | RejectReason::TransferringLeadership => EtcdError::NoLeader,
+        RejectReason::NotLeading => EtcdError::NotLeader,
+        RejectReason::Dropped | RejectReason::TooMany => EtcdError::RequestTooManyRequests,
+        RejectReason::Removed => EtcdError::Stopped,
+        RejectReason::Invalid => EtcdError::Unhealthy,
+    }
+}

@@ -1,0 +1,123 @@
+//! Delays the truncation of the in-memory log while followers catch up after a snapshot.
+//!
+//! Never:      reads a clock.
+//! Invariants: the entries after a follower's snapshot stay in memory until it has caught up,
+//!             unless they use too much memory. Otherwise the follower would need another snapshot,
+//!             and under steady load would never catch up.
+//! Source:     peer-protocol.md 6: etcd does not truncate the log during a transfer and for 30 s
+//!             after it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use types::limits::RAFT_LOG_KEPT_MAX_BYTES;
+use types::{LogIndex, NodeId};
+
+/// Time limit for creating and sending a snapshot to a follower. After this time the log may be
+/// truncated, even if the leader never learns how the transfer ended.
+const TRANSFER_MAX: Duration = Duration::from_secs(900);
+
+/// Which followers still need the log, and the truncation that waits for them.
+#[derive(Debug, Default)]
+pub(crate) struct LogKeeper {
+    /// How long a follower may take to fetch the rest of the log after it has received a snapshot.
+    catch_up: Duration,
+    /// For each follower that gets a snapshot: the time until which the log is kept for it.
+    needed: BTreeMap<NodeId, Instant>,
+    /// The follower for which a snapshot is being created.
+    waiting: Option<NodeId>,
+    /// The index up to which the log will be truncated once no follower needs it.
+    put_off: Option<LogIndex>,
+}
+
+impl LogKeeper {
+    pub(crate) fn new(catch_up: Duration) -> Self {
+        Self { catch_up, ..Self::default() }
+    }
+
+    /// Records that a snapshot for this follower is being created.
+    pub(crate) fn wanted(&mut self, to: NodeId, now: Instant) {
+        self.waiting = Some(to);
+        self.sending(to, now);
+    }
+
+    /// Records that creating a snapshot has ended, with or without success.
+    pub(crate) fn made(&mut self, now: Instant) {
+        if let Some(to) = self.waiting.take() {
+            self.sent(to, now);
+        }
+    }
+
+    /// Records that a snapshot is being sent to this follower.
+    pub(crate) fn sending(&mut self, to: NodeId, now: Instant) {
+        self.needed.insert(to, now + TRANSFER_MAX);
+    }
+
+    /// Records that sending a snapshot to this follower has ended, with or without success.
+    pub(crate) fn sent(&mut self, to: NodeId, now: Instant) {
+        self.needed.insert(to, now + self.catch_up);
+    }
+
+    /// Requests that the log be truncated up to this index as soon as no follower needs it.
+    pub(crate) fn put_off(&mut self, index: LogIndex) {
+        self.put_off = self.put_off.max(Some(index));
+    }
+
+    /// Returns the index up to which the log may be truncated now, if truncation was requested. If
+    /// the log has grown too large (`log_bytes`), it is truncated even if a follower needs it.
+    pub(crate) fn due(&mut self, now: Instant, log_bytes: u64) -> Option<LogIndex> {
+        self.put_off?;
+        if !self.needed.is_empty() && log_bytes <= RAFT_LOG_KEPT_MAX_BYTES {
+            self.needed.retain(|_, until| *until > now);
+            if !self.needed.is_empty() {
+                return None;
+            }
+        }
+        self.put_off.take()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CATCH_UP: Duration = Duration::from_secs(30);
+    const INDEX: LogIndex = LogIndex(9);
+
+    #[test]
+    fn the_log_stays_until_the_last_follower_has_caught_up() {
+        let (mut keeper, start) = (LogKeeper::new(CATCH_UP), Instant::now());
+        let due = |keeper: &mut LogKeeper, at: Instant| keeper.due(at, 0);
+        assert_eq!(due(&mut keeper, start), None);
+        keeper.put_off(INDEX);
+        assert_eq!(due(&mut keeper, start), Some(INDEX));
+        assert_eq!(due(&mut keeper, start), None);
+
+        keeper.wanted(NodeId(1), start);
+        keeper.put_off(INDEX);
+        assert_eq!(due(&mut keeper, start + TRANSFER_MAX / 2), None);
+        keeper.made(start);
+        keeper.sending(NodeId(1), start);
+        keeper.sending(NodeId(2), start);
+        keeper.sent(NodeId(2), start);
+        assert_eq!(
+            due(&mut keeper, start + CATCH_UP),
+            None,
+            "the other follower has not caught \
+            up yet"
+        );
+        keeper.sent(NodeId(1), start);
+        assert_eq!(due(&mut keeper, start + CATCH_UP), Some(INDEX));
+    }
+
+    #[test]
+    fn a_large_log_shrinks_even_if_a_follower_needs_it() {
+        let (mut keeper, start) = (LogKeeper::new(CATCH_UP), Instant::now());
+        keeper.sending(NodeId(1), start);
+        keeper.put_off(INDEX);
+        assert_eq!(keeper.due(start, RAFT_LOG_KEPT_MAX_BYTES), None);
+        assert_eq!(keeper.due(start, RAFT_LOG_KEPT_MAX_BYTES + 1), Some(INDEX));
+        keeper.put_off(INDEX);
+        assert_eq!(keeper.due(start + TRANSFER_MAX, 0), Some(INDEX));
+    }
+}

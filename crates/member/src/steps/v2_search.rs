@@ -1,0 +1,98 @@
+//! The step that searches the v2 history for watchers that ask for past events.
+//!
+//! Never:      holds the lock on the replicated state while reading; keeps a view of the database
+//!             for longer than one chunk.
+//! Invariants: a search returns the first matching event, or nothing if there is none, or code 401
+//!             if events that it needed were deleted before it could check them.
+//! Source:     docs/decisions/0032-v2-history-in-rows.md; api-v2.md 3.3.
+
+use std::sync::Arc;
+
+use mvcc::HistoryFault;
+use tokio::sync::oneshot;
+use types::{V2Error, limits};
+use v2store::{Searches, history};
+
+use super::{Fault, Next, Step};
+use crate::host::Host;
+use crate::message::ToV2Search;
+use crate::shared::Shared;
+use crate::v2_history::EventRows;
+use crate::v2_notice::V2Notice;
+
+type Found = Result<Option<Arc<V2Notice>>, V2Error>;
+
+/// Reads through the v2 history once for all waiting searches. A search that arrives meanwhile
+/// joins unless the pass is beyond its first event. So ten thousand clients that reconnect after a
+/// restart cost little more than one.
+pub struct V2Search {
+    shared: Arc<Shared>,
+    waiting: Vec<ToV2Search>,
+    running: Searches<oneshot::Sender<Found>>,
+    /// Index of the next event of the current pass.
+    next: u64,
+}
+
+impl V2Search {
+    pub(super) fn new(shared: &Arc<Shared>) -> Self {
+        let shared = Arc::clone(shared);
+        Self { shared, waiting: Vec::new(), running: Searches::default(), next: 0 }
+    }
+}
+
+impl Step for V2Search {
+    type Message = ToV2Search;
+
+    fn receive(&mut self, search: ToV2Search) {
+        self.waiting.push(search);
+    }
+
+    fn run(&mut self, _: &dyn Host) -> Result<Next, Fault> {
+        let Self { shared, waiting, running, next } = self;
+        for (search, reply) in waiting.extract_if(.., |(search, _)| search.from >= *next) {
+            running.add(search, reply);
+        }
+        for (_, reply) in running.take(|search, reply| search.until < *next || reply.is_closed()) {
+            drop(reply.send(Ok(None)));
+        }
+        let Some(lowest) = running.lowest() else {
+            (*running, *next) = (Searches::default(), 0);
+            return Ok(if waiting.is_empty() { Next::Idle } else { Next::Again });
+        };
+        let read = read_chunk(shared, running, lowest.max(*next));
+        *next = read.map_err(Fault::during("read v2 history"))?;
+        Ok(Next::Again)
+    }
+}
+
+/// Passes one chunk of the history to the searches. Returns the index at which the next chunk
+/// begins, or the highest possible index after the last chunk.
+fn read_chunk(
+    shared: &Shared,
+    searches: &mut Searches<oneshot::Sender<Found>>,
+    from: u64,
+) -> Result<u64, HistoryFault> {
+    let (rows, end) = {
+        let published = shared.state.read();
+        let bounds = published.machine.v2_events().bounds();
+        let end = bounds.end.min(from + limits::V2_HISTORY_CHUNK_EVENTS);
+        (EventRows::pin(&published.overlay, shared.state.view(), from..end), end)
+    };
+    let next = rows.search(searches, |reply, notice| {
+        drop(reply.send(Ok(Some(Arc::clone(notice)))));
+    })?;
+    if next >= end {
+        return Ok(if from < end { next } else { u64::MAX });
+    }
+    // A row is missing, so events that the searches still need may have been deleted. The searches
+    // that need them fail.
+    let (oldest, index) = {
+        let published = shared.state.read();
+        let machine = &published.machine;
+        (machine.v2_events().first().max(next + 1), machine.v2().index())
+    };
+    for (search, reply) in searches.take(|search, _| search.from < oldest) {
+        drop(reply.send(Err(history::cleared(oldest, search.from, index))));
+    }
+    Ok(oldest)
+}

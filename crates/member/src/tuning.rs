@@ -1,0 +1,46 @@
+//! Sizes and intervals that have no flag.
+
+use std::time::Duration;
+
+use types::limits;
+
+/// Servers use the defaults. The simulation lowers them, so that short runs reach them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tuning {
+    /// Longest pause between two commits to the database, etcd's `--backend-batch-interval`.
+    pub flush_interval: Duration,
+    /// Number of changed rows that are committed at once without waiting for the interval. Apply
+    /// waits at twice as many.
+    pub flush_rows: usize,
+    /// Maximum number of entries that are applied while the replicated state is locked once.
+    pub apply_entries: usize,
+    /// How long the log is kept for a follower that has received a snapshot.
+    pub follower_catch_up: Duration,
+    /// How often old log segments and snapshot files are deleted.
+    pub purge_interval: Duration,
+    /// Maximum number of responses that wait on a watch stream.
+    pub watch_responses: usize,
+    /// Maximum number of revisions that wait to be sent to watchers. Beyond it, the watchers read
+    /// them from the history.
+    pub watch_revisions: usize,
+    /// Maximum size in bytes of a response to a watcher that is behind.
+    pub watch_chunk_bytes: usize,
+    /// Whether v2 watchers find the latest events in memory, without reading their rows.
+    pub caches_v2_events: bool,
+}
+
+impl Default for Tuning {
+    fn default() -> Self {
+        Self {
+            flush_interval: Duration::from_millis(100),
+            flush_rows: limits::OVERLAY_OPS_MAX,
+            apply_entries: limits::APPLY_CHUNK_ENTRIES,
+            follower_catch_up: Duration::from_secs(30),
+            purge_interval: Duration::from_secs(30),
+            watch_responses: limits::WATCH_STREAM_RESPONSES,
+            watch_revisions: limits::WATCH_PUBLISH_REVISIONS,
+            watch_chunk_bytes: limits::WATCH_CATCH_UP_BYTES,
+            caches_v2_events: true,
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Reads past events of the v2 tree from their rows in the database.
+//!
+//! Source:     docs/decisions/0032-v2-history-in-rows.md.
+
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+
+use backend::{Overlay, Reader, View};
+use mvcc::HistoryFault;
+use types::Bucket;
+use v2store::event_rows::{self, row_key};
+use v2store::{EventHead, Searches};
+
+use crate::history::fault;
+use crate::v2_notice::V2Notice;
+
+/// The rows of some v2 events, as they were at one moment.
+pub(crate) struct EventRows {
+    overlay: Overlay,
+    view: Arc<dyn View>,
+    indexes: Range<u64>,
+}
+
+impl EventRows {
+    /// Collects the rows of the events with these indexes. `view` is a view of the database that
+    /// was taken while holding the lock on the overlay.
+    #[must_use]
+    pub(crate) fn pin(overlay: &Overlay, view: Arc<dyn View>, indexes: Range<u64>) -> Self {
+        let (start, end) = (row_key(indexes.start), row_key(indexes.end));
+        Self { overlay: overlay.part(Bucket::V2Events, &start..&end), view, indexes }
+    }
+
+    /// Calls `visit` for the rows in ascending order of their index. Stops at the first index that
+    /// has no row and returns it, or returns the end of the range.
+    ///
+    /// # Errors
+    /// The database cannot be read, or `visit` reports a malformed row.
+    pub(crate) fn visit(
+        &self,
+        mut visit: impl FnMut(u64, &[u8]) -> Option<()>,
+    ) -> Result<u64, HistoryFault> {
+        let Range { mut start, end } = self.indexes;
+        let mut malformed = None;
+        let reader = Reader::new(&self.overlay, &self.view);
+        let scanned = reader.scan(Bucket::V2Events, &row_key(start), &mut |key, row| {
+            if start >= end || key != row_key(start) {
+                return ControlFlow::Break(());
+            }
+            if visit(start, row).is_none() {
+                malformed = Some(format!("malformed row of v2 event {start}"));
+                return ControlFlow::Break(());
+            }
+            start += 1;
+            ControlFlow::Continue(())
+        });
+        scanned.map_err(|error| fault(&error))?;
+        malformed.map_or(Ok(start), |text| Err(HistoryFault(text)))
+    }
+
+    /// Passes the events to `searches`. Returns the same as [`EventRows::visit`].
+    ///
+    /// # Errors
+    /// As [`EventRows::visit`].
+    pub(crate) fn search<T>(
+        &self,
+        searches: &mut Searches<T>,
+        mut answer: impl FnMut(T, &Arc<V2Notice>),
+    ) -> Result<u64, HistoryFault> {
+        self.visit(|index, row| {
+            let answered = searches.answered_by(index, EventHead::parse(row)?);
+            if !answered.is_empty() {
+                let event = event_rows::decode(index, row)?;
+                let notice = Arc::new(V2Notice::new(Arc::new(event)));
+                answered.into_iter().for_each(|tag| answer(tag, &notice));
+            }
+            Some(())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,344 @@
+//! Watchers of the v2 tree: passes events from the apply thread to the client connections.
+//!
+//! Owns:       [`V2Watchers`], which holds the senders to the client connections, and the hub that
+//!             selects the watchers of an event.
+//! Uses:       `line` to send events to a connection; `v2store::Hub`; `v2_history` for events that
+//!             are no longer in memory.
+//! Never:      waits for a client; a watcher that falls behind is disconnected.
+//! Invariants: a watcher is registered between applying two entries. So there is no gap between the
+//!             index reported to the client, the searched history and the events that follow.
+//!             Closing a connection removes its watcher. A watcher that may have missed an event is
+//!             disconnected, never left waiting.
+//! Source:     api-v2.md 3; docs/decisions/0014-v2-watchers-and-snapshots.md.
+
+mod line;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use backend::{Overlay, View};
+use mvcc::HistoryFault;
+use tokio::sync::{oneshot, watch};
+use types::{EtcdError, V2Error, limits};
+use v2store::{Event, Hub, Registered, Search, Shape, Store, Watch, WatcherId, event_rows};
+
+use crate::v2_history::EventRows;
+use crate::v2_notice::V2Notice;
+use crate::waker::RuntimeWaker;
+use line::{Batches, EventReceiver, EventSender};
+
+pub use line::V2Leave;
+
+/// What a watcher receives next.
+#[derive(Clone, Debug)]
+pub enum V2Next {
+    /// An event. A watcher that is not a stream receives only one.
+    Event(Arc<V2Notice>),
+    /// No more events will come, because the watcher asked for a single event and has received it.
+    End,
+    /// No more events will come, but the watcher may have missed some, because the server stops,
+    /// the client was too slow, or this member does not know all events. The client must create a
+    /// new watcher.
+    Cut,
+}
+
+/// A registered watcher of the v2 tree.
+#[derive(Debug)]
+pub struct V2Watch {
+    /// Index of the v2 store when the watcher was registered.
+    pub index: u64,
+    /// The events that the watcher receives.
+    pub events: V2Events,
+}
+
+impl V2Watch {
+    /// Returns this watcher with an event that was found in the history. The watcher then receives
+    /// no further events.
+    #[must_use]
+    pub fn answered(mut self, notice: Arc<V2Notice>) -> Self {
+        self.events.first = Some(notice);
+        self.events.live = None;
+        self
+    }
+}
+
+/// A newly registered watcher, with a search for past events if it needs one.
+#[derive(Debug)]
+pub struct V2Registered {
+    /// The registered watcher.
+    pub watch: V2Watch,
+    /// The search for past events that must be run for the watcher. If it finds an event, pass the
+    /// event to [`V2Watch::answered`].
+    pub search: Option<Search>,
+}
+
+/// The events that one watcher receives. Dropping this value removes the watcher.
+#[derive(Debug)]
+pub struct V2Events {
+    first: Option<Arc<V2Notice>>,
+    /// The channel for future events. `None` for a watcher that has received an event from the
+    /// history.
+    live: Option<EventReceiver>,
+    stream: bool,
+    is_over: bool,
+    closing: watch::Receiver<bool>,
+    _slot: Slot,
+}
+
+impl V2Events {
+    /// Waits for the next event, or for the end of the watcher.
+    pub async fn next(&mut self) -> V2Next {
+        if self.is_over {
+            return V2Next::End;
+        }
+        let next = match self.first.take() {
+            Some(first) => Some(first),
+            None => self.receive().await,
+        };
+        self.is_over = !self.stream || next.is_none();
+        next.map_or(V2Next::Cut, V2Next::Event)
+    }
+
+    /// Returns whether no more events will come for this watcher.
+    #[must_use]
+    pub fn is_over(&self) -> bool {
+        self.is_over
+    }
+
+    /// Waits for the next event from the apply thread. Returns `None` when no event can come
+    /// anymore.
+    async fn receive(&mut self) -> Option<Arc<V2Notice>> {
+        let Self { live, closing, .. } = self;
+        let received = async {
+            match live {
+                Some(live) => live.receive().await,
+                // As in etcd, a stream that has received an event from the history stays open, but
+                // receives no further events.
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            received = received => received,
+            _ = closing.wait_for(|closing| *closing) => None,
+        }
+    }
+}
+
+/// Counts one watcher towards the limit for v2 watchers until it is dropped.
+#[derive(Debug)]
+pub struct Slot(Arc<AtomicUsize>);
+
+impl Slot {
+    /// Adds one to `count`.
+    ///
+    /// # Errors
+    /// `RequestTooManyRequests` at the limit.
+    pub fn take(count: &Arc<AtomicUsize>) -> Result<Self, EtcdError> {
+        let slot = Self(Arc::clone(count));
+        if count.fetch_add(1, Ordering::Relaxed) >= limits::V2_WATCHERS_MAX {
+            return Err(EtcdError::RequestTooManyRequests);
+        }
+        Ok(slot)
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// A request to the apply thread to register a watcher.
+pub struct V2Registration {
+    pub(crate) watch: Watch,
+    pub(crate) slot: Slot,
+    /// Wakes the runtime of the client's connection when the reply or an event arrives.
+    pub(crate) waker: Arc<RuntimeWaker>,
+    pub(crate) reply: oneshot::Sender<Result<V2Registered, V2Error>>,
+}
+
+/// All watchers of this member's v2 tree.
+pub struct V2Watchers {
+    hub: Hub,
+    lines: BTreeMap<WatcherId, EventSender>,
+    leave: V2Leave,
+    closing: watch::Receiver<bool>,
+}
+
+impl V2Watchers {
+    /// Creates an empty registry of v2 watchers. `leave` is called when a watcher's connection
+    /// closes. `closing` turns true when all watchers must end.
+    #[must_use]
+    pub fn new(leave: V2Leave, closing: watch::Receiver<bool>) -> Self {
+        Self { hub: Hub::new(), lines: BTreeMap::new(), leave, closing }
+    }
+
+    /// Registers a watcher at the current state of the v2 store. `oldest` is the index of the
+    /// oldest event whose row is still in the database.
+    ///
+    /// # Errors
+    /// Code 401 when events that the watcher asks for have been deleted.
+    pub fn register(
+        &mut self,
+        store: &Store,
+        oldest: u64,
+        watch: &Watch,
+    ) -> Result<V2Registered, V2Error> {
+        let slot = Slot(Arc::new(AtomicUsize::new(1)));
+        self.register_in(store, oldest, watch, slot, None)
+    }
+
+    pub(crate) fn serve(&mut self, store: &Store, oldest: u64, order: V2Registration) {
+        let V2Registration { watch, slot, waker, reply } = order;
+        let registered = self.register_in(store, oldest, &watch, slot, Some(Arc::clone(&waker)));
+        // If the client has disconnected, sending the reply fails. That drops the new watcher,
+        // which removes it from the registry.
+        waker.send(Box::new(move || drop(reply.send(registered))));
+    }
+
+    fn register_in(
+        &mut self,
+        store: &Store,
+        oldest: u64,
+        watch: &Watch,
+        slot: Slot,
+        waker: Option<Arc<RuntimeWaker>>,
+    ) -> Result<V2Registered, V2Error> {
+        let (first, live, search) = match self.hub.register(store, oldest, watch)? {
+            Registered::Past(event) => (Some(Arc::new(V2Notice::new(event))), None, None),
+            Registered::Live(id) => (None, Some(self.connect(id, waker)), None),
+            Registered::Older(id, search) => (None, Some(self.connect(id, waker)), Some(search)),
+        };
+        let events = V2Events {
+            first,
+            live,
+            stream: watch.stream,
+            is_over: false,
+            closing: self.closing.clone(),
+            _slot: slot,
+        };
+        Ok(V2Registered { watch: V2Watch { index: store.index(), events }, search })
+    }
+
+    fn connect(&mut self, id: WatcherId, waker: Option<Arc<RuntimeWaker>>) -> EventReceiver {
+        let (line, live) = line::connect(id, waker, Arc::clone(&self.leave));
+        self.lines.insert(id, line);
+        live
+    }
+
+    /// Removes a watcher whose connection has closed.
+    pub fn leave(&mut self, id: WatcherId) {
+        self.hub.remove(id);
+        self.lines.remove(&id);
+    }
+
+    /// Returns the number of watchers that wait for events.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.hub.len()
+    }
+
+    /// Returns whether there are no watchers that wait for events.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.hub.is_empty()
+    }
+
+    /// Sends the events of one log entry to their watchers. Each event comes with the paths of all
+    /// v2 nodes that it removed. A stream that had read all earlier events receives all events of
+    /// the entry.
+    pub fn notify<E: Into<Arc<Event>>>(
+        &mut self,
+        burst: impl IntoIterator<Item = (E, impl AsRef<[String]>)>,
+    ) {
+        let mut batches = Batches::default();
+        for (place, (event, removed)) in burst.into_iter().enumerate() {
+            if self.hub.is_empty() {
+                break;
+            }
+            self.deliver(event.into(), removed.as_ref(), place, &mut batches);
+        }
+        batches.send();
+    }
+
+    /// Sends one event to its watchers, and disconnects those that have too many unread events.
+    /// `place` is the position of the event among the events of the same log entry.
+    fn deliver(
+        &mut self,
+        event: Arc<Event>,
+        removed: &[String],
+        place: usize,
+        batches: &mut Batches,
+    ) {
+        let deliveries = self.hub.notify(&event, removed);
+        if deliveries.is_empty() {
+            return;
+        }
+        let notice = Arc::new(V2Notice::new(event));
+        for delivery in deliveries {
+            let id = delivery.watcher;
+            let Some(line) = self.lines.get(&id) else { continue };
+            let has_room = line.has_room(place);
+            if has_room {
+                batches.add(line, &notice);
+            }
+            if delivery.is_last || !has_room {
+                self.leave(id);
+            }
+        }
+    }
+
+    /// Called after a received snapshot has replaced the state. Sends the watchers the events that
+    /// this member skipped, and disconnects the watchers that may have missed one. `overlay` and
+    /// `view` belong to the state after the replacement.
+    ///
+    /// # Errors
+    /// The rows of the skipped events cannot be read.
+    pub fn jumped(
+        &mut self,
+        (earlier, now): (&Store, &Store),
+        overlay: &Overlay,
+        view: Arc<dyn View>,
+    ) -> Result<(), HistoryFault> {
+        let missed = earlier.index() + 1..now.index() + 1;
+        if self.hub.is_empty() || missed.is_empty() {
+            return Ok(());
+        }
+        let end = missed.end;
+        if end - missed.start <= limits::V2_MISSED_EVENTS_MAX {
+            let mut shape = Shape::of(earlier);
+            let mut place = 0;
+            let mut batches = Batches::default();
+            let seen = EventRows::pin(overlay, view, missed).visit(|index, row| {
+                let event = event_rows::decode(index, row)?;
+                let removed = shape.follow(&event);
+                self.deliver(Arc::new(event), &removed, place, &mut batches);
+                place += 1;
+                Some(())
+            });
+            batches.send();
+            if seen? == end {
+                return Ok(());
+            }
+        }
+        self.cut_waiting(now);
+        Ok(())
+    }
+
+    /// Disconnects all watchers that may have missed an event because a snapshot skipped it.
+    fn cut_waiting(&mut self, now: &Store) {
+        let cut = self.hub.remove_outdated(now.index());
+        tracing::warn!(
+            watchers = cut.len(),
+            "disconnected v2 watchers, because a snapshot skipped their events"
+        );
+        for id in cut {
+            self.lines.remove(&id);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

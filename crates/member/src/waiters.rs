@@ -1,0 +1,491 @@
+//! The proposals and reads that wait for an outcome. Each of them is answered exactly once, or
+//! removed when its client disconnects.
+
+mod answer;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::oneshot;
+use types::{EtcdError, LogIndex, NodeId, RequestId, Term};
+
+use answer::Answer;
+pub use answer::{Batcher, BatcherId, Outcome, ReadResult};
+
+/// Limit for reads that wait until raft has confirmed the commit index, including reads of
+/// disconnected clients. Once it is reached, further reads are refused with `too many requests`.
+const READS_WAITING_MAX: usize = 65_536;
+
+struct Proposal {
+    sender: oneshot::Sender<Outcome>,
+    batcher: BatcherId,
+    /// The leader to which the proposal was forwarded. If this member was the leader, its own ID.
+    leader: NodeId,
+    /// The term in which the proposal was made.
+    term: Term,
+}
+
+/// Reads that share one request to raft to confirm the commit index.
+struct Reads {
+    senders: Vec<oneshot::Sender<ReadResult>>,
+    batcher: BatcherId,
+}
+
+#[derive(Default)]
+struct Tables {
+    proposals: BTreeMap<RequestId, Proposal>,
+    reads: BTreeMap<RequestId, Reads>,
+    /// Number of all reads in `reads`.
+    reads_waiting: usize,
+    /// The last ID given to a group of reads.
+    last_read: u64,
+    /// IDs of reads for which raft has confirmed the commit index. They wait until the entry at the
+    /// index in the key is applied.
+    parked: BTreeMap<LogIndex, Vec<RequestId>>,
+    applied: LogIndex,
+    /// The latest term whose first entry was applied.
+    term: Term,
+    /// The last known leader; 0 before the first leader is known.
+    leader: NodeId,
+    /// The member whose process exited while it was the leader. Entries that only this member had
+    /// received are lost.
+    exited_leader: Option<NodeId>,
+    /// The member that was removed last. If it led, entries that only it had received are lost.
+    removed: Option<NodeId>,
+    /// All batchers. The first one has ID 1.
+    batchers: Vec<Arc<Batcher>>,
+    stopped: bool,
+}
+
+impl Tables {
+    fn take_reads(&mut self, ids: &[RequestId], result: ReadResult, into: &mut Answers) {
+        for reads in ids.iter().filter_map(|id| self.reads.remove(id)) {
+            self.reads_waiting -= reads.senders.len();
+            into.add(reads.batcher, Answer::Reads(reads.senders, result));
+        }
+    }
+
+    fn take_parked(&mut self, into: &mut Answers) {
+        while let Some(first) = self.parked.first_entry()
+            && *first.key() <= self.applied
+        {
+            let ids = first.remove();
+            self.take_reads(&ids, Ok(()), into);
+        }
+    }
+
+    fn take_proposals(&mut self, outcomes: Vec<(RequestId, Outcome)>, into: &mut Answers) {
+        for (id, outcome) in outcomes {
+            if let Some(proposal) = self.proposals.remove(&id) {
+                into.add(proposal.batcher, Answer::Proposal(proposal.sender, outcome));
+            }
+        }
+    }
+
+    fn fail_where(&mut self, error: EtcdError, is_lost: impl Fn(&Proposal) -> bool) {
+        let lost = self.proposals.iter().filter(|(_, proposal)| is_lost(proposal));
+        let lost: Vec<RequestId> = lost.map(|(id, _)| *id).collect();
+        for proposal in lost.iter().filter_map(|id| self.proposals.remove(id)) {
+            drop(proposal.sender.send(Outcome::failure(error)));
+        }
+    }
+
+    /// Removes reads whose clients have disconnected.
+    fn prune_reads(&mut self) {
+        for reads in self.reads.values_mut() {
+            reads.senders.retain(|sender| !sender.is_closed());
+        }
+        self.reads_waiting = self.reads.values().map(|reads| reads.senders.len()).sum();
+    }
+}
+
+/// Answers that will be delivered after the tables are unlocked, grouped by batcher.
+#[derive(Default)]
+struct Answers(Vec<(BatcherId, Vec<Answer>)>);
+
+impl Answers {
+    fn add(&mut self, batcher: BatcherId, answer: Answer) {
+        match self.0.iter_mut().find(|(number, _)| *number == batcher) {
+            Some((_, answers)) => answers.push(answer),
+            None => self.0.push((batcher, vec![answer])),
+        }
+    }
+
+    /// Unlocks the tables of waiting requests, and then delivers the answers.
+    fn give(self, tables: MutexGuard<'_, Tables>) {
+        if self.0.is_empty() {
+            return;
+        }
+        let by_batcher = self.0.into_iter().map(|(number, answers)| {
+            let batcher = number.0.checked_sub(1).and_then(|at| tables.batchers.get(at));
+            (batcher.cloned(), answers)
+        });
+        let by_batcher: Vec<_> = by_batcher.collect();
+        drop(tables);
+        for (batcher, answers) in by_batcher {
+            match batcher {
+                Some(batcher) => batcher.add_answers(answers),
+                None => answers.into_iter().for_each(Answer::give),
+            }
+        }
+    }
+}
+
+/// All proposals and reads of a member that wait for an outcome.
+pub struct Waiters {
+    local: NodeId,
+    tables: Mutex<Tables>,
+}
+
+impl Waiters {
+    /// Creates the empty tables of the member with the ID `local`.
+    pub(crate) fn new(local: NodeId) -> Self {
+        Self { local, tables: Mutex::default() }
+    }
+
+    /// Adds a batcher. It is kept until the member ends.
+    pub fn add_batcher(&self) -> (BatcherId, Arc<Batcher>) {
+        let batcher = Arc::new(Batcher::default());
+        let mut tables = self.lock();
+        tables.batchers.push(Arc::clone(&batcher));
+        (BatcherId(tables.batchers.len()), batcher)
+    }
+
+    /// Registers proposals with the current leader and term. Call this before passing the proposals
+    /// to raft.
+    pub fn propose(
+        &self,
+        batcher: BatcherId,
+        leader: NodeId,
+        term: Term,
+        waiting: impl IntoIterator<Item = (RequestId, oneshot::Sender<Outcome>)>,
+    ) {
+        let mut tables = self.lock();
+        if !tables.stopped {
+            let proposals = waiting
+                .into_iter()
+                .map(|(id, sender)| (id, Proposal { sender, batcher, leader, term }));
+            tables.proposals.extend(proposals);
+        }
+    }
+
+    /// Registers a group of reads under one ID. Call this before asking raft to confirm the commit
+    /// index for them. Returns `None` when too many reads are waiting. In that case, the given
+    /// reads have been answered with an error.
+    pub fn read(
+        &self,
+        batcher: BatcherId,
+        senders: Vec<oneshot::Sender<ReadResult>>,
+    ) -> Option<RequestId> {
+        let mut tables = self.lock();
+        if tables.reads_waiting + senders.len() > READS_WAITING_MAX {
+            tables.prune_reads();
+        }
+        let is_full = tables.reads_waiting + senders.len() > READS_WAITING_MAX;
+        if tables.stopped || is_full {
+            let error =
+                if is_full { EtcdError::RequestTooManyRequests } else { EtcdError::Stopped };
+            drop(tables);
+            Answer::Reads(senders, Err(error)).give();
+            return None;
+        }
+        tables.last_read += 1;
+        tables.reads_waiting += senders.len();
+        let id = RequestId(tables.last_read);
+        tables.reads.insert(id, Reads { senders, batcher });
+        Some(id)
+    }
+
+    /// Removes a proposal whose client has disconnected.
+    pub fn forget(&self, id: RequestId) {
+        let forgotten = self.lock().proposals.remove(&id);
+        drop(forgotten);
+    }
+
+    /// Answers proposals with an error. Use this only for proposals that are certainly not in the
+    /// log.
+    pub fn reject(&self, ids: &[RequestId], error: EtcdError) {
+        if ids.is_empty() {
+            return;
+        }
+        let mut tables = self.lock();
+        for id in ids {
+            if let Some(proposal) = tables.proposals.remove(id) {
+                drop(proposal.sender.send(Outcome::failure(error)));
+            }
+        }
+    }
+
+    /// Called when raft has confirmed that `index` is recent enough for these reads. They are
+    /// answered once the entry at `index` is applied.
+    pub fn reads_ready(&self, ids: Vec<RequestId>, index: LogIndex) {
+        let mut tables = self.lock();
+        let mut answers = Answers::default();
+        if tables.applied >= index {
+            tables.take_reads(&ids, Ok(()), &mut answers);
+        } else {
+            tables.parked.entry(index).or_default().extend(ids);
+        }
+        answers.give(tables);
+    }
+
+    /// Answers the given proposals with their outcomes.
+    pub(crate) fn settle(&self, outcomes: Vec<(RequestId, Outcome)>) {
+        if outcomes.is_empty() {
+            return;
+        }
+        let mut tables = self.lock();
+        let mut answers = Answers::default();
+        tables.take_proposals(outcomes, &mut answers);
+        answers.give(tables);
+    }
+
+    /// Records that all entries up to `index` are applied, and answers the proposals in `outcomes`
+    /// and the reads that waited for this index.
+    pub(crate) fn applied(&self, index: LogIndex, outcomes: Vec<(RequestId, Outcome)>) {
+        let mut tables = self.lock();
+        let mut answers = Answers::default();
+        tables.take_proposals(outcomes, &mut answers);
+        tables.applied = index;
+        tables.take_parked(&mut answers);
+        answers.give(tables);
+    }
+
+    /// Answers reads with an error, because raft has not confirmed the commit index for them.
+    pub fn reads_failed(&self, ids: &[RequestId], error: EtcdError) {
+        let mut tables = self.lock();
+        let mut answers = Answers::default();
+        tables.take_reads(ids, Err(error), &mut answers);
+        answers.give(tables);
+    }
+
+    /// Records a new leader. If its process was thought to have exited, that was wrong and is
+    /// forgotten.
+    pub(crate) fn leader_found(&self, leader: NodeId) {
+        let mut tables = self.lock();
+        tables.leader = leader;
+        tables.exited_leader.take_if(|dead| *dead == leader);
+    }
+
+    /// Records that the process of another member has exited.
+    pub fn process_ended(&self, id: NodeId) {
+        let mut tables = self.lock();
+        if tables.leader == id {
+            tables.exited_leader = Some(id);
+        }
+    }
+
+    /// Records that the removal of another member was applied.
+    pub(crate) fn member_removed(&self, id: NodeId) {
+        self.lock().removed = Some(id);
+    }
+
+    /// Called when the first entry of `term` is applied. By then, this member has applied
+    /// everything from earlier terms that the new leader has. If a proposal was sent to a leader
+    /// that has exited or was removed, and it is still not applied, it fails now, with its outcome
+    /// unknown. Any other former leader forwards proposals that arrive too late, so these are
+    /// likely to be applied. They wait until [`Waiters::leader_settled`].
+    pub(crate) fn term_began(&self, term: Term) {
+        let mut tables = self.lock();
+        tables.term = tables.term.max(term);
+        let gone = [tables.exited_leader, tables.removed];
+        tables.fail_where(EtcdError::TimeoutDueToLeaderFail, |proposal| {
+            proposal.term < term && gone.contains(&Some(proposal.leader))
+        });
+    }
+
+    /// Called three election timeouts after the leader changed or was lost. `leader` is the current
+    /// leader; 0 when there is none. Some proposals were forwarded to an earlier leader or made in
+    /// an earlier term, and are still not applied. Their clients are told that the outcome is
+    /// unknown, and the proposals are never repeated. Proposals that this member made as the leader
+    /// are in its log, so only a later term decides their outcome.
+    pub(crate) fn leader_settled(&self, leader: NodeId) {
+        let mut tables = self.lock();
+        let (local, term) = (self.local, tables.term);
+        tables.fail_where(EtcdError::TimeoutDueToLeaderFail, |proposal| {
+            let is_forwarded = proposal.leader != local;
+            proposal.term < term || is_forwarded && proposal.leader != leader
+        });
+    }
+
+    /// Called when this member has installed a snapshot in place of entries that it never received.
+    /// It cannot know the results of these entries, so the outcome of all waiting proposals is
+    /// unknown.
+    pub(crate) fn overtaken(&self) {
+        self.lock().fail_where(EtcdError::TimeoutDueToConnectionLost, |_| true);
+    }
+
+    /// Answers all waiting requests with an error, and refuses further ones.
+    pub fn stop(&self) {
+        let mut tables = self.lock();
+        tables.stopped = true;
+        for (_, proposal) in std::mem::take(&mut tables.proposals) {
+            drop(proposal.sender.send(Outcome::failure(EtcdError::Stopped)));
+        }
+        tables.reads_waiting = 0;
+        for (_, reads) in std::mem::take(&mut tables.reads) {
+            Answer::Reads(reads.senders, Err(EtcdError::Stopped)).give();
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Tables> {
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error_of(receiver: &mut oneshot::Receiver<Outcome>) -> Option<EtcdError> {
+        receiver.try_recv().ok().and_then(|outcome| outcome.reply.err())
+    }
+
+    fn propose(waiters: &Waiters, id: u64, leader: u64, term: u64) -> oneshot::Receiver<Outcome> {
+        let (sender, receiver) = oneshot::channel();
+        let waiting = [(RequestId(id), sender)];
+        waiters.propose(BatcherId::NONE, NodeId(leader), Term(term), waiting);
+        receiver
+    }
+
+    fn read(waiters: &Waiters) -> (RequestId, oneshot::Receiver<ReadResult>) {
+        let (sender, receiver) = oneshot::channel();
+        (waiters.read(BatcherId::NONE, vec![sender]).unwrap(), receiver)
+    }
+
+    fn outcome(revision: i64) -> Outcome {
+        let reply = Err(EtcdError::NoSpace);
+        Outcome { reply, revision, term: Term(1) }
+    }
+
+    #[test]
+    fn proposals_committed_by_an_earlier_leader_succeed() {
+        let waiters = Waiters::new(NodeId(1));
+        let mut removal = propose(&waiters, 1, 2, 2);
+        let mut sent_on = propose(&waiters, 2, 2, 2);
+        let mut lost = propose(&waiters, 3, 2, 2);
+        // This member learns of the next leader before it applies that leader's entries.
+        waiters.leader_found(NodeId(3));
+        assert!(removal.try_recv().is_err());
+        waiters.settle(vec![(RequestId(1), outcome(7))]);
+        assert_eq!(removal.try_recv().unwrap().revision, 7);
+        waiters.term_began(Term(3));
+        assert!(sent_on.try_recv().is_err());
+        waiters.applied(LogIndex(9), vec![(RequestId(2), outcome(8))]);
+        assert_eq!(sent_on.try_recv().unwrap().revision, 8);
+        waiters.leader_settled(NodeId(3));
+        assert_eq!(error_of(&mut lost), Some(EtcdError::TimeoutDueToLeaderFail));
+    }
+
+    #[test]
+    fn proposals_lost_with_an_exited_leader_fail_in_the_next_term() {
+        let waiters = Waiters::new(NodeId(1));
+        waiters.leader_found(NodeId(2));
+        let mut lost = propose(&waiters, 1, 2, 2);
+        waiters.process_ended(NodeId(2));
+        waiters.leader_found(NodeId(3));
+        waiters.term_began(Term(3));
+        assert_eq!(error_of(&mut lost), Some(EtcdError::TimeoutDueToLeaderFail));
+        // The first report that member 3 has exited is wrong, because member 3 leads again. Then
+        // member 3 transfers its leadership before it exits, so no proposal is lost.
+        let mut kept = propose(&waiters, 2, 3, 3);
+        waiters.process_ended(NodeId(3));
+        waiters.leader_found(NodeId(3));
+        waiters.leader_found(NodeId(2));
+        waiters.process_ended(NodeId(3));
+        waiters.term_began(Term(4));
+        assert!(kept.try_recv().is_err());
+    }
+
+    #[test]
+    fn proposals_lost_with_a_removed_leader_fail_in_the_next_term() {
+        let waiters = Waiters::new(NodeId(1));
+        let mut lost = propose(&waiters, 1, 2, 2);
+        waiters.leader_found(NodeId(3));
+        let mut later = propose(&waiters, 2, 3, 3);
+        waiters.member_removed(NodeId(2));
+        assert!(lost.try_recv().is_err(), "the next leader may have it");
+        waiters.term_began(Term(3));
+        assert_eq!(error_of(&mut lost), Some(EtcdError::TimeoutDueToLeaderFail));
+        assert!(later.try_recv().is_err());
+    }
+
+    #[test]
+    fn without_a_leader_only_forwarded_proposals_fail() {
+        let waiters = Waiters::new(NodeId(1));
+        let mut own = propose(&waiters, 1, 1, 2);
+        let mut forwarded = propose(&waiters, 2, 2, 2);
+        waiters.leader_settled(NodeId(0));
+        assert_eq!(error_of(&mut forwarded), Some(EtcdError::TimeoutDueToLeaderFail));
+        assert!(own.try_recv().is_err());
+        waiters.term_began(Term(3));
+        waiters.leader_settled(NodeId(3));
+        assert_eq!(error_of(&mut own), Some(EtcdError::TimeoutDueToLeaderFail));
+    }
+
+    #[test]
+    fn a_snapshot_ends_the_wait_for_entries_that_it_holds() {
+        let waiters = Waiters::new(NodeId(1));
+        let mut proposal = propose(&waiters, 1, 2, 2);
+        let (_, mut read) = read(&waiters);
+        waiters.overtaken();
+        assert_eq!(error_of(&mut proposal), Some(EtcdError::TimeoutDueToConnectionLost));
+        assert!(read.try_recv().is_err());
+    }
+
+    #[test]
+    fn reads_wait_for_their_index_to_be_applied() {
+        let waiters = Waiters::new(NodeId(1));
+        let (early_id, mut early) = read(&waiters);
+        let (late_id, mut late) = read(&waiters);
+        waiters.applied(LogIndex(5), Vec::new());
+        waiters.reads_ready(vec![early_id], LogIndex(5));
+        waiters.reads_ready(vec![late_id], LogIndex(6));
+        assert_eq!(early.try_recv(), Ok(Ok(())));
+        assert!(late.try_recv().is_err());
+        waiters.applied(LogIndex(7), Vec::new());
+        assert_eq!(late.try_recv(), Ok(Ok(())));
+    }
+
+    #[test]
+    fn each_outcome_goes_through_the_batcher_of_its_proposer() {
+        let waiters = Waiters::new(NodeId(1));
+        let (number, batcher) = waiters.add_batcher();
+        let mut direct = propose(&waiters, 1, 1, 1);
+        let (sender, mut batched) = oneshot::channel();
+        waiters.propose(number, NodeId(1), Term(1), [(RequestId(2), sender)]);
+        let of_others = (RequestId(9), outcome(12));
+        let outcomes = vec![(RequestId(1), outcome(10)), (RequestId(2), outcome(11)), of_others];
+        waiters.applied(LogIndex(12), outcomes);
+        assert_eq!(direct.try_recv().unwrap().revision, 10);
+        assert!(batched.try_recv().is_err());
+        batcher.deliver_answers();
+        assert_eq!(batched.try_recv().unwrap().revision, 11);
+    }
+
+    #[test]
+    fn abandoned_reads_do_not_count_towards_the_limit() {
+        let waiters = Waiters::new(NodeId(1));
+        let many = || (0..READS_WAITING_MAX).map(|_| oneshot::channel());
+        let (senders, receivers): (Vec<_>, Vec<_>) = many().unzip();
+        assert!(waiters.read(BatcherId::NONE, senders).is_some());
+        let (sender, mut receiver) = oneshot::channel();
+        assert_eq!(waiters.read(BatcherId::NONE, vec![sender]), None);
+        assert_eq!(receiver.try_recv(), Ok(Err(EtcdError::RequestTooManyRequests)));
+        drop(receivers);
+        let (id, mut again) = read(&waiters);
+        waiters.reads_ready(vec![id], LogIndex(0));
+        assert_eq!(again.try_recv(), Ok(Ok(())));
+    }
+
+    #[test]
+    fn stopping_answers_everybody() {
+        let waiters = Waiters::new(NodeId(1));
+        let mut early = propose(&waiters, 1, 1, 2);
+        let (_, mut reading) = read(&waiters);
+        waiters.stop();
+        assert_eq!(error_of(&mut early), Some(EtcdError::Stopped));
+        assert_eq!(reading.try_recv(), Ok(Err(EtcdError::Stopped)));
+        assert!(propose(&waiters, 2, 1, 2).try_recv().is_err());
+    }
+}

@@ -1,0 +1,206 @@
+//! Watches of the key-value store: the way of events from apply to the queues of client streams.
+//!
+//! ```text
+//!   apply ──▶ waiting revisions ──▶ step `Publish` ──┐      under the lock of the table
+//!                                                    ├──▶ queue of a stream ──▶ edge
+//!   history ──────────────────────▶ step `CatchUp` ──┘
+//! ```
+//!
+//! Owns:       the table of watchers, the queues of all streams, the revisions that wait to be
+//!             published.
+//! Uses:       `mvcc::watch` for all decisions.
+//! Never:      delays apply. When too many events wait, they are dropped and read from history
+//!             later.
+//! Invariants: locks are taken in this order: table of watchers, runtime waker, queue of a stream.
+
+mod queue;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use mvcc::Event;
+use mvcc::watch::Watchers;
+use types::limits;
+
+use crate::tuning::Tuning;
+use crate::waker::{RuntimeWaker, RuntimeWakers};
+use queue::Queues;
+pub(crate) use queue::{Queue, Taken};
+pub use queue::{WatchCharge, WatchItem};
+
+/// Numbers about watch streams and watchers, for metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WatchFigures {
+    /// Number of open watch streams.
+    pub streams: usize,
+    /// Number of watchers on all open streams.
+    pub watchers: usize,
+    /// Number of watchers that have not yet received all events up to the current revision.
+    pub slow_watchers: usize,
+    /// Number of events sent to watchers since the start of the process.
+    pub events_sent: u64,
+}
+
+pub(crate) struct Table {
+    pub(crate) watchers: Watchers,
+    pub(crate) queues: BTreeMap<u64, Arc<Queue>>,
+    /// IDs of closed streams whose watchers have not all been removed yet.
+    pub(crate) ended: Vec<u64>,
+}
+
+impl Table {
+    /// Removes the watchers of all closed streams at once if the limit for watchers is reached.
+    /// Clients that reconnect after a broken connection create as many watchers as they had before,
+    /// and need the room.
+    pub(crate) fn make_room(&mut self) {
+        if self.watchers.len() >= limits::WATCHERS_MAX {
+            for stream in self.ended.drain(..) {
+                self.watchers.remove_stream(stream);
+            }
+        }
+    }
+}
+
+/// Events that apply has passed on and the step `Publish` has not sent yet.
+#[derive(Default)]
+pub(crate) struct Waiting {
+    /// If set, the events up to this revision were dropped, and must be read from history.
+    pub(crate) skip_to: Option<i64>,
+    pub(crate) revisions: VecDeque<(i64, Vec<Event>)>,
+    bytes: usize,
+}
+
+/// Connects the apply thread with the watch streams of all clients.
+pub(crate) struct WatchHub {
+    table: Mutex<Table>,
+    waiting: Mutex<Waiting>,
+    /// The last revision that was sent to all watchers that are not behind.
+    pub(crate) published: tokio::sync::watch::Sender<i64>,
+    tuning: Tuning,
+    streams: AtomicUsize,
+    next_stream: AtomicU64,
+    queued_bytes: Arc<AtomicUsize>,
+    events_sent: AtomicU64,
+    wakers: RuntimeWakers,
+}
+
+impl WatchHub {
+    pub(crate) fn new(revision: i64, tuning: Tuning) -> Self {
+        let table =
+            Table { watchers: Watchers::new(revision), queues: BTreeMap::new(), ended: Vec::new() };
+        Self {
+            table: Mutex::new(table),
+            waiting: Mutex::default(),
+            published: tokio::sync::watch::Sender::new(revision),
+            tuning,
+            streams: AtomicUsize::new(0),
+            next_stream: AtomicU64::new(0),
+            queued_bytes: Arc::default(),
+            events_sent: AtomicU64::new(0),
+            wakers: RuntimeWakers::default(),
+        }
+    }
+
+    /// Returns the value with which other threads wake the runtime that runs the caller.
+    pub(crate) fn current_waker(&self) -> Arc<RuntimeWaker> {
+        self.wakers.of_current_runtime()
+    }
+
+    /// Adds a stream, and returns its ID and its queue.
+    pub(crate) fn open(&self) -> (u64, Arc<Queue>) {
+        let id = self.next_stream.fetch_add(1, Ordering::Relaxed);
+        let (queued_bytes, waker) = (Arc::clone(&self.queued_bytes), self.current_waker());
+        let queue = Arc::new(Queue::new(queued_bytes, waker, self.tuning.watch_responses));
+        self.streams.fetch_add(1, Ordering::AcqRel);
+        self.lock_table().queues.insert(id, Arc::clone(&queue));
+        // The new stream must start after the revisions that were published while there was no
+        // stream. If apply has seen no stream, it may still be recording such a revision. Taking
+        // the lock once waits until that is done.
+        drop(self.lock_waiting());
+        (id, queue)
+    }
+
+    /// Removes a stream. The step `CatchUp` removes its watchers.
+    pub(crate) fn close(&self, id: u64) {
+        let mut table = self.lock_table();
+        table.queues.remove(&id);
+        table.ended.push(id);
+        self.streams.fetch_sub(1, Ordering::AcqRel);
+    }
+
+    /// Accepts the events of one revision; revisions must ascend. Returns whether the step
+    /// `Publish` must run. Without streams the events are dropped.
+    pub(crate) fn add(&self, revision: i64, events: Vec<Event>) -> bool {
+        let mut waiting = self.lock_waiting();
+        if self.streams.load(Ordering::Acquire) == 0 {
+            waiting.skip(revision);
+            return false;
+        }
+        waiting.push(revision, events, self.tuning.watch_revisions);
+        true
+    }
+
+    /// Records that a received snapshot has moved the key-value store to this revision. Watchers
+    /// must read the events before it from history.
+    pub(crate) fn skip_to(&self, revision: i64) {
+        self.lock_waiting().skip(revision);
+    }
+
+    pub(crate) fn figures(&self) -> WatchFigures {
+        let table = self.lock_table();
+        WatchFigures {
+            streams: table.queues.len(),
+            watchers: table.watchers.len(),
+            slow_watchers: table.watchers.behind(),
+            events_sent: self.events_sent.load(Ordering::Relaxed),
+        }
+    }
+
+    pub(crate) fn sink<'a>(&'a self, queues: &'a BTreeMap<u64, Arc<Queue>>) -> Queues<'a> {
+        Queues::new(queues, &self.events_sent)
+    }
+
+    /// Returns the maximum size of a response to a watcher that is behind. Even when the limit for
+    /// all queues is reached, each stream whose client does not read holds one such response. So
+    /// the responses are shorter when the queues are half full.
+    pub(crate) fn chunk_bytes(&self) -> usize {
+        if self.queued_bytes.load(Ordering::Relaxed) > limits::WATCH_QUEUED_BYTES / 2 {
+            limits::WATCH_CATCH_UP_SHORT_BYTES
+        } else {
+            self.tuning.watch_chunk_bytes
+        }
+    }
+
+    pub(crate) fn take_waiting(&self) -> Waiting {
+        std::mem::take(&mut *self.lock_waiting())
+    }
+
+    pub(crate) fn lock_table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lock_waiting(&self) -> MutexGuard<'_, Waiting> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Waiting {
+    fn push(&mut self, revision: i64, events: Vec<Event>, revisions_max: usize) {
+        let bytes: usize = events.iter().map(queue::event_bytes).sum();
+        let is_full = self.revisions.len() >= revisions_max
+            || self.bytes + bytes > limits::WATCH_PUBLISH_BYTES;
+        if is_full && !self.revisions.is_empty() {
+            self.skip(revision);
+            return;
+        }
+        self.bytes += bytes;
+        self.revisions.push_back((revision, events));
+    }
+
+    fn skip(&mut self, revision: i64) {
+        self.revisions.clear();
+        self.bytes = 0;
+        self.skip_to = Some(revision);
+    }
+}

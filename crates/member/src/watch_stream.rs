@@ -1,0 +1,143 @@
+//! The watch stream of one client.
+
+use std::sync::Arc;
+
+use mvcc::watch::{Created, Refusal, Start, WatchSpec, WatcherKey};
+
+use crate::host::Host;
+use crate::message::Message;
+use crate::shared::Shared;
+use crate::watch::{Queue, Table, Taken, WatchCharge, WatchHub, WatchItem};
+
+/// The watch stream of a client, with its watchers. When the stream is dropped, its watchers are
+/// removed, with a short delay if there are many.
+pub struct WatchStream {
+    shared: Arc<Shared>,
+    host: Arc<dyn Host>,
+    id: u64,
+    queue: Arc<Queue>,
+}
+
+impl WatchStream {
+    /// Opens a stream without watchers.
+    pub fn open(shared: &Arc<Shared>, host: Arc<dyn Host>) -> Self {
+        let (id, queue) = shared.watch.open();
+        host.send(Message::Publish);
+        Self { shared: Arc::clone(shared), host, id, queue }
+    }
+
+    /// Creates a watcher and queues the response to the client. `wanted` is the ID that the client
+    /// has chosen, or 0 to choose a free one. `revision` is the first revision whose events are
+    /// sent, or 0 for future events only.
+    pub fn create(&self, wanted: i64, spec: WatchSpec, revision: i64) {
+        let start = {
+            let published = self.shared.state.read();
+            let store = published.machine.store();
+            Start {
+                revision,
+                current: store.current_revision(),
+                compacted: store.compacted_revision(),
+            }
+        };
+        let hub = self.hub();
+        let mut table = hub.lock_table();
+        table.make_room();
+        let created = table.watchers.create(self.id, wanted, spec, start);
+        match created {
+            Ok(Created { id, compacted }) => {
+                self.queue.push(WatchItem::Created { id, revision: start.current });
+                if let Some(compact_revision) = compacted {
+                    self.queue.push(WatchItem::Compacted { id, compact_revision });
+                }
+            }
+            Err(refusal) => {
+                self.queue.push(WatchItem::Refused { refusal, revision: start.current });
+            }
+        }
+        let is_behind = table.watchers.wanted_history().is_some();
+        drop(table);
+        if is_behind {
+            self.host.send(Message::CatchUp);
+        }
+    }
+
+    /// Queues the response that refuses a watcher, in order with the responses of [`Self::create`].
+    pub fn refuse(&self, refusal: Refusal) {
+        self.queue.push(WatchItem::Refused { refusal, revision: self.current_revision() });
+    }
+
+    /// Removes a watcher and queues the response to the client. Does nothing if the watcher does
+    /// not exist.
+    pub fn cancel(&self, id: i64) {
+        let revision = self.current_revision();
+        let mut table = self.hub().lock_table();
+        if table.watchers.cancel(WatcherKey { stream: self.id, id }) {
+            self.queue.push(WatchItem::Canceled { id, revision });
+        }
+    }
+
+    /// Queues a progress response for the whole stream, if all its watchers have received all past
+    /// events. The client then has everything that was applied before this call.
+    pub async fn request_progress(&self) {
+        let target = self.current_revision();
+        let mut published = self.hub().published.subscribe();
+        let mut closing = self.shared.closing();
+        let is_told = tokio::select! {
+            told = published.wait_for(|published| *published >= target) => told.is_ok(),
+            _ = closing.wait_for(|closing| *closing) => false,
+        };
+        if !is_told {
+            return;
+        }
+        let table = self.hub().lock_table();
+        if let Some(revision) = table.watchers.progress_of(self.id) {
+            self.queue.push(WatchItem::Progress { id: None, revision });
+        }
+    }
+
+    /// Queues a progress response for each watcher that has requested such responses and has had no
+    /// event since the last call.
+    pub fn notify_progress(&self) {
+        let hub = self.hub();
+        let Table { watchers, queues, .. } = &mut *hub.lock_table();
+        let mut sink = hub.sink(queues);
+        watchers.notify_progress(self.id, &mut sink);
+    }
+
+    /// Returns the next responses, up to the size of one chunk. The second value counts them
+    /// towards the stream's limit until it is dropped. The future can be dropped without losing
+    /// responses.
+    pub async fn next(&self) -> (Vec<WatchItem>, WatchCharge) {
+        loop {
+            match self.queue.next().await {
+                Taken::Items(items, charge) => return (items, charge),
+                Taken::Room => {
+                    let hub = self.hub();
+                    hub.lock_table().watchers.unblock(self.id);
+                    self.host.send(Message::CatchUp);
+                }
+            }
+        }
+    }
+
+    /// Returns whether the queue has room for the responses to further requests of the client.
+    #[must_use]
+    pub fn has_room(&self) -> bool {
+        self.queue.has_room()
+    }
+
+    fn hub(&self) -> &WatchHub {
+        &self.shared.watch
+    }
+
+    fn current_revision(&self) -> i64 {
+        self.shared.state.read().machine.store().current_revision()
+    }
+}
+
+impl Drop for WatchStream {
+    fn drop(&mut self) {
+        self.hub().close(self.id);
+        self.host.send(Message::CatchUp);
+    }
+}

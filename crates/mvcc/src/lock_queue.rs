@@ -1,0 +1,65 @@
+//! The queue behind a lock or an election: the keys below `NAME/`, in the order of their creation.
+//!
+//! Source:     api-v3.md 4.7.
+
+use bytes::Bytes;
+use planted::Bug;
+use proto::etcdserverpb::RangeRequest;
+use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use types::KeyRange;
+
+use crate::kv::{KvView, Pair};
+use crate::watch::WatchSpec;
+
+/// Where a contender is in its queue.
+#[derive(Debug)]
+pub enum Place {
+    /// It holds the lock.
+    First,
+    /// It must look again when one of these watchers has an event.
+    Behind(Vec<WatchSpec>),
+    /// Its key is gone, usually with its lease.
+    Lost,
+}
+
+/// Returns the request for the oldest key in the queue of `name`.
+#[must_use]
+pub fn first_of(name: &[u8]) -> RangeRequest {
+    RangeRequest {
+        key: [name, b"/"].concat().into(),
+        // This is the byte after the slash.
+        range_end: [name, b"0"].concat().into(),
+        sort_target: SortTarget::Create.into(),
+        sort_order: SortOrder::Ascend.into(),
+        limit: 1,
+        ..RangeRequest::default()
+    }
+}
+
+/// Returns the request for the contender that was created at a revision, and the one before it.
+/// `queue` is from [`first_of`].
+#[must_use]
+pub fn last_two(queue: &RangeRequest, max_create_revision: i64) -> RangeRequest {
+    let sort_order = SortOrder::Descend.into();
+    RangeRequest { max_create_revision, sort_order, limit: 2, ..queue.clone() }
+}
+
+/// Returns the place of the contender with the key `own`, given the answer to [`last_two`].
+#[must_use]
+pub fn place(own: &[u8], found: &[Pair]) -> Place {
+    let keys = || found.iter().map(|pair| KvView::parse(pair).unwrap_or_default().key);
+    if !keys().any(|key| key == own) && !Bug::LockWithoutLease.is_on() {
+        return Place::Lost;
+    }
+    if keys().all(|key| key == own) {
+        return Place::First;
+    }
+    let deletion = |key| WatchSpec {
+        range: KeyRange::One(Bytes::copy_from_slice(key)),
+        no_put: true,
+        no_delete: false,
+        prev_kv: false,
+        progress_notify: false,
+    };
+    Place::Behind(keys().map(deletion).collect())
+}

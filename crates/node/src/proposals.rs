@@ -1,0 +1,290 @@
+//! Proposals of clients: their limits, the wait for a leader, and the wait for the outcome.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use apply::{Reply, Response};
+use bytes::Bytes;
+use consensus::Input;
+use member::profile::{self, Stage};
+use member::waiters::{BatcherId, Outcome};
+use membership::Member;
+use proto::etcdserverpb::InternalRaftRequest;
+use proto::raftpb::{ConfChange, ConfChangeType};
+use proto::v2_request::V2Request;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+use types::{EtcdError, LogIndex, NodeId, RequestId, Term, V2Error, limits};
+use v2store::Event;
+
+use crate::batcher;
+use crate::handle::{Handle, Inner};
+
+/// Limit for proposals that wait for a leader or an outcome. Once it is reached, further proposals
+/// are refused with `too many requests`.
+const PROPOSALS_PENDING_MAX: usize = 20_000;
+/// Maximum size of a v2 request in bytes: the largest form body, plus the overhead of its log
+/// entry. As in etcd, `--max-request-bytes` does not apply to v2.
+const V2_REQUEST_MAX_BYTES: u64 = limits::V2_FORM_MAX_BYTES as u64 + 64 * 1024;
+/// Pause before retrying a proposal that raft certainly did not accept.
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+/// The outcome of a v3 proposal.
+#[derive(Debug)]
+pub struct ProposeReply {
+    /// The response to the request.
+    pub response: Response,
+    /// Revision of the key-value store after the request.
+    pub revision: i64,
+    /// Term of the log entry that contained the request.
+    pub term: Term,
+}
+
+/// Guard for a proposal that waits for its outcome. If the client disconnects, dropping the guard
+/// removes the proposal from `waiters`.
+struct Registered<'a> {
+    inner: &'a Inner,
+    id: RequestId,
+    answered: bool,
+}
+
+impl<'a> Registered<'a> {
+    fn new(inner: &'a Inner, id: RequestId) -> Self {
+        Self { inner, id, answered: false }
+    }
+
+    /// Records that the proposal has its outcome. It was removed from `waiters` at the same time,
+    /// so dropping the guard need not do that.
+    fn answered(mut self) {
+        self.answered = true;
+    }
+}
+
+impl Drop for Registered<'_> {
+    fn drop(&mut self) {
+        if !self.answered {
+            self.inner.shared.waiters.forget(self.id);
+        }
+    }
+}
+
+struct Pending<'a>(&'a AtomicUsize);
+
+impl<'a> Pending<'a> {
+    fn enter(count: &'a AtomicUsize) -> Result<Self, EtcdError> {
+        let pending = Self(count);
+        if count.fetch_add(1, Ordering::Relaxed) >= PROPOSALS_PENDING_MAX {
+            return Err(EtcdError::RequestTooManyRequests);
+        }
+        Ok(pending)
+    }
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Handle {
+    /// Proposes a v3 request with the permissions of `root`, and waits until it is applied.
+    ///
+    /// # Errors
+    /// The error that every member computed for the request, or the reason why the outcome of the
+    /// proposal is unknown.
+    pub fn propose(
+        &self,
+        request: InternalRaftRequest,
+    ) -> impl Future<Output = Result<ProposeReply, EtcdError>> + Send + use<'_> {
+        // The request is encoded before the future is created. The future then holds only the
+        // encoded bytes and not the large message.
+        let id = self.next_id();
+        self.propose_encoded(id, self.inner().shared.logins.encode_own(id, request))
+    }
+
+    /// Returns a new request ID for the header of a request.
+    #[must_use]
+    pub fn next_id(&self) -> RequestId {
+        self.inner().shared.next_id()
+    }
+
+    /// Proposes an encoded `InternalRaftRequest` whose header contains `id`, and waits until it is
+    /// applied.
+    ///
+    /// # Errors
+    /// As [`Handle::propose`].
+    pub async fn propose_encoded(
+        &self,
+        id: RequestId,
+        data: Bytes,
+    ) -> Result<ProposeReply, EtcdError> {
+        profile::mark(Stage::Received);
+        let outcome = self.submit(id, data, self.inner().shared.options.max_request_bytes).await?;
+        let Outcome { reply, revision, term, .. } = outcome;
+        match reply? {
+            Reply::V3(result) => Ok(ProposeReply { response: result?, revision, term }),
+            Reply::V2(_) | Reply::Members(_) => Err(EtcdError::Unhealthy),
+        }
+    }
+
+    /// Proposes a v2 request and waits until it is applied.
+    ///
+    /// # Errors
+    /// The reason why the outcome of the proposal is unknown. Errors of the v2 store are part of
+    /// the returned outcome.
+    pub fn propose_v2(
+        &self,
+        mut request: V2Request,
+    ) -> impl Future<Output = Result<Result<Event, V2Error>, EtcdError>> + Send {
+        let id = self.next_id();
+        request.id = id.0;
+        let data = request.encode();
+        async move {
+            match self.submit(id, data, V2_REQUEST_MAX_BYTES).await?.reply? {
+                Reply::V2(result) => Ok(result),
+                Reply::V3(_) | Reply::Members(_) => Err(EtcdError::Unhealthy),
+            }
+        }
+    }
+
+    pub(crate) async fn change_members(
+        &self,
+        change_type: ConfChangeType,
+        node_id: NodeId,
+        context: Bytes,
+    ) -> Result<Vec<Member>, EtcdError> {
+        let deadline = self.deadline();
+        let _pending = Pending::enter(&self.inner().pending)?;
+        let id = self.inner().shared.next_id();
+        let change = ConfChange { id: id.0, change_type, node_id: node_id.0, context };
+        let outcome = loop {
+            let leader = self.leader_by(deadline).await?;
+            let outcome = self.change_and_wait(id, leader, change.clone(), deadline).await?;
+            match outcome.reply {
+                Err(EtcdError::NoLeader) => self.pause(deadline).await?,
+                _ => break outcome,
+            }
+        };
+        match outcome.reply? {
+            Reply::Members(result) => result.map_err(|error| error.to_etcd_error()),
+            Reply::V3(_) | Reply::V2(_) => Err(EtcdError::Unhealthy),
+        }
+    }
+
+    async fn submit(
+        &self,
+        id: RequestId,
+        data: Bytes,
+        size_max: u64,
+    ) -> Result<Outcome, EtcdError> {
+        let outcome = self.try_submit(id, data, size_max).await;
+        if outcome.is_err() {
+            self.inner().shared.counters.proposals_failed.add(1);
+        }
+        outcome
+    }
+
+    /// Proposes a request, and repeats that until raft accepts it. Repeating is safe, because a
+    /// proposal that raft refused is certainly not in the log.
+    async fn try_submit(
+        &self,
+        id: RequestId,
+        data: Bytes,
+        size_max: u64,
+    ) -> Result<Outcome, EtcdError> {
+        let inner = self.inner();
+        check_lag(inner.shared.raft.committed(), inner.shared.state.applied())?;
+        let _pending = Pending::enter(&inner.pending)?;
+        if data.len() as u64 > size_max {
+            return Err(EtcdError::RequestTooLarge);
+        }
+        let deadline = self.deadline();
+        loop {
+            // Waiting for a leader is rare, so this future is boxed. That keeps the future of each
+            // request small, which matters because every caller copies it.
+            let leader = match self.leader() {
+                NodeId(0) => Box::pin(self.leader_by(deadline)).await?,
+                leader => leader,
+            };
+            let receiver = batcher::post_proposal(&inner.router, id, leader, data.clone());
+            let outcome = self.outcome(id, receiver, deadline).await?;
+            match outcome.reply {
+                Err(EtcdError::NoLeader) => Box::pin(self.pause(deadline)).await?,
+                _ => return Ok(outcome),
+            }
+        }
+    }
+
+    /// Waits briefly before retrying a proposal that raft did not accept.
+    async fn pause(&self, deadline: Instant) -> Result<(), EtcdError> {
+        tokio::time::sleep_until(deadline.min(Instant::now() + RETRY_PAUSE)).await;
+        if Instant::now() >= deadline { Err(self.timeout_error(deadline)) } else { Ok(()) }
+    }
+
+    async fn change_and_wait(
+        &self,
+        id: RequestId,
+        leader: NodeId,
+        change: ConfChange,
+        deadline: Instant,
+    ) -> Result<Outcome, EtcdError> {
+        let inner = self.inner();
+        let term = inner.shared.raft.view().term;
+        let (sender, receiver) = oneshot::channel();
+        inner.shared.waiters.propose(BatcherId::NONE, leader, term, [(id, sender)]);
+        let registered = Registered::new(inner, id);
+        // The leader may have changed after it was read above. In that case `waiters` learned of
+        // the change before this proposal was registered, and will not reject it. So it is rejected
+        // here.
+        if inner.shared.raft.view().leader != leader {
+            return Ok(Outcome::not_taken());
+        }
+        let input = Input::ProposeConfChange(id, change);
+        inner.router.queues.raft.client(input).map_err(|_| EtcdError::RequestTooManyRequests)?;
+        let outcome = self.outcome(id, receiver, deadline).await;
+        drop(registered);
+        outcome
+    }
+
+    async fn outcome(
+        &self,
+        id: RequestId,
+        receiver: oneshot::Receiver<Outcome>,
+        deadline: Instant,
+    ) -> Result<Outcome, EtcdError> {
+        let registered = Registered::new(self.inner(), id);
+        match timeout_at(deadline, receiver).await {
+            Ok(Ok(outcome)) => {
+                registered.answered();
+                profile::mark(Stage::Answered);
+                Ok(outcome)
+            }
+            Ok(Err(_)) => Err(EtcdError::Stopped),
+            Err(_) => Err(self.timeout_error(deadline)),
+        }
+    }
+}
+
+/// Refuses proposals while this member has applied far fewer entries than are committed.
+fn check_lag(committed: LogIndex, applied: LogIndex) -> Result<(), EtcdError> {
+    if committed.0.saturating_sub(applied.0) > limits::APPLIED_LAG_MAX {
+        return Err(EtcdError::RequestTooManyRequests);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn proposals_are_refused_only_while_apply_is_far_behind() {
+        let check = |committed, applied| check_lag(LogIndex(committed), LogIndex(applied));
+        assert_eq!(check(5_000, 0), Ok(()));
+        assert_eq!(check(5_001, 0), Err(EtcdError::RequestTooManyRequests));
+        assert_eq!(check(10_000, 5_000), Ok(()));
+        // Directly after the installation of a snapshot, the applied index may be ahead of the
+        // commit index.
+        assert_eq!(check(0, 9_000), Ok(()));
+    }
+}

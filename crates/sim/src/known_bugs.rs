@@ -1,0 +1,75 @@
+//! The planted bugs, where they come from, and the check that must find each of them.
+//!
+//! Source:     docs/reliability.md.
+
+use planted::Bug;
+
+use crate::{Config, Shape, run};
+
+/// A bug, its origin, the fault that brings it out, and the check that finds it.
+pub struct KnownBug(pub Bug, &'static str, &'static str, &'static str);
+
+/// All planted bugs.
+#[rustfmt::skip]
+pub const ALL: &[KnownBug] = &[
+    KnownBug(Bug::IndexBeforeRows, "etcd 13766", "crash", "revision"),
+    KnownBug(Bug::EarlyAck, "etcd 14370", "slow sync", "applied before durable"),
+    KnownBug(Bug::RolesNotRestored, "etcd 14571", "crash or snapshot", "state hash"),
+    KnownBug(Bug::DefragmentWithoutIndex, "etcd 14685", "crash", "start"),
+    KnownBug(Bug::EarlyProgress, "etcd 15220", "slow reader", "watch progress"),
+    KnownBug(Bug::WatchGoesBack, "etcd 15271", "lagging member", "watch"),
+    KnownBug(Bug::DuplicateEvent, "etcd 17247", "lost stream", "watch"),
+    KnownBug(Bug::StarvedStream, "etcd 17529", "slow reader", "watch"),
+    KnownBug(Bug::RevisionDecreases, "etcd 17780", "crash or snapshot", "revision"),
+    KnownBug(Bug::CompactedDelete, "etcd 18089", "lost stream", "watch"),
+    KnownBug(Bug::SecondSnapshot, "etcd 18055", "stall, lost messages", "fault"),
+    KnownBug(Bug::CompactedReadInTxn, "etcd 18667", "none", "state hash"),
+    KnownBug(Bug::SkippedDelete, "etcd 19179", "lost stream", "watch"),
+    KnownBug(Bug::FutureProgress, "etcd 20221", "none", "watch progress"),
+    KnownBug(Bug::FutureOldEvents, "etcd 20221", "snapshot or slow thread", "watch"),
+    KnownBug(Bug::PageReused, "etcd 20271", "slow snapshot", "fault"),
+    KnownBug(Bug::LateReadAnswer, "etcd 20418", "stall or delay", "linearizability"),
+    KnownBug(Bug::LeaderReadsLocally, "Jepsen, etcd 0.4.1", "partition or stall", "linearizability"),
+    KnownBug(Bug::LockWithoutLease, "Jepsen, etcd 3.4.3", "lease ends", "lock exclusion"),
+    KnownBug(Bug::UnfencedWrite, "Jepsen, etcd 3.4.3", "client hesitates", "lock fencing"),
+    KnownBug(Bug::WatchFromZero, "Jepsen, etcd 3.4.3", "none", "watch"),
+    KnownBug(Bug::RepeatedProposal, "Jepsen, jetcd 0.8.2", "leader change", "exactly once"),
+    KnownBug(Bug::ForgottenVote, "made up", "crash", "persistence of the vote"),
+    KnownBug(Bug::EarlyCut, "made up", "crash", "start"),
+    KnownBug(Bug::LostEvent, "made up", "lost stream", "watch"),
+    KnownBug(Bug::EarlyRevoke, "made up", "leader change", "lease lives"),
+    KnownBug(Bug::NoRevoke, "made up", "leader change", "lease ends"),
+    KnownBug(Bug::DuplicateV2, "made up", "none", "v2 watch"),
+    KnownBug(Bug::LostV2Row, "made up", "none", "v2 watch"),
+    KnownBug(Bug::UnheardQuestions, "made up", "old directory", "leader completeness"),
+];
+
+impl KnownBug {
+    /// Whether the expected check finds the bug in the run with this seed.
+    #[must_use]
+    pub fn is_found_by(&self, seed: u64) -> bool {
+        let Self(bug, .., check) = self;
+        let result = run(&Config::new(seed, Shape::Any).with_plant(*bug));
+        result.is_err_and(|failure| failure.violation.invariant == *check)
+    }
+
+    /// Returns the bug's row of the table in `docs/reliability.md`, up to the column of the seed.
+    #[must_use]
+    pub fn row(&self) -> String {
+        let Self(bug, origin, fault, check) = self;
+        format!("| {origin} | `{}` | {fault} | {check} | ", name(*bug))
+    }
+}
+
+/// Returns the name of a bug on the command line, such as `early-ack`.
+#[must_use]
+pub fn name(bug: Bug) -> String {
+    let mut name = String::new();
+    for letter in format!("{bug:?}").chars() {
+        if letter.is_ascii_uppercase() && !name.is_empty() {
+            name.push('-');
+        }
+        name.push(letter.to_ascii_lowercase());
+    }
+    name
+}

@@ -1,0 +1,177 @@
+//! A simulated member. Its process can be started many times, and only its disk survives a crash.
+//!
+//! Owns:       the disk of the member, and its running process if there is one.
+//! Uses:       `member::boot`, `simdisk`.
+//! Never:      knows the time.
+//! Invariants: at most one process of a member runs at a time; each process has its own seed for
+//!             random numbers.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use member::boot::{self, Founding};
+use member::steps::Setup;
+use member::{Paths, Timing};
+use proto::raftpb::Snapshot;
+use simdisk::SimDisk;
+use types::NodeId;
+use wal::snap::SnapStore;
+use wal::{Replay, Wal, WalSnapshot};
+
+use crate::Config;
+use crate::host::SimHost;
+use crate::process::Process;
+use crate::schedule::ProcessRun;
+
+/// The true wall-clock time at the start of a run, in microseconds.
+pub(crate) const EPOCH_US: u64 = 1_700_000_000_000_000;
+
+/// A simulated member, running or stopped.
+pub(crate) struct Member {
+    pub(crate) id: NodeId,
+    pub(crate) disk: SimDisk,
+    founding: Founding,
+    pub(crate) running: Option<Box<Process>>,
+    pub(crate) runs: u64,
+    /// Whether the member was removed from the cluster or lost its disk. Such a member is never
+    /// started again.
+    pub(crate) is_gone: bool,
+    /// Number of the disk operation during which the power will fail, if a power loss is scheduled.
+    pub(crate) cut_at: Option<u64>,
+    /// Whether an injected fault currently makes disk operations fail.
+    pub(crate) is_disk_faulty: bool,
+    /// How far the wall clock is ahead.
+    pub(crate) clock_offset_us: i64,
+}
+
+/// The content of a member's log on disk.
+#[derive(Debug, Default)]
+pub(crate) struct LogOnDisk {
+    pub(crate) snapshot: (u64, u64),
+    /// Index, term and hash of each log entry.
+    pub(crate) entries: Vec<(u64, u64, u64)>,
+    /// The commit index in the last hard state of the log.
+    pub(crate) commit: u64,
+}
+
+impl Member {
+    pub(crate) fn new(id: NodeId, founding: Founding, disk: SimDisk) -> Self {
+        Self {
+            id,
+            disk,
+            founding,
+            running: None,
+            runs: 0,
+            is_gone: false,
+            cut_at: None,
+            is_disk_faulty: false,
+            clock_offset_us: (id.0 % 60_000).cast_signed(),
+        }
+    }
+
+    pub(crate) fn process(&self) -> ProcessRun {
+        ProcessRun { id: self.id, number: self.runs }
+    }
+
+    /// Returns whether the power failed during the last step of the member.
+    pub(crate) fn is_cut(&self) -> bool {
+        self.cut_at.is_some_and(|at| self.disk.write_count() >= at)
+    }
+
+    /// Starts the process of the member. The caller must have ended any disk faults.
+    pub(crate) fn boot(&mut self, config: &Config, now_us: u64) -> Result<(), String> {
+        self.runs += 1;
+        let options = self.options(config);
+        let booted = boot::open(&options, Some(&self.founding))
+            .map_err(|error| format!("{error} ({error:?})"))?;
+        let host = Arc::new(SimHost::new());
+        host.set_time(now_us, self.wall_us(now_us));
+        let duties = duties::Settings { v2_enabled: true, v2_expires: true };
+        let setup = Setup { options, tuning: config.tuning, duties, clock: Arc::clone(&host) as _ };
+        self.running = Some(Box::new(Process::start(booted, setup, host)));
+        Ok(())
+    }
+
+    /// Returns the time that the wall clock of this member shows.
+    pub(crate) fn wall_us(&self, now_us: u64) -> u64 {
+        (EPOCH_US + now_us).saturating_add_signed(self.clock_offset_us)
+    }
+
+    /// Returns the release that the member announces. It changes with each start.
+    pub(crate) fn version(&self) -> String {
+        format!("3.{}.0", 4 + (self.id.0 % 4 + self.runs) % 4)
+    }
+
+    fn options(&self, config: &Config) -> member::Options {
+        member::Options {
+            disk: self.disk.disk(),
+            paths: Paths::new(Path::new("/data"), None),
+            timing: Timing {
+                // The members tick at different speeds.
+                tick: Duration::from_micros(config.tick_us * (90 + self.id.0 % 21) / 100),
+                election_ticks: config.election_ticks,
+            },
+            pre_vote: config.pre_vote,
+            tick_advance: false,
+            snapshot_count: config.snapshot_count,
+            catchup_entries: config.catchup_entries,
+            max_wals: 2,
+            max_snapshots: 2,
+            quota_bytes: 0,
+            // Members may have different limits for the v2 history. The latest 1000 events are
+            // always kept, whatever the limit in bytes is.
+            v2_history: v2store::HistoryLimits { events: 1000 + self.id.0 % 7, bytes: 1 },
+            max_request_bytes: types::limits::REQUEST_SIZE_MAX_BYTES,
+            warning_apply_duration: Duration::from_secs(60),
+            compaction: member::CompactionBudget {
+                batch_rows: 16,
+                pause: Duration::from_millis(1),
+            },
+            max_learners: membership::MAX_LEARNERS_DEFAULT,
+            no_sync: false,
+            strict_reconfig_check: true,
+            force_new_cluster: false,
+            server_version: self.version(),
+            seed: config.seed.wrapping_mul(0x9e37_79b9).wrapping_add(self.id.0 ^ (self.runs << 32)),
+            segment_bytes: config.segment_bytes,
+            policies: member::Policies::default(),
+            start_threads: 1,
+        }
+    }
+
+    /// Reads the log from a copy of the disk, in the same way as the next start will. Returns
+    /// `None` if the member has not created its log yet.
+    pub(crate) fn read_log(&self) -> Result<Option<LogOnDisk>, String> {
+        let fork = self.disk.fork().disk();
+        let paths = Paths::new(Path::new("/data"), None);
+        if !Wal::exists(fork.as_ref(), &paths.wal).map_err(text)? {
+            return Ok(None);
+        }
+        let valid = Wal::valid_snapshots(fork.as_ref(), &paths.wal).map_err(text)?;
+        let snaps = SnapStore::new(fork.clone(), &paths.snap);
+        let snapshot = snaps.load_newest(&valid).map_err(text)?;
+        let start = snapshot.map_or_else(WalSnapshot::default, |snapshot: Snapshot| WalSnapshot {
+            index: snapshot.metadata.index,
+            term: snapshot.metadata.term,
+            conf_state: None,
+        });
+        let (_, replay) =
+            Wal::open(fork, &paths.wal, start, wal::Options::default()).map_err(text)?;
+        Ok(Some(LogOnDisk::from(replay)))
+    }
+}
+
+impl From<Replay> for LogOnDisk {
+    fn from(replay: Replay) -> Self {
+        Self {
+            snapshot: (replay.snapshot.index, replay.snapshot.term),
+            entries: replay.entries.iter().map(crate::notes::position).collect(),
+            commit: replay.hard_state.commit,
+        }
+    }
+}
+
+fn text(error: impl std::fmt::Display) -> String {
+    error.to_string()
+}

@@ -1,0 +1,74 @@
+//! Checks that a lease never ends early, and late only within a bound.
+//!
+//! Source:     docs/decisions/0010-lease-expiry.md.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::Verdict;
+use crate::Violation;
+use crate::requests::lease_ttl;
+
+/// By how many microseconds rounding to milliseconds can shorten a lease.
+const ROUNDING_US: u64 = 1_000;
+
+#[derive(Default)]
+pub(crate) struct LeaseLifetimes(BTreeMap<i64, Lifetime>);
+
+#[derive(Default)]
+struct Lifetime {
+    /// The time until which acknowledged grants and renewals promise the lease.
+    promised_us: u64,
+    /// When the last of them was acknowledged.
+    acknowledged_us: u64,
+    expired_us: Option<u64>,
+}
+
+impl LeaseLifetimes {
+    /// Records that a grant or renewal that was sent at `sent_us` is acknowledged.
+    pub(crate) fn renewed(&mut self, lease: i64, sent_us: u64, now_us: u64) -> Verdict {
+        let lifetime = self.0.entry(lease).or_default();
+        lifetime.promised_us = lifetime.promised_us.max(sent_us + ttl_us(lease));
+        lifetime.acknowledged_us = now_us;
+        lifetime.check(lease)
+    }
+
+    /// Records that the first member has applied a leader's revoke.
+    pub(crate) fn expired(&mut self, lease: i64, now_us: u64) -> Verdict {
+        let lifetime = self.0.entry(lease).or_default();
+        lifetime.expired_us = Some(now_us);
+        lifetime.check(lease)
+    }
+
+    pub(super) fn is_acknowledged(&self, lease: i64) -> bool {
+        self.0.contains_key(&lease)
+    }
+
+    /// Checks a lease that exists at the end of `calm_us`, a time with one leader and no faults.
+    /// Beyond its TTL it may have the extension by a new leader, the interval of the checks, and
+    /// one revoke that has failed.
+    pub(crate) fn still_lives(&self, lease: i64, calm_us: Range<u64>, election_us: u64) -> Verdict {
+        let slack_us = 3 * election_us + 1_000 * (lease::CHECK_INTERVAL_MS + lease::RETRY_MS + 400);
+        let limit_us = calm_us.start.max(self.0[&lease].acknowledged_us) + ttl_us(lease) + slack_us;
+        if calm_us.end <= limit_us {
+            return Ok(());
+        }
+        let detail = format!("lease {lease} should have ended before {limit_us} us");
+        Err(Violation::new("lease ends", detail))
+    }
+}
+
+impl Lifetime {
+    fn check(&self, lease: i64) -> Verdict {
+        let until_us = self.promised_us;
+        let Some(at_us) = self.expired_us.filter(|at_us| at_us + ROUNDING_US < until_us) else {
+            return Ok(());
+        };
+        let detail = format!("lease {lease} is revoked at {at_us} us, but lasts until {until_us}");
+        Err(Violation::new("lease lives", detail))
+    }
+}
+
+fn ttl_us(lease: i64) -> u64 {
+    lease_ttl(lease).unsigned_abs() * 1_000_000
+}

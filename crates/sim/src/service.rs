@@ -1,0 +1,197 @@
+//! Serves the requests of simulated clients at one member. It stands in for the crates `api` and
+//! `node`, which add encodings, time limits and forwarding.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use apply::{Reply, Source as _};
+use backend::{BoltEngine, Engine as _, View};
+use bytes::Bytes;
+use consensus::Input;
+use member::history::{OverlayHistory, ViewSource};
+use member::leasing::Attempt;
+use member::message::{ApplyJob, CaptureFor, Message, ToFlush};
+use member::requests::{Proposal, register, renew_lease, watch_v2};
+use member::v2_watch::{Slot, V2Watch};
+use member::waiters::BatcherId;
+use member::{Host as _, Shared, WatchItem, WatchStream};
+use mvcc::kv::{KvView, Pair};
+use mvcc::lock_queue::{self, Place};
+use planted::Bug;
+use proto::etcdserverpb::RangeRequest;
+use simdisk::SimDisk;
+use tokio::sync::oneshot;
+use types::{EtcdError, LeaseId, NodeId, RequestId};
+
+use crate::host::SimHost;
+use crate::requests::{self, Answer, Request, text_of, value_of};
+use crate::transfers::{read_image, write_image};
+
+/// How a call ends.
+pub(crate) type Ending = Result<Answer, Failed>;
+
+/// Why a call has no answer.
+#[derive(Debug)]
+pub(crate) enum Failed {
+    /// The error that the client gets.
+    Error(EtcdError),
+    /// The database could not be read.
+    Fault(String),
+}
+
+impl From<EtcdError> for Failed {
+    fn from(error: EtcdError) -> Self {
+        Self::Error(error)
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct Service {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) host: Arc<SimHost>,
+}
+
+impl Service {
+    pub(crate) async fn serve(self, id: RequestId, request: Request) -> Ending {
+        match request {
+            Request::Read { key } => self.linearize().await.map(|()| self.read(key, 0))?,
+            Request::ReadAt { key, at } => self.linearize().await.map(|()| self.read(key, at))?,
+            Request::SerializableRead { key } => self.read(key, 0),
+            Request::V2Read { key } => Ok(self.linearize().await.map(|()| self.v2_read(key))?),
+            Request::BackupRead { key } => self.backup_read(key).await,
+            Request::AwaitLock { key } => self.await_lock(key).await,
+            Request::Renew { lease } => self.renew(LeaseId(lease)).await,
+            Request::Defragment => {
+                let (done, finished) = oneshot::channel();
+                self.host.send(Message::Flush(ToFlush::Defragment(done)));
+                finished.await.map(|()| Answer::Done).map_err(fault)
+            }
+            _ => {
+                let mut reply = self.propose(id, request.encode(id)).await;
+                if Bug::RepeatedProposal.is_on() && reply.is_err() {
+                    reply = self.propose(id, request.encode(id)).await;
+                }
+                Ok(requests::answer(&reply?))
+            }
+        }
+    }
+
+    pub(crate) fn watch_stream(&self) -> WatchStream {
+        WatchStream::open(&self.shared, Arc::clone(&self.host) as _)
+    }
+
+    /// Registers a v2 watcher; `None` if it is refused.
+    pub(crate) async fn watch_v2(self, watch: v2store::Watch) -> Option<V2Watch> {
+        let watcher = (watch, Slot::take(&Arc::default()).ok()?);
+        let post = |registration| self.host.send(ApplyJob::V2Watch(vec![registration]).into());
+        watch_v2(&self.shared, self.host.as_ref(), watcher, post).await.ok()?.ok()
+    }
+
+    /// Reads a key from the present state, at a revision or at 0 for the latest one.
+    pub(crate) fn read(&self, key: u8, revision: i64) -> Ending {
+        match self.range(&RangeRequest { revision, ..requests::range(key) }) {
+            Ok((found, revision)) => Ok(Answer::Read { revision, value: value_of(&found) }),
+            Err(Failed::Error(error)) => Ok(Answer::Failed(error)),
+            Err(fault) => Err(fault),
+        }
+    }
+
+    fn range(&self, request: &RangeRequest) -> Result<(Vec<Pair>, i64), Failed> {
+        let (state, view) = (self.shared.state.read(), &self.shared.state.view());
+        let (store, overlay) = (state.machine.store(), &state.overlay);
+        let found = store.range(request, &OverlayHistory { overlay, view }).map_err(fault)??;
+        Ok((found.kvs, store.current_revision()))
+    }
+
+    fn v2_read(&self, key: u8) -> Answer {
+        match self.shared.state.read().machine.v2().get(&requests::v2_path(key), false, false) {
+            Ok(event) => Answer::V2Read { index: event.index, value: text_of(&event.node) },
+            Err(error) => Answer::V2Read { index: error.index, value: None },
+        }
+    }
+
+    async fn propose(&self, id: RequestId, data: Bytes) -> Result<Reply, EtcdError> {
+        drop(self.shared.raft.subscribe().wait_for(|view| view.leader != NodeId(0)).await);
+        let (sender, outcome) = oneshot::channel();
+        let proposal = Proposal { id, leader: self.shared.raft.view().leader, data, sender };
+        let proposals = register(&self.shared, BatcherId::NONE, std::iter::once(proposal));
+        self.host.send(Input::Propose(proposals).into());
+        outcome.await.map_err(|_| EtcdError::Stopped)?.reply
+    }
+
+    async fn linearize(&self) -> Result<(), EtcdError> {
+        if self.shared.is_up_to_date() {
+            return Ok(());
+        }
+        let (sender, result) = oneshot::channel();
+        let id = self.shared.waiters.read(BatcherId::NONE, vec![sender]);
+        self.host.send(Input::ReadIndex(id.into_iter().collect()).into());
+        result.await.map_err(|_| EtcdError::Stopped)?
+    }
+
+    async fn renew(&self, lease: LeaseId) -> Ending {
+        let linearize = async { self.linearize().await.is_ok() };
+        let propose = |request| async move {
+            let id = self.shared.next_id();
+            self.propose(id, self.shared.logins.encode_own(id, request)).await.map(drop)
+        };
+        match renew_lease(&self.shared, lease, linearize, propose).await? {
+            Attempt::Renewed(_) => Ok(Answer::Done),
+            _ => Err(EtcdError::NotLeader.into()),
+        }
+    }
+
+    async fn await_lock(&self, key: u8) -> Ending {
+        const LOST: Answer = Answer::Failed(EtcdError::SessionExpired);
+        self.linearize().await?;
+        let own = requests::range(key);
+        let Some(pair) = self.range(&own)?.0.pop() else { return Ok(LOST) };
+        let token = KvView::parse(&pair).map_err(fault)?.create_revision;
+        let queue = lock_queue::first_of(requests::LOCK_NAME.as_bytes());
+        loop {
+            let (found, revision) = self.range(&lock_queue::last_two(&queue, token))?;
+            let watchers = match lock_queue::place(&own.key, &found) {
+                Place::Lost => return Ok(LOST),
+                Place::First => return Ok(Answer::Locked { revision, token }),
+                Place::Behind(watchers) => watchers,
+            };
+            let stream = self.watch_stream();
+            watchers.into_iter().for_each(|spec| stream.create(0, spec, revision + 1));
+            let is_creation = |item: &WatchItem| matches!(item, WatchItem::Created { .. });
+            while stream.next().await.0.iter().all(is_creation) {}
+            self.linearize().await?;
+        }
+    }
+
+    /// Saves the database as a slow client does, while further commits happen, and reads a key from
+    /// the saved file.
+    async fn backup_read(&self, key: u8) -> Ending {
+        self.linearize().await?;
+        let view = self.capture().await?;
+        for _ in 0..3 {
+            self.capture().await?;
+        }
+        let (disk, path) = (SimDisk::new(0).disk(), Path::new("/backup"));
+        let image = read_image(view.as_ref()).map_err(fault)?;
+        write_image(disk.as_ref(), path, &image).map_err(fault)?;
+        let view = &BoltEngine::open(disk.as_ref(), path, true).map_err(fault)?.view();
+        let mut restorer = mvcc::Restorer::new(None, None);
+        for run in (ViewSource { view: view.as_ref(), threads: 1 }).key_runs().map_err(fault)? {
+            restorer.add(run).map_err(fault)?;
+        }
+        let store = restorer.finish().map_err(fault)?.store;
+        let history = OverlayHistory { overlay: &backend::Overlay::new(), view };
+        let found = store.range(&requests::range(key), &history).map_err(fault)??;
+        Ok(Answer::Read { revision: store.current_revision(), value: value_of(&found.kvs) })
+    }
+
+    async fn capture(&self) -> Result<Arc<dyn View>, Failed> {
+        let (sender, view) = oneshot::channel();
+        self.host.send(CaptureFor::Backup(sender).into());
+        view.await.map_err(fault)
+    }
+}
+
+fn fault(error: impl std::error::Error) -> Failed {
+    Failed::Fault(types::with_causes(&error))
+}

@@ -1,0 +1,7 @@
+//! Runs of the simulation.
+
+mod determinism;
+// Only such builds contain the planted bugs.
+#[cfg(debug_assertions)]
+mod plants;
+mod seeds;

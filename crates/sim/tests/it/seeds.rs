@@ -1,0 +1,75 @@
+//! Simulates clusters with many seeds; no run may violate an invariant. The seeds are divided into
+//! several tests, so that several processor cores are used.
+//!
+//! To run more seeds: `cargo xtask sim --seeds N --from S`.
+
+use sim::{Config, Shape, Tally, run};
+
+/// Runs a simulation for each seed, and returns the combined results. Panics at the first failure,
+/// with the command that repeats the run.
+fn check(shape: Shape, seeds: std::ops::Range<u64>) -> Tally {
+    let mut total = Tally::default();
+    for seed in seeds {
+        let outcome = run(&Config::new(seed, shape)).unwrap_or_else(|failure| panic!("{failure}"));
+        total.merge(&outcome.tally);
+    }
+    total
+}
+
+#[test]
+fn any_cluster() {
+    let total = check(Shape::Any, 0..100);
+    // If the runs contained too few requests and faults, their success would prove nothing.
+    for (name, least) in [
+        ("backups", 100),
+        ("checkpoints", 500),
+        ("defragmentations", 30),
+        ("fault: all down at once", 20),
+        ("fault: clock jumped", 30),
+        ("fault: crash", 500),
+        ("fault: disk full or failed", 30),
+        ("fault: disk stuck", 20),
+        ("fault: process suspended", 20),
+        ("lease checkpoints", 1),
+        ("leases expired", 300),
+        ("leases granted or renewed", 1_000),
+        ("locks won", 300),
+        ("members added", 20),
+        ("other answers", 10_000),
+        ("retries", 300),
+        ("snapshots installed", 20),
+        ("starts with a database ahead of the log", 5),
+        ("v2 watch events", 2_000),
+        ("watch events", 10_000),
+        ("watch progress", 1_000),
+        ("watch streams", 1_000),
+        ("watchers compacted", 50),
+        ("writes denied", 200),
+    ] {
+        assert!(total.get(name) >= least, "too few of \"{name}\":\n{total}");
+    }
+}
+
+#[test]
+fn members_come_and_go() {
+    let total = check(Shape::Changing, 1_000..1_060);
+    assert!(total.get("members added") > 30, "{total:?}");
+}
+
+#[test]
+fn pairs_go_on_when_their_leader_is_removed() {
+    check(Shape::Pair, 4_000..4_040);
+}
+
+/// Restarts members with an outdated copy of their data directory. In these runs, both followers
+/// and leaders are affected.
+#[test]
+fn an_outdated_directory_loses_nothing() {
+    let total = check(Shape::OldDirectory, 6_000..6_030);
+    assert!(total.get("fault: old directory") > 20, "{total:?}");
+}
+
+#[test]
+fn single_members_keep_what_they_acknowledged() {
+    check(Shape::Single, 2_000..2_060);
+}
