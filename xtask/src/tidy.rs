@@ -1,5 +1,5 @@
-//! Checks rules that clippy does not know: file headers, dependencies between crates, forbidden
-//! words, links, licences.
+//! Checks rules that clippy does not know: file headers, dependencies between crates, cycles
+//! among modules, forbidden words, links, licences.
 //!
 //! Owns:       the rules of CONTRIBUTING.md that are decided by looking at files.
 //! Uses:       `git ls-files` for the list of files, `cargo metadata` for crates and licences.
@@ -13,6 +13,7 @@ mod documents;
 mod headers;
 mod licences;
 mod metadata;
+mod rings;
 mod text;
 
 use std::fmt;
@@ -86,6 +87,7 @@ pub(crate) fn run() -> Result<()> {
     let metadata = Metadata::load(&root)?;
     let mut findings = headers::check(&files);
     findings.extend(arrows::check(&metadata, &files));
+    findings.extend(rings::check(&files));
     findings.extend(text::check(&files));
     findings.extend(documents::check(&files, &|path| root.join(path).exists()));
     findings.extend(citations::check(&files));
