@@ -204,6 +204,10 @@ impl Driver {
             // election starts as soon as it is allowed.
             let raft = &mut self.node.raft;
             let last = self.timeout_ticks.saturating_sub(1);
+            if raft.election_elapsed >= last {
+                // A member that still believes in a leader ignores all candidates.
+                raft.leader_id = raft::INVALID_ID;
+            }
             raft.election_elapsed = (raft.election_elapsed + 1).min(last);
         }
         self.notify_of_removal();

@@ -282,6 +282,13 @@ impl Driver {
     }
 
     fn answer(&mut self, log_query: &Message, run_id: [u8; 8]) {
+        // The asking member would wait for ever for a better log whose owner cannot become leader.
+        // During a replay, the configuration that decides this is not known yet.
+        let asked_from = LogEnd { term: log_query.log_term, index: log_query.index };
+        let cannot_lead = self.other_voters().is_some() && !self.node.raft.promotable();
+        if cannot_lead && self.log_end() > asked_from {
+            return;
+        }
         let to = log_query.from;
         let acknowledged = self.forget_acknowledgements(to, run_id, log_query.index);
         let voters: BTreeSet<u64> = self.node.raft.prs().conf().voters().ids().iter().collect();
