@@ -13,6 +13,8 @@ use crate::table::{Lease, Table};
 /// Maximum number of leases that one call of [`Checkpoints::begin`] examines, and so the size of
 /// one log entry.
 const BATCH_LEASES: usize = 1_000;
+/// Maximum number of checkpoints that one renewal clears.
+const CLEARED_LEASES: usize = 64;
 /// The shortest time between two checkpoints of a lease.
 const INTERVAL_MIN_SECONDS: i64 = 10;
 /// The longest time between two checkpoints of a lease, which is etcd's only interval.
@@ -23,6 +25,8 @@ const INTERVAL_MAX_SECONDS: i64 = 300;
 pub struct Checkpoints {
     after: Option<LeaseId>,
     pending: BTreeSet<LeaseId>,
+    /// The leases that may have a checkpoint on other members only.
+    forgotten: BTreeSet<LeaseId>,
 }
 
 impl Checkpoints {
@@ -47,6 +51,33 @@ impl Checkpoints {
         let due: Vec<_> = batch.into_iter().filter_map(checkpoint).collect();
         self.pending = due.iter().map(|(id, _)| *id).collect();
         due
+    }
+
+    /// Records that the leases were read from a database, which lacks their checkpoints. Other
+    /// members may still know these.
+    pub fn restored(&mut self, table: &Table) {
+        let long = table.iter().filter(|(_, lease)| lease.ttl_seconds > INTERVAL_MIN_SECONDS);
+        self.forgotten = long.map(|(id, _)| id).collect();
+    }
+
+    /// Returns the leases whose checkpoints must be cleared before a renewal of `id` is
+    /// acknowledged. Some more are included, so that their renewals need no entry.
+    #[must_use]
+    pub fn to_clear(&self, id: LeaseId, table: &Table) -> Vec<LeaseId> {
+        let is_known = |id: &LeaseId| table.get(*id).is_some_and(|it| it.remaining_ttl_seconds > 0);
+        if is_known(&id) {
+            vec![id]
+        } else if self.forgotten.contains(&id) {
+            let batch = self.forgotten.range(id..).take(CLEARED_LEASES);
+            batch.copied().filter(|id| !is_known(id)).collect()
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Records that no member has a checkpoint of this lease that this one does not know.
+    pub fn cleared(&mut self, id: LeaseId) {
+        self.forgotten.remove(&id);
     }
 
     /// Records that the checkpoints from [`Checkpoints::begin`] are applied.
@@ -110,5 +141,20 @@ mod tests {
             let due = checkpoints.begin(0, &table, None);
             assert_eq!((due[0], due.len()), ((LeaseId(first), 0), count));
         }
+    }
+
+    #[test]
+    fn a_renewal_clears_checkpoints_that_only_other_members_may_know() {
+        let (mut table, mut checkpoints) = (Table::new(), Checkpoints::default());
+        for (id, ttl, remaining) in [(1, 60, 0), (2, 5, 0), (3, 60, 20), (4, 60, 0)] {
+            table.restore(LeaseId(id), ttl, remaining);
+        }
+        assert_eq!(checkpoints.to_clear(LeaseId(1), &table), []);
+        checkpoints.restored(&table);
+        assert_eq!(checkpoints.to_clear(LeaseId(1), &table), [LeaseId(1), LeaseId(4)]);
+        assert_eq!(checkpoints.to_clear(LeaseId(2), &table), []);
+        assert_eq!(checkpoints.to_clear(LeaseId(3), &table), [LeaseId(3)]);
+        checkpoints.cleared(LeaseId(1));
+        assert_eq!(checkpoints.to_clear(LeaseId(1), &table), []);
     }
 }

@@ -107,6 +107,7 @@ impl Leasing {
                 Local::LeaseRevoked(id) => {
                     let mut state = self.enter();
                     state.deadlines.revoked(*id);
+                    state.checkpoints.cleared(*id);
                     state.revoking.remove(id);
                     state.waiting.remove(id);
                 }
@@ -180,6 +181,21 @@ impl Leasing {
 
     pub(crate) fn finish_checkpoints(&self) {
         self.lock().checkpoints.finish();
+    }
+
+    /// Records that the table of leases was read from a database.
+    pub(crate) fn restored(&self, table: &Table) {
+        self.lock().checkpoints.restored(table);
+    }
+
+    /// Returns the checkpoints that must be written before a renewal of `id` is acknowledged.
+    pub(crate) fn checkpoints_to_clear(&self, id: LeaseId, table: &Table) -> Vec<(LeaseId, i64)> {
+        self.lock().checkpoints.to_clear(id, table).into_iter().map(|id| (id, 0)).collect()
+    }
+
+    pub(crate) fn checkpoints_cleared(&self, leases: &[(LeaseId, i64)]) {
+        let mut state = self.lock();
+        leases.iter().for_each(|(id, _)| state.checkpoints.cleared(*id));
     }
 
     pub(crate) fn check_invariants(&self) {

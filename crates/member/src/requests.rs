@@ -77,16 +77,14 @@ pub async fn renew_lease<F: Future<Output = Result<(), EtcdError>>>(
     let attempt = shared.leasing.renew(id);
     if let Attempt::Renewed(_) = attempt {
         // The next leader would use the checkpoint in place of the full time to live.
-        if has_checkpoint(shared, id) {
-            propose(lease_checkpoints(&[(id, 0)])).await?;
+        let cleared = shared.leasing.checkpoints_to_clear(id, shared.state.read().machine.leases());
+        if !cleared.is_empty() {
+            propose(lease_checkpoints(&cleared)).await?;
+            shared.leasing.checkpoints_cleared(&cleared);
         }
         shared.counters.leases_renewed.add(1);
     }
     Ok(attempt)
-}
-
-fn has_checkpoint(shared: &Shared, id: LeaseId) -> bool {
-    shared.state.read().machine.leases().get(id).is_some_and(|it| it.remaining_ttl_seconds > 0)
 }
 
 /// Returns the request that records the remaining seconds of leases; 0 clears a checkpoint.

@@ -65,11 +65,13 @@ impl Shared {
         let watch = WatchHub::new(machine.store().current_revision(), tuning);
         let quota = Quota::new(local, options.quota_bytes);
         quota.measure(machine, state.sizes());
+        let leasing = Leasing::new(raft.subscribe(), stopwatch());
+        leasing.restored(machine.leases());
         drop(published);
         Self {
             waiters: Waiters::new(local),
             readers: Arc::new(Readers::new(Arc::clone(&clock))),
-            leasing: Leasing::new(raft.subscribe(), stopwatch()),
+            leasing,
             counters: Arc::default(),
             ids: RequestIds::new(local, clock.since_epoch()),
             closing: watch::Sender::new(false),

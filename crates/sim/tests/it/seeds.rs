@@ -73,3 +73,13 @@ fn an_outdated_directory_loses_nothing() {
 fn single_members_keep_what_they_acknowledged() {
     check(Shape::Single, 2_000..2_060);
 }
+
+/// These runs once ended without a leader: a restarted member kept believing in a leader that had
+/// stepped down (4025), or waited for the log of a removed member (5802). In 4985 a new leader used
+/// a checkpoint from before the last renewal of a lease.
+#[test]
+fn seeds_that_found_bugs() {
+    for seed in [4_025, 4_985, 5_802] {
+        check(Shape::Any, seed..seed + 1);
+    }
+}

@@ -74,6 +74,7 @@ impl Apply {
             let mut published = state.write();
             state.set_view(Arc::clone(&view), state.sizes());
             state.copy_flags(shared.local, &new.machine);
+            shared.leasing.restored(new.machine.leases());
             shared.logins.reset(new.machine.auth());
             std::mem::replace(&mut *published, new)
         };
