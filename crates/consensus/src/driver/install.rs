@@ -22,6 +22,8 @@ pub(super) struct Snapshots {
     /// Index of the last received snapshot. raft's configuration is at least as recent as this
     /// snapshot.
     floor: u64,
+    /// The configuration that this snapshot has replaced. The caller may still apply changes to it.
+    replaced: ConfState,
     asked_for: Option<u64>,
 }
 
@@ -83,14 +85,41 @@ impl Snapshots {
     }
 }
 
+/// Applies a change as raft does, to a configuration that raft no longer has.
+fn change_replaced(conf_state: &mut ConfState, change: &eraftpb::ConfChange) {
+    let mut changed = conf_state.clone();
+    for (ids, added_by) in [
+        (&mut changed.voters, eraftpb::ConfChangeType::AddNode),
+        (&mut changed.learners, eraftpb::ConfChangeType::AddLearnerNode),
+    ] {
+        ids.retain(|id| *id != change.node_id);
+        ids.extend((change.get_change_type() == added_by).then_some(change.node_id));
+        ids.sort_unstable();
+    }
+    if !changed.voters.is_empty() {
+        *conf_state = changed;
+    }
+}
+
 impl Driver {
+    /// Passes a snapshot to raft, which takes over its configuration at once if it accepts it.
+    pub(super) fn receive_snapshot(&mut self, message: eraftpb::Message) {
+        let before = self.node.raft.snap().is_none().then(|| self.conf_state());
+        self.deliver(message);
+        if let Some(snapshot) = self.node.raft.snap() {
+            self.snapshots.floor = snapshot.get_metadata().index;
+            if let Some(before) = before {
+                self.snapshots.replaced = before;
+            }
+        }
+    }
+
     /// Makes the log begin after a received snapshot.
     pub(super) fn begin_behind(&mut self, number: u64, snapshot: &eraftpb::Snapshot) {
         let snapshot = translate::snapshot_out(snapshot.clone());
         self.node.mut_store().restart_behind(snapshot.metadata.index, snapshot.metadata.term);
         self.apply.replace_by_snapshot();
         let index = snapshot.metadata.index;
-        self.snapshots.floor = index;
         self.snapshots.incoming = Incoming::Persisting { number, index, installed: false };
         self.effects.push(Effect::InstallSnapshot(snapshot));
     }
@@ -160,12 +189,14 @@ impl Driver {
     pub(super) fn conf_change_applied(&mut self, index: LogIndex, change: Option<ConfChange>) {
         let asked = self.apply.answered(index.0);
         assert!(asked, "the change at {index} was answered, but never passed to the caller");
-        if index.0 > self.snapshots.floor
-            && let Some(change) = change.as_ref().and_then(translate::conf_change_in)
-        {
-            self.change_configuration(index, &change);
-        }
-        let conf_state = self.conf_state();
+        let change = change.as_ref().and_then(translate::conf_change_in);
+        let conf_state = if index.0 > self.snapshots.floor {
+            change.inspect(|change| self.change_configuration(index, change));
+            self.conf_state()
+        } else {
+            change.inspect(|change| change_replaced(&mut self.snapshots.replaced, change));
+            self.snapshots.replaced.clone()
+        };
         self.effects.push(Effect::ConfState { index, conf_state });
     }
 

@@ -76,6 +76,7 @@ impl Driver {
                 self.receive_vote_request(message);
             }
             MessageType::MsgPropose => self.take_forwarded(message),
+            MessageType::MsgSnapshot => self.receive_snapshot(message),
             _ => self.deliver(message),
         }
     }
