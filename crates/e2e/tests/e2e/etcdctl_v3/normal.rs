@@ -100,7 +100,7 @@ impl Normal {
         while !rest.is_empty() {
             let word = rest.find(|letter: char| !letter.is_ascii_alphanumeric());
             let (word, behind) = rest.split_at(word.unwrap_or(rest.len()));
-            match id(word) {
+            match id(word, &out) {
                 Some((mark, id)) => {
                     // The programs pad IDs with spaces to 16 digits. Only one space is kept,
                     // because the length of an ID differs from run to run.
@@ -125,13 +125,15 @@ impl Normal {
     }
 }
 
-/// Parses a word as an ID. A number with so many digits can only be an ID.
-fn id(word: &str) -> Option<(char, u64)> {
+/// Parses a word as an ID. A number with so many digits can only be an ID. A hexadecimal ID may
+/// happen to have no letters, so the text `before` it decides: decimal IDs follow a colon.
+fn id(word: &str, before: &str) -> Option<(char, u64)> {
     let is_hexadecimal = |digit: char| digit.is_ascii_digit() || ('a'..='f').contains(&digit);
-    if word.len() >= 16 && word.chars().all(|digit| digit.is_ascii_digit()) {
+    let is_decimal = word.len() > 16 || (word.len() >= 11 && before.trim_end().ends_with(':'));
+    if is_decimal && word.chars().all(|digit| digit.is_ascii_digit()) {
         return Some(('N', word.parse().ok()?));
     }
-    let is_id = (14..=16).contains(&word.len()) && word.chars().all(is_hexadecimal);
+    let is_id = (11..=16).contains(&word.len()) && word.chars().all(is_hexadecimal);
     is_id.then(|| u64::from_str_radix(word, 16).ok().map(|id| ('X', id)))?
 }
 
@@ -195,6 +197,8 @@ fn only_what_differs_is_replaced() {
         ("ID 1311768467463790320\n", "ID N0\n"),
         ("Member  23456789abcdef0 and 123456789abcdef0", "Member X1 and X0\n"),
         ("\"raft_term\":2,\"took\":\"1.5ms\"}", "\"raft_term\":#,\"took\":\"#\"}\n"),
+        ("Member 1234567890123456, ID: 1311768467284833366", "Member X2, ID: N2\n"),
+        ("Member abcdef012345, ID: 188900966474565", "Member X3, ID: N3\n"),
         ("+----+--+\n|  a |  b |\n", "+-\n| a | b |\n"),
         ("Error: x\nNAME:\n   etcdctl\n", "Error: x\nHELP\n"),
         ("\n a  b\n", "\n a  b\n"),
