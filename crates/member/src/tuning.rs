@@ -9,8 +9,8 @@ use types::limits;
 pub struct Tuning {
     /// Longest pause between two commits to the database, etcd's `--backend-batch-interval`.
     pub flush_interval: Duration,
-    /// Number of changed rows that are committed at once without waiting for the interval. Apply
-    /// waits at twice as many.
+    /// When this many changed rows wait, a commit starts before the interval is over. When twice as
+    /// many wait, no more entries are applied until a commit has finished.
     pub flush_rows: usize,
     /// Maximum number of entries that are applied while the replicated state is locked once.
     pub apply_entries: usize,

@@ -94,8 +94,8 @@ impl Driver {
     /// Passes a proposal of another member to raft, which appends it or forwards it to the leader.
     /// While there is no leader, the proposal is held until there is one.
     pub(super) fn pass_on(&mut self, mut proposal: eraftpb::Message) {
-        // The others refuse a removed member sooner or later. They stop waiting for what they had
-        // sent to it when the next term begins, and clients should not get an error for a success.
+        // The sender fails this proposal when the next term begins. If a removed member still
+        // forwarded it, the client could get an error for a write that succeeded.
         if self.removed {
             return;
         }

@@ -2,6 +2,7 @@
 //! that they had promised to keep.
 
 use consensus::{Input, Role};
+use proto::raftpb::{Message, MessageType};
 use types::NodeId;
 
 use crate::harness::{Net, Wal};
@@ -177,4 +178,23 @@ fn the_remaining_members_continue() {
         let leader = [2, 3].into_iter().find(|id| net.peers[id].role == Role::Leader);
         assert!(leader.is_some(), "seed {seed}");
     }
+}
+
+/// As long as a member believes in a leader, it ignores all candidates.
+#[test]
+fn a_member_with_lost_entries_gives_up_a_silent_leader() {
+    let (mut net, copy) = net_with_an_old_copy(2, 1);
+    net.cut.insert(2);
+    net.put_back(2, copy);
+    let leader = net.peers[&1].driver.status();
+    // The first heartbeat names the leader, and the second shows that entries are missing.
+    for commit in [0, leader.commit.0] {
+        let (message_type, term) = (MessageType::Heartbeat, leader.term.0);
+        let heartbeat =
+            Message { message_type, from: 1, to: 2, term, commit, ..Message::default() };
+        net.step(2, Input::Message(heartbeat));
+    }
+    assert_eq!(net.peers[&2].driver.status().leader, NodeId(1));
+    net.tick(25);
+    assert_eq!(net.peers[&2].driver.status().leader, NodeId(0));
 }

@@ -51,6 +51,11 @@ fn any_cluster() {
 }
 
 #[test]
+fn any_cluster_further_seeds() {
+    check(Shape::Any, 100..170);
+}
+
+#[test]
 fn members_come_and_go() {
     let total = check(Shape::Changing, 1_000..1_060);
     assert!(total.get("members added") > 30, "{total:?}");
