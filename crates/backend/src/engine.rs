@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
-use bolt::{Bolt, BoltError, SortedBatch};
+use bolt::{Bolt, BoltError, Scrubber, SortedBatch};
 use bytes::Bytes;
 use disk::Disk;
 use types::Bucket;
@@ -19,6 +19,14 @@ pub enum EngineError {
     /// A test has told the in-memory storage engine to fail.
     #[error("memory engine failed")]
     Memory,
+}
+
+impl EngineError {
+    /// Whether the file was read, but does not contain what was written.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Self::Bolt(BoltError::Corrupt { .. }))
+    }
 }
 
 /// The size of the database file, and how much of it is in use.
@@ -92,6 +100,22 @@ pub trait View: Send + Sync {
     fn split(&self, bucket: Bucket, parts: usize) -> Result<Vec<Bytes>, EngineError> {
         let _unused = (bucket, parts);
         Ok(Vec::new())
+    }
+
+    /// Validates every page of this view.
+    ///
+    /// # Errors
+    /// Errors of reading the file, or damage.
+    fn check(&self) -> Result<(), EngineError> {
+        Ok(())
+    }
+
+    /// Validates the next pages; see [`Scrubber::advance`].
+    ///
+    /// # Errors
+    /// Errors of reading the file, or damage.
+    fn scrub(&self, _: &mut Scrubber, _budget_bytes: u64) -> Result<Option<u64>, EngineError> {
+        Ok(None)
     }
 
     /// Returns the length in bytes of the database file that [`View::read_image`] reads.
@@ -189,6 +213,14 @@ impl View for BoltView {
 
     fn split(&self, bucket: Bucket, parts: usize) -> Result<Vec<Bytes>, EngineError> {
         Ok(self.0.split(bucket.name(), parts)?)
+    }
+
+    fn check(&self) -> Result<(), EngineError> {
+        Ok(self.0.check()?)
+    }
+
+    fn scrub(&self, at: &mut Scrubber, budget_bytes: u64) -> Result<Option<u64>, EngineError> {
+        Ok(at.advance(&self.0, budget_bytes)?)
     }
 
     fn image_len(&self) -> u64 {

@@ -279,7 +279,8 @@ impl Output {
         for txid in 0..FIRST_PAGE {
             let page_size = self.page_size;
             let freelist = NO_FREELIST;
-            let meta = Meta { page_size, root, sequence: 0, freelist, high_water, txid };
+            let meta =
+                Meta { page_size, root, sequence: 0, freelist, high_water, txid, tree_sum: None };
             head.extend_from_slice(&meta.encode(txid));
             head.resize(head.len().next_multiple_of(page_size), 0);
         }

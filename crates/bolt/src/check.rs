@@ -54,7 +54,7 @@ pub fn check(disk: &dyn Disk, path: &Path) -> Result<CheckReport, BoltError> {
     require_length(&store, &meta, store.io(store.file.len())?)?;
     let mut walk = Walk::new(&store, meta.high_water);
     walk.enter(0, FIRST_PAGE)?;
-    walk.tree(meta.root)?;
+    walk.commit(&meta)?;
     if meta.freelist != NO_FREELIST {
         check_freelist(&store, &meta, &mut walk)?;
     }

@@ -104,7 +104,15 @@ fn empty_image(page_size: usize) -> Vec<u8> {
     let high_water = root + 1;
     let mut image = Vec::new();
     for txid in 0..2 {
-        let meta = Meta { page_size, root, sequence: 0, freelist: NO_FREELIST, high_water, txid };
+        let meta = Meta {
+            page_size,
+            root,
+            sequence: 0,
+            freelist: NO_FREELIST,
+            high_water,
+            txid,
+            tree_sum: None,
+        };
         image.extend_from_slice(&meta.encode(txid));
         image.resize(image.len().next_multiple_of(page_size), 0);
     }

@@ -170,20 +170,21 @@ impl Bolt {
         Unchecked::create_or_open(disk, path, options)?.check()
     }
 
-    fn load(unchecked: Unchecked) -> Result<Bolt, BoltError> {
+    fn load(mut unchecked: Unchecked) -> Result<Bolt, BoltError> {
         let Unchecked { store, metas, file_bytes, .. } = &unchecked;
         let meta = metas.newest;
         let mut walk = Walk::new(store, meta.high_water);
-        walk.tree(meta.root)?;
+        walk.commit(&meta)?;
         let mut stored_freelist = None;
         if meta.freelist != NO_FREELIST {
             let (count, _) = store.freelist(meta.freelist, meta.high_water)?;
             walk.enter(meta.freelist, count)?;
             stored_freelist = Some((meta.freelist, count));
         }
-        let used = walk.seen;
+        let (used, tree_sum) = (walk.seen, walk.tree_sum);
         let held = metas.older.map(|older| older_pages(store, &older, &used, *file_bytes));
         let space = free_space(store, &meta, &used, held.as_ref())?;
+        unchecked.metas.newest.tree_sum = Some(tree_sum);
         Ok(Bolt::assemble(unchecked, space, stored_freelist))
     }
 
@@ -284,7 +285,8 @@ impl Bolt {
         let store = Arc::clone(&self.store);
         let (root, limit) = (self.meta.root, self.meta.high_water);
         let space = &mut self.space;
-        let mut tx = Tx { store: &store, limit, space, txid, pinned, moved, writes: Vec::new() };
+        let mut tx =
+            Tx { store: &store, limit, space, txid, pinned, moved, writes: PageWrites::default() };
         let mut root_ops: Vec<Op> = Vec::with_capacity(buckets.len());
         for (name, ops) in buckets {
             let old = store.find(root, limit, name)?;
@@ -312,8 +314,8 @@ impl Bolt {
             self.space.release_after(page, count, txid);
         }
         self.grow()?;
-        if !writes.is_empty() {
-            self.write_pages(writes)?;
+        if !writes.pages.is_empty() {
+            self.write_pages(writes.pages)?;
             self.sync()?;
         }
         let meta = Meta {
@@ -321,6 +323,7 @@ impl Bolt {
             freelist: NO_FREELIST,
             high_water: self.space.high_water,
             txid,
+            tree_sum: self.meta.tree_sum.map(|sum| sum ^ writes.sum_change),
             ..self.meta
         };
         let slot = 1 - self.slot;
@@ -352,7 +355,7 @@ impl Bolt {
         Ok(())
     }
 
-    fn write_pages(&self, mut writes: PageWrites) -> Result<(), BoltError> {
+    fn write_pages(&self, mut writes: Vec<(PageId, Vec<u8>)>) -> Result<(), BoltError> {
         writes.sort_unstable_by_key(|(page, _)| *page);
         let mut offset = 0;
         let mut chunk: Vec<u8> = Vec::new();

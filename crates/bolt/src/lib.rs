@@ -8,13 +8,14 @@
 //!             does not change, whatever is committed later.
 //! Source:     docs/format/bolt.md; disk-formats.md 5, 8 and 12; storage-engine.md.
 //!
-//! Reading order: `page` and `meta` (byte layout), `node` (items in memory), `store` (file access),
+//! Reading order: `page`, `checksum` and `meta` (byte layout), `node` (items in memory), `store` (file access),
 //! `walk` (validation), `freeset` and `space` (free pages), `merge` (applies a sorted batch to a
 //! tree), `engine` (commit), `shrink`, `view`, `onlooker`, `bulk`.
 
 mod batch;
 pub mod bulk;
 mod check;
+mod checksum;
 mod create;
 mod engine;
 mod error;
@@ -25,6 +26,7 @@ mod node;
 mod onlooker;
 mod page;
 mod pageset;
+mod scrub;
 mod shrink;
 mod space;
 mod store;
@@ -36,4 +38,5 @@ pub use crate::check::{CheckReport, check};
 pub use crate::engine::{Bolt, Options, Sizes, Unchecked};
 pub use crate::error::BoltError;
 pub use crate::onlooker::Onlooker;
+pub use crate::scrub::Scrubber;
 pub use crate::view::View;

@@ -11,6 +11,7 @@
 
 use bytes::Bytes;
 
+use crate::checksum;
 use crate::error::BoltError;
 use crate::node::{Body, Child, Fill, Item, Node, Weigh, cut, leaf_items};
 use crate::page::{
@@ -24,8 +25,14 @@ use crate::store::Store;
 /// A change of one row: its key and its new value, or `None` to delete the row.
 pub(crate) type Op = (Bytes, Option<Bytes>);
 
-/// The numbers of new pages, with their contents.
-pub(crate) type PageWrites = Vec<(PageId, Vec<u8>)>;
+/// What a transaction writes.
+#[derive(Default)]
+pub(crate) struct PageWrites {
+    /// The numbers of new pages, with their contents.
+    pub(crate) pages: Vec<(PageId, Vec<u8>)>,
+    /// The checksums of the new and of the freed pages, combined by XOR.
+    pub(crate) sum_change: u32,
+}
 
 /// A transaction whose changed pages are being built in memory.
 pub(crate) struct Tx<'a> {
@@ -340,9 +347,9 @@ impl Tx<'_> {
     /// below one.
     fn skip_lone_branches(&mut self, mut id: PageId) -> Result<PageId, BoltError> {
         loop {
-            let made = self.writes.iter().position(|(page, _)| *page == id);
+            let made = self.writes.pages.iter().position(|(page, _)| *page == id);
             let page = match made {
-                Some(at) => Page::parse(Bytes::copy_from_slice(&self.writes[at].1))
+                Some(at) => Page::parse(Bytes::copy_from_slice(&self.writes.pages[at].1))
                     .map_err(|fault| self.store.fault(id, fault))?,
                 None => self.store.page(id, self.limit)?,
             };
@@ -350,7 +357,7 @@ impl Tx<'_> {
                 return Ok(id);
             }
             if let Some(at) = made {
-                self.writes.remove(at);
+                self.writes.pages.remove(at);
             }
             self.free(&page);
             id = page.child(0).map_err(|fault| self.store.fault(id, fault))?;
@@ -360,11 +367,14 @@ impl Tx<'_> {
     fn write(&mut self, node: &Node) -> PageId {
         let page_size = self.store.page_size;
         let id = self.space.allocate(node.run_len(page_size), self.txid, self.pinned);
-        self.writes.push((id, node.encode(id, page_size)));
+        let page = node.encode(id, page_size);
+        self.writes.sum_change ^= checksum::stored(&page);
+        self.writes.pages.push((id, page));
         id
     }
 
     fn free(&mut self, page: &Page) {
+        self.writes.sum_change ^= checksum::stored(page.bytes());
         self.space.release_after(page.header.id, page.run_len(), self.txid);
     }
 }

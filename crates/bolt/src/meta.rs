@@ -18,8 +18,11 @@ const META_BYTES: usize = 64;
 const SUMMED_BYTES: usize = 56;
 /// Value of the field `freelist` if the file contains no list of free pages.
 pub(crate) const NO_FREELIST: PageId = u64::MAX;
-/// Length in bytes of the page header and the meta data.
-pub(crate) const META_PAGE_BYTES: usize = HEADER_BYTES + META_BYTES;
+/// Position of [`Meta::tree_sum`], behind all that bbolt reads. A CRC of the meta data and the sum
+/// follows it.
+const TREE_SUM_AT: usize = HEADER_BYTES + META_BYTES;
+/// Length in bytes of the used part of a meta page.
+pub(crate) const META_PAGE_BYTES: usize = TREE_SUM_AT + 8;
 
 /// The meta data of the database after one commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +36,9 @@ pub(crate) struct Meta {
     /// The number of pages in the database, including free ones. All page numbers are lower.
     pub(crate) high_water: PageId,
     pub(crate) txid: u64,
+    /// The checksums of all pages in use, combined by XOR. It reveals a lost write, which leaves an
+    /// old page with a correct checksum. `None` if the writer of the meta page has not stored it.
+    pub(crate) tree_sum: Option<u32>,
 }
 
 impl Meta {
@@ -53,6 +59,8 @@ impl Meta {
             freelist: u64_at(meta, 32)?,
             high_water: u64_at(meta, 40)?,
             txid: u64_at(meta, 48)?,
+            tree_sum: u32_at(page, TREE_SUM_AT)
+                .filter(|_| u32_at(page, TREE_SUM_AT + 4) == Some(tree_sum_crc(page))),
         })
     }
 
@@ -62,7 +70,7 @@ impl Meta {
         let page_size = u32::try_from(self.page_size).expect("page sizes are at most 32 MiB");
         let mut page = [0; META_PAGE_BYTES];
         page[..HEADER_BYTES].copy_from_slice(&header.encode());
-        let meta = &mut page[HEADER_BYTES..];
+        let meta = &mut page[HEADER_BYTES..TREE_SUM_AT];
         meta[..4].copy_from_slice(&MAGIC.to_le_bytes());
         meta[4..8].copy_from_slice(&VERSION.to_le_bytes());
         meta[8..12].copy_from_slice(&page_size.to_le_bytes());
@@ -73,8 +81,18 @@ impl Meta {
         }
         let sum = fnv1a_64(&meta[..SUMMED_BYTES]);
         meta[SUMMED_BYTES..].copy_from_slice(&sum.to_le_bytes());
+        if let Some(sum) = self.tree_sum {
+            page[TREE_SUM_AT..TREE_SUM_AT + 4].copy_from_slice(&sum.to_le_bytes());
+            let crc = tree_sum_crc(&page);
+            page[TREE_SUM_AT + 4..].copy_from_slice(&crc.to_le_bytes());
+        }
         page
     }
+}
+
+/// The result is never 0, which is what bbolt has at its place.
+fn tree_sum_crc(page: &[u8]) -> u32 {
+    crc32c::crc32c(&page[HEADER_BYTES..TREE_SUM_AT + 4]).max(1)
 }
 
 fn fnv1a_64(bytes: &[u8]) -> u64 {
@@ -104,6 +122,7 @@ mod tests {
         ];
         let mut page = Header { id: 0, flags: FLAG_META, count: 0, overflow: 0 }.encode().to_vec();
         page.extend(words.iter().flat_map(|word| word.to_le_bytes()));
+        page.resize(META_PAGE_BYTES, 0);
         let meta = Meta::decode(&page).unwrap();
         let expected = Meta {
             page_size: 4096,
@@ -112,6 +131,7 @@ mod tests {
             freelist: NO_FREELIST,
             high_water: 6,
             txid: 26,
+            tree_sum: None,
         };
         assert_eq!(meta, expected);
         assert_eq!(meta.encode(0).as_slice(), page.as_slice());
@@ -126,6 +146,7 @@ mod tests {
             freelist: NO_FREELIST,
             high_water: 4,
             txid: 1,
+            tree_sum: Some(7),
         };
         let page = meta.encode(1);
         for bit in 0..META_BYTES * 8 {

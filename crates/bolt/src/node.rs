@@ -10,6 +10,7 @@
 
 use bytes::Bytes;
 
+use crate::checksum::{self, GAP_BYTES};
 use crate::page::{
     ELEMENT_BYTES, ELEMENTS_MAX, FLAG_BRANCH, FLAG_LEAF, Fault, HEADER_BYTES, Header, Kind, Page,
     PageId,
@@ -73,7 +74,7 @@ pub(crate) enum Fill {
 
 /// Divides elements into pages.
 pub(crate) fn cut<T: Weigh>(items: Vec<T>, page_size: usize, fill: Fill) -> Vec<Vec<T>> {
-    let room = page_size - HEADER_BYTES;
+    let room = page_size - HEADER_BYTES - GAP_BYTES;
     let total: usize = items.iter().map(Weigh::bytes).sum();
     if total <= room && items.len() <= ELEMENTS_MAX {
         return if items.is_empty() { Vec::new() } else { vec![items] };
@@ -160,13 +161,13 @@ impl Node {
         .unwrap_or_default()
     }
 
-    /// Returns the encoded size in bytes, including the page header.
+    /// Returns the encoded size in bytes, including the page header and the checksum.
     pub(crate) fn bytes(&self) -> usize {
         let content: usize = match &self.body {
             Body::Leaf(items) => items.iter().map(Weigh::bytes).sum(),
             Body::Branch(children) => children.iter().map(Weigh::bytes).sum(),
         };
-        HEADER_BYTES + content
+        HEADER_BYTES + GAP_BYTES + content
     }
 
     /// Returns whether this node is a branch with a single child. bbolt does not write such
@@ -198,10 +199,11 @@ impl Node {
         let mut out = Vec::with_capacity(self.bytes().next_multiple_of(page_size));
         out.extend_from_slice(&Header { id, flags, count, overflow }.encode());
         match &self.body {
-            Body::Leaf(items) => encode_items(items, &mut out),
+            Body::Leaf(items) => encode_items(items, GAP_BYTES, &mut out),
             Body::Branch(children) => encode_children(children, &mut out),
         }
         out.resize(out.len().next_multiple_of(page_size), 0);
+        checksum::seal(&mut out);
         out
     }
 
@@ -211,7 +213,7 @@ impl Node {
         let count = u16::try_from(items.len()).expect("an inline page is a part of a page");
         let header = Header { id: 0, flags: FLAG_LEAF, count, overflow: 0 };
         out.extend_from_slice(&header.encode());
-        encode_items(items, out);
+        encode_items(items, 0, out);
     }
 }
 
@@ -236,8 +238,8 @@ fn length(bytes: &Bytes) -> u32 {
     u32::try_from(bytes.len()).expect("keys and values are bounded")
 }
 
-fn encode_items(items: &[Item], out: &mut Vec<u8>) {
-    let mut data_bytes = 0;
+fn encode_items(items: &[Item], gap_bytes: usize, out: &mut Vec<u8>) {
+    let mut data_bytes = gap_bytes;
     for (index, item) in items.iter().enumerate() {
         out.extend_from_slice(&item.flags.to_le_bytes());
         out.extend_from_slice(&position(items.len(), index, data_bytes).to_le_bytes());
@@ -245,6 +247,7 @@ fn encode_items(items: &[Item], out: &mut Vec<u8>) {
         out.extend_from_slice(&length(&item.value).to_le_bytes());
         data_bytes += item.key.len() + item.value.len();
     }
+    out.resize(out.len() + gap_bytes, 0);
     for item in items {
         out.extend_from_slice(&item.key);
         out.extend_from_slice(&item.value);
@@ -252,13 +255,14 @@ fn encode_items(items: &[Item], out: &mut Vec<u8>) {
 }
 
 fn encode_children(children: &[Child], out: &mut Vec<u8>) {
-    let mut data_bytes = 0;
+    let mut data_bytes = GAP_BYTES;
     for (index, child) in children.iter().enumerate() {
         out.extend_from_slice(&position(children.len(), index, data_bytes).to_le_bytes());
         out.extend_from_slice(&length(&child.key).to_le_bytes());
         out.extend_from_slice(&child.page.to_le_bytes());
         data_bytes += child.key.len();
     }
+    out.resize(out.len() + GAP_BYTES, 0);
     for child in children {
         out.extend_from_slice(&child.key);
     }

@@ -154,9 +154,9 @@ impl Page {
         usize::from(self.header.count)
     }
 
-    /// Returns the size of the page, including overflow pages.
-    pub(crate) fn size_bytes(&self) -> usize {
-        self.bytes.len()
+    /// Returns the page as it is stored, including overflow pages.
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.bytes
     }
 
     /// Returns the number of adjacent pages that this page occupies, including overflow pages.

@@ -13,6 +13,7 @@ use crate::batch::Ops;
 use crate::engine::{Bolt, file_bytes_for};
 use crate::error::BoltError;
 use crate::freeset::Choice;
+use crate::merge::PageWrites;
 use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, PageId};
 use crate::pageset::PageSet;
 use crate::space::TailState;
@@ -48,7 +49,7 @@ impl Bolt {
         if tail == TailState::WaitsForCommit || lower || self.cut_is_waiting() {
             // A commit without changes releases pages that were freed earlier, and removes free
             // pages from the end of the database.
-            self.publish(self.meta.root, Vec::new())?;
+            self.publish(self.meta.root, PageWrites::default())?;
             return Ok(1);
         }
         // Moving pages does not shorten the file while a view of the database still reads pages at
@@ -120,7 +121,7 @@ impl Bolt {
         // value would then be moved to a new end of the file again and again.
         let end =
             |(page, bytes): &(PageId, Vec<u8>)| page + (bytes.len() / self.store.page_size) as u64;
-        if writes.iter().any(|write| end(write) > tail.bound) {
+        if writes.pages.iter().any(|write| end(write) > tail.bound) {
             self.space = before;
             return Ok(0);
         }

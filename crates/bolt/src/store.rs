@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use disk::BlockFile;
 
+use crate::checksum;
 use crate::error::BoltError;
 use crate::page::{DEPTH_MAX, FLAG_FREELIST, Fault, HEADER_BYTES, Header, Kind, Page, PageId};
 
@@ -43,13 +44,20 @@ pub(crate) struct Store {
     pub(crate) file: Arc<dyn BlockFile>,
     pub(crate) path: PathBuf,
     pub(crate) page_size: usize,
+    /// Whether pages are read from the device even if the system has them in memory.
+    bypasses_cache: bool,
     pins: Mutex<Pins>,
 }
 
 impl Store {
     pub(crate) fn new(file: Arc<dyn BlockFile>, page_size: usize) -> Store {
         let path = file.path();
-        Store { file, path, page_size, pins: Mutex::new(Pins::new()) }
+        Store { file, path, page_size, bypasses_cache: false, pins: Mutex::new(Pins::new()) }
+    }
+
+    /// Returns a reader of the same file that bypasses the page cache. Its views pin nothing.
+    pub(crate) fn uncached(&self) -> Store {
+        Store { bypasses_cache: true, ..Store::new(Arc::clone(&self.file), self.page_size) }
     }
 
     pub(crate) fn pins(&self) -> MutexGuard<'_, Pins> {
@@ -92,6 +100,9 @@ impl Store {
     fn read(&self, page: PageId, len: usize) -> Result<Vec<u8>, BoltError> {
         let offset = self.offset(page);
         let mut bytes = vec![0; len];
+        if self.bypasses_cache {
+            self.file.drop_cache(offset, len as u64);
+        }
         let got = self.io(self.file.read_at(offset, &mut bytes))?;
         if got < len {
             return Err(self.corrupt(offset, format!("{len} bytes"), format!("{got} bytes")));
@@ -150,7 +161,8 @@ impl Store {
         ahead: &ReadAhead,
     ) -> Result<Page, BoltError> {
         let (_, bytes) = self.run(page, limit, ahead)?;
-        Page::parse(bytes).map_err(|fault| self.fault(page, fault))
+        let parsed = Page::parse(bytes).and_then(|it| checksum::verify(it.bytes()).map(|()| it));
+        parsed.map_err(|fault| self.fault(page, fault))
     }
 
     /// Reads child `index` of a branch together with the following children that are near it in the

@@ -18,6 +18,7 @@ use crate::error::BoltError;
 use crate::meta::{Meta, NO_FREELIST};
 use crate::page::{BucketRoot, DEPTH_MAX, Fault, ITEM_BUCKET, Kind, Page, PageId};
 use crate::store::{FIRST_PAGE, Pin, ReadAhead, Store, find_in_leaf};
+use crate::walk::Walk;
 
 /// Minimum number of children per part when a bucket is split at the children of a branch. If the
 /// root has fewer, the next level of the tree is used, so that the parts have about the same size.
@@ -182,7 +183,16 @@ impl View {
         Ok(wanted)
     }
 
-    fn parts(&self) -> (&Store, &Meta) {
+    /// Reads and validates every page of this view.
+    ///
+    /// # Errors
+    /// [`BoltError::Io`] or [`BoltError::Corrupt`].
+    pub fn check(&self) -> Result<(), BoltError> {
+        let (store, meta) = self.parts();
+        Walk::new(store, meta.high_water).commit(meta)
+    }
+
+    pub(crate) fn parts(&self) -> (&Store, &Meta) {
         (&self.pinned.store, &self.pinned.meta)
     }
 

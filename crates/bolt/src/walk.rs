@@ -8,7 +8,9 @@
 
 use bytes::Bytes;
 
+use crate::checksum;
 use crate::error::BoltError;
+use crate::meta::Meta;
 use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, Page, PageId};
 use crate::pageset::PageSet;
 use crate::store::{ReadAhead, Store};
@@ -27,6 +29,8 @@ pub(crate) struct Walk<'a> {
     pub(crate) buckets: u64,
     /// Number of branches with a single child.
     pub(crate) lone_branches: u64,
+    /// The checksums of the visited pages, combined by XOR.
+    pub(crate) tree_sum: u32,
 }
 
 /// The range of the keys in a subtree: start (included) and end (excluded).
@@ -46,7 +50,18 @@ impl<'a> Walk<'a> {
             rows: 0,
             buckets: 0,
             lone_branches: 0,
+            tree_sum: 0,
         }
+    }
+
+    /// Visits all pages of a commit, and checks that they are those which the commit has written.
+    pub(crate) fn commit(&mut self, meta: &Meta) -> Result<(), BoltError> {
+        self.tree(meta.root)?;
+        if meta.tree_sum.is_some_and(|sum| sum != self.tree_sum) {
+            let expected = format!("the pages of transaction {} below this one", meta.txid);
+            return Err(self.store.corrupt(self.store.offset(meta.root), expected, "others"));
+        }
+        Ok(())
     }
 
     /// Visits all pages of the tree with the root page `root`, and of the buckets in this tree.
@@ -88,6 +103,7 @@ impl<'a> Walk<'a> {
             return Err(self.store.too_deep(id));
         }
         self.enter(id, page.run_len())?;
+        self.tree_sum ^= checksum::stored(page.bytes());
         self.check_order(page, id, bounds)?;
         match page.kind {
             Kind::Leaf => self.leaf(page, id, depth),
@@ -153,7 +169,7 @@ impl<'a> Walk<'a> {
                     let (_, _, value) = page.leaf_bytes(index).map_err(fault)?;
                     // Inline buckets that share their bytes would double the work at each level.
                     bucket_bytes += value.len();
-                    if bucket_bytes > page.size_bytes() {
+                    if bucket_bytes > page.bytes().len() {
                         let offset = self.store.offset(id);
                         return Err(self.store.corrupt(offset, "separate buckets", "an overlap"));
                     }

@@ -85,6 +85,12 @@ pub struct Config {
     pub v2_history_events: u64,
     /// `--v2-history-bytes`: maximum size of these events in the database.
     pub v2_history_bytes: u64,
+    /// `--self-repair`; always off with `--force-new-cluster`, which gives the other members up.
+    pub self_repair: bool,
+    /// `--scrub-interval`; `None` turns the scrub off.
+    pub scrub_interval: Option<std::time::Duration>,
+    /// `--scrub-bytes-per-second`; above 0.
+    pub scrub_bytes_per_second: u64,
     /// `--unsafe-no-fsync`.
     pub unsafe_no_fsync: bool,
     /// `--log-level`.

@@ -173,6 +173,10 @@ pub trait BlockFile: Send + Sync {
     /// Errors of the file system.
     fn try_lock(&self, kind: LockKind) -> io::Result<bool>;
 
+    /// Asks the system to forget its copy of `len` bytes, so that they are next read from the
+    /// device. This is only advice, and does not affect unsynced bytes.
+    fn drop_cache(&self, _offset: u64, _len: u64) {}
+
     /// Returns the path with which the file was opened, for error messages.
     fn path(&self) -> PathBuf;
 

@@ -13,7 +13,8 @@ mod logging;
 use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
 use std::net::{IpAddr, UdpSocket};
-use std::process::ExitCode;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, ExitCode};
 
 use config::datadir::{self, DataOwner};
 use config::{Config, ConfigError, LogLevel, Note, NoteLevel, Outcome};
@@ -124,6 +125,14 @@ fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note]) -> End
 fn end(sink: &Sink, exit: server::Exit) -> End {
     match exit {
         server::Exit::Removed => End::Code(ExitCode::SUCCESS),
+        server::Exit::Repair => {
+            log(sink, LogLevel::Warn, line!(), "restarting to repair damaged files", &[]);
+            sink.flush();
+            // The process keeps its ID, so a supervisor notices nothing.
+            let restart = |path| Command::new(path).args(std::env::args_os().skip(1)).exec();
+            let error = std::env::current_exe().map_or_else(|error| error, restart);
+            end(sink, server::Exit::Fault(format!("restart: {error}")))
+        }
         server::Exit::Fault(text) => {
             let error = [("error", Value::from(text))];
             log(sink, LogLevel::Fatal, line!(), "etcd stopped after a fault", &error);

@@ -10,6 +10,7 @@
 //! Source:     disk-formats.md 4.
 
 mod pair;
+pub mod repair;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use wal::snap::SnapStore;
 use wal::{Metadata, Replay, Wal, WalError, WalSnapshot};
 
 use self::pair::Pair;
+use self::repair::Promises;
 use crate::history::ViewSource;
 use crate::options::Options;
 
@@ -78,6 +80,8 @@ pub struct Booted {
     /// Whether another etcd implementation created the data directory. In that case the v2 API is
     /// on by default only if the directory holds v2 keys.
     pub adopted: bool,
+    /// Whether the member has set damaged files aside, and has not received their content yet.
+    pub is_under_repair: bool,
 }
 
 /// Why a member cannot start from its files.
@@ -113,6 +117,12 @@ pub enum BootError {
         /// Advice for the operator on how to solve the problem.
         advice: String,
     },
+    /// `--force-new-cluster` would make a cluster from a part of the data.
+    #[error(
+        "this member has set damaged files aside and has not fetched their content yet; use \
+         --force-new-cluster on another member"
+    )]
+    UnderRepair,
     /// A snapshot file contains a v2 tree that cannot be read.
     #[error("v2 tree of snapshot {index}: {reason}")]
     BadTree {
@@ -145,13 +155,14 @@ pub enum BootError {
     },
 }
 
-/// Whether the data directory already holds a log. If so, the settings for bootstrapping a cluster
-/// are ignored.
+/// Whether the data directory already holds a log, or a repair is replacing it. If so, the settings
+/// for bootstrapping a cluster are ignored.
 ///
 /// # Errors
 /// The errors of the file system.
 pub fn has_log(options: &Options) -> std::io::Result<bool> {
-    Wal::exists(options.disk.as_ref(), &options.paths.wal)
+    let Options { disk, paths, .. } = options;
+    Ok(Wal::exists(disk.as_ref(), &paths.wal)? || disk.exists(&paths.snap.join(repair::BEGUN))?)
 }
 
 /// Opens the data directory of a member. If the directory is empty, creates the files first.
@@ -164,6 +175,7 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
     for dir in [&options.paths.snap, &options.paths.wal] {
         create_durably(disk.as_ref(), dir)?;
     }
+    let promises = Promises::resume(options)?;
     let snaps = SnapStore::new(Arc::clone(&disk), &options.paths.snap);
     let mut database = open_database(options)?;
     // The database is locked, so no other process can be using the temporary files of snapshots.
@@ -200,6 +212,7 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
         log: &replay,
     }
     .check()?;
+    let promises = promises.map_or(Ok(None), |it| it.unless_kept(options, &replay))?;
     if options.force_new_cluster && had_log && !is_unfounded(&replay) {
         let conf_state = conf_state_of(&replay, snapshot.as_ref());
         let consistent = consistent_index(database.view().as_ref())?;
@@ -210,7 +223,12 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
     }
     let unfounded = is_unfounded(&replay);
     let mut booted = assemble(options, wal, replay, snapshot, snaps, database)?;
-    let adoption = Adoption::look(booted.engine.view().as_ref(), had_log)?;
+    let mut adoption = Adoption::look(booted.engine.view().as_ref(), had_log)?;
+    if let Some(Promises { last_entry: (term, index), voters, is_adopted, .. }) = promises {
+        booted.driver.recall_log(Term(term), LogIndex(index), &voters);
+        booted.is_under_repair = true;
+        adoption = if is_adopted { Adoption::New } else { Adoption::Ours };
+    }
     booted.unfounded = unfounded;
     booted.adopted = adoption != Adoption::Ours;
     if adoption == Adoption::New {
@@ -437,6 +455,7 @@ fn assemble(
         settings,
         unfounded: false,
         adopted: false,
+        is_under_repair: false,
     })
 }
 

@@ -102,6 +102,14 @@ pub struct Counters {
     pub quota_warning: Count,
     /// 1 while the database is being defragmented.
     pub defragmenting: Count,
+    /// Bytes that the scrub has checked.
+    pub scrubbed_bytes: Count,
+    /// Passes of the scrub that have ended.
+    pub scrub_passes: Count,
+    /// 1 if the last pass of the scrub has found a damaged or unreadable file.
+    pub damaged: Count,
+    /// 1 if this process has fetched, or is fetching, the content of damaged files.
+    pub repairs: Count,
     /// Durations of defragmentations.
     pub defragments: Times<DatabaseBounds>,
     /// Durations of hashing the whole database.

@@ -49,10 +49,14 @@ pub enum Message {
     CatchUp,
     /// To [`V2Search`](crate::steps::V2Search).
     V2Search(ToV2Search),
+    /// To [`Scrub`](crate::steps::Scrub): the answer to [`ToLog::Scrub`].
+    Scrub(ToScrub),
     /// To the transport.
     Peers(ToPeers),
     /// To the driver: this member has applied its own removal from the cluster.
     Removed,
+    /// To the driver: a file is damaged. The member goes on; a restart would repair it.
+    Damaged,
 }
 
 /// A message to the step that runs raft.
@@ -78,6 +82,8 @@ pub enum ToLog {
     Checkpoint(WalSnapshot),
     /// Segments that end before this index may be deleted.
     Release(u64),
+    /// Tell the scrub which records it may read.
+    Scrub,
 }
 
 /// One `Effect::Persist` of raft.
@@ -192,6 +198,9 @@ pub enum ToDuties {
 
 /// A search of the v2 history, and the watcher that waits for the first matching event, if any.
 pub type ToV2Search = (Search, oneshot::Sender<Result<Option<Arc<V2Notice>>, V2Error>>);
+
+/// A reader of the log as far as it is written.
+pub type ToScrub = Box<wal::Scrubber>;
 
 /// A message to the transport.
 pub enum ToPeers {

@@ -62,13 +62,24 @@ pub struct Policies {
     pub checkpoints_leases: bool,
     /// `--auth-token-ttl`: how long a simple token is valid after its last use.
     pub token_ttl: Duration,
+    /// `--scrub-interval`: pause before each pass through the files; `None` turns the scrub off.
+    pub scrub_interval: Option<Duration>,
+    /// `--scrub-bytes-per-second`.
+    pub scrub_bytes_per_second: u64,
 }
 
 /// The default writes nothing to the log, as tools need it.
 impl Default for Policies {
     fn default() -> Self {
         let token_ttl = Duration::from_secs(300);
-        Self { retention: None, clears_quota_alarm: false, checkpoints_leases: false, token_ttl }
+        Self {
+            retention: None,
+            clears_quota_alarm: false,
+            checkpoints_leases: false,
+            token_ttl,
+            scrub_interval: None,
+            scrub_bytes_per_second: 0,
+        }
     }
 }
 

@@ -11,6 +11,7 @@ mod flush;
 mod log;
 mod publish;
 mod raft;
+mod scrub;
 mod v2_search;
 
 use std::sync::Arc;
@@ -27,6 +28,7 @@ pub use self::flush::Flush;
 pub use self::log::Log;
 pub use self::publish::Publish;
 pub use self::raft::Raft;
+pub use self::scrub::Scrub;
 pub use self::v2_search::V2Search;
 use crate::boot::Booted;
 use crate::clock::Clock;
@@ -99,6 +101,7 @@ pub struct Steps {
     pub publish: Publish,
     pub catch_up: CatchUp,
     pub v2_search: V2Search,
+    pub scrub: Scrub,
 }
 
 /// The settings with which a member runs.
@@ -127,6 +130,7 @@ impl Steps {
         }
         let state = State::new(metadata.node_id, machine, restored.ops, engine.as_ref());
         let shared = Arc::new(Shared::new(metadata.node_id, state, options, tuning, clock));
+        shared.counters.repairs.set(u64::from(booted.is_under_repair));
         let (host, connected) = connect(&shared);
         let mut compact = Compact::new(&shared);
         if let Some(revision) = restored.resume_compaction {
@@ -138,6 +142,7 @@ impl Steps {
             log: Log::new(&shared, wal, snaps.clone()),
             apply: Apply::new(&shared, &host, settings, adopted, snapshot_index),
             flush: Flush::new(&shared, engine, snaps.clone()),
+            scrub: Scrub::new(&shared, snaps.clone()),
             checkpoint: Checkpoint::new(&shared, snaps, snapshot_index),
             compact,
             duties: Duties::new(&shared, host, duties),

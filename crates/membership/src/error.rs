@@ -18,6 +18,10 @@ pub enum MembershipError {
     IdNotFound,
     #[error("membership: can only promote a learner member")]
     NotLearner,
+    /// Two removals that are proposed at the same time can both pass the checks before the log. Go
+    /// etcd stops its process on the second one.
+    #[error("membership: cannot remove the last voter")]
+    LastVoter,
     /// The context of a configuration change cannot be parsed, or names a different member than the
     /// change. Go etcd stops its process on such an entry. No correct member proposes one, and
     /// refusing it gives the same result on every member.
@@ -35,6 +39,7 @@ impl MembershipError {
             Self::PeerUrlExists => EtcdError::PeerURLExist,
             Self::TooManyLearners => EtcdError::TooManyLearners,
             Self::NotLearner => EtcdError::MemberNotLearner,
+            Self::LastVoter => EtcdError::MemberNotEnoughStarted,
             Self::BadContext => EtcdError::MemberBadURLs,
         }
     }

@@ -102,6 +102,9 @@ impl Membership {
                     (member, false) => self.validate_addition(member),
                 }
             }
+            ConfChangeType::RemoveNode if self.voters().map(|voter| voter.id).eq([id]) => {
+                Err(MembershipError::LastVoter)
+            }
             ConfChangeType::RemoveNode => self.member(id).map(|_| Change::Remove(id)),
             ConfChangeType::UpdateNode => {
                 let was_learner = self.member(id)?.is_learner;

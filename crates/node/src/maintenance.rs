@@ -23,6 +23,17 @@ const UNHASHED_ROWS: [&[u8]; 3] = [b"consistent_index", b"term", b"storageVersio
 const UNHASHED_BUCKETS: [Bucket; 3] = [Bucket::V2, Bucket::V2Events, Bucket::V2Meta];
 
 impl Handle {
+    /// Waits until the scrub has found damage. Only one task may wait.
+    pub async fn damage_found(&self) {
+        self.inner().router.damage_found.notified().await;
+    }
+
+    /// Whether a page of the database is damaged. Blocks while it reads the whole file.
+    #[must_use]
+    pub fn is_database_damaged(&self) -> bool {
+        self.inner().shared.state.view().check().is_err_and(|error| error.is_damage())
+    }
+
     /// Returns the free pages of the database file to the file system, while reads and writes go
     /// on. It waits for snapshots that are being sent, and has no time limit.
     ///

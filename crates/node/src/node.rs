@@ -188,6 +188,17 @@ fn connect(
     let api =
         Arc::new(NodeApi::new(Arc::clone(&shared), Arc::clone(&queues), Arc::clone(&removal)));
     let transport = Transport::start(options, Arc::clone(&api) as _, runtime);
-    let versions_wanted = Notify::new();
-    (Arc::new(Router { shared, queues, stop, removal, transport, versions_wanted }), api)
+    let (versions_wanted, damage_found) = (Notify::new(), Notify::new());
+    (
+        Arc::new(Router {
+            shared,
+            queues,
+            stop,
+            removal,
+            transport,
+            versions_wanted,
+            damage_found,
+        }),
+        api,
+    )
 }

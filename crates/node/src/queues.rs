@@ -2,7 +2,9 @@
 
 use std::collections::VecDeque;
 
-use member::message::{ToApply, ToCheckpoint, ToCompact, ToDuties, ToFlush, ToLog, ToV2Search};
+use member::message::{
+    ToApply, ToCheckpoint, ToCompact, ToDuties, ToFlush, ToLog, ToScrub, ToV2Search,
+};
 use member::steps::Next;
 
 use crate::inbox::Inbox;
@@ -20,6 +22,7 @@ pub(crate) struct Queues {
     pub(crate) publish: Queue<()>,
     pub(crate) catch_up: Queue<()>,
     pub(crate) v2_search: Queue<ToV2Search>,
+    pub(crate) scrub: Queue<ToScrub>,
 }
 
 impl Queues {
@@ -35,6 +38,7 @@ impl Queues {
         self.publish.close();
         self.catch_up.close();
         self.v2_search.close();
+        self.scrub.close();
     }
 }
 

@@ -20,6 +20,7 @@ pub(crate) struct Router {
     pub(crate) removal: Arc<Removal>,
     pub(crate) transport: Transport,
     pub(crate) versions_wanted: Notify,
+    pub(crate) damage_found: Notify,
 }
 
 impl Host for Router {
@@ -36,6 +37,8 @@ impl Host for Router {
             Message::Publish => queues.publish.push(()),
             Message::CatchUp => queues.catch_up.push(()),
             Message::V2Search(message) => queues.v2_search.push(message),
+            Message::Scrub(message) => queues.scrub.push(message),
+            Message::Damaged => self.damage_found.notify_one(),
             Message::Peers(message) => self.send_to_peers(message),
             Message::Removed => self.removal.record(removal::Step::Applied),
         }

@@ -16,7 +16,7 @@ use crate::threads;
 /// Starts the threads. They end when the member stops.
 pub(crate) fn spawn_all(steps: Steps, router: &Arc<Router>) -> io::Result<Vec<JoinHandle<()>>> {
     let Steps { raft, apply, flush, checkpoint, compact, duties, .. } = steps;
-    let Steps { publish, catch_up, v2_search, .. } = steps;
+    let Steps { publish, catch_up, v2_search, scrub, .. } = steps;
     let log = Arc::new(LogThread::new(steps.log, Arc::clone(router)));
     let raft_log = Arc::clone(&log);
     Ok(vec![
@@ -29,6 +29,7 @@ pub(crate) fn spawn_all(steps: Steps, router: &Arc<Router>) -> io::Result<Vec<Jo
         spawn("watch", router, |router| run(publish, &router.queues.publish, router))?,
         spawn("watch-catch-up", router, |router| run(catch_up, &router.queues.catch_up, router))?,
         spawn("v2-history", router, |router| run(v2_search, &router.queues.v2_search, router))?,
+        spawn("scrub", router, |router| run(scrub, &router.queues.scrub, router))?,
         spawn("raft", router, move |router| run_raft(raft, router, &raft_log))?,
     ])
 }

@@ -152,6 +152,11 @@ impl BlockFile for OsFile {
         self.file.write_all_at(data, offset)
     }
 
+    fn drop_cache(&self, offset: u64, len: u64) {
+        let advice = fcntl::PosixFadviseAdvice::POSIX_FADV_DONTNEED;
+        let _ = fcntl::posix_fadvise(&self.file, offset.cast_signed(), len.cast_signed(), advice);
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data()
     }

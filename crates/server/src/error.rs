@@ -88,6 +88,12 @@ pub enum StartError {
     /// The data directory of the member cannot be used.
     #[error(transparent)]
     Boot(#[from] node::boot::BootError),
+    /// A file is damaged, and cannot be repaired now.
+    #[error(
+        "{0}; too few other members answer to repair this from them. Start them and then this \
+         member again, or restore a backup with `etcdutl snapshot restore`"
+    )]
+    NoRepair(String),
     /// A thread or runtime could not be started.
     #[error("{operation}")]
     System {
@@ -119,6 +125,7 @@ impl StartError {
             | Self::TokenKeys(_)
             | Self::ClusterFile(_)
             | Self::Boot(_)
+            | Self::NoRepair(_)
             | Self::System { .. } => false,
         }
     }

@@ -18,6 +18,7 @@ mod error;
 mod listeners;
 mod port_user;
 mod proxy_mode;
+mod repair;
 mod run;
 mod secure;
 mod shutdown;

@@ -34,6 +34,7 @@ use crate::discovery;
 use crate::error::StartError;
 use crate::listeners::{Bound, bind};
 use crate::proxy_mode;
+use crate::repair;
 use crate::secure::{ListenerProtocol, bind_clients};
 use crate::shutdown;
 use crate::waiting;
@@ -70,6 +71,8 @@ pub enum Exit {
     Removed,
     /// The member failed, and the fault has been logged: exit code 1.
     Fault(String),
+    /// A file is damaged. The program should start again, which repairs it.
+    Repair,
 }
 
 /// Runs the server until it ends: as a member or a proxy, depending on the data directory and the
@@ -145,6 +148,7 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
     let reason = node.stop().await;
     Ok(exit.unwrap_or(match reason {
         StopReason::Removed => Exit::Removed,
+        StopReason::Fault(_) if config.self_repair && handle.is_database_damaged() => Exit::Repair,
         StopReason::Fault(text) => Exit::Fault(text),
         StopReason::Requested => Exit::Signal(Signal::SIGTERM as i32),
     }))
@@ -213,6 +217,7 @@ async fn serve_clients(
             tracing::info!(signal = %signal, "received signal; shutting down");
             Some(Exit::Signal(signal as i32))
         }
+        () = repair::wanted(handle), if config.self_repair => Some(Exit::Repair),
         _ = handle.stopped() => None,
     };
     Ok((exit, Some(clients)))
@@ -277,7 +282,13 @@ async fn open(
                 "discovery token is ignored since cluster already initialized; valid logs are found"
             );
         }
-        let booted = open_with(options, None).await?;
+        let booted = match open_with(options, None).await {
+            Err(StartError::Boot(error)) => {
+                let peers = repair::begin(config, options, error).await?;
+                return Ok((open_with(options, None).await?, peers));
+            }
+            opened => opened?,
+        };
         let cut_short = booted.unfounded && config.initial_cluster_state == ClusterState::New;
         if !cut_short {
             return Ok((booted, Vec::new()));
@@ -347,6 +358,8 @@ fn options_of(config: &Config) -> Options {
             clears_quota_alarm: config.clears_quota_alarm,
             checkpoints_leases: config.checkpoints_leases,
             token_ttl: config.auth.token_ttl,
+            scrub_interval: config.scrub_interval,
+            scrub_bytes_per_second: config.scrub_bytes_per_second,
         },
         max_learners: usize::try_from(config.max_learners).unwrap_or(usize::MAX),
         no_sync: config.unsafe_no_fsync,

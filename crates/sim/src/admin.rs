@@ -63,9 +63,9 @@ impl Admin {
 
 impl World {
     pub(crate) fn admin_turn(&mut self) -> Result<(), Violation> {
-        self.schedule.after(INTERVAL_US, Event::Admin);
+        self.pause(INTERVAL_US, Event::Admin);
         self.tell_removed();
-        if self.old_directories.is_under_way() {
+        if self.data_loss.is_under_way() {
             return Ok(());
         }
         let Some((process, members)) = self.best_informed() else { return Ok(()) };
@@ -175,7 +175,7 @@ impl World {
     }
 
     /// Stops a member and deletes all data on its disk.
-    fn lose_disk(&mut self, id: NodeId) -> Result<(), Violation> {
+    pub(crate) fn lose_disk(&mut self, id: NodeId) -> Result<(), Violation> {
         let now_us = self.schedule.now_us();
         self.trace.line(now_us, || format!("{id}: loses its disk"));
         self.tally.add("fault: disk lost", 1);

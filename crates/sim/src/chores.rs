@@ -22,7 +22,7 @@ impl World {
             let request = ToDuties::CheckpointLeases { is_safe: true };
             running.service.host.send(Message::Duties(request));
         }
-        self.schedule.after(INTERVAL_US, Event::Chores(process));
+        self.pause(INTERVAL_US, Event::Chores(process));
         self.pass_on_output(process)
     }
 

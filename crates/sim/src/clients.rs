@@ -272,7 +272,7 @@ impl World {
         match caller {
             Caller::Keys(client) => {
                 let pause_us = self.rng.random_range(0..=self.config.think_us);
-                self.schedule.after(pause_us, Event::Client(client));
+                self.pause(pause_us, Event::Client(client));
             }
             Caller::Lock(key) => self.lock_client_continues(key, answer),
             Caller::Other => {}

@@ -32,17 +32,24 @@ pub enum Shape {
     /// Three or five members. Now and then, a member is restarted with an older copy of its data
     /// directory.
     OldDirectory,
+    /// Like `OldDirectory`, but the disk of the member flips a bit, misdirects a write or lies about
+    /// syncs.
+    Damage,
+    /// Three members with the default timing, for an hour, with few requests and faults.
+    Long,
 }
 
 impl Shape {
     /// All kinds of clusters with their names.
-    pub const ALL: [(&'static str, Self); 6] = [
+    pub const ALL: [(&'static str, Self); 8] = [
         ("any", Self::Any),
         ("single", Self::Single),
         ("three", Self::Three),
         ("changing", Self::Changing),
         ("pair", Self::Pair),
         ("old-directory", Self::OldDirectory),
+        ("damage", Self::Damage),
+        ("long", Self::Long),
     ];
 }
 
@@ -77,8 +84,8 @@ pub struct FaultConfig {
     pub clock_ms: u64,
     /// Mean time between leadership transfers.
     pub transfer_ms: u64,
-    /// Mean time between restarts of a member with an older copy of its data directory.
-    pub old_directory_ms: u64,
+    /// Mean time between faults by which a member loses synced data.
+    pub data_loss_ms: u64,
 }
 
 /// The configuration of a simulation run.
@@ -116,6 +123,10 @@ pub struct Config {
     pub clients: usize,
     /// Longest pause of a client between two requests, in microseconds.
     pub think_us: u64,
+    /// By how much all pauses of clients are stretched while faults happen.
+    pub pause_factor: u64,
+    /// Pause between two passes of the scrub, in milliseconds.
+    pub scrub_ms: u64,
     /// Network faults. They happen only in the first phase of the run.
     pub network: NetworkConfig,
     /// Faults of members and disks. They happen only in the first phase of the run.
@@ -140,18 +151,18 @@ impl Config {
         let members = match shape {
             Shape::Any => [1, 3, 3, 3, 5][rng.random_range(0..5)],
             Shape::Single => 1,
-            Shape::Three | Shape::Changing => 3,
+            Shape::Three | Shape::Changing | Shape::Long => 3,
             Shape::Pair => 2,
-            Shape::OldDirectory => [3, 3, 3, 5][rng.random_range(0..4)],
+            Shape::OldDirectory | Shape::Damage => [3, 3, 3, 5][rng.random_range(0..4)],
         };
         let membership = match shape {
-            Shape::Any | Shape::OldDirectory => rng.random_bool(0.5),
-            Shape::Single | Shape::Three => false,
+            Shape::Any | Shape::OldDirectory | Shape::Damage => rng.random_bool(0.5),
+            Shape::Single | Shape::Three | Shape::Long => false,
             Shape::Changing | Shape::Pair => true,
         };
         let is_long = rng.random_ratio(1, 16);
         let slowdown = if is_long { 6 } else { 1 };
-        Self {
+        let config = Self {
             seed,
             shape,
             members,
@@ -174,6 +185,35 @@ impl Config {
             plant: None,
             outside_only: false,
             verbose: false,
+            pause_factor: 1,
+            scrub_ms: if shape == Shape::Damage { 100 } else { 2_000 },
+        };
+        if shape == Shape::Long { config.stretched() } else { config }
+    }
+
+    fn stretched(self) -> Self {
+        const FACTOR: u64 = 100;
+        let faults = self.faults;
+        Self {
+            tick_us: 100_000,
+            election_ticks: 10,
+            snapshot_count: self.snapshot_count * 10,
+            tuning: Tuning::default(),
+            is_long: true,
+            think_us: 200_000,
+            pause_factor: FACTOR,
+            scrub_ms: self.scrub_ms * FACTOR,
+            faults: FaultConfig {
+                crash_ms: faults.crash_ms * FACTOR,
+                partition_ms: faults.partition_ms * FACTOR,
+                disk_ms: faults.disk_ms * FACTOR,
+                stall_ms: faults.stall_ms * FACTOR,
+                clock_ms: faults.clock_ms * FACTOR,
+                transfer_ms: faults.transfer_ms * FACTOR,
+                data_loss_ms: 0,
+            },
+            safety_us: 3_600_000_000,
+            ..self
         }
     }
 
@@ -231,13 +271,13 @@ fn faults(rng: &mut StdRng, seed: u64, shape: Shape) -> FaultConfig {
         partition_ms: [0, 300, 1_000][rng.random_range(0..3)],
         disk_ms: [0, 0, 2_000][rng.random_range(0..3)],
         stall_ms: match shape {
-            Shape::OldDirectory => 0,
+            Shape::OldDirectory | Shape::Damage => 0,
             _ => [0, 0, 700, 2_000][rng.random_range(0..4)],
         },
         clock_ms: [0, 0, 1_000][rng.random_range(0..3)],
         transfer_ms: [0, 0, 1_000][rng.random_range(0..3)],
-        old_directory_ms: match shape {
-            Shape::OldDirectory => 100,
+        data_loss_ms: match shape {
+            Shape::OldDirectory | Shape::Damage => 100,
             Shape::Any if seed.is_multiple_of(3) => 1_500,
             _ => 0,
         },

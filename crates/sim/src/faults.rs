@@ -27,8 +27,8 @@ impl World {
         self.plan(faults.transfer_ms, Event::TransferLeader);
         self.plan(faults.stall_ms, Event::Stall);
         self.plan(faults.clock_ms, Event::ClockJump);
-        if faults.old_directory_ms > 0 {
-            self.schedule.after(1_000, Event::OldDirectories);
+        if faults.data_loss_ms > 0 {
+            self.schedule.after(1_000, Event::DataLoss);
         }
     }
 
@@ -48,7 +48,7 @@ impl World {
             return None;
         }
         self.plan(mean_ms, event);
-        self.random_member().filter(|_| !self.old_directories.is_under_way())
+        self.random_member().filter(|_| !self.data_loss.is_under_way())
     }
 
     pub(crate) fn crash_fault(&mut self) -> Result<(), Violation> {
@@ -150,15 +150,15 @@ impl World {
 
     pub(crate) fn restart(&mut self, id: NodeId) -> Result<(), Violation> {
         let is_down = self.members.get(&id).is_some_and(|it| it.running.is_none() && !it.is_gone);
-        if !is_down || self.old_directories.is_away(id, self.schedule.now_us()) {
+        if !is_down || self.data_loss.is_away(id, self.schedule.now_us()) {
             return Ok(());
         }
-        if self.old_directories.is_under_way() {
+        if self.data_loss.is_under_way() {
             // A minority of the members was disconnected before this member was stopped. They are
             // connected again when this member restarts.
             self.network.join();
         }
-        let may_fail = self.faults_last && !self.old_directories.is_under_way();
+        let may_fail = self.faults_last && !self.data_loss.is_under_way();
         if may_fail && self.config.faults.crash_ms > 0 && self.rng.random_bool(0.15) {
             self.cut_power_soon(id);
         }
@@ -170,7 +170,7 @@ impl World {
             return;
         }
         self.plan(self.config.faults.partition_ms, Event::Partition);
-        if self.old_directories.is_under_way() {
+        if self.data_loss.is_under_way() {
             return;
         }
         let ids: Vec<NodeId> = self.members.keys().copied().collect();

@@ -25,7 +25,7 @@ impl World {
             return;
         }
         let delay_us = self.rng.random_range(1..PAUSE_US);
-        self.schedule.after(delay_us, Event::LeaseClient);
+        self.pause(delay_us, Event::LeaseClient);
         let Some(member) = self.random_member() else { return };
         let (held, id) = (self.oracles.live_leases(), self.clients.next_request());
         let request = match (self.rng.random_range(0..100), held.choose(&mut self.rng)) {

@@ -36,6 +36,15 @@ impl World {
         self.settle(limit_us)?;
         self.judge_end()?;
         self.restart_everyone(limit_us)?;
+        self.tally.add("committed entries", self.oracles.committed_entries());
+        if self.config.seed.is_multiple_of(4) {
+            self.judge_end()?;
+            self.restore_cluster()?;
+            self.settle(limit_us)?;
+            self.judge_end()?;
+            self.probe_everywhere(limit_us)?;
+            self.settle(limit_us)?;
+        }
         self.judge_end()
     }
 
@@ -61,6 +70,9 @@ impl World {
         };
         if !self.is_membership_settled(&membership) || membership.learners().count() > 0 {
             return Some(format!("membership changes are in progress: {membership:?}"));
+        }
+        if self.data_loss.is_under_way() {
+            return Some("a member lacks its lost data".to_owned());
         }
         if !self.clients.is_idle() {
             return Some("requests are not answered".to_owned());

@@ -66,6 +66,6 @@ impl World {
         };
         let hesitates = matches!(stage, Stage::Write { .. }) && self.rng.random_bool(0.2);
         let pause_us = self.rng.random_range(1..if hesitates { 3_000_000 } else { 100_000 });
-        self.schedule.after(pause_us, Event::LockClient(key));
+        self.pause(pause_us, Event::LockClient(key));
     }
 }

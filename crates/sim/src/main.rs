@@ -16,15 +16,18 @@ use sim::{Config, Shape, Tally, known_bugs, run};
 
 const USAGE: &str = "\
 usage: sim [--seeds N | --hours H | --seed S] [--from S] [--threads N] [--outside-only] [--trace]
-           [--shape any|single|three|changing|pair|old-directory] [--plant BUG]
+           [--shape any|single|three|changing|pair|old-directory|damage|long] [--plant BUG]
 docs/reliability.md lists the bugs. They need a build with debug assertions.";
+
+/// Without `--shape`, one in so many runs of `--hours` is a long one.
+const LONG_RUN_EVERY: u64 = 32;
 
 struct Arguments {
     from: u64,
     seeds: u64,
     time_limit: Duration,
     threads: usize,
-    shape: Shape,
+    shape: Option<Shape>,
     plant: Option<Bug>,
     outside_only: bool,
     trace: bool,
@@ -38,11 +41,13 @@ fn main() -> ExitCode {
     let (began, started) = (Instant::now(), AtomicU64::new(0));
     let next_config = || {
         let number = started.fetch_add(1, Ordering::Relaxed);
+        let is_long = arguments.time_limit < Duration::MAX && number % LONG_RUN_EVERY == 0;
+        let mixed = if is_long { Shape::Long } else { Shape::Any };
         (number < arguments.seeds && began.elapsed() < arguments.time_limit).then(|| Config {
             plant: arguments.plant,
             outside_only: arguments.outside_only,
             verbose: arguments.trace,
-            ..Config::new(arguments.from.wrapping_add(number), arguments.shape)
+            ..Config::new(arguments.from.wrapping_add(number), arguments.shape.unwrap_or(mixed))
         })
     };
     let (mut tally, mut simulated, mut seeds, mut failed) =
@@ -79,7 +84,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
         seeds: 100,
         time_limit: Duration::MAX,
         threads: std::thread::available_parallelism().map_or(1, usize::from),
-        shape: Shape::Any,
+        shape: None,
         plant: None,
         outside_only: false,
         trace: false,
@@ -99,7 +104,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
             }
             "--shape" => {
                 let name = words.next()?;
-                parsed.shape = Shape::ALL.iter().find(|(known, _)| *known == name)?.1;
+                parsed.shape = Some(Shape::ALL.iter().find(|(known, _)| *known == name)?.1);
             }
             "--plant" if planted::AVAILABLE => {
                 let name = words.next()?;

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use member::boot::{self, Founding};
+use member::boot::{self, BootError, Founding};
 use member::steps::Setup;
 use member::{Paths, Timing};
 use proto::raftpb::Snapshot;
@@ -31,7 +31,7 @@ pub(crate) const EPOCH_US: u64 = 1_700_000_000_000_000;
 pub(crate) struct Member {
     pub(crate) id: NodeId,
     pub(crate) disk: SimDisk,
-    founding: Founding,
+    pub(crate) founding: Founding,
     pub(crate) running: Option<Box<Process>>,
     pub(crate) runs: u64,
     /// Whether the member was removed from the cluster or lost its disk. Such a member is never
@@ -41,6 +41,8 @@ pub(crate) struct Member {
     pub(crate) cut_at: Option<u64>,
     /// Whether an injected fault currently makes disk operations fail.
     pub(crate) is_disk_faulty: bool,
+    /// Whether synced bytes may have changed since the last repair.
+    pub(crate) may_be_damaged: bool,
     /// How far the wall clock is ahead.
     pub(crate) clock_offset_us: i64,
 }
@@ -66,6 +68,7 @@ impl Member {
             is_gone: false,
             cut_at: None,
             is_disk_faulty: false,
+            may_be_damaged: false,
             clock_offset_us: (id.0 % 60_000).cast_signed(),
         }
     }
@@ -80,11 +83,10 @@ impl Member {
     }
 
     /// Starts the process of the member. The caller must have ended any disk faults.
-    pub(crate) fn boot(&mut self, config: &Config, now_us: u64) -> Result<(), String> {
+    pub(crate) fn boot(&mut self, config: &Config, now_us: u64) -> Result<(), BootError> {
         self.runs += 1;
         let options = self.options(config);
-        let booted = boot::open(&options, Some(&self.founding))
-            .map_err(|error| format!("{error} ({error:?})"))?;
+        let booted = boot::open(&options, Some(&self.founding))?;
         let host = Arc::new(SimHost::new());
         host.set_time(now_us, self.wall_us(now_us));
         let duties = duties::Settings { v2_enabled: true, v2_expires: true };
@@ -103,7 +105,7 @@ impl Member {
         format!("3.{}.0", 4 + (self.id.0 % 4 + self.runs) % 4)
     }
 
-    fn options(&self, config: &Config) -> member::Options {
+    pub(crate) fn options(&self, config: &Config) -> member::Options {
         member::Options {
             disk: self.disk.disk(),
             paths: Paths::new(Path::new("/data"), None),
@@ -135,7 +137,11 @@ impl Member {
             server_version: self.version(),
             seed: config.seed.wrapping_mul(0x9e37_79b9).wrapping_add(self.id.0 ^ (self.runs << 32)),
             segment_bytes: config.segment_bytes,
-            policies: member::Policies::default(),
+            policies: member::Policies {
+                scrub_interval: Some(Duration::from_millis(config.scrub_ms)),
+                scrub_bytes_per_second: 200_000,
+                ..member::Policies::default()
+            },
             start_threads: 1,
         }
     }
@@ -148,8 +154,12 @@ impl Member {
         if !Wal::exists(fork.as_ref(), &paths.wal).map_err(text)? {
             return Ok(None);
         }
-        let valid = Wal::valid_snapshots(fork.as_ref(), &paths.wal).map_err(text)?;
         let snaps = SnapStore::new(fork.clone(), &paths.snap);
+        // Damage in a segment before the newest snapshot does not matter.
+        let valid = Wal::valid_snapshots(fork.as_ref(), &paths.wal).or_else(|_| {
+            Wal::valid_snapshots_from(fork.as_ref(), &paths.wal, snaps.newest_index()?.unwrap_or(0))
+        });
+        let valid = valid.map_err(text)?;
         let snapshot = snaps.load_newest(&valid).map_err(text)?;
         let start = snapshot.map_or_else(WalSnapshot::default, |snapshot: Snapshot| WalSnapshot {
             index: snapshot.metadata.index,

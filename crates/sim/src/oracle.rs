@@ -73,6 +73,14 @@ impl Oracles {
         }
     }
 
+    /// Forgets the log of a lost cluster. All that clients were told must still hold.
+    pub(crate) fn cluster_restored(&mut self, voters: Vec<u64>) {
+        let old = std::mem::replace(self, Self::new(self.outside_only));
+        (self.acknowledged, self.history, self.leases) =
+            (old.acknowledged, old.history, old.leases);
+        self.durable.changed(&Default::default(), voters);
+    }
+
     /// Checks that a member may have the role that it has taken in a term.
     pub(crate) fn role(&mut self, id: NodeId, term: u64, role: Role) -> Verdict {
         if role != Role::Leader {
@@ -258,7 +266,7 @@ impl Oracles {
     }
 
     pub(crate) fn committed_entries(&self) -> u64 {
-        self.committed.count()
+        self.committed.last().map_or(0, |(index, _)| index)
     }
 
     pub(crate) fn model(&self) -> &model::Model {

@@ -32,12 +32,13 @@ pub(crate) enum Task {
     Publish,
     CatchUp,
     V2Search,
+    Scrub,
     /// Serves the calls of clients.
     Requests,
 }
 
 impl Task {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::Raft,
         Self::Log,
         Self::Apply,
@@ -48,6 +49,7 @@ impl Task {
         Self::Publish,
         Self::CatchUp,
         Self::V2Search,
+        Self::Scrub,
         Self::Requests,
     ];
     pub(crate) const WRITERS: [Self; 3] = [Self::Log, Self::Flush, Self::Checkpoint];
@@ -107,7 +109,8 @@ impl Process {
             Message::Publish => (Task::Publish, steps.publish.receive(())),
             Message::CatchUp => (Task::CatchUp, steps.catch_up.receive(())),
             Message::V2Search(message) => (Task::V2Search, steps.v2_search.receive(message)),
-            Message::Peers(_) | Message::Removed => return None,
+            Message::Scrub(message) => (Task::Scrub, steps.scrub.receive(message)),
+            Message::Peers(_) | Message::Removed | Message::Damaged => return None,
         };
         Some(task)
     }
@@ -128,6 +131,7 @@ impl Process {
             Task::Publish => steps.publish.run(host),
             Task::CatchUp => steps.catch_up.run(host),
             Task::V2Search => steps.v2_search.run(host),
+            Task::Scrub => steps.scrub.run(host),
             Task::Requests => {
                 let waker = Arc::clone(&self.service.host).into();
                 self.calls.retain(|id, call| {

@@ -69,8 +69,8 @@ pub(crate) enum Event {
     Stall,
     ClockJump,
     TransferLeader,
-    /// The disks of members are copied. Now and then, a disk is replaced with an outdated copy.
-    OldDirectories,
+    /// The fault by which a member loses synced data begins or continues.
+    DataLoss,
 }
 
 /// The queue of simulation events, and the current virtual time.

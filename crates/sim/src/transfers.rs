@@ -106,7 +106,10 @@ impl World {
         transfer: usize,
     ) -> Result<(), Violation> {
         let view = self.running(sender).and_then(|running| running.take_transfer(transfer));
-        let image = match view.map(|view| read_image(view.as_ref())) {
+        // Damage between the sender's check and its reading would be a fault of two members.
+        let is_suspect = self.members.get(&sender.id).is_some_and(|it| it.may_be_damaged);
+        let check = |view: &dyn View| if is_suspect { view.check() } else { Ok(()) };
+        let image = match view.map(|view| check(&*view).and_then(|()| read_image(&*view))) {
             None => return Ok(()),
             Some(Ok(image)) => image,
             Some(Err(error)) => return self.after_step(sender, Err(Fault(error.to_string()))),
@@ -154,7 +157,7 @@ impl World {
             return self.receiving_failed(sender, process, &error);
         }
         self.post(process, Input::Message(message))?;
-        let may_stall = self.config.faults.stall_ms > 0 && !self.old_directories.is_under_way();
+        let may_stall = self.config.faults.stall_ms > 0 && !self.data_loss.is_under_way();
         if self.faults_last && may_stall && self.rng.random_bool(0.5) {
             self.stall(process.id, "fault: slow installation", &[Task::Apply]);
         }

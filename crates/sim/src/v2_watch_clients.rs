@@ -61,6 +61,11 @@ impl V2WatchClients {
         Self { rng, clients }
     }
 
+    /// Ends all clients. They cannot continue in another cluster.
+    pub(crate) fn end(&mut self) {
+        self.clients.fill_with(|| None);
+    }
+
     /// Ends the registrations at a process that has ended.
     pub(crate) fn disconnect(&mut self, process: ProcessRun) {
         for client in self.clients.iter_mut().flatten() {
@@ -98,7 +103,7 @@ impl World {
     /// Lets a client read events from its v2 watcher, or register a new watcher.
     pub(crate) fn v2_watch_client_turn(&mut self, number: usize) -> Result<(), Violation> {
         let delay_us = self.v2_watch_clients.rng.random_range(1..PAUSE_US);
-        self.schedule.after(delay_us, Event::V2WatchClient(number));
+        self.pause(delay_us, Event::V2WatchClient(number));
         let Some(mut client) = self.v2_watch_clients.clients[number].take() else { return Ok(()) };
         let result = match client.registered.is_some() {
             true => self.v2_read(&mut client),

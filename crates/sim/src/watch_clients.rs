@@ -147,7 +147,7 @@ impl World {
         let is_slow = self.faults_last && self.watch_clients.rng.random_bool(0.05);
         let pause_us = if is_slow { SLOW_US } else { PAUSE_US };
         let delay_us = self.watch_clients.rng.random_range(1..pause_us);
-        self.schedule.after(delay_us, Event::WatchClient(number));
+        self.pause(delay_us, Event::WatchClient(number));
         let Some(mut client) = self.watch_clients.clients.get_mut(number).map(std::mem::take)
         else {
             return Ok(());

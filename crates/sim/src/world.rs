@@ -21,11 +21,11 @@ use types::NodeId;
 
 use crate::admin::Admin;
 use crate::clients::Clients;
+use crate::data_loss::DataLoss;
 use crate::host::Output;
 use crate::lock_clients::LockClients;
 use crate::members::Member;
 use crate::network::Network;
-use crate::old_directories::OldDirectories;
 use crate::oracle::Oracles;
 use crate::process::{Process, Task};
 use crate::schedule::{Event, ProcessRun, Schedule};
@@ -51,7 +51,7 @@ pub(crate) struct World {
     pub(crate) lock_clients: LockClients,
     pub(crate) v2_watch_clients: V2WatchClients,
     pub(crate) admin: Admin,
-    pub(crate) old_directories: OldDirectories,
+    pub(crate) data_loss: DataLoss,
     pub(crate) trace: Trace,
     /// Whether the run is still in the phase in which faults are injected.
     pub(crate) faults_last: bool,
@@ -103,7 +103,7 @@ impl World {
             lock_clients: LockClients::default(),
             v2_watch_clients: V2WatchClients::new(config.seed),
             admin: Admin::default(),
-            old_directories: OldDirectories::new(config.seed),
+            data_loss: DataLoss::new(config.seed),
             trace: Trace::new(config.verbose),
             faults_last: true,
             clients_work: true,
@@ -111,18 +111,18 @@ impl World {
             tally: Tally::default(),
             config,
         };
-        world.found();
+        world.found("sim");
         world
     }
 
-    /// Creates the founding members of the cluster, without starting them.
-    fn found(&mut self) {
+    /// Creates the founding members of a cluster, and schedules their start.
+    pub(crate) fn found(&mut self, token: &str) {
         let urls = (1..=self.config.members)
             .map(|number| (format!("m{number}"), vec![format!("http://10.0.0.{number}:2380")]));
         // The names and URLs of the founding members are unique, so creating the cluster cannot
         // fail.
         let (members, cluster_id) =
-            membership::bootstrap::initial_members(&urls.collect(), "sim").unwrap_or_default();
+            membership::bootstrap::initial_members(&urls.collect(), token).unwrap_or_default();
         self.admin.cluster_id = cluster_id;
         for descriptor in &members {
             let founding = Founding { local: descriptor.id, cluster_id, members: members.clone() };
@@ -182,7 +182,7 @@ impl World {
             Event::GiveUp(id) => self.give_up(id),
             Event::Admin => self.admin_turn()?,
             Event::TransferLeader => self.transfer_fault()?,
-            Event::OldDirectories => self.old_directories_turn()?,
+            Event::DataLoss => self.data_loss_turn()?,
             Event::Crash => self.crash_fault()?,
             Event::Partition => self.partition_fault(),
             Event::DiskFault => self.disk_fault(),
@@ -205,6 +205,12 @@ impl World {
         self.members
             .get(&process.id)
             .is_some_and(|it| it.process() == process && it.running.is_some())
+    }
+
+    /// Schedules the next action of a client or operator, after a pause that long runs stretch.
+    pub(crate) fn pause(&mut self, pause_us: u64, event: Event) {
+        let left_us = self.config.safety_us.saturating_sub(self.schedule.now_us());
+        self.schedule.after((pause_us * self.config.pause_factor).min(left_us + pause_us), event);
     }
 
     /// Returns the IDs of all running members.
@@ -282,6 +288,7 @@ impl World {
             }
             match message {
                 Message::Peers(message) => self.send_to_peers(process, message)?,
+                Message::Damaged => self.scrub_found_damage(process)?,
                 Message::Removed => self.schedule.after(REMOVED_TIMEOUT_US, Event::Leave(process)),
                 message => {
                     if let Some(task) = self.running(process).and_then(|it| it.receive(message)) {
@@ -303,7 +310,7 @@ impl World {
             Task::Raft | Task::Log | Task::Requests => 100,
             Task::Apply | Task::Flush | Task::Duties => 800,
             Task::Checkpoint => 2 * self.config.sync_us,
-            Task::Compact | Task::Publish | Task::CatchUp | Task::V2Search => 8_000,
+            Task::Compact | Task::Publish | Task::CatchUp | Task::V2Search | Task::Scrub => 8_000,
         };
         self.wake_within(process, task, longest_us);
     }
@@ -319,7 +326,9 @@ impl World {
     /// Returns whether errors of a member's disk are expected, because a disk fault was injected or
     /// the power was cut. Such errors are no violation.
     pub(crate) fn is_excused(&self, id: NodeId) -> bool {
-        self.members.get(&id).is_some_and(|member| member.is_cut() || member.is_disk_faulty)
+        self.members
+            .get(&id)
+            .is_some_and(|member| member.is_cut() || member.is_disk_faulty || member.may_be_damaged)
     }
 
     /// Ends the process of a member whose disk has failed on purpose. Any other error of a step is
@@ -354,7 +363,9 @@ impl World {
             self.lose_power_in_boot(id);
             return Ok(());
         }
-        booted.map_err(|error| Violation::new("start", format!("member {id}: {error}")))?;
+        if let Err(error) = booted {
+            return self.repair(id, &error);
+        }
         let log = found.unwrap_or(Ok(None));
         let log = log.map_err(|error| Violation::new("start", format!("log of {id}: {error}")))?;
         self.judge_start(id, &log.unwrap_or_default())?;
@@ -375,7 +386,6 @@ impl World {
     }
 
     fn outcome(mut self) -> Outcome {
-        self.tally.add("committed entries", self.oracles.committed_entries());
         Outcome {
             trace: self.trace.hash(),
             simulated_us: self.schedule.now_us(),

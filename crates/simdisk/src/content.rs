@@ -126,6 +126,16 @@ impl FileData {
         self.pending.push(Pending { change, stuck: false });
     }
 
+    /// Sends the newest pending write to another sector, whose number wraps at the end of the file.
+    pub(crate) fn misdirect_last_write(&mut self, sector: u64) {
+        let sector_bytes = SECTOR_BYTES as u64;
+        if let Some(Pending { change: Change::Write { offset, .. }, .. }) = self.pending.last_mut()
+        {
+            let sectors = self.seen.len().div_ceil(sector_bytes);
+            *offset = sector % sectors * sector_bytes + *offset % sector_bytes;
+        }
+    }
+
     pub(crate) fn sync(&mut self) {
         let durable = &mut self.durable;
         self.pending.retain(|pending| {

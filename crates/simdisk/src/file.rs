@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use disk::{BlockFile, LockKind};
+use rand::Rng as _;
 
 use crate::content::Change;
 use crate::tree::{Fate, Inode, State};
@@ -79,11 +80,14 @@ impl BlockFile for SimFile {
         let mut state = self.lock_for_write()?;
         let end = offset.checked_add(data.len() as u64).ok_or(io::ErrorKind::FileTooLarge)?;
         let (fate, len_max) = self.begin_write(&mut state)?;
+        let wrong_sector = (state.misdirect_after == Some(0)).then(|| state.rng.random());
+        state.misdirect_after = state.misdirect_after.and_then(|left| left.checked_sub(1));
         let file = &mut state.file_mut(self.inode)?.data;
         let room = len_max.max(file.len()).saturating_sub(offset);
         let fits = usize::try_from(room).unwrap_or(usize::MAX).min(data.len());
         if fits > 0 {
             file.change(Change::Write { offset, data: data[..fits].to_vec() });
+            wrong_sector.inspect(|sector| file.misdirect_last_write(*sector));
         }
         fate.finish()?;
         let fits_whole = end <= len_max.max(file.len());
@@ -93,13 +97,13 @@ impl BlockFile for SimFile {
     fn sync_data(&self) -> io::Result<()> {
         let mut state = self.lock()?;
         let fate = state.boundary()?;
-        let fail = state.sync_fails();
+        let (fail, lies) = (state.sync_fails(), state.syncs_lie);
         let file = &mut state.file_mut(self.inode)?.data;
         if fail {
             file.fail_sync();
             return Err(io::Error::other("simulated sync failure"));
         }
-        if fate == Fate::Done {
+        if fate == Fate::Done && !lies {
             file.sync();
         }
         fate.finish()

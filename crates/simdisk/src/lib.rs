@@ -79,6 +79,17 @@ impl SimDisk {
         self.lock().fail_sync_after = Some(count);
     }
 
+    /// Until the next crash, syncs of files succeed without making anything durable.
+    pub fn let_syncs_lie(&self) {
+        self.lock().syncs_lie = true;
+    }
+
+    /// Lets the write after the next `count` ones go to another sector of its file. Programs see
+    /// the page cache, and so notice nothing before the next crash.
+    pub fn misdirect_write_after(&self, count: u64) {
+        self.lock().misdirect_after = Some(count);
+    }
+
     /// Returns how many operations at which a crash can happen were executed so far: writes, length
     /// changes, allocations, syncs and name changes.
     #[must_use]

@@ -108,6 +108,9 @@ pub(crate) struct State {
     pub(crate) fail_sync: bool,
     /// Number of syncs that still succeed before one fails. `None` if no such fault was injected.
     pub(crate) fail_sync_after: Option<u64>,
+    pub(crate) syncs_lie: bool,
+    /// Number of writes that still reach their place before one does not.
+    pub(crate) misdirect_after: Option<u64>,
 }
 
 impl State {
@@ -124,6 +127,8 @@ impl State {
             space_limit_bytes: u64::MAX,
             fail_sync: false,
             fail_sync_after: None,
+            syncs_lie: false,
+            misdirect_after: None,
         }
     }
 
@@ -356,6 +361,7 @@ impl State {
         self.crash_at = None;
         self.writes_left = u64::MAX;
         self.fail_sync = false;
+        (self.syncs_lie, self.misdirect_after) = (false, None);
         self.fail_sync_after = None;
     }
 

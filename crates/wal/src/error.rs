@@ -112,6 +112,15 @@ pub enum WalError {
 }
 
 impl WalError {
+    /// Whether the files were read, but a part of what was written is changed or missing.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Corrupt { .. } | Self::SequenceGap { .. } | Self::SnapshotNotFound { .. }
+        )
+    }
+
     /// Converts an error of the file system to the matching variant.
     pub(crate) fn io(operation: &'static str, path: &Path, source: io::Error) -> Self {
         let path = path.to_path_buf();

@@ -15,6 +15,8 @@ mod purge;
 mod reader;
 mod record;
 mod replay;
+mod salvage;
+mod scrub;
 pub mod snap;
 mod writer;
 
@@ -22,4 +24,6 @@ pub use error::WalError;
 pub use purge::{purge, purge_snaps, remove};
 pub use record::{Metadata, WalSnapshot};
 pub use replay::Replay;
+pub use salvage::Salvage;
+pub use scrub::Scrubber;
 pub use writer::{Options, Wal};

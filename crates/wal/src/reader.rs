@@ -71,6 +71,19 @@ impl<'a> RecordReader<'a> {
         Ok(Self { segments, current: 0, chunk, offset: 0, head_read: false, crc: 0 })
     }
 
+    /// Continues to read one segment at `offset`, where the running checksum is `crc`. Nothing from
+    /// `end` on is read.
+    pub(crate) fn resume(
+        segment: &'a Segment,
+        offset: u64,
+        crc: u32,
+        end: u64,
+    ) -> Result<Self, WalError> {
+        let mut reader = Self::new(std::slice::from_ref(segment))?;
+        reader.chunk.len = reader.chunk.len.min(end).max(offset);
+        Ok(Self { offset, head_read: offset > 0, crc, ..reader })
+    }
+
     /// Returns the path of the current segment.
     pub(crate) fn path(&self) -> &'a Path {
         self.segments.get(self.current).map_or(Path::new(""), |segment| &segment.path)

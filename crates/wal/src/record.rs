@@ -15,6 +15,9 @@ use types::{ClusterId, NodeId};
 /// Size in bytes of the length field before each record.
 pub(crate) const HEADER_LEN: u64 = 8;
 
+/// Offset of the metadata record in every segment. The checksum record comes before it.
+pub(crate) const METADATA_AT: u64 = 16;
+
 /// Kind of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {

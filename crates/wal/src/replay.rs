@@ -14,7 +14,7 @@ use disk::{Disk, OpenMode};
 use proto::raftpb::{DecodeError, Entry, HardState};
 
 use crate::reader::{Next, RecordReader, Segment};
-use crate::record::{Kind, Metadata, Record, WalSnapshot};
+use crate::record::{Kind, METADATA_AT, Metadata, Record, WalSnapshot};
 use crate::{WalError, names};
 
 /// The highest index that a record may have. Incrementing it later cannot overflow.
@@ -258,10 +258,30 @@ fn check_index(reader: &RecordReader<'_>, at: u64, index: u64) -> Result<(), Wal
     Ok(())
 }
 
-fn kind_of(reader: &RecordReader<'_>, record: &Record, at: u64) -> Result<Kind, WalError> {
+pub(crate) fn kind_of(
+    reader: &RecordReader<'_>,
+    record: &Record,
+    at: u64,
+) -> Result<Kind, WalError> {
     let found = || format!("type {}", record.kind);
-    Kind::from_number(record.kind)
-        .ok_or_else(|| damage(reader, at, "a record of type 1 to 5", found()))
+    checked_kind(record, at)
+        .ok_or_else(|| damage(reader, at, "a record of type 1 to 5 that fits its content", found()))
+}
+
+/// Returns the kind of the record at offset `at`. The checksum does not cover it, so it is compared
+/// with the place and the content of the record.
+pub(crate) fn checked_kind(record: &Record, at: u64) -> Option<Kind> {
+    let kind = Kind::from_number(record.kind)?;
+    // Entries and hard states both begin with three numbers. The first is the type or the term.
+    let has_data = || Entry::decode(record.data.clone()).is_ok_and(|it| !it.data.is_empty());
+    let is_plausible = match (kind, &record.data[..]) {
+        (Kind::Entry, [0x08, 1..=0xff, ..]) => has_data(),
+        // A member cannot have voted in term 0.
+        (Kind::State, [0x08, 0, 0x10, 1..=0xff, ..]) => false,
+        (Kind::State, [0x08, 1, ..]) => !has_data(),
+        _ => true,
+    };
+    (is_plausible && (kind == Kind::Metadata) == (at == METADATA_AT)).then_some(kind)
 }
 
 fn decoded<T>(

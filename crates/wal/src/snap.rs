@@ -192,7 +192,7 @@ impl SnapStore {
     }
 }
 
-fn read_whole(file: &dyn BlockFile) -> std::io::Result<Bytes> {
+pub(crate) fn read_whole(file: &dyn BlockFile) -> std::io::Result<Bytes> {
     let len = usize::try_from(file.len()?).map_err(std::io::Error::other)?;
     let mut bytes = vec![0; len];
     file.read_exact_at(0, &mut bytes)?;

@@ -19,7 +19,7 @@ use proto::raftpb::{Entry, HardState};
 use crate::reader::Segment;
 use crate::record::{self, Kind, Metadata, WalSnapshot};
 use crate::replay::{self, End, Replay, Tail};
-use crate::{WalError, names};
+use crate::{Scrubber, WalError, names};
 
 /// Size in bytes at which a segment ends and the next one is started. New segments are preallocated
 /// with this size.
@@ -299,6 +299,12 @@ impl Wal {
     #[must_use]
     pub fn written_bytes(&self) -> u64 {
         self.written
+    }
+
+    /// Returns a reader for the records that were written so far and that a start would need.
+    #[must_use]
+    pub fn scrubber(&self) -> Scrubber {
+        Scrubber::new(self.segments.iter().map(|it| it.path.clone()).collect(), self.offset)
     }
 
     fn assemble(

@@ -26,6 +26,15 @@ fn peer() -> Peer {
 }
 
 #[test]
+fn the_last_voter_stays_when_two_members_remove_each_other() {
+    let mut peer = peer();
+    assert!(matches!(peer.conf_change(&remove(2)).reply, Some(Reply::Members(Ok(_)))));
+    let second = peer.conf_change(&remove(1));
+    assert!(matches!(second.reply, Some(Reply::Members(Err(MembershipError::LastVoter)))));
+    assert!(second.ops.is_empty() && second.local.is_empty());
+}
+
+#[test]
 fn verdicts_are_those_of_go() {
     let nobody = ConfChange { node_id: 0, ..remove(0) };
     let cases = [

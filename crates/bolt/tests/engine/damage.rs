@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::common::{Model, Shape, apply, db_path, open, random_batch};
-use bolt::{Bolt, BoltError, Options, SortedBatch, check};
+use bolt::{Bolt, BoltError, Options, Scrubber, SortedBatch, Unchecked, check};
 use bytes::Bytes;
 use disk::{Disk, OpenMode};
 use rand::rngs::StdRng;
@@ -52,22 +52,58 @@ fn exercise(bytes: &[u8]) -> Result<(), BoltError> {
     checked.map(|_| ())
 }
 
+/// Returns all rows of a database, unless it is refused.
+fn rows(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
+    let view = Bolt::create_or_open(&*disk_with(bytes), db_path(), Options::default()).ok()?.view();
+    let mut rows = Vec::new();
+    for name in view.buckets().unwrap() {
+        let mut visit = |key: &[u8], value: &[u8]| {
+            rows.extend([name.to_vec(), key.to_vec(), value.to_vec()]);
+            std::ops::ControlFlow::Continue(())
+        };
+        view.scan(&name, b"", &mut visit).unwrap();
+    }
+    Some(rows)
+}
+
+fn scrub(bytes: &[u8]) -> Result<(), BoltError> {
+    let view = Unchecked::create_or_open(&*disk_with(bytes), db_path(), Options::default())?.view();
+    let mut scrubber = Scrubber::default();
+    while scrubber.advance(&view, 3_000)?.is_some() {}
+    Ok(())
+}
+
 #[test]
-fn flipped_bytes() {
+fn a_flipped_bit_is_harmless_or_found_by_both_start_and_scrub() {
     let shape = Shape::small();
     let whole = database(1, shape);
-    exercise(&whole).unwrap();
-    let mut rng = StdRng::seed_from_u64(9);
-    let mut noticed = 0;
-    for _ in 0..1000 {
+    let (written, mut rng, mut noticed) = (rows(&whole).unwrap(), StdRng::seed_from_u64(9), 0);
+    for round in 0..3_000 {
         let mut bytes = whole.clone();
-        for _ in 0..rng.random_range(1..4) {
-            let at = rng.random_range(0..bytes.len());
-            bytes[at] = rng.random();
-        }
-        noticed += usize::from(exercise(&bytes).is_err());
+        let page = rng.random_range(2..bytes.len() / shape.page_size);
+        let within = rng.random_range(0..if round % 2 == 0 { 32 } else { shape.page_size });
+        bytes[page * shape.page_size + within] ^= 1 << rng.random_range(0..8);
+        let found = rows(&bytes);
+        noticed += usize::from(found.is_none());
+        assert_eq!(scrub(&bytes).is_ok(), found.is_some(), "page {page}, byte {within}");
+        assert!(found.is_none_or(|rows| rows == written), "page {page}, byte {within}");
     }
-    assert!(noticed > 30, "{noticed}");
+    assert!(noticed > 300, "{noticed}");
+}
+
+#[test]
+fn a_lost_write_is_found_although_the_old_page_is_valid() {
+    let (sim, shape) = (SimDisk::new(0), Shape::small());
+    let mut bolt = open(&sim.disk(), shape);
+    let mut commit = |value: u8| {
+        let ops = vec![(Bytes::from("k"), Some(Bytes::from(vec![value])))];
+        bolt.commit(&SortedBatch { buckets: vec![(Bytes::from("key"), ops)] }).unwrap();
+        sim.snapshot_files()[db_path()].clone()
+    };
+    let files: Vec<Vec<u8>> = (0..10).map(&mut commit).collect();
+    let metas = 2 * shape.page_size;
+    assert!(rows(&files[9]).is_some());
+    assert_eq!(rows(&[&files[9][..metas], &files[8][metas..]].concat()), None);
 }
 
 /// Changes each byte of page headers and elements to several values, because damage to these bytes

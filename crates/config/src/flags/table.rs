@@ -113,6 +113,27 @@ pub static TABLE: &[Flag] = &[
         'manual' leaves that to the operator.",
     ),
     shown(
+        "self-repair",
+        Kind::Bool,
+        "true",
+        Group::Member,
+        "Set damaged files aside and fetch their content from the other members.",
+    ),
+    shown(
+        "scrub-interval",
+        Kind::Duration,
+        "24h",
+        Group::Member,
+        "Pause between two searches for damage in the files (0 turns them off).",
+    ),
+    shown(
+        "scrub-bytes-per-second",
+        Kind::Unsigned,
+        "4194304",
+        Group::Member,
+        "Rate at which the search for damage reads (0 means the default).",
+    ),
+    shown(
         "auto-compaction-mode",
         Kind::Text,
         "periodic",

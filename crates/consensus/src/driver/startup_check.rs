@@ -105,6 +105,8 @@ pub(super) struct StartupCheck {
     /// it.
     early_requests: BTreeMap<u64, eraftpb::Message>,
     missing: Option<Missing>,
+    /// The end of a damaged log that this member has given up, until its new log has reached it.
+    given_up: Option<LogEnd>,
 }
 
 impl StartupCheck {
@@ -124,6 +126,7 @@ impl StartupCheck {
             reported_voters: BTreeSet::new(),
             early_requests: BTreeMap::new(),
             missing: None,
+            given_up: None,
         }
     }
 
@@ -156,7 +159,15 @@ impl Driver {
     /// it was started, as far as the other members can tell.
     #[must_use]
     pub fn has_complete_log(&self) -> bool {
-        self.startup_check.is_over && self.startup_check.missing.is_none()
+        let StartupCheck { is_over, missing, given_up, .. } = &self.startup_check;
+        *is_over && missing.is_none() && given_up.is_none()
+    }
+
+    /// Tells a member that has just started that it once had a log up to this entry, in a cluster
+    /// of `voters`. It votes as if it still had that log.
+    pub fn recall_log(&mut self, Term(term): Term, LogIndex(index): LogIndex, voters: &[u64]) {
+        self.startup_check.given_up = Some(LogEnd { term, index });
+        self.startup_check.reported_voters.extend(voters.iter().take(MEMBERS_MAX));
     }
 
     /// Whether this member may become a candidate: its log is up to date, and it cannot already
@@ -189,7 +200,8 @@ impl Driver {
     /// All known voters except this member; `None` while the configuration is unknown.
     fn other_voters(&self) -> Option<BTreeSet<u64>> {
         let voters = self.node.raft.prs().conf().voters().ids();
-        if voters.is_empty() || self.apply.applied() < self.startup_check.members_from.0 {
+        let knows_none = voters.is_empty() && self.startup_check.reported_voters.is_empty();
+        if knows_none || self.apply.applied() < self.startup_check.members_from.0 {
             return None;
         }
         let known = voters.iter().chain(self.startup_check.reported_voters.iter().copied());
@@ -338,8 +350,10 @@ impl Driver {
     /// Reports the missing entries as received again once the log contains them.
     fn report_regained(&mut self) {
         let own = self.log_end();
-        if let Some(missing) = self.startup_check.missing.take_if(|missing| missing.end <= own) {
-            self.effects.push(Effect::RegainedEntries { last: LogIndex(missing.end.index) });
+        let missing = self.startup_check.missing.take_if(|missing| missing.end <= own);
+        let given_up = self.startup_check.given_up.take_if(|end| *end <= own);
+        if let Some(end) = given_up.or(missing.map(|missing| missing.end)) {
+            self.effects.push(Effect::RegainedEntries { last: LogIndex(end.index) });
         }
     }
 
@@ -372,6 +386,9 @@ impl Driver {
         let is_repeated = raft.term == request.term && raft.vote == request.from;
         if is_repeated || self.leads() {
             return Verdict::LetRaftDecide;
+        }
+        if startup_check.given_up.is_some_and(|given_up| end < given_up) {
+            return Verdict::Refuse;
         }
         if let Some(missing) = &startup_check.missing
             && missing.from != request.from

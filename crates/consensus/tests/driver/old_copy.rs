@@ -198,3 +198,18 @@ fn a_member_with_lost_entries_gives_up_a_silent_leader() {
     net.tick(25);
     assert_eq!(net.peers[&2].driver.status().leader, NodeId(0));
 }
+
+/// The restarted member would wait for ever for a better log whose owner cannot lead.
+#[test]
+fn a_removed_member_does_not_offer_its_log() {
+    let mut net = Net::founded(&[1, 2, 3], 1);
+    net.elect(1);
+    net.cut.insert(2);
+    net.change(1, 1, proto::raftpb::ConfChangeType::RemoveNode, 3);
+    net.settle();
+    assert_eq!(net.peer(3).driver.conf_state().voters, [1, 2]);
+    net.cut = [1].into();
+    net.crash(2, 0, false);
+    net.tick(40);
+    assert!(net.peer(2).driver.has_complete_log());
+}

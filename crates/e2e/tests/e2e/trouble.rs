@@ -22,6 +22,7 @@ mod odd_keys;
 mod proxy;
 mod queues;
 mod quiet;
+mod repair;
 mod startup;
 mod stop;
 mod storm;

@@ -84,6 +84,21 @@ fn with_checksums(input: &[u8]) -> Vec<u8> {
             (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
         });
         meta[SUMMED.end..][..8].copy_from_slice(&fnv1a.to_le_bytes());
+        // The sum of all pages is optional.
+        meta[SUMMED.end + 8..][..8].fill(0);
+    }
+    for start in (2 * PAGE_BYTES..file.len()).step_by(PAGE_BYTES).rev() {
+        correct_page(&mut file[start..]);
     }
     file
+}
+
+/// Corrects the checksum of the first page in `rest`, if it has one (docs/format/bolt.md 11).
+fn correct_page(rest: &mut [u8]) -> Option<()> {
+    let [.., count, _, overflow, _, _, _] = rest.first_chunk::<16>()?.map(usize::from);
+    let page = rest.get_mut(..(overflow + 1) * PAGE_BYTES)?;
+    let (head, tail) = page.split_at_mut_checked(16 + 16 * count)?;
+    let (gap, data) = tail.split_at_mut_checked(6).filter(|(gap, _)| gap.starts_with(b"cs"))?;
+    gap[2..].copy_from_slice(&crc32c::crc32c_append(crc32c::crc32c(head), data).to_le_bytes());
+    Some(())
 }

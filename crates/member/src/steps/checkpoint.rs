@@ -95,6 +95,8 @@ impl Step for Checkpoint {
             Some(ToCheckpoint::Save(frozen)) => self.save(&frozen, host).map_err(fault)?,
             Some(ToCheckpoint::Recorded) => self.release(host).map_err(fault)?,
             Some(ToCheckpoint::ForFollower(frozen, view)) => {
+                // Damage must not spread to the follower.
+                view.check().map_err(Fault::during("send snapshot"))?;
                 host.send(Message::Raft(ToRaft::Snapshot(raft_snapshot(&frozen), view)));
             }
             Some(ToCheckpoint::Installed(index)) => self.newest = self.newest.max(index),

@@ -73,6 +73,7 @@ impl Log {
                     group.to_steps.push(Message::Checkpoint(ToCheckpoint::Recorded));
                 }
                 ToLog::Release(index) => group.release = Some(index),
+                ToLog::Scrub => group.to_steps.push(Message::Scrub(self.wal.scrubber().into())),
             }
         }
         let began = self.shared.clock.now();

@@ -86,7 +86,8 @@ impl Persistence {
     /// no other member knows of.
     pub(super) fn disk_replaced(&mut self, id: NodeId) {
         let told = self.terms.remove(&id).unwrap_or(0);
-        self.forgotten.insert(id, told);
+        let forgotten = self.forgotten.entry(id).or_default();
+        *forgotten = told.max(*forgotten);
     }
 
     pub(super) fn restarted(&mut self, id: NodeId, term: u64, vote: u64) -> Verdict {

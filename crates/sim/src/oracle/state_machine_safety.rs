@@ -56,8 +56,4 @@ impl Committed {
     pub(super) fn last(&self) -> Option<(u64, u64)> {
         self.entries.last_key_value().map(|(index, entry)| (*index, entry.term))
     }
-
-    pub(super) fn count(&self) -> u64 {
-        self.entries.len() as u64
-    }
 }

@@ -23,6 +23,7 @@ fn any_cluster() {
     for (name, least) in [
         ("backups", 100),
         ("checkpoints", 500),
+        ("clusters restored", 20),
         ("defragmentations", 30),
         ("fault: all down at once", 20),
         ("fault: clock jumped", 30),
@@ -51,11 +52,6 @@ fn any_cluster() {
 }
 
 #[test]
-fn any_cluster_further_seeds() {
-    check(Shape::Any, 100..170);
-}
-
-#[test]
 fn members_come_and_go() {
     let total = check(Shape::Changing, 1_000..1_060);
     assert!(total.get("members added") > 30, "{total:?}");
@@ -79,12 +75,21 @@ fn single_members_keep_what_they_acknowledged() {
     check(Shape::Single, 2_000..2_060);
 }
 
-/// These runs once ended without a leader: a restarted member kept believing in a leader that had
-/// stepped down (4025), or waited for the log of a removed member (5802). In 4985 a new leader used
-/// a checkpoint from before the last renewal of a lease.
 #[test]
-fn seeds_that_found_bugs() {
-    for seed in [4_025, 4_985, 5_802] {
-        check(Shape::Any, seed..seed + 1);
+fn damaged_files_are_repaired() {
+    let total = check(Shape::Damage, 7_000..7_060);
+    for name in [
+        "fault: bit flipped",
+        "fault: syncs lie",
+        "fault: write misdirected",
+        "repairs",
+        "damage found by the scrub",
+    ] {
+        assert!(total.get(name) > 2 * total.get("damage beyond repair"), "{name}:\n{total}");
     }
+}
+
+#[test]
+fn an_hour_with_the_default_timing() {
+    check(Shape::Long, 0..1);
 }

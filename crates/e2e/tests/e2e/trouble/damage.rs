@@ -1,8 +1,7 @@
 //! Tests missing, truncated and changed files in a data directory.
 //!
 //! Invariants: a member either starts with all acknowledged data, or names the damaged file and
-//!             exits with code 1. In Go's format, database pages have no checksum. If bytes there
-//!             were changed, a member must only start or exit without a panic.
+//!             exits with code 1.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -148,15 +147,7 @@ fn a_byte_of_the_database_that_changed() {
         let (member, spec) = stopped.copy(&format!("flip-{step}"));
         let offset = (size - 1) * step / (FLIPS - 1);
         flip(&member.join("snap/db"), offset);
-        let mut etcd = spec.spawn();
-        let ended = until(PATIENCE, || match etcd.exit() {
-            Some(exit) => Some(Some(exit)),
-            None => etcd.is_healthy().then_some(None),
-        });
-        let log = etcd.log();
-        assert_no_panic(&log);
-        let ended = ended.unwrap_or_else(|| panic!("byte {offset}: no start, no end\n{log}"));
-        assert!(matches!(ended, None | Some(Exit::Code(1))), "byte {offset}: {ended:?}\n{log}");
+        stopped.assert_whole_or_refused(&format!("byte {offset}"), &spec);
     }
 }
 
@@ -227,7 +218,7 @@ fn cut(path: &Path, size: u64) {
     File::options().write(true).open(path).and_then(|file| file.set_len(size)).expect("cut file");
 }
 
-fn flip(path: &Path, offset: u64) {
+pub(super) fn flip(path: &Path, offset: u64) {
     let mut file = File::options().read(true).write(true).open(path).expect("open file");
     let mut byte = [0];
     file.seek(SeekFrom::Start(offset)).expect("seek");

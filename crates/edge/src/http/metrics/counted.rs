@@ -11,7 +11,10 @@ use crate::http::process::as_f64;
 /// counter.
 type Row = (&'static str, &'static str, fn(&Counters) -> &Count);
 
-const COUNTERS: [Row; 22] = [
+const COUNTERS: [Row; 25] = [
+    ("etcd_disk_scrub_bytes_total", "Bytes checked by the scrub.", |c| &c.scrubbed_bytes),
+    ("etcd_disk_scrub_passes_total", "Passes of the scrub.", |c| &c.scrub_passes),
+    ("etcd_disk_repairs_total", "Repairs of damaged files from peers.", |c| &c.repairs),
     ("etcd_server_learner_promote_successes", "Learners promoted by this leader.", |c| {
         &c.promotions
     }),
@@ -62,7 +65,8 @@ const COUNTERS: [Row; 22] = [
 ];
 
 /// Metrics that etcd declares as gauges, although the last two only increase.
-const GAUGES: [Row; 6] = [
+const GAUGES: [Row; 7] = [
+    ("etcd_disk_damaged", "1 if the last scrub has found a damaged file.", |c| &c.damaged),
     (
         "etcd_server_quota_backend_warning",
         "1 while the database uses over 80 % of its quota.",

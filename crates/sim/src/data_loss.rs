@@ -1,5 +1,4 @@
-//! A fault with outdated data: a member is stopped, its disk is replaced with an older copy, and it
-//! is started again.
+//! A member loses synced data: its disk is replaced with an older copy, or is damaged.
 //!
 //! Before the member is stopped, a minority of the voters is disconnected from the others. This
 //! minority is connected again when the member restarts. Entries acknowledged in between exist only
@@ -24,10 +23,10 @@ use rand::{Rng, SeedableRng};
 use simdisk::SimDisk;
 use types::NodeId;
 
-use crate::Violation;
 use crate::members::Member;
 use crate::schedule::Event;
 use crate::world::World;
+use crate::{Shape, Violation};
 
 /// How often this fault is started or continued, in microseconds.
 const INTERVAL_US: u64 = 50_000;
@@ -48,27 +47,25 @@ const RECOVERY_US: u64 = 30_000_000;
 enum Stage {
     /// The fault is not in progress.
     Ready,
-    /// A minority of the voters is disconnected. At the time `until_us`, another voter will be
-    /// stopped.
-    CutOff { until_us: u64 },
-    /// The disk of member `id` was replaced with an outdated copy. The member starts after
+    /// A minority of the voters is disconnected. At the time `until_us`, `victim` will be
+    /// stopped. Unless its disk `is_damaged` already, it then gets an older copy.
+    CutOff { until_us: u64, victim: NodeId, is_damaged: bool },
+    /// Member `id` has lost data. It starts after
     /// `starts_us`, and must have recovered before `limit_us`.
     Returned { id: NodeId, starts_us: u64, limit_us: u64 },
 }
 
 /// The copies of disks, and the state of the fault that replaces a disk with an outdated copy.
-pub(crate) struct OldDirectories {
+pub(crate) struct DataLoss {
     rng: StdRng,
     copies: BTreeMap<NodeId, Vec<SimDisk>>,
     stage: Stage,
-    /// The voters that stayed connected to each other when the minority was disconnected.
-    connected: Vec<NodeId>,
 }
 
-impl OldDirectories {
+impl DataLoss {
     pub(crate) fn new(seed: u64) -> Self {
         let rng = StdRng::seed_from_u64(seed ^ 0x01d_d15c);
-        Self { rng, copies: BTreeMap::new(), stage: Stage::Ready, connected: Vec::new() }
+        Self { rng, copies: BTreeMap::new(), stage: Stage::Ready }
     }
 
     /// Returns whether a disk is being replaced with an outdated copy, or its member has not
@@ -80,38 +77,47 @@ impl OldDirectories {
     /// Returns whether a member must stay stopped because its disk is being replaced with an
     /// outdated copy.
     pub(crate) fn is_away(&self, member: NodeId, now_us: u64) -> bool {
-        matches!(self.stage, Stage::Returned { id, starts_us, .. } if id == member && now_us < starts_us)
+        match self.stage {
+            Stage::Ready => false,
+            Stage::CutOff { victim, .. } => victim == member,
+            Stage::Returned { id, starts_us, .. } => id == member && now_us < starts_us,
+        }
+    }
+
+    /// Holds other faults back until a member that starts at this time has recovered.
+    pub(crate) fn await_recovery(&mut self, id: NodeId, starts_us: u64) {
+        self.stage = Stage::Returned { id, starts_us, limit_us: starts_us + RECOVERY_US };
     }
 }
 
 impl World {
-    pub(crate) fn old_directories_turn(&mut self) -> Result<(), Violation> {
-        self.schedule.after(INTERVAL_US, Event::OldDirectories);
+    pub(crate) fn data_loss_turn(&mut self) -> Result<(), Violation> {
+        self.schedule.after(INTERVAL_US, Event::DataLoss);
         let now_us = self.schedule.now_us();
-        match self.old_directories.stage {
+        match self.data_loss.stage {
             Stage::Ready => {
                 self.copy_disks();
-                let mean = self.config.faults.old_directory_ms * 1_000 / INTERVAL_US;
+                let mean = self.config.faults.data_loss_ms * 1_000 / INTERVAL_US;
                 let mean = u32::try_from(mean).unwrap_or(u32::MAX).max(1);
-                let is_due = self.old_directories.rng.random_ratio(1, mean);
+                let is_due = self.data_loss.rng.random_ratio(1, mean);
                 if self.faults_last && is_due && self.others_can_do_without_one() {
                     self.cut_off_a_minority();
                 }
             }
-            Stage::CutOff { until_us } => {
-                if !self.faults_last {
-                    self.old_directories.stage = Stage::Ready;
-                } else if now_us >= until_us {
-                    self.put_back_a_copy();
+            Stage::CutOff { until_us, victim, is_damaged } => {
+                if now_us >= until_us || !self.faults_last {
+                    self.stop_victim(victim, is_damaged);
                 }
             }
             Stage::Returned { id, limit_us, .. } => {
-                if self.has_recovered(id) {
+                if self.members[&id].is_gone {
+                    self.data_loss.stage = Stage::Ready;
+                } else if self.has_recovered(id) {
                     self.trace.line(now_us, || format!("{id}: has recovered all entries"));
                     self.oracles.has_recovered(id);
-                    self.old_directories.stage = Stage::Ready;
+                    self.data_loss.stage = Stage::Ready;
                 } else if now_us > limit_us {
-                    let detail = format!("{id} does not recover from an outdated directory");
+                    let detail = format!("{id} does not get its lost data back");
                     return Err(Violation::new("liveness", detail));
                 }
             }
@@ -141,11 +147,12 @@ impl World {
                 && knows_others(member)
                 && !member.is_cut()
                 && !member.is_disk_faulty
-                && self.old_directories.rng.random_bool(0.1)
+                && !member.may_be_damaged
+                && self.data_loss.rng.random_bool(0.1)
             {
-                let copies = self.old_directories.copies.entry(*id).or_default();
+                let copies = self.data_loss.copies.entry(*id).or_default();
                 if copies.len() == COPIES_MAX {
-                    copies.remove(self.old_directories.rng.random_range(0..COPIES_MAX));
+                    copies.remove(self.data_loss.rng.random_range(0..COPIES_MAX));
                 }
                 copies.push(member.disk.fork());
             }
@@ -180,35 +187,39 @@ impl World {
         let Some((_, membership)) = self.best_informed() else { return };
         let leader = self.leader_id();
         let mut others: Vec<NodeId> = membership.voters().map(|member| member.id).collect();
-        let old = &mut self.old_directories;
+        let old = &mut self.data_loss;
         others.shuffle(&mut old.rng);
         others.sort_by_key(|id| Some(*id) == leader);
-        old.connected = others.split_off((others.len() - 1) / 2);
-        old.stage = Stage::CutOff { until_us: now_us + old.rng.random_range(0..CUT_OFF_US) };
+        let connected = others.split_off((others.len() - 1) / 2);
+        let leader = leader.filter(|id| connected.contains(id) && old.rng.random_bool(0.5));
+        let victim = leader.unwrap_or(connected[old.rng.random_range(0..connected.len())]);
+        let is_damaged = match self.config.shape {
+            Shape::Any => old.rng.random_bool(0.6),
+            shape => shape == Shape::Damage,
+        };
+        let until_us = now_us + old.rng.random_range(0..CUT_OFF_US);
+        old.stage = Stage::CutOff { until_us, victim, is_damaged };
+        if is_damaged {
+            self.damage_disk(victim);
+        }
         self.trace.line(now_us, || format!("disconnected: {others:?}"));
         self.network.cut_off(&others, self.members.keys().copied());
     }
 
-    /// Stops a voter that is connected to the majority, which may be the leader, and replaces its
-    /// disk with an older copy.
-    fn put_back_a_copy(&mut self) {
+    /// Stops a member, and gives it an older copy of its disk unless that is damaged.
+    fn stop_victim(&mut self, id: NodeId, is_damaged: bool) {
         let now_us = self.schedule.now_us();
-        let leader = self.leader_id();
-        let old = &mut self.old_directories;
-        old.stage = Stage::Ready;
-        let leader = leader.filter(|id| old.connected.contains(id) && old.rng.random_bool(0.5));
-        let id = leader.or_else(|| old.connected.choose(&mut old.rng).copied());
-        let copies = id.and_then(|id| Some((id, old.copies.get(&id)?)));
-        let copy = copies.and_then(|(id, copies)| Some((id, copies.choose(&mut old.rng)?.fork())));
-        let Some((id, copy)) = copy else { return self.network.join() };
+        self.power_loss(id);
+        let old = &mut self.data_loss;
         let starts_us = now_us + AWAY_US + old.rng.random_range(0..AWAY_US);
-        old.stage = Stage::Returned { id, starts_us, limit_us: starts_us + RECOVERY_US };
-        self.tally.add("fault: old directory", 1);
-        self.trace.line(now_us, || format!("{id}: gets an outdated copy of its directory"));
-        self.trace.number(id.0 ^ now_us);
-        self.kill(id);
-        if let Some(member) = self.members.get_mut(&id) {
-            member.disk = copy;
+        old.await_recovery(id, starts_us);
+        let copies = old.copies.get(&id).filter(|_| !is_damaged);
+        if let Some(copy) = copies.and_then(|copies| copies.choose(&mut old.rng))
+            && let Some(member) = self.members.get_mut(&id)
+        {
+            member.disk = copy.fork();
+            self.tally.add("fault: old directory", 1);
+            self.trace.line(now_us, || format!("{id}: gets an outdated copy of its directory"));
         }
         self.oracles.disk_replaced(id);
         self.schedule.after(starts_us - now_us, Event::Restart(id));

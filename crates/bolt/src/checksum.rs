@@ -1,0 +1,54 @@
+//! Checksums of pages, at a place that bbolt skips: between the elements and the first key.
+//!
+//! Invariants: bbolt leaves no gap there, so a page with a gap must have a correct checksum.
+//! Source:     docs/format/bolt.md 11.
+
+use crate::page::{ELEMENT_BYTES, FLAG_LEAF, Fault, HEADER_BYTES, u16_at, u32_at};
+
+const MARK: &[u8] = b"cs";
+/// Length of the mark and the checksum. It has two bits set, so that a single flipped bit cannot
+/// make the gap disappear.
+pub(crate) const GAP_BYTES: usize = 6;
+
+/// Fills the gap of an encoded page. A page without elements gets no checksum.
+pub(crate) fn seal(page: &mut [u8]) {
+    let at = elements_end(page);
+    if at > HEADER_BYTES {
+        let gap = gap(page, at);
+        page[at..at + GAP_BYTES].copy_from_slice(&gap);
+    }
+}
+
+/// Returns the checksum that a valid page contains, or 0 if it has none.
+pub(crate) fn stored(page: &[u8]) -> u32 {
+    if has_gap(page) { u32_at(page, elements_end(page) + MARK.len()).unwrap_or(0) } else { 0 }
+}
+
+/// Compares a leaf or branch page, including its overflow pages, with its checksum.
+pub(crate) fn verify(page: &[u8]) -> Result<(), Fault> {
+    let at = elements_end(page);
+    if !has_gap(page) || page.get(at..at + GAP_BYTES).is_some_and(|it| it == gap(page, at)) {
+        return Ok(());
+    }
+    Err(Fault::new(0, "a page that matches its checksum", "changed bytes"))
+}
+
+fn has_gap(page: &[u8]) -> bool {
+    let field = HEADER_BYTES + if u16_at(page, 8) == Some(FLAG_LEAF) { 4 } else { 0 };
+    let first_key = HEADER_BYTES + u32_at(page, field).unwrap_or(0) as usize;
+    match elements_end(page) {
+        // The page is empty, or its number of elements is damaged.
+        HEADER_BYTES => page.get(first_key - GAP_BYTES..).is_some_and(|it| it.starts_with(MARK)),
+        end => first_key != end,
+    }
+}
+
+fn elements_end(page: &[u8]) -> usize {
+    HEADER_BYTES + usize::from(u16_at(page, 10).unwrap_or(0)) * ELEMENT_BYTES
+}
+
+fn gap(page: &[u8], at: usize) -> [u8; GAP_BYTES] {
+    let sum = crc32c::crc32c_append(crc32c::crc32c(&page[..at]), &page[at + GAP_BYTES..]);
+    let [a, b, c, d] = sum.to_le_bytes();
+    [MARK[0], MARK[1], a, b, c, d]
+}

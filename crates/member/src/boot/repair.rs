@@ -1,0 +1,254 @@
+//! Repairs a member with damaged files: it sets them aside, starts with an empty log under its old
+//! ID, and gets the data from the leader as a new member does.
+//!
+//! ```text
+//! write repair.begun --> rename files to *.damaged --> create log --> rename to repair.fetching
+//! ```
+//!
+//! Invariants: nothing is changed until peers have confirmed that they can help. The member keeps
+//!             its term, its vote and the position of its last entry, also through a crash.
+//! Source:     docs/decisions/0047-self-repair.md.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+
+use backend::UncheckedEngine;
+use consensus::StartError;
+use disk::{Disk, OpenMode};
+use membership::Member;
+use proto::raftpb::HardState;
+use types::{Bucket, ClusterId, NodeId};
+use wal::{Metadata, Replay, Salvage, Wal};
+
+use super::{Adoption, BootError, Contradiction, io, open_database, wal_options};
+use crate::options::Options;
+
+pub(super) const BEGUN: &str = "repair.begun";
+const FETCHING: &str = "repair.fetching";
+const SUFFIX: &str = ".damaged";
+/// More than a file of [`Promises`] ever has.
+const FILE_BYTES_MAX: usize = 4096;
+
+/// What can still be read from the files of a member that cannot start.
+#[derive(Clone, Debug)]
+pub struct Damaged {
+    /// IDs of the member and its cluster.
+    pub identity: Metadata,
+    /// The members in the database, as far as it is readable.
+    pub members: Vec<Member>,
+    salvage: Salvage,
+    /// Whether the member knows exactly what it has promised.
+    has_log_end: bool,
+    is_adopted: bool,
+}
+
+impl Damaged {
+    /// Examines the files after a failed start. Returns `None` if damage was not the reason, or if
+    /// the log no longer tells whose it is.
+    #[must_use]
+    pub fn examine(options: &Options, error: &BootError) -> Option<Self> {
+        let is_log_cut = match error {
+            BootError::Engine(error) if error.is_damage() => false,
+            BootError::Wal(error) if error.is_damage() => false,
+            BootError::Mismatch { why: Contradiction::OlderThanSnapshot { .. }, .. } => false,
+            BootError::Mismatch { why: Contradiction::BeginsLater, .. }
+            | BootError::Raft(
+                StartError::LogEndsBelowCommit { .. }
+                | StartError::LogEndsBelowConsistentIndex { .. },
+            ) => true,
+            _ => return None,
+        };
+        let salvage = Salvage::read(options.disk.as_ref(), &options.paths.wal).ok()?;
+        let database = open_database(options).ok();
+        let adoption = database.as_ref().and_then(|it| Adoption::look(&*it.view(), true).ok());
+        Some(Self {
+            identity: salvage.metadata?,
+            members: database.as_ref().map(members_in).unwrap_or_default(),
+            salvage,
+            has_log_end: salvage.has_end() && !is_log_cut,
+            // In doubt, a repair must not switch the v2 API on.
+            is_adopted: adoption != Some(Adoption::Ours),
+        })
+    }
+
+    /// Whether these peers suffice for a repair. One voter does, if this member knows what it has
+    /// promised. Otherwise only a majority is sure to know it.
+    #[must_use]
+    pub fn can_repair_from(&self, peers: &Peers) -> bool {
+        peers.have_quorum() || (self.has_log_end && peers.running_voters() > 0)
+    }
+
+    /// Decides durably to give the files up. The next [`open`](super::open) sets them aside.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    pub fn begin_repair(&self, options: &Options, peers: &Peers) -> Result<(), BootError> {
+        let Salvage { hard_state: HardState { term, vote, .. }, last_entry, .. } = self.salvage;
+        // An earlier repair may be unfinished.
+        let earlier = Promises::read(options, FETCHING)?.filter(|it| it.identity == self.identity);
+        let promises = Promises {
+            identity: self.identity,
+            vote: (term, vote).max((last_entry.0.max(1), 0)),
+            last_entry: last_entry.max(earlier.map_or((0, 0), |it| it.last_entry)),
+            is_adopted: self.is_adopted,
+            voters: peers.voters().map(|id| id.0).collect(),
+        };
+        promises.write(options).map_err(io("begin repair"))
+    }
+}
+
+fn members_in(database: &UncheckedEngine) -> Vec<Member> {
+    let mut members = Vec::new();
+    let _readable_part = database.view().scan(Bucket::Members, b"", &mut |_, row| {
+        members.extend(membership::json::member_from_json(row));
+        ControlFlow::Continue(())
+    });
+    members
+}
+
+/// What the other members of the cluster have answered.
+#[derive(Clone, Debug, Default)]
+pub struct Peers {
+    /// All members of the cluster.
+    pub members: Vec<Member>,
+    /// The other members that run and know the damaged one.
+    pub running: BTreeSet<NodeId>,
+}
+
+impl Peers {
+    /// Whether the cluster works without the damaged member.
+    #[must_use]
+    pub fn have_quorum(&self) -> bool {
+        2 * self.running_voters() > self.voters().count()
+    }
+
+    fn running_voters(&self) -> usize {
+        self.voters().filter(|id| self.running.contains(id)).count()
+    }
+
+    fn voters(&self) -> impl Iterator<Item = NodeId> {
+        self.members.iter().filter(|member| !member.is_learner).map(|member| member.id)
+    }
+}
+
+/// What a member remembers of the files that it has given up.
+#[derive(Debug)]
+pub(super) struct Promises {
+    identity: Metadata,
+    /// The term, and the candidate that got the vote in it.
+    vote: (u64, u64),
+    /// Term and index.
+    pub(super) last_entry: (u64, u64),
+    pub(super) is_adopted: bool,
+    pub(super) voters: Vec<u64>,
+}
+
+impl Promises {
+    /// Replaces the files if a repair was begun. Returns the promises of the last repair.
+    pub(super) fn resume(options: &Options) -> Result<Option<Self>, BootError> {
+        let Some(promises) = Self::read(options, BEGUN)? else {
+            return Self::read(options, FETCHING);
+        };
+        let (disk, paths) = (&options.disk, &options.paths);
+        for dir in [&paths.snap, &paths.wal] {
+            set_aside(disk.as_ref(), dir).map_err(io("set damaged files aside"))?;
+        }
+        let mut wal =
+            Wal::create(Arc::clone(disk), &paths.wal, promises.identity, wal_options(options))?;
+        let (term, vote) = promises.vote;
+        wal.append(&[], Some(&HardState { term, vote, commit: 0 }))?;
+        wal.flush(true)?;
+        let renamed = disk.rename(&paths.snap.join(BEGUN), &paths.snap.join(FETCHING));
+        renamed.and_then(|()| disk.sync_dir(&paths.snap)).map_err(io("record repair"))?;
+        Ok(Some(promises))
+    }
+
+    /// Forgets the promises if the log keeps them.
+    pub(super) fn unless_kept(
+        self,
+        options: &Options,
+        log: &Replay,
+    ) -> Result<Option<Self>, BootError> {
+        let start = (log.snapshot.term, log.snapshot.index);
+        let end = log.entries.last().map_or(start, |entry| (entry.term, entry.index));
+        if end >= self.last_entry || log.metadata != self.identity {
+            options
+                .disk
+                .remove_file(&options.paths.snap.join(FETCHING))
+                .map_err(io("end repair"))?;
+            return Ok(None);
+        }
+        if options.force_new_cluster { Err(BootError::UnderRepair) } else { Ok(Some(self)) }
+    }
+
+    /// Deletes the damaged files of the repair before, and writes the file [`BEGUN`].
+    fn write(&self, Options { disk, paths, .. }: &Options) -> io::Result<()> {
+        for dir in [&paths.snap, &paths.wal] {
+            for name in disk.list(dir)?.iter().filter(|name| name.ends_with(SUFFIX)) {
+                disk.remove_file(&dir.join(name))?;
+            }
+            disk.sync_dir(dir)?;
+        }
+        let Self { identity, vote, last_entry: last, is_adopted, voters } = self;
+        let (local, cluster) = (identity.node_id.0, identity.cluster_id.0);
+        let numbers = [local, cluster, vote.0, vote.1, last.0, last.1, u64::from(*is_adopted)];
+        let mut bytes: Vec<u8> =
+            numbers.iter().chain(voters).flat_map(|it| it.to_be_bytes()).collect();
+        bytes.extend(crc32c::crc32c(&bytes).to_be_bytes());
+        let temporary = paths.snap.join("tmp-repair");
+        let file = disk.open(&temporary, OpenMode::CreateOrOpen)?;
+        file.set_len(0)?;
+        file.write_at(0, &bytes)?;
+        file.sync_data()?;
+        disk.rename(&temporary, &paths.snap.join(BEGUN))?;
+        disk.sync_dir(&paths.snap)
+    }
+
+    fn read(Options { disk, paths, .. }: &Options, name: &str) -> Result<Option<Self>, BootError> {
+        let (path, mut bytes) = (paths.snap.join(name), [0; FILE_BYTES_MAX]);
+        let mut read = || {
+            if !disk.exists(&path)? {
+                return Ok(None);
+            }
+            // The process that has given the file its name may have been killed before this sync.
+            disk.sync_dir(&paths.snap)?;
+            let len = disk.open(&path, OpenMode::Read)?.read_at(0, &mut bytes)?;
+            let damaged = || io::Error::other(format!("{} is damaged", path.display()));
+            Self::decode(&bytes[..len]).map(Some).ok_or_else(damaged)
+        };
+        read().map_err(io("read state of repair"))
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (bytes, crc) = bytes.split_last_chunk()?;
+        let numbers: Vec<u64> =
+            bytes.as_chunks().0.iter().map(|it| u64::from_be_bytes(*it)).collect();
+        let (&[local, cluster, term, vote, last_term, last, adopted], voters) =
+            numbers.split_first_chunk()?;
+        (crc32c::crc32c(bytes).to_be_bytes() == *crc).then(|| Self {
+            identity: Metadata { node_id: NodeId(local), cluster_id: ClusterId(cluster) },
+            vote: (term, vote),
+            last_entry: (last_term, last),
+            is_adopted: adopted != 0,
+            voters: voters.to_vec(),
+        })
+    }
+}
+
+fn set_aside(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    let is_data = |name: &&String| {
+        *name == "db" || [".wal", ".snap", ".snap.db"].iter().any(|end| name.ends_with(end))
+    };
+    for name in disk.list(dir)?.iter().filter(is_data) {
+        let (path, aside) = (dir.join(name), dir.join(format!("{name}{SUFFIX}")));
+        // If both exist, an interrupted attempt has created the first.
+        if disk.exists(&aside)? { disk.remove_file(&path)? } else { disk.rename(&path, &aside)? }
+    }
+    disk.sync_dir(dir)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,117 @@
+//! The step that looks for damage in the files, while the peers still have the data.
+//!
+//! Never:      writes, or stops the member.
+//! Source:     docs/decisions/0047-self-repair.md.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use backend::EngineError;
+use types::with_causes;
+use wal::WalError;
+use wal::snap::SnapStore;
+
+use super::{Fault, Next, Step};
+use crate::host::Host;
+use crate::message::{Message, ToLog, ToScrub};
+use crate::shared::Shared;
+
+/// Limit for the bytes that are read without a pause.
+const PART_BYTES_MAX: u64 = 1 << 20;
+
+/// Reads the log, the database and the newest `.snap` file at a limited rate.
+pub struct Scrub {
+    shared: Arc<Shared>,
+    snaps: SnapStore,
+    stage: Stage,
+    /// When the next part is due; `None` if the step is off or waits for a message.
+    due: Option<Instant>,
+}
+
+enum Stage {
+    Pause,
+    Log(Box<wal::Scrubber>),
+    Database(bolt::Scrubber),
+    Snapshot,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+enum Finding {
+    Wal(#[from] WalError),
+    Database(#[from] EngineError),
+}
+
+impl Scrub {
+    pub(super) fn new(shared: &Arc<Shared>, snaps: SnapStore) -> Self {
+        // The start has just read everything.
+        Self { shared: Arc::clone(shared), snaps, stage: Stage::Pause, due: next_pass(shared) }
+    }
+
+    /// Checks the next part. Returns its size in bytes, or `None` at the end of the pass.
+    fn advance(&mut self, budget_bytes: u64) -> Result<Option<u64>, Finding> {
+        let Shared { options, state, .. } = &*self.shared;
+        let (bytes, next) = match &mut self.stage {
+            Stage::Log(log) => (
+                log.advance(options.disk.as_ref(), budget_bytes)?,
+                Stage::Database(bolt::Scrubber::default()),
+            ),
+            Stage::Database(at) => (state.view().scrub(at, budget_bytes)?, Stage::Snapshot),
+            Stage::Snapshot | Stage::Pause => {
+                self.snaps.names()?.last().map(|name| self.snaps.load(name)).transpose()?;
+                return Ok(None);
+            }
+        };
+        if bytes.is_none() {
+            self.stage = next;
+        }
+        Ok(bytes.or(Some(0)))
+    }
+
+    fn end_pass(&mut self, finding: Option<Finding>, host: &dyn Host) {
+        (self.stage, self.due) = (Stage::Pause, next_pass(&self.shared));
+        self.shared.counters.scrub_passes.add(1);
+        self.shared.counters.damaged.set(u64::from(finding.is_some()));
+        let Some(finding) = finding else { return };
+        tracing::error!(error = with_causes(&finding), "scrub found a damaged or unreadable file");
+        let is_damage = match finding {
+            Finding::Wal(error) => error.is_damage(),
+            Finding::Database(error) => error.is_damage(),
+        };
+        if is_damage {
+            host.send(Message::Damaged);
+        }
+    }
+}
+
+impl Step for Scrub {
+    type Message = ToScrub;
+
+    fn receive(&mut self, log: ToScrub) {
+        (self.stage, self.due) = (Stage::Log(log), Some(self.shared.clock.now()));
+    }
+
+    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+        let now = self.shared.clock.now();
+        if self.due.take_if(|due| *due <= now).is_none() {
+            return Ok(self.due.map_or(Next::Idle, Next::At));
+        }
+        if let Stage::Pause = self.stage {
+            host.send(Message::Log(ToLog::Scrub));
+            return Ok(Next::Idle);
+        }
+        let rate = self.shared.options.policies.scrub_bytes_per_second.max(1);
+        match self.advance((rate / 10).clamp(1, PART_BYTES_MAX)) {
+            Ok(Some(bytes)) => {
+                self.shared.counters.scrubbed_bytes.add(bytes);
+                self.due = Some(now + Duration::from_micros(bytes * 1_000_000 / rate));
+            }
+            ended => self.end_pass(ended.err(), host),
+        }
+        Ok(self.due.map_or(Next::Idle, Next::At))
+    }
+}
+
+fn next_pass(shared: &Shared) -> Option<Instant> {
+    shared.clock.now().checked_add(shared.options.policies.scrub_interval?)
+}

@@ -1,0 +1,93 @@
+//! Reads from a damaged log what its member has promised to the others.
+//!
+//! Records begin at multiples of eight bytes, and each stores the running checksum. So after
+//! damage, two consecutive records are enough to continue.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use disk::{Disk, OpenMode};
+use proto::raftpb::{Entry, HardState};
+
+use crate::WalError;
+use crate::record::{self, Kind, Metadata, Record, WalSnapshot};
+use crate::replay::{checked_kind, list_segments};
+use crate::snap::read_whole;
+
+/// What the undamaged records of a log say.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Salvage {
+    /// The member that the log belongs to.
+    pub metadata: Option<Metadata>,
+    /// The last hard state.
+    pub hard_state: HardState,
+    /// Term and index of the last entry.
+    pub last_entry: (u64, u64),
+    has_last_state: bool,
+    has_last_entry: bool,
+}
+
+impl Salvage {
+    /// Reads all segments in a directory, one at a time, and changes nothing.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Self, WalError> {
+        let mut salvage = Self::default();
+        for (name, ..) in list_segments(disk, dir)? {
+            let path = dir.join(name);
+            let bytes = disk.open(&path, OpenMode::Read).and_then(|file| read_whole(&*file));
+            salvage.segment(&bytes.map_err(|error| WalError::io("read", &path, error))?);
+        }
+        Ok(salvage)
+    }
+
+    /// Whether no damage follows the last hard state and the last entry.
+    #[must_use]
+    pub fn has_end(&self) -> bool {
+        self.has_last_state && self.has_last_entry
+    }
+
+    fn segment(&mut self, bytes: &Bytes) {
+        let end = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
+        let (mut at, mut crc) = (0, 0);
+        while at <= end {
+            let (record, len) = frame(bytes, at).unwrap_or((Record::default(), 8));
+            let is_intact = at == 0 || crc32c::crc32c_append(crc, &record.data) == record.crc;
+            crc = record.crc;
+            if !is_intact || self.take(record, at as u64).is_none() {
+                (self.has_last_state, self.has_last_entry) = (false, false);
+            }
+            at += len;
+        }
+    }
+
+    fn take(&mut self, record: Record, at: u64) -> Option<()> {
+        match checked_kind(&record, at)? {
+            Kind::Crc => {}
+            _ if at == 0 => return None,
+            Kind::Metadata => self.metadata = Some(Metadata::decode(&record.data).ok()?),
+            Kind::State => {
+                (self.hard_state, self.has_last_state) =
+                    (HardState::decode(record.data).ok()?, true);
+            }
+            Kind::Entry => {
+                let Entry { term, index, .. } = Entry::decode(record.data).ok()?;
+                (self.last_entry, self.has_last_entry) = ((term, index), true);
+            }
+            Kind::Snapshot => {
+                let WalSnapshot { term, index, .. } = WalSnapshot::decode(&record.data).ok()?;
+                self.last_entry = self.last_entry.max((term, index));
+            }
+        }
+        Some(())
+    }
+}
+
+/// Returns the record that begins at `at`, and its size with length field and padding.
+fn frame(bytes: &Bytes, at: usize) -> Option<(Record, usize)> {
+    let (field, rest) = bytes.get(at..)?.split_first_chunk()?;
+    let field = Some(u64::from_le_bytes(*field)).filter(|it| record::is_exact_length_field(*it))?;
+    let body = rest.get(..usize::try_from(record::split_length_field(field).0).ok()?)?;
+    Some((Record::decode(&bytes.slice_ref(body)).ok()?, 8 + body.len().next_multiple_of(8)))
+}

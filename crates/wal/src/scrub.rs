@@ -1,0 +1,71 @@
+//! Reads an open log from the device in small parts, to find damage before a start needs the log.
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::PathBuf;
+
+use disk::{Disk, OpenMode};
+
+use crate::WalError;
+use crate::reader::{Next, RecordReader, Segment};
+use crate::record::METADATA_AT;
+use crate::replay::kind_of;
+
+/// The position of one pass through a log.
+#[derive(Debug)]
+pub struct Scrubber {
+    segments: VecDeque<PathBuf>,
+    /// The end of the last segment when the pass began. The writer may be busy behind it.
+    end: u64,
+    offset: u64,
+    crc: u32,
+}
+
+impl Scrubber {
+    pub(crate) fn new(segments: VecDeque<PathBuf>, end: u64) -> Self {
+        Self { segments, end, offset: 0, crc: 0 }
+    }
+
+    /// Checks the next records, about `budget_bytes` of them. Returns their size, or `None` if the
+    /// pass has ended.
+    ///
+    /// # Errors
+    /// [`WalError::Corrupt`], or those of the file system.
+    pub fn advance(&mut self, disk: &dyn Disk, budget_bytes: u64) -> Result<Option<u64>, WalError> {
+        let Some(path) = self.segments.pop_front() else { return Ok(None) };
+        let (from, crc) = (std::mem::take(&mut self.offset), std::mem::take(&mut self.crc));
+        let file = match disk.open(&path, OpenMode::Read) {
+            Ok(file) => file,
+            // The segment was purged in the meantime.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Some(0)),
+            Err(error) => return Err(WalError::io("open wal segment", &path, error)),
+        };
+        file.drop_cache(from, budget_bytes);
+        let end = self.segments.is_empty().then_some(self.end);
+        let segment = Segment { file, path, sequence: 0, index: 0 };
+        let mut reader = RecordReader::resume(&segment, from, crc, end.unwrap_or(u64::MAX))?;
+        loop {
+            match reader.next()? {
+                Next::Record(record, at) => drop(kind_of(&reader, &record, at)?),
+                Next::End | Next::EndWithRest if end.is_none_or(|it| it == reader.offset()) => {
+                    break;
+                }
+                _ => {
+                    return Err(WalError::corrupt(
+                        &segment.path,
+                        reader.offset(),
+                        "a record",
+                        "a gap",
+                    ));
+                }
+            }
+            if reader.offset() - from > budget_bytes.max(METADATA_AT) {
+                self.segments.push_front(segment.path.clone());
+                self.offset = reader.offset();
+                break;
+            }
+        }
+        self.crc = reader.crc();
+        Ok(Some(reader.offset() - from))
+    }
+}
