@@ -119,6 +119,8 @@ fn damage_is_found_by_the_checksum() {
     let sim = with_file();
     let disk = sim.disk();
     let file = disk.open(Path::new(FILE), OpenMode::ReadWrite).unwrap();
+    let mut original = [0];
+    file.read_at(9_000, &mut original).unwrap();
     file.write_at(9_000, b"x").unwrap();
     let refused = restored(&sim, &options(0)).unwrap_err().to_string();
     assert!(refused.starts_with("expected sha256 [") && refused.contains("], got ["), "{refused}");
@@ -127,6 +129,11 @@ fn damage_is_found_by_the_checksum() {
     assert_eq!(refused, "snapshot missing hash but --skip-hash-check=false");
     assert!(!disk.exists(Path::new("/new")).unwrap());
     let unchecked = Options { skip_hash_check: true, ..options(0) };
+    assert!(
+        matches!(restored(&sim, &unchecked), Err(BackupError::Bolt(_))),
+        "pages have checksums"
+    );
+    file.write_at(9_000, &original).unwrap();
     let _ = restored(&sim, &unchecked).unwrap();
 }
 

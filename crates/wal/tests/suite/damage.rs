@@ -186,7 +186,7 @@ fn wrong_records_are_named() {
         ("type 6", 6, ""),
         ("type 0", 0, ""),
         ("index 5", 2, "1001 1805"),
-        ("EntryType has no value 9", 2, "0809"),
+        ("that fits its content", 2, "0809"),
         ("field ends", 3, "08"),
         ("field 1 has wire type 2", 5, "0a00"),
     ];
