@@ -46,6 +46,8 @@ pub(crate) struct Admin {
     urls: u64,
     /// When the last membership change was proposed, in microseconds of virtual time.
     changed_us: u64,
+    /// The commit index at that time.
+    changed_index: u64,
 }
 
 impl Admin {
@@ -56,8 +58,9 @@ impl Admin {
 
     /// Returns whether the outcome of every proposed change is final: committed, or never to be
     /// committed.
-    pub(crate) fn is_quiet(&self, now_us: u64) -> bool {
-        now_us > self.changed_us + CHANGE_US
+    pub(crate) fn is_quiet(&self, now_us: u64, committed: u64) -> bool {
+        // A cluster that stands still keeps a change for any length of time.
+        now_us > self.changed_us + CHANGE_US && committed > self.changed_index + 30
     }
 }
 
@@ -159,7 +162,8 @@ impl World {
                 .as_ref()
                 .is_some_and(|running| running.state().machine.membership() == members)
         };
-        let is_quiet = self.admin.is_quiet(self.schedule.now_us());
+        let is_quiet =
+            self.admin.is_quiet(self.schedule.now_us(), self.oracles.committed_entries());
         let others_are_safe = members.members.keys().filter(|other| **other != id).all(|other| {
             self.members.get(other).is_some_and(knows) && self.oracles.has_all_committed(*other)
         });
@@ -250,6 +254,7 @@ impl World {
         let request = self.clients.next_request();
         let now_us = self.schedule.now_us();
         self.admin.may_change_until(now_us);
+        self.admin.changed_index = self.oracles.committed_entries();
         self.trace.line(now_us, || format!("{}: proposes {change_type:?} {node_id}", process.id));
         let change = ConfChange { id: request.0, change_type, node_id: node_id.0, context };
         self.post(process, Input::ProposeConfChange(request, change))

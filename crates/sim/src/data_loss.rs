@@ -173,7 +173,7 @@ impl World {
         membership.voters().count() > 2
             && membership.members.keys().all(is_fine)
             && self.members.values().all(agrees)
-            && self.admin.is_quiet(self.schedule.now_us())
+            && self.admin.is_quiet(self.schedule.now_us(), self.oracles.committed_entries())
     }
 
     /// Ends all other faults, and disconnects the largest possible minority of the voters. The

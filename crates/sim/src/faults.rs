@@ -106,9 +106,9 @@ impl World {
     fn end_process(&mut self, id: NodeId, how: &str) {
         let Some(member) = self.members.get_mut(&id) else { return };
         let process = member.process();
-        if member.running.take().is_none() {
-            return;
-        }
+        let Some(running) = member.running.take() else { return };
+        // Clients may still refer to the host, and its messages may keep the database locked.
+        drop((running.service.host.take_output(), running));
         self.tally.add("fault: crash", 1);
         let now_us = self.schedule.now_us();
         self.trace.line(now_us, || format!("{id}: {how}"));

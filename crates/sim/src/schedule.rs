@@ -46,6 +46,7 @@ pub(crate) enum Event {
         sender: ProcessRun,
         receiver: ProcessRun,
         message: Box<Message>,
+        temporary: std::path::PathBuf,
     },
     /// A member executes its periodic tasks.
     Chores(ProcessRun),

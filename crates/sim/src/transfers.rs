@@ -3,7 +3,7 @@
 //! Source:     `node::peer_api` (destination of a received database), peer-protocol.md 8.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use backend::View;
 use bytes::Bytes;
@@ -122,13 +122,15 @@ impl World {
             return self.snapshot_sent(sender, to, false);
         };
         let Some(running) = &receiver.running else { return Ok(()) };
-        let (temporary, _) = names(&snaps(running), &message);
+        let name = format!("tmp{}-{}-{transfer}", sender.id, sender.number);
+        let temporary = running.service.shared.options.paths.snap.join(name);
         let written = write_image(receiver.disk.disk().as_ref(), &temporary, &image);
         let process = receiver.process();
         match written {
             Ok(()) => {
                 let delay_us = self.rng.random_range(10..20_000);
-                let received = Event::SnapshotReceived { sender, receiver: process, message };
+                let received =
+                    Event::SnapshotReceived { sender, receiver: process, message, temporary };
                 self.schedule.after(delay_us, received);
                 self.after_step(process, Ok(()))
             }
@@ -143,17 +145,19 @@ impl World {
         sender: ProcessRun,
         process: ProcessRun,
         message: Message,
+        temporary: &Path,
     ) -> Result<(), Violation> {
         let receiver = self.members.get(&process.id).filter(|it| it.process() == process);
         let Some(running) = receiver.and_then(|it| it.running.as_ref()) else {
             return self.snapshot_sent(sender, process.id, false);
         };
-        let (temporary, target) = names(&snaps(running), &message);
+        let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
+        let target = snaps(running).db_snapshot_path(index);
         let disk = running.service.shared.options.disk.clone();
         if Bug::SecondSnapshot.is_on() {
             drop(snaps(running).release_snap_dbs(u64::MAX));
         }
-        if let Err(error) = finish_image(disk.as_ref(), &temporary, &target) {
+        if let Err(error) = finish_image(disk.as_ref(), temporary, &target) {
             return self.receiving_failed(sender, process, &error);
         }
         self.post(process, Input::Message(message))?;
@@ -203,13 +207,6 @@ pub(crate) fn read_image(view: &dyn View) -> Result<Vec<u8>, backend::EngineErro
 fn snaps(process: &Process) -> SnapStore {
     let options = &process.service.shared.options;
     SnapStore::new(options.disk.clone(), &options.paths.snap)
-}
-
-/// Returns the temporary and the final path for the database file that a follower receives.
-fn names(snaps: &SnapStore, message: &Message) -> (PathBuf, PathBuf) {
-    let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
-    let target = snaps.db_snapshot_path(index);
-    (target.with_file_name(format!("tmp{:x}-{index:x}", message.from)), target)
 }
 
 pub(crate) fn write_image(disk: &dyn Disk, temporary: &Path, image: &[u8]) -> io::Result<()> {

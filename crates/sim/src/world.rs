@@ -168,8 +168,8 @@ impl World {
             Event::SnapshotArrives { sender, message, transfer } => {
                 self.snapshot_arrives(sender, message, transfer)?;
             }
-            Event::SnapshotReceived { sender, receiver, message } => {
-                self.snapshot_received(sender, receiver, *message)?;
+            Event::SnapshotReceived { sender, receiver, message, temporary } => {
+                self.snapshot_received(sender, receiver, *message, &temporary)?;
             }
             Event::Chores(process) => self.chores_turn(process)?,
             Event::Leave(process) => self.leave(process),

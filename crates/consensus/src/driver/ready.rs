@@ -28,6 +28,10 @@ pub(super) struct Writes {
     /// The last write that contained a new term or vote; `ballot` holds that term and vote.
     ballot_number: u64,
     ballot: (u64, u64),
+    /// The last write that makes the commit of a removal durable. Nothing is applied before it is
+    /// finished: the removed member stops when it is refused, and a member that had forgotten the
+    /// commit in a crash would wait for its vote for ever.
+    removal_number: u64,
 }
 
 struct Write {
@@ -46,6 +50,7 @@ impl Writes {
             overwrite: 0,
             ballot_number: 0,
             ballot: (term, vote),
+            removal_number: 0,
         }
     }
 
@@ -188,8 +193,12 @@ impl Driver {
             self.writes.note_ballot(number, hard_state);
         }
         let then = self.send_early(&mut ready);
-        let committed = ready.take_committed_entries();
-        self.apply.entries.extend(committed.into_iter().map(translate::entry_out));
+        for entry in ready.take_committed_entries().into_iter().map(translate::entry_out) {
+            if is_removal(&entry) {
+                self.writes.removal_number = number;
+            }
+            self.apply.entries.push_back(entry);
+        }
         self.write(&ready, entries, snapshot, then);
         self.node.advance_append_async(ready);
         if self.writes.is_idle() {
@@ -234,7 +243,8 @@ impl Driver {
         then: Vec<Message>,
     ) {
         let has_content = !entries.is_empty() || ready.hs().is_some() || snapshot.is_some();
-        if !has_content && (then.is_empty() || self.writes.is_idle()) {
+        let commits_removal = self.writes.removal_number == ready.number();
+        if !has_content && !commits_removal && (then.is_empty() || self.writes.is_idle()) {
             return self.send(then);
         }
         let first = snapshot.as_ref().map(|s| s.get_metadata().index);
@@ -246,7 +256,7 @@ impl Driver {
             entries: entries.into_iter().map(translate::entry_out).collect(),
             hard_state: ready.hs().map(translate::hard_state_out),
             snapshot: snapshot.map(|s| translate::snapshot_out(s).metadata),
-            must_sync: ready.must_sync(),
+            must_sync: ready.must_sync() || commits_removal,
             then,
         });
     }
@@ -261,7 +271,7 @@ impl Driver {
     }
 
     pub(super) fn release_apply(&mut self) {
-        if self.snapshots.is_installing() {
+        if self.snapshots.is_installing() || self.writes.durable < self.writes.removal_number {
             return;
         }
         let entries = self.apply.release();
@@ -279,6 +289,12 @@ impl Driver {
             }
         }
     }
+}
+
+fn is_removal(entry: &Entry) -> bool {
+    let removes = |change: ConfChange| change.change_type == raftpb::ConfChangeType::RemoveNode;
+    entry.entry_type == raftpb::EntryType::ConfChange
+        && ConfChange::decode(entry.data.clone()).is_ok_and(removes)
 }
 
 /// Whether the message may be sent before this member's state is durable: it contains no

@@ -363,3 +363,24 @@ fn a_successor_that_lost_the_vote_leads_as_soon_as_it_is_alone() {
     assert_eq!(net.leader(), Some(2));
     assert_eq!(configuration(&mut net, 2), (vec![2], vec![]));
 }
+
+#[test]
+fn the_last_member_remembers_a_removal_after_a_power_loss() {
+    for (stays, leaves) in [(1, 2), (2, 1)] {
+        let mut net = Net::founded(&[1, 2], 7);
+        net.elect(1);
+        net.change(1, 1, RemoveNode, leaves);
+        // The crash comes before any later write that would sync the commit index.
+        while net.peer(stays).driver.conf_state().voters.len() == 2 {
+            if let Some(message) = net.wire.pop_front() {
+                net.deliver(message, false);
+            } else {
+                assert!([1, 2].into_iter().any(|id| net.apply_one(id) || net.write_one(id)));
+            }
+        }
+        net.cut.insert(leaves);
+        net.peer(stays).consistent_index = 0;
+        net.crash(stays, 0, false);
+        assert_eq!(net.wait_for_leader(), stays);
+    }
+}
