@@ -189,3 +189,45 @@ fn new_name(name: &str, if_empty: EtcdError) -> Result<Bytes, EtcdError> {
         _ => Err(EtcdError::RequestTooLarge),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hash_wins_over_a_clear_password_and_no_password_over_both() {
+        let stored = |clear: &str, hashed: &str, no_password| {
+            let (mut store, mut request) = (Store::default(), pb::AuthUserAddRequest::default());
+            (request.name, request.password) = ("ann".into(), clear.into());
+            request.hashed_password = STANDARD.encode(hashed);
+            request.options.get_or_insert_default().no_password = no_password;
+            store.change(Change::UserAdd(&request), [0; 16]).unwrap();
+            String::from_utf8(store.user("ann").unwrap().password.to_vec()).unwrap()
+        };
+        assert_eq!(stored("clear", "hash", false), "hash");
+        assert_eq!(stored("clear", "hash", true), "");
+        assert_eq!(stored("", "", false), "");
+        assert!(bcrypt::verify("clear", &stored("clear", "", false)).unwrap());
+    }
+
+    #[test]
+    fn a_permission_must_cover_a_key() {
+        let mut store = Store::default();
+        store
+            .change(Change::RoleAdd(&pb::AuthRoleAddRequest { name: "r".into() }), [0; 16])
+            .unwrap();
+        for (key, end, is_valid) in [
+            ("b", "", true),
+            ("b", "\0", true),
+            ("b", "c", true),
+            ("b", "b", false),
+            ("b", "a", false),
+            ("", "c", false),
+        ] {
+            let perm = Some(Permission { perm_type: 0, key: key.into(), range_end: end.into() });
+            let request = pb::AuthRoleGrantPermissionRequest { name: "r".into(), perm };
+            let granted = store.change(Change::RoleGrantPermission(&request), [0; 16]);
+            assert_eq!(granted.is_ok(), is_valid, "{key:?} to {end:?}");
+        }
+    }
+}

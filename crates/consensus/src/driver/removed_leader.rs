@@ -172,3 +172,19 @@ impl Driver {
         self.effects.push(Effect::Send(messages));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn proposals_are_held_for_three_election_timeouts() {
+        let mut held = HeldProposals::default();
+        held.tick(10);
+        held.push(eraftpb::Message::default());
+        for tick in 1..=31 {
+            held.tick(10);
+            assert_eq!(held.messages.is_empty(), tick == 31);
+        }
+    }
+}

@@ -152,3 +152,30 @@ fn event(revision: i64, tombstone: bool, row: &Bytes) -> Result<Event, HistoryFa
         Event { kind: EventKind::Put, key, kv: Pair::from(&row[..]), prev: None }
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct RaisedRevision;
+
+    impl History for RaisedRevision {
+        fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+            Ok(None)
+        }
+
+        fn scan(
+            &self,
+            from: RevKey,
+            visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+        ) -> Result<(), HistoryFault> {
+            let _ = visit(from, false, &Bytes::new());
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn the_row_of_a_raised_revision_is_no_event() {
+        assert!(Chunk::read(&RaisedRevision, 9, 9, 9, 1000).unwrap().revisions.is_empty());
+    }
+}

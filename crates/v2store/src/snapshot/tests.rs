@@ -56,6 +56,12 @@ fn broken_snapshots_are_refused() {
 }
 
 #[test]
+fn a_root_that_is_a_file_is_named() {
+    let read = Store::from_json(with_root("null").as_bytes());
+    assert!(matches!(read, Err(SnapshotError::Corrupt { at, .. }) if at == "/"));
+}
+
+#[test]
 fn inconsistent_history_is_refused() {
     let mut store = Store::new();
     for path in ["/1/a", "/1/b"] {
