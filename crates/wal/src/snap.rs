@@ -137,6 +137,14 @@ impl SnapStore {
         Ok(self.names()?.iter().rev().find_map(|name| names::parse_snap(name)))
     }
 
+    /// Returns the number of snapshot files from `index` on.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    pub fn count_from(&self, index: u64) -> Result<usize, WalError> {
+        Ok(self.names()?.iter().filter(|name| names::parse_snap(name) >= Some(index)).count())
+    }
+
     /// Returns where the database received with the snapshot at `index` is stored until it is
     /// installed.
     #[must_use]

@@ -362,6 +362,7 @@ impl Driver {
     pub(super) fn receive_vote_request(&mut self, mut request: eraftpb::Message) {
         let (candidate, end) =
             (request.from, LogEnd { term: request.log_term, index: request.index });
+        self.ask_if_unknown(candidate);
         match self.verdict(&request, end) {
             Verdict::LetRaftDecide => {}
             Verdict::Wait => {
@@ -378,6 +379,20 @@ impl Driver {
         }
         self.deliver(request);
         self.campaign_instead_of(candidate, end);
+    }
+
+    /// Begins the check again with a candidate that this member does not know, if nobody else has
+    /// replied: its directory may be so old that all members in it have been replaced.
+    fn ask_if_unknown(&mut self, candidate: u64) {
+        let is_unknown =
+            |known: BTreeSet<u64>| known.len() < MEMBERS_MAX && !known.contains(&candidate);
+        let is_alone =
+            self.startup_check.replies.is_empty() && self.seen.leader == raft::INVALID_ID;
+        if is_alone && self.other_voters().is_some_and(is_unknown) {
+            let check = &mut self.startup_check;
+            check.reported_voters.insert(candidate);
+            (check.ticks, check.has_asked, check.is_over) = (0, false, false);
+        }
     }
 
     fn verdict(&self, request: &eraftpb::Message, end: LogEnd) -> Verdict {

@@ -213,3 +213,41 @@ fn a_removed_member_does_not_offer_its_log() {
     net.tick(40);
     assert!(net.peer(2).driver.has_complete_log());
 }
+
+#[test]
+fn a_copy_that_knows_none_of_the_members_asks_the_candidate() {
+    use proto::raftpb::ConfChangeType::{AddNode, RemoveNode};
+    let mut net = Net::founded(&[1, 2, 3], 1);
+    net.elect(1);
+    net.checkpoint(1);
+    let copy = net.copy(1);
+    [4, 5].into_iter().for_each(|id| net.join(id));
+    for (change, id) in [(AddNode, 4), (AddNode, 5), (RemoveNode, 2), (RemoveNode, 3)] {
+        net.change(1, id, change, id);
+        net.tick(5);
+    }
+    net.cut = [2, 3, 5].into();
+    net.propose(1, 9, "only on 1 and 4");
+    net.settle();
+    net.cut = [1, 2, 3, 4, 5].into();
+    net.put_back(1, copy);
+    net.tick(30);
+    net.cut = [2, 3].into();
+    net.step(5, Input::Campaign);
+    net.settle();
+    assert_eq!(net.wait_for_leader(), 4);
+}
+
+#[test]
+fn a_vote_request_waits_for_the_end_of_the_check() {
+    let mut net = Net::founded(&[1, 2, 3], 1);
+    net.elect(1);
+    net.cut.insert(2);
+    net.crash(2, 0, false);
+    let (message_type, term) = (MessageType::Vote, 9);
+    let request = Message { message_type, from: 3, to: 2, term, log_term: 8, ..Message::default() };
+    net.step(2, Input::Message(Message { index: 99, ..request }));
+    assert_ne!(net.peer(2).driver.status().vote, NodeId(3));
+    net.tick(10);
+    assert_eq!(net.peer(2).driver.status().vote, NodeId(3));
+}

@@ -86,7 +86,7 @@ impl Step for Checkpoint {
     fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
         let now = self.shared.clock.now();
         if now >= self.purge_at {
-            purge_files(&self.shared.options, self.shared.state.applied());
+            purge_files(&self.shared.options, self.newest);
             self.purge_at = now + self.shared.tuning.purge_interval;
         }
         let fault = Fault::during("save snapshot");
