@@ -52,6 +52,7 @@ impl From<Status> for Failure {
 pub struct Client {
     runtime: Arc<Runtime>,
     channel: Channel,
+    unary_patience: Duration,
 }
 
 impl Client {
@@ -67,7 +68,13 @@ impl Client {
         let guard = runtime.enter();
         let channel = endpoint.connect_timeout(PATIENCE).connect_lazy();
         drop(guard);
-        Self { runtime: Arc::new(runtime), channel }
+        Self { runtime: Arc::new(runtime), channel, unary_patience: PATIENCE }
+    }
+
+    /// Gives up unary calls after this time instead of [`PATIENCE`].
+    #[must_use]
+    pub fn with_patience(self, unary_patience: Duration) -> Self {
+        Self { unary_patience, ..self }
     }
 
     /// Makes a unary call, such as `unary("/etcdserverpb.KV/Put", &PutRequest { .. })`.
@@ -102,7 +109,8 @@ impl Client {
             grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
             grpc.unary(request, path, Raw).await.map(tonic::Response::into_inner)
         };
-        self.within(PATIENCE, reply).unwrap_or_else(|| Err(late())).map_err(Failure::from)
+        let patience = self.unary_patience;
+        self.within(patience, reply).unwrap_or_else(|| Err(late(patience))).map_err(Failure::from)
     }
 
     /// Opens a bidirectional stream. The request is sent immediately, even if the test never sends
@@ -273,8 +281,8 @@ fn method(path: &str) -> PathAndQuery {
     path.parse().unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-fn late() -> Status {
-    Status::deadline_exceeded(format!("no answer within {PATIENCE:?}"))
+fn late(patience: Duration) -> Status {
+    Status::deadline_exceeded(format!("no answer within {patience:?}"))
 }
 
 fn with_metadata<T>(

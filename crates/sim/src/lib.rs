@@ -23,6 +23,7 @@ mod schedule;
 mod service;
 
 mod oracle;
+pub mod recorded;
 mod requests;
 
 mod admin;

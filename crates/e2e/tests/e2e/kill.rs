@@ -54,8 +54,6 @@ const FILL_VALUE_BYTES: usize = 1_000_000;
 const INSTALL_PATIENCE: Duration = Duration::from_secs(3);
 /// Number of times that a leader is killed and immediately restarted.
 const QUICK_RESTARTS: usize = 5;
-/// Number of times that a test pauses the leader.
-const PAUSES: usize = 4;
 /// Number of entries between two raft snapshots, and number of log entries that a member keeps
 /// after a snapshot. Both numbers are low, so that a restarted member sometimes catches up from the
 /// log and sometimes from a snapshot.
@@ -112,25 +110,14 @@ fn acknowledged_writes_survive_forty_kills() {
 }
 
 #[test]
-fn a_paused_leader_is_replaced_and_learns_it() {
+fn a_paused_leader_is_replaced_in_time() {
     let _alone = alone();
     let mut run = Run::start();
-    let writers = run.write("a");
-    for _ in 0..PAUSES {
-        let leader = run.agreed_leader();
-        let survivors = run.all_but(leader);
-        let at = Instant::now();
-        run.cluster.member_mut(leader).signal(Signal::SIGSTOP);
-        let gap = run.runtime.block_on(probe::measure(&survivors, at));
-        println!("m{leader} paused: {gap}");
-        run.runtime.block_on(write_past_a_snapshot(&survivors[0]));
-        run.cluster.member_mut(leader).signal(Signal::SIGCONT);
-        run.wait_caught_up();
-        assert!(gap.first <= 6 * ELECTION_TIMEOUT, "{gap}");
-    }
-    let written = run.runtime.block_on(writers.stop());
-    println!("writers: {written}");
-    run.check_state(&[&written]);
+    let leader = run.agreed_leader();
+    let at = Instant::now();
+    run.cluster.member_mut(leader).signal(Signal::SIGSTOP);
+    let gap = run.runtime.block_on(probe::measure(&run.all_but(leader), at));
+    assert!(gap.first <= 6 * ELECTION_TIMEOUT, "{gap}");
 }
 
 /// Kills the members of a new cluster at different times during their first start. After that, they
@@ -157,12 +144,6 @@ fn members_recover_from_kills_at_any_time() {
     let mut run = Run::start();
     run.fill();
     let writers = run.write("a");
-    for _ in 0..3 {
-        run.wait_written(WRITES_BETWEEN);
-        run.cluster.members_mut().iter_mut().for_each(e2e::Etcd::kill9);
-        run.spawn_all();
-        run.wait_caught_up();
-    }
     for _ in 0..QUICK_RESTARTS {
         run.wait_written(WRITES_BETWEEN);
         // The leader restarts before its followers notice that it was down. After the restart, it
@@ -332,12 +313,6 @@ impl Run {
         }
     }
 
-    fn spawn_all(&mut self) {
-        for member in self.cluster.members_mut() {
-            *member = member.spec().clone().spawn();
-        }
-    }
-
     /// Removes a dead member from the cluster and adds it again. Returns its old and its new ID.
     /// The cluster refuses both membership changes until the other members have been connected for
     /// five seconds and have noticed that the member is dead.
@@ -369,14 +344,6 @@ impl Run {
         println!("writers: {written}");
         written.check_never_timed_out();
         self.check_state(&[&before, &written]);
-    }
-}
-
-/// Makes so many writes that a member that is down or paused during them needs a snapshot
-/// afterwards.
-async fn write_past_a_snapshot(client: &Client) {
-    for number in 0..WRITES_FOR_SNAPSHOT {
-        client.put(&format!("past/{number}")).await.expect("put through a survivor");
     }
 }
 

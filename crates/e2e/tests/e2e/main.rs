@@ -44,6 +44,8 @@ mod clients;
 #[cfg(feature = "real")]
 mod differential;
 #[cfg(feature = "real")]
+mod faults;
+#[cfg(feature = "real")]
 mod files;
 #[cfg(feature = "real")]
 mod gate;

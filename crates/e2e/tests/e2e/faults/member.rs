@@ -1,0 +1,91 @@
+//! A real member in its own network namespace.
+
+use std::time::Duration;
+
+use e2e::etcd::peer_url;
+use e2e::{Etcd, Exit, Program, TempDir, v3};
+use proto::etcdserverpb::{StatusRequest, StatusResponse};
+
+use super::disk::SmallDisk;
+use super::namespace::Namespace;
+use super::{MEMBERS, network};
+
+/// Elections are quick, so that many faults fit into a run. Members keep few entries, so that they
+/// catch up sometimes from the log and sometimes from a snapshot.
+const SETTINGS: [(&str, &str); 4] = [
+    ("heartbeat-interval", "20"),
+    ("election-timeout", "200"),
+    ("snapshot-count", "100"),
+    ("snapshot-catchup-entries", "30"),
+];
+/// A member that takes longer to tell its status is asked again later.
+const STATUS_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Where members keep their data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Storage {
+    MachineDisk,
+    SmallDisk,
+}
+
+/// One member, with what outlives its processes.
+pub(super) struct Member {
+    pub(super) etcd: Etcd,
+    pub(super) small_disk: Option<SmallDisk>,
+    /// Whether the test knows that the process has ended.
+    pub(super) is_down: bool,
+    client: v3::Client,
+    namespace: Namespace,
+    directory: TempDir,
+}
+
+impl Member {
+    /// Starts the member with this number, without waiting for it.
+    pub(super) fn spawn(number: usize, storage: Storage) -> Self {
+        let (directory, namespace) = (TempDir::new("faults"), network::connect(number));
+        let disk = directory.join("disk");
+        let peers: Vec<String> =
+            (0..MEMBERS).map(|peer| format!("m{peer}={}", peer_url(network::host(peer)))).collect();
+        let spec = Etcd::builder(Program::Ours)
+            .member(&format!("m{number}"), network::host(number), &disk)
+            .log_file(directory.join("log"))
+            .set("initial-cluster", peers.join(","))
+            .env("NO_PROXY", "*");
+        let spec = SETTINGS.into_iter().fold(spec, |spec, (name, value)| spec.set(name, value));
+        let small_disk = (storage == Storage::SmallDisk).then(|| SmallDisk::mount(disk));
+        let etcd = namespace.enter(|| spec.spawn());
+        let client = v3::Client::new(etcd.client()).with_patience(STATUS_PATIENCE);
+        Self { etcd, small_disk, is_down: false, client, namespace, directory }
+    }
+
+    /// Kills the process, which must not have ended in another way.
+    pub(super) fn kill(&mut self) {
+        self.etcd.kill9();
+        assert_eq!(self.etcd.exit(), Some(Exit::Signal(9)));
+        self.is_down = true;
+    }
+
+    pub(super) fn restart_if_down(&mut self) {
+        if std::mem::take(&mut self.is_down) {
+            self.etcd = self.namespace.enter(|| self.etcd.spec().spawn());
+        }
+    }
+
+    pub(super) fn check_alive(&mut self) {
+        let exit = self.etcd.exit();
+        assert!(self.is_down || exit.is_none(), "{} ended with {exit:?}", self.etcd.client());
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        let status = self.client.unary("/etcdserverpb.Maintenance/Status", &StatusRequest {});
+        status.is_ok_and(|status: StatusResponse| {
+            status.header.is_some_and(|header| header.member_id == status.leader)
+        })
+    }
+
+    /// Returns how many snapshots all processes of this member have received.
+    pub(super) fn received_snapshots(&self) -> usize {
+        let log = std::fs::read(self.directory.join("log")).expect("read the log");
+        String::from_utf8_lossy(&log).matches("installing snapshot").count()
+    }
+}
