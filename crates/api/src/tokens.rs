@@ -23,8 +23,13 @@ pub enum TokenIssuer {
 
 /// Issues and verifies JWTs.
 pub struct JwtIssuer {
-    keys: Keys,
     ttl: Duration,
+    current: Mutex<Arc<Generation>>,
+}
+
+/// One set of keys.
+struct Generation {
+    keys: Arc<Keys>,
     /// Tokens whose signature is verified, which takes longer than most requests.
     verified: Mutex<BTreeMap<Box<str>, Arc<Claims>>>,
 }
@@ -41,8 +46,10 @@ impl TokenIssuer {
                 Some(User { name: handle.token_user(secret)?, revision })
             }
             Self::Jwt(issuer) => {
-                let claims =
-                    issuer.claims(token).filter(|claims| claims.is_valid_at(now().as_secs()))?;
+                let claims = issuer
+                    .current()
+                    .claims(token)
+                    .filter(|claims| claims.is_valid_at(now().as_secs()))?;
                 Some(User { name: claims.username.as_str().into(), revision: claims.revision })
             }
         }
@@ -52,8 +59,17 @@ impl TokenIssuer {
 impl JwtIssuer {
     /// Creates an issuer whose tokens are valid for `ttl`.
     #[must_use]
-    pub fn new(keys: Keys, ttl: Duration) -> Arc<Self> {
-        Arc::new(Self { keys, ttl, verified: Mutex::default() })
+    pub fn new(keys: Arc<Keys>, ttl: Duration) -> Arc<Self> {
+        Arc::new(Self { ttl, current: Generation::new(keys).into() })
+    }
+
+    /// Replaces the keys. Tokens of the old keys are refused from now on, so clients log in again.
+    pub fn renew(&self, keys: Arc<Keys>) {
+        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = Generation::new(keys);
+    }
+
+    fn current(&self) -> Arc<Generation> {
+        Arc::clone(&self.current.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Signs a token on a thread for blocking work, because RSA takes milliseconds.
@@ -64,8 +80,14 @@ impl JwtIssuer {
     ) -> Result<String, EtcdError> {
         let exp = Some((now() + self.ttl).as_secs());
         let claims = Claims { exp, nbf: None, revision, username: name.to_owned() };
-        let signed = tokio::task::spawn_blocking(move || self.keys.issue(&claims)).await;
+        let signed = tokio::task::spawn_blocking(move || self.current().keys.issue(&claims)).await;
         signed.map_err(|_| EtcdError::Stopped)?.ok_or(EtcdError::VerifyOnly)
+    }
+}
+
+impl Generation {
+    fn new(keys: Arc<Keys>) -> Arc<Self> {
+        Arc::new(Self { keys, verified: Mutex::default() })
     }
 
     fn claims(&self, token: &str) -> Option<Arc<Claims>> {

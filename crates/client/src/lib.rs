@@ -35,5 +35,5 @@ pub use http_proxy::HttpProxy;
 pub use keys::{Delete, Get, Keys, PrevExist, Put};
 pub use members::Member;
 pub use node::{Node, Response};
-pub use srv::{SrvError, discover};
+pub use srv::{SrvError, discover, discover_service};
 pub use watch::{Watch, Watcher};

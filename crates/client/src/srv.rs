@@ -19,20 +19,33 @@ pub struct SrvError {
 /// # Errors
 /// Fails if neither record exists.
 pub async fn discover(domain: &str, name: &str) -> Result<Vec<String>, SrvError> {
+    discover_service("_etcd-client", domain, name).await
+}
+
+/// Like [`discover`], for another service such as `_etcd-server`.
+///
+/// # Errors
+/// As [`discover`].
+pub async fn discover_service(
+    service: &str,
+    domain: &str,
+    name: &str,
+) -> Result<Vec<String>, SrvError> {
     match TokioResolver::builder_tokio().and_then(|builder| builder.build()) {
-        Ok(resolver) => discover_with(&resolver, domain, name).await,
+        Ok(resolver) => discover_with(&resolver, service, domain, name).await,
         Err(error) => Err(SrvError { https: error.to_string(), http: error.to_string() }),
     }
 }
 
 async fn discover_with(
     resolver: &TokioResolver,
+    service: &str,
     domain: &str,
     name: &str,
 ) -> Result<Vec<String>, SrvError> {
     let suffix = if name.is_empty() { String::new() } else { format!("-{name}") };
-    let https = lookup(resolver, &format!("_etcd-client-ssl{suffix}"), domain, "https").await;
-    let http = lookup(resolver, &format!("_etcd-client{suffix}"), domain, "http").await;
+    let https = lookup(resolver, &format!("{service}-ssl{suffix}"), domain, "https").await;
+    let http = lookup(resolver, &format!("{service}{suffix}"), domain, "http").await;
     match (https, http) {
         (Err(https), Err(http)) => Err(SrvError { https, http }),
         (https, http) => Ok([https.unwrap_or_default(), http.unwrap_or_default()].concat()),
@@ -109,12 +122,12 @@ mod tests {
     #[tokio::test]
     async fn records_by_priority() {
         let http = name_server("_etcd-client");
-        let found = discover_with(&http, "example.com", "").await.unwrap();
+        let found = discover_with(&http, "_etcd-client", "example.com", "").await.unwrap();
         assert_eq!(found, ["http://a.example.com.:2379", "http://b.example.com.:2379"]);
         let named = name_server("_etcd-client-ssl-blue");
-        let found = discover_with(&named, "example.com.", "blue").await.unwrap();
+        let found = discover_with(&named, "_etcd-client", "example.com.", "blue").await.unwrap();
         assert_eq!(found, ["https://a.example.com.:2379", "https://b.example.com.:2379"]);
-        let error = discover_with(&named, "example.com", "").await.unwrap_err();
+        let error = discover_with(&named, "_etcd-client", "example.com", "").await.unwrap_err();
         assert_eq!(
             error.to_string(),
             "dns lookup errors: lookup _etcd-client-ssl._tcp.example.com: no such host and lookup \

@@ -52,6 +52,22 @@ pub(crate) fn parse(arguments: &[String]) -> Result<CommandLine, Stop> {
     Ok(line)
 }
 
+/// Returns arguments as they may be logged: without passwords.
+pub fn loggable(arguments: impl Iterator<Item = String>) -> Vec<String> {
+    let named = |name: &str| find(name.strip_prefix('-')?.trim_start_matches('-'));
+    let mut before: Option<&Flag> = None;
+    let hide = |word: String| {
+        let joined =
+            word.split_once('=').and_then(|(name, value)| Some((name, named(name)?, value)));
+        match (std::mem::replace(&mut before, named(&word).filter(|it| !it.is_switch())), joined) {
+            (Some(flag), _) => flag.loggable(&word),
+            (None, Some((name, flag, value))) => format!("{name}={}", flag.loggable(value)),
+            (None, None) => word,
+        }
+    };
+    arguments.map(hide).collect()
+}
+
 /// Splits an argument into its flag and the value after `=`.
 fn read_flag<'w>(word: &str, dashed: &'w str) -> Result<(&'static Flag, Option<&'w str>), Stop> {
     let body = dashed.strip_prefix('-').unwrap_or(dashed);
@@ -102,6 +118,13 @@ mod tests {
         ];
         assert_eq!(flags, expected);
         assert!(line.words.is_empty());
+    }
+
+    #[test]
+    fn passwords_are_not_logged() {
+        let line = "--pre-vote --discovery-user=a:b -discovery-password c=d --name e";
+        let expected = "--pre-vote --discovery-user=... -discovery-password ... --name e";
+        assert_eq!(loggable(words(line).into_iter()), words(expected));
     }
 
     #[test]

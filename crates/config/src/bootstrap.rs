@@ -30,11 +30,6 @@ pub enum BootstrapError {
     /// `--initial-cluster` cannot be parsed.
     #[error("error setting up initial cluster: {0}")]
     Map(UrlError),
-    /// `--initial-cluster` has a peer URL that requires TLS.
-    #[error(
-        "TLS ({0} in --initial-cluster) is not supported by this version of etch yet; use http:// or unix:// URLs"
-    )]
-    Tls(EndpointUrl),
     /// `--initial-cluster` does not contain this member.
     #[error("couldn't find local name {0:?} in the initial cluster configuration")]
     NameMissing(String),
@@ -115,9 +110,6 @@ pub fn cluster_text(cluster: &InitialCluster) -> String {
 /// [`BootstrapError`] with etcd's text, checks in etcd's order.
 pub fn verify(config: &Config, resolve: Resolve<'_>) -> Result<InitialCluster, BootstrapError> {
     let cluster = parse_initial_cluster(&config.initial_cluster).map_err(BootstrapError::Map)?;
-    if let Some(url) = cluster.iter().flat_map(|(_, urls)| urls).find(|u| u.scheme().is_tls()) {
-        return Err(BootstrapError::Tls(url.clone()));
-    }
     let is_new = config.initial_cluster_state == ClusterState::New;
     let advertised = is_new.then_some(&config.initial_advertise_peer_urls[..]);
     check_members(&cluster, &config.name, advertised, resolve)?;

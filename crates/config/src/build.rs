@@ -8,17 +8,19 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::auth::{self, AuthSettings};
-use crate::discovery::{Discovery, Fallback};
+use crate::discovery::{Discovery, Fallback, SrvDiscovery, V3Discovery};
 use crate::duration::parse_nanos;
-use crate::flags::{find, parse_bool, parse_signed, parse_unsigned};
+use crate::flags::{Flag, Group, Status, TABLE, find, parse_bool, parse_signed, parse_unsigned};
+use crate::gates::Gates;
 use crate::load::{ConfigError, Note, Settings, Source, without_effect};
 use crate::proxy::{self, ProxyMode, ProxySettings};
 use crate::retention;
-use crate::security;
+use crate::security::Security;
 use crate::serving::{self, Serving};
 use crate::settings::{
     ClusterState, Config, LogFormat, LogLevel, LogOutput, QUOTA_SUGGESTED_MAX_BYTES,
 };
+use crate::storage::Storage;
 use crate::url::{EndpointUrl, join};
 
 /// Default member name.
@@ -27,6 +29,8 @@ const DEFAULT_NAME: &str = "default";
 const DEFAULT_CLUSTER: &str = "default=http://localhost:2380";
 /// Longest accepted election timeout.
 const ELECTION_MAX_MS: u64 = 50_000;
+/// Shortest time limit on streams between members, which send a sign of life more often.
+const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// Number of v2 events in a `.snap` file. The history of v2 events cannot be limited to fewer.
 const V2_HISTORY_EVENTS_MIN: u64 = 1000;
 /// Request size above which the start logs a warning: 10 MiB.
@@ -42,18 +46,18 @@ pub(crate) fn config(
     check_logger(&reader, notes)?;
     let mut config = reader.config(notes)?;
     verify_urls(&reader, &config)?;
-    verify_one_way_to_members(&config)?;
+    verify_one_way_to_members(&reader, &config)?;
     verify_timeouts(&config)?;
     verify_history(&config)?;
     if lacks_advertised(&reader, &config) {
         return Err(ConfigError::AdvertiseMissing);
     }
-    refuse_peer_tls(&reader, &config)?;
-    config.client_tls = security::client_tls(&reader, &config.listen_client_urls, notes)?;
     use_detected_host(&mut config, detect_host, notes);
     default_cluster(&mut config);
     default_data_dir(&mut config, notes);
+    config.security = Security::read(&reader, &config, notes)?;
     warn_about_sizes(&config, notes);
+    config.effective = effective(&reader, &config);
     Ok(config)
 }
 
@@ -80,7 +84,7 @@ pub(crate) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn is_given(&self, name: &str) -> bool {
+    pub(crate) fn is_given(&self, name: &str) -> bool {
         self.settings.contains_key(name)
     }
 
@@ -91,18 +95,22 @@ impl Reader<'_> {
         }
     }
 
-    fn value<T>(&self, name: &str, read: impl Fn(&str) -> Option<T>) -> Result<T, ConfigError> {
+    pub(crate) fn value<T>(
+        &self,
+        name: &str,
+        read: impl Fn(&str) -> Option<T>,
+    ) -> Result<T, ConfigError> {
         let text = self.text(name);
         read(text)
             .ok_or_else(|| ConfigError::Verify(format!("invalid value {text:?} for --{name}")))
     }
 
-    fn unsigned(&self, name: &str) -> Result<u64, ConfigError> {
+    pub(crate) fn unsigned(&self, name: &str) -> Result<u64, ConfigError> {
         self.value(name, parse_unsigned)
     }
 
     /// Returns the number given for a flag; 0 stands for the flag's default.
-    fn unsigned_or_default(&self, name: &str) -> Result<u64, ConfigError> {
+    pub(crate) fn unsigned_or_default(&self, name: &str) -> Result<u64, ConfigError> {
         let default = || find(name).and_then(|flag| parse_unsigned(flag.default));
         Ok(match self.unsigned(name)? {
             0 => default().unwrap_or_default(),
@@ -114,25 +122,44 @@ impl Reader<'_> {
         self.value(name, parse_bool)
     }
 
-    fn nanos(&self, name: &str) -> Result<i64, ConfigError> {
+    pub(crate) fn nanos(&self, name: &str) -> Result<i64, ConfigError> {
         self.value(name, parse_nanos)
     }
 
     /// Returns the duration given for a flag; negative values count as 0.
-    fn duration(&self, name: &str) -> Result<Duration, ConfigError> {
+    pub(crate) fn duration(&self, name: &str) -> Result<Duration, ConfigError> {
         Ok(serving::positive(self.nanos(name)?).unwrap_or_default())
     }
 
     fn urls(&self, name: &str) -> Result<Vec<EndpointUrl>, ConfigError> {
-        self.value(name, |text| EndpointUrl::parse_list(text).ok())
+        self.value(name, |text| {
+            EndpointUrl::parse_list(text).ok().or(text.is_empty().then(Vec::new))
+        })
+    }
+
+    pub(crate) fn path(&self, name: &str) -> Option<PathBuf> {
+        Some(self.text(name)).filter(|text| !text.is_empty()).map(PathBuf::from)
+    }
+
+    /// Returns the words of a list with commas.
+    pub(crate) fn words(&self, name: &str) -> Vec<String> {
+        let words = self.text(name).split(',').map(str::trim);
+        words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+    }
+
+    /// Returns how many kinds of discovery are asked for.
+    fn discoveries(&self) -> usize {
+        let kinds = ["discovery", "discovery-srv", "discovery-endpoints"];
+        kinds.iter().filter(|name| !self.text(name).is_empty()).count()
     }
 
     fn config(&self, notes: &mut Vec<Note>) -> Result<Config, ConfigError> {
-        let path = |name| Some(self.text(name)).filter(|text| !text.is_empty()).map(PathBuf::from);
+        let gates = Gates::read(self, notes).or_else(verify)?;
+        let timeout = |name| self.duration(name).map(|given| given.max(PEER_TIMEOUT_MIN));
         Ok(Config {
             name: self.text("name").to_owned(),
-            data_dir: path("data-dir").unwrap_or_default(),
-            wal_dir: path("wal-dir"),
+            data_dir: self.path("data-dir").unwrap_or_default(),
+            wal_dir: self.path("wal-dir"),
             listen_peer_urls: self.urls("listen-peer-urls")?,
             listen_client_urls: self.urls("listen-client-urls")?,
             initial_advertise_peer_urls: self.urls("initial-advertise-peer-urls")?,
@@ -157,7 +184,7 @@ impl Reader<'_> {
                 self.text("auto-compaction-retention"),
             )
             .or_else(verify)?,
-            checkpoints_leases: self.switch("experimental-enable-lease-checkpoint")?,
+            checkpoints_leases: gates.is_on("LeaseCheckpoint"),
             enable_grpc_gateway: self.switch("enable-grpc-gateway")?,
             auth: AuthSettings {
                 tokens: auth::token_type(self.text("auth-token"), notes).or_else(verify)?,
@@ -167,16 +194,24 @@ impl Reader<'_> {
             max_txn_ops: self.unsigned("max-txn-ops")?,
             max_request_bytes: self.unsigned("max-request-bytes")?,
             serving: self.serving(notes)?,
-            client_tls: None,
+            security: Security::default(),
             max_learners: u64::try_from(self.value("max-learners", parse_signed)?).unwrap_or(0),
             strict_reconfig_check: self.switch("strict-reconfig-check")?,
             force_new_cluster: self.switch("force-new-cluster")?,
             enable_v2: parse_bool(self.text("enable-v2")),
             v2_history_events: self.unsigned("v2-history-events")?,
             v2_history_bytes: self.unsigned("v2-history-bytes")?,
-            self_repair: self.switch("self-repair")? && !self.switch("force-new-cluster")?,
-            scrub_interval: serving::positive(self.nanos("scrub-interval")?),
-            scrub_bytes_per_second: self.unsigned_or_default("scrub-bytes-per-second")?,
+            storage: Storage::read(self, &gates)?,
+            gates,
+            listen_client_http_urls: self.urls("listen-client-http-urls")?,
+            listen_metrics_urls: self.urls("listen-metrics-urls")?,
+            reuses_ports: self.switch("socket-reuse-port")?,
+            peer_timeouts: (timeout("raft-read-timeout")?, timeout("raft-write-timeout")?),
+            has_own_peer_urls: self.is_given("initial-advertise-peer-urls"),
+            promotes_learners: self.switch("auto-promote")?,
+            srv_discovery: SrvDiscovery::read(self),
+            v3_discovery: V3Discovery::read(self)?,
+            effective: Vec::new(),
             unsafe_no_fsync: self.switch("unsafe-no-fsync")?,
             log_level: self.value("log-level", LogLevel::parse)?,
             log_format: self.value("log-format", LogFormat::parse)?,
@@ -189,7 +224,7 @@ impl Reader<'_> {
     fn initial_cluster(&self) -> String {
         match self.settings.get("initial-cluster") {
             Some(given) => given.value.clone(),
-            None if !self.text("discovery").is_empty() => String::new(),
+            None if self.discoveries() > 0 => String::new(),
             None => DEFAULT_CLUSTER.to_owned(),
         }
     }
@@ -202,7 +237,6 @@ impl Reader<'_> {
     }
 
     fn proxy(&self) -> Result<ProxySettings, ConfigError> {
-        let path = |name| Some(self.text(name)).filter(|text| !text.is_empty()).map(PathBuf::from);
         Ok(ProxySettings {
             mode: self.value("proxy", ProxyMode::parse)?,
             failure_wait: proxy::wait(self.unsigned("proxy-failure-wait")?),
@@ -211,9 +245,9 @@ impl Reader<'_> {
             write_timeout: proxy::limit(self.unsigned("proxy-write-timeout")?),
             read_timeout: proxy::limit(self.unsigned("proxy-read-timeout")?),
             tls: tls::ClientSettings {
-                ca: path("trusted-ca-file"),
-                cert: path("cert-file"),
-                key: path("key-file"),
+                ca: self.path("trusted-ca-file"),
+                cert: self.path("client-cert-file").or(self.path("cert-file")),
+                key: self.path("client-key-file").or(self.path("key-file")),
                 ..tls::ClientSettings::default()
             },
         })
@@ -332,6 +366,16 @@ fn source_of(reader: &Reader<'_>, name: &str) -> Source {
 fn verify_urls(reader: &Reader<'_>, config: &Config) -> Result<(), ConfigError> {
     check_bound(&config.listen_peer_urls)?;
     check_bound(&config.listen_client_urls)?;
+    check_bound(&config.listen_client_http_urls)?;
+    check_bound(&config.listen_metrics_urls)?;
+    let is_taken = |url: &&EndpointUrl| {
+        config.listen_client_urls.iter().any(|it| it.address() == url.address())
+    };
+    if let Some(url) = config.listen_client_http_urls.iter().find(is_taken) {
+        return verify(format!(
+            "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {url}"
+        ));
+    }
     check_advertised("initial-advertise-peer-urls", &config.initial_advertise_peer_urls)?;
     // If listeners are given explicitly, etcd drops the default of the advertised URLs, so there
     // are no advertised URLs to check.
@@ -342,19 +386,20 @@ fn verify_urls(reader: &Reader<'_>, config: &Config) -> Result<(), ConfigError> 
 }
 
 /// Returns whether listeners were given without the URLs to advertise to clients. A process that
-/// may become a proxy does not need these URLs.
+/// may become a proxy does not need these URLs, and etcd does not check a file for them.
 fn lacks_advertised(reader: &Reader<'_>, config: &Config) -> bool {
     let may_fall_back =
         config.discovery.as_ref().is_some_and(|discovery| discovery.fallback == Fallback::Proxy);
     let may_be_proxy = config.proxy.mode != ProxyMode::Off || may_fall_back;
     !may_be_proxy
         && reader.is_given("listen-client-urls")
+        && source_of(reader, "listen-client-urls") != Source::File
         && !reader.is_given("advertise-client-urls")
 }
 
 /// Checks that the members come from only one source: a list or a discovery service.
-fn verify_one_way_to_members(config: &Config) -> Result<(), ConfigError> {
-    if config.discovery.is_some() && !config.initial_cluster.is_empty() {
+fn verify_one_way_to_members(reader: &Reader<'_>, config: &Config) -> Result<(), ConfigError> {
+    if reader.discoveries() + usize::from(!config.initial_cluster.is_empty()) > 1 {
         return verify(
             "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \
              \"discovery\" or \"discovery-srv\"",
@@ -407,21 +452,18 @@ fn verify_timeouts(config: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-fn refuse_peer_tls(reader: &Reader<'_>, config: &Config) -> Result<(), ConfigError> {
-    let lists = [
-        ("listen-peer-urls", &config.listen_peer_urls),
-        ("initial-advertise-peer-urls", &config.initial_advertise_peer_urls),
-    ];
-    for (name, urls) in lists {
-        if let Some(url) = urls.iter().find(|url| url.scheme().is_tls()) {
-            return Err(ConfigError::NotSupported {
-                what: format!("TLS between members ({url} in --{name})"),
-                hint: "; use http:// or unix:// URLs".to_owned(),
-                exit_code: source_of(reader, name).exit_code(),
-            });
-        }
-    }
-    Ok(())
+/// Lists the values of all flags that have an effect, with the defaults that depend on others.
+fn effective(reader: &Reader<'_>, config: &Config) -> Vec<(&'static str, String)> {
+    let value = |flag: &Flag| match flag.name {
+        "data-dir" => config.data_dir.display().to_string(),
+        "initial-cluster" => config.initial_cluster.clone(),
+        "advertise-client-urls" => join(&config.advertise_client_urls),
+        "initial-advertise-peer-urls" => join(&config.initial_advertise_peer_urls),
+        name => flag.loggable(reader.text(name)),
+    };
+    let is_set = |flag: &Flag| flag.status == Status::Gate && reader.is_given(flag.name);
+    let flags = TABLE.iter().filter(|flag| flag.group != Group::Hidden || is_set(flag));
+    flags.map(|flag| (flag.name, value(flag))).collect()
 }
 
 /// If a member listens on all addresses and would advertise `localhost`, it advertises the address

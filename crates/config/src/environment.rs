@@ -61,13 +61,13 @@ pub(crate) fn read(
 }
 
 fn is_used(flag: &Flag) -> bool {
-    !matches!(flag.status, Status::Ignored | Status::ObservabilityOnly(_))
+    !matches!(flag.status, Status::Ignored | Status::NoEffect(_))
 }
 
 fn used((flag, value): &(&'static Flag, String)) -> Note {
     Note::info("recognized and used environment variable")
         .with("variable-name", flag.env_name())
-        .with("variable-value", crate::without_password(value))
+        .with("variable-value", flag.loggable(value))
 }
 
 fn note_on_other(name: &str) -> Option<Note> {

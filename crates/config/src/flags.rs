@@ -66,12 +66,12 @@ pub enum Status {
     /// The flag is an older name of a supported flag. If both names are given, the older name takes
     /// precedence.
     OldNameOf(&'static str),
-    /// The flag is not supported yet. It is refused unless its value is the default or one of the
-    /// values listed here, which have the same effect as the default.
-    NotYet(&'static [&'static str]),
-    /// The flag only affects logs, metrics or traces and is not supported. The server still starts,
-    /// and logs a warning that names the alternative given here.
-    ObservabilityOnly(&'static str),
+    /// The flag is an older name of a feature gate.
+    Gate,
+    /// Any value but the default is refused, for this reason.
+    Refused(&'static str),
+    /// The flag means nothing here. The server logs a warning that names this alternative.
+    NoEffect(&'static str),
     /// etcd accepts and ignores the flag, with a message. It counts as a boolean flag, so the next
     /// word is not its value.
     Ignored,
@@ -82,11 +82,19 @@ pub enum Status {
 /// A section of the help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Group {
-    /// The member itself: name, files, listeners, limits.
+    /// The member itself: name, directory, listeners.
     Member,
+    /// Files, history and checks of the data.
+    Storage,
+    /// Limits and APIs for clients.
+    Clients,
+    /// Finding the members of a new cluster.
+    Discovery,
+    /// TLS between members.
+    PeerSecurity,
     /// Bootstrap and membership.
     Clustering,
-    /// TLS.
+    /// TLS and tokens of clients.
     Security,
     /// The v2 proxy.
     Proxy,
@@ -100,10 +108,14 @@ pub enum Group {
 
 impl Group {
     /// The sections in the order of the help, with their titles.
-    pub const LISTED: [(Self, &'static str); 6] = [
+    pub const LISTED: [(Self, &'static str); 10] = [
         (Self::Member, "Member"),
         (Self::Clustering, "Clustering"),
+        (Self::Discovery, "Discovery"),
+        (Self::Storage, "Storage"),
+        (Self::Clients, "Clients"),
         (Self::Security, "Security"),
+        (Self::PeerSecurity, "Security between members"),
         (Self::Proxy, "Proxy"),
         (Self::Logging, "Logging"),
         (Self::Unsafe, "Unsafe feature"),
@@ -123,6 +135,15 @@ impl Flag {
         format!("ETCD_{}", self.name.to_ascii_uppercase().replace('-', "_"))
     }
 
+    /// Returns a value as it may be logged: without passwords.
+    #[must_use]
+    pub fn loggable(&self, value: &str) -> String {
+        match self.name {
+            "discovery-password" | "discovery-user" if !value.is_empty() => "...".to_owned(),
+            _ => crate::without_password(value),
+        }
+    }
+
     /// Returns whether the flag can be given without a value.
     #[must_use]
     pub fn is_switch(&self) -> bool {
@@ -134,7 +155,7 @@ impl Flag {
     /// # Errors
     /// Go's or etcd's error text, for use after `invalid value ...: `.
     pub fn check(&self, value: &str) -> Result<(), String> {
-        if matches!(self.status, Status::Ignored | Status::ObservabilityOnly(_)) {
+        if matches!(self.status, Status::Ignored | Status::NoEffect(_)) {
             return Ok(());
         }
         let parse_error = || "parse error".to_owned();
@@ -166,14 +187,7 @@ impl Flag {
     /// Returns whether a syntactically valid value is equivalent to the default.
     #[must_use]
     pub fn is_default(&self, value: &str) -> bool {
-        self.is_equivalent(value, self.default)
-            || match self.status {
-                Status::NotYet(harmless) => harmless.iter().any(|h| self.is_equivalent(value, h)),
-                _ => false,
-            }
-    }
-
-    fn is_equivalent(&self, value: &str, other: &str) -> bool {
+        let other = self.default;
         match self.kind {
             Kind::Bool => parse_bool(value) == parse_bool(other),
             Kind::Unsigned32 => parse_unsigned(value) == parse_unsigned(other),

@@ -3,7 +3,8 @@
 //! Owns:       the flag table, its defaults, and all error texts for wrong settings.
 //! Uses:       `tls` for the names of TLS versions and cipher suites.
 //! Never:      logging (it returns the messages to log instead); opening sockets, or files except
-//!             in [`datadir`]; name resolution except through a function that the caller passes.
+//!             in [`datadir`] and [`mod@file`]; name resolution except through a function that the
+//!             caller passes.
 //! Invariants: a [`Config`] returned by [`parse`] has passed every check that needs neither the
 //!             network nor existing data. The checks in [`bootstrap`] are separate, because they
 //!             apply only to a member without a log.
@@ -12,9 +13,12 @@
 pub mod auth;
 pub mod discovery;
 pub mod duration;
+pub mod file;
+pub mod gates;
 pub mod proxy;
 pub mod serving;
 pub mod settings;
+pub mod storage;
 pub mod url;
 pub mod version;
 
@@ -31,10 +35,12 @@ mod retention;
 mod security;
 mod usage;
 
-pub use discovery::{Discovery, Fallback};
+pub use args::loggable;
+pub use discovery::{Discovery, Fallback, SrvDiscovery, V3Discovery};
 pub use load::{ConfigError, Note, NoteLevel, Outcome, parse};
 pub use log_choice::chooses_log;
 pub use proxy::{ProxyMode, ProxySettings};
+pub use security::{Security, SelfSigned};
 pub use serving::Serving;
 pub use settings::{ClusterState, Config, LogFormat, LogLevel, LogOutput};
 pub use url::{EndpointUrl, Scheme, without_password};

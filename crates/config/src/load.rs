@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use crate::args::{self, Stop};
 use crate::build;
 use crate::environment;
+use crate::file;
 use crate::flags::{Flag, Status};
 use crate::settings::Config;
 use crate::usage::{USAGE, flags_help};
@@ -40,14 +41,13 @@ pub enum ConfigError {
     /// The command line is malformed; the text and the usage are printed to stderr.
     #[error("{0}\n{USAGE}")]
     Syntax(String),
-    /// The setting exists in etcd, but this server does not support it yet.
-    #[error("{what} is not supported by this version of etch yet ({ETCH}){hint}", ETCH = version::ETCH)]
+    /// The setting exists in etcd, but this server does not support it.
+    #[error("{what} is not supported: {reason}")]
     NotSupported {
         /// The flag, variable or argument with its value, as the user wrote it.
         what: String,
-        /// What to use instead, including the separator before this text; empty if there is no
-        /// alternative.
-        hint: String,
+        /// Why the setting cannot work here.
+        reason: &'static str,
         /// The exit code that etcd uses for invalid values: 2 for a flag, 1 for an environment
         /// variable.
         exit_code: u8,
@@ -122,26 +122,25 @@ impl Note {
 pub(crate) enum Source {
     CommandLine,
     Environment,
+    File,
 }
 
 impl Source {
     pub(crate) fn exit_code(self) -> u8 {
         match self {
             Self::CommandLine => 2,
-            Self::Environment => 1,
+            Self::Environment | Self::File => 1,
         }
     }
 
     /// Returns the setting as the user wrote it. Secrets are hidden, because the text may be
     /// logged.
     pub(crate) fn as_written(self, flag: &Flag, value: &str) -> String {
-        let value = match flag.name {
-            "discovery-password" | "discovery-user" => "...",
-            _ => value,
-        };
+        let value = flag.loggable(value);
         match self {
             Self::CommandLine => format!("flag --{}={value}", flag.name),
             Self::Environment => format!("environment variable {}={value}", flag.env_name()),
+            Self::File => format!("{}: {value} in the configuration file", flag.name),
         }
     }
 }
@@ -168,7 +167,6 @@ pub fn parse(
     variables: &[(String, String)],
     detect_host: &dyn Fn() -> Option<IpAddr>,
 ) -> Result<Outcome, ConfigError> {
-    refuse_sub_command(arguments)?;
     let line = match args::parse(arguments) {
         Ok(line) => line,
         Err(Stop::Help) => {
@@ -189,52 +187,56 @@ pub fn parse(
         return Ok(Outcome::Print { stdout: version::text(), stderr: String::new() });
     }
     let mut notes = Vec::new();
-    let settings = merge(&line.flags, variables, &mut notes)?;
+    let given = collect(line.flags, variables, &mut notes)?;
+    let settings = merge(&given, &mut notes)?;
     let config = build::config(&settings, detect_host, &mut notes)?;
     Ok(Outcome::Run { config: Box::new(config), notes })
 }
 
-/// Refuses `gateway` and `grpc-proxy`, which are sub-commands of etcd. They are recognized only as
-/// the first argument.
-fn refuse_sub_command(arguments: &[String]) -> Result<(), ConfigError> {
-    match arguments.first().map(String::as_str) {
-        Some(word @ ("gateway" | "grpc-proxy")) => Err(ConfigError::NotSupported {
-            what: format!("sub-command {word}"),
-            hint: String::new(),
-            exit_code: 2,
-        }),
-        _ => Ok(()),
-    }
-}
-
-/// Merges the settings from the command line and the environment, converts older names, drops
-/// ignored flags and refuses unsupported ones.
-fn merge(
-    flags: &[(&'static Flag, String)],
+/// Returns what the configuration file says if there is one, and otherwise what the environment and
+/// the command line say.
+fn collect(
+    flags: Vec<(&'static Flag, String)>,
     variables: &[(String, String)],
     notes: &mut Vec<Note>,
-) -> Result<Settings, ConfigError> {
+) -> Result<Vec<(&'static Flag, String, Source)>, ConfigError> {
+    let from = |source| move |(flag, value)| (flag, value, source);
     // If a flag is repeated, the last one counts.
     let on_command_line: BTreeMap<&'static str, &str> =
         flags.iter().map(|(flag, value)| (flag.name, value.as_str())).collect();
-    let from_environment = environment::read(variables, &on_command_line, notes)?;
-    let all = from_environment
-        .iter()
-        .map(|(flag, value)| (*flag, value, Source::Environment))
-        .chain(flags.iter().map(|(flag, value)| (*flag, value, Source::CommandLine)));
+    let variable = variables.iter().filter(|it| it.0 == "ETCD_CONFIG_FILE").map(|it| &*it.1);
+    let mut paths = on_command_line.get("config-file").copied().into_iter().chain(variable);
+    if let Some(path) = paths.find(|path| !path.is_empty()) {
+        let message = "loaded server configuration; other flags and variables are ignored";
+        notes.push(Note::info(message).with("path", path));
+        return Ok(file::read(path, notes)?.into_iter().map(from(Source::File)).collect());
+    }
+    let variables = environment::read(variables, &on_command_line, notes)?.into_iter();
+    let flags = flags.into_iter().map(from(Source::CommandLine));
+    Ok(variables.map(from(Source::Environment)).chain(flags).collect())
+}
+
+/// Converts older names, drops ignored flags and refuses unsupported ones.
+fn merge(
+    all: &[(&'static Flag, String, Source)],
+    notes: &mut Vec<Note>,
+) -> Result<Settings, ConfigError> {
     let mut settings = Settings::new();
     let mut older = Vec::new();
-    for (flag, value, source) in all {
+    for &(flag, ref value, source) in all {
         let given = Given { value: value.clone(), source };
         match flag.status {
             // An empty list of URLs is accepted and has no effect.
             Status::Supported if flag.kind == crate::flags::Kind::Urls && value.is_empty() => {}
-            Status::Supported => drop(settings.insert(flag.name, given)),
+            Status::Supported | Status::Gate => drop(settings.insert(flag.name, given)),
             Status::OldNameOf(newer) => older.push((flag, newer, given)),
-            Status::NotYet(_) if flag.is_default(value) => {}
-            Status::NotYet(_) => return Err(refusal(flag, &given)),
-            Status::ObservabilityOnly(_) if flag.is_default(value) => {}
-            Status::ObservabilityOnly(instead) => {
+            Status::Refused(_) if flag.is_default(value) => {}
+            Status::Refused(reason) => {
+                let (what, exit_code) = (source.as_written(flag, value), source.exit_code());
+                return Err(ConfigError::NotSupported { what, reason, exit_code });
+            }
+            Status::NoEffect(_) if flag.is_default(value) => {}
+            Status::NoEffect(instead) => {
                 notes.push(without_effect(source.as_written(flag, value), instead));
             }
             Status::Ignored | Status::IgnoredValue => notes.push(
@@ -264,24 +266,7 @@ fn refuse_both(flag: &Flag, newer: &str, settings: &Settings) -> Result<(), Conf
     )))
 }
 
-/// Builds the log message for a setting that only affects logs, metrics or traces.
+/// Builds the log message for a setting that means nothing here.
 pub(crate) fn without_effect(setting: String, instead: &str) -> Note {
-    Note::warn("setting has no effect; it only affects logs, metrics or traces")
-        .with("setting", setting)
-        .with("use-instead", instead)
-}
-
-fn refusal(flag: &Flag, given: &Given) -> ConfigError {
-    let hint = match flag.name {
-        "config-file" => "; use flags or environment variables",
-        // `--listen-metrics-urls` must be refused and not ignored: health probes use this address,
-        // and would have the server killed if it did not answer.
-        "listen-metrics-urls" => "; /metrics and /health are at --listen-client-urls",
-        _ => "",
-    };
-    ConfigError::NotSupported {
-        what: given.source.as_written(flag, &given.value),
-        hint: hint.to_owned(),
-        exit_code: given.source.exit_code(),
-    }
+    Note::warn("setting has no effect").with("setting", setting).with("use-instead", instead)
 }

@@ -1,7 +1,7 @@
 //! Finds out whether the user has chosen how the log is written.
 
 /// The flags that decide how and where the log is written, without dashes.
-const FLAGS: [&str; 4] = ["log-format", "log-output", "log-outputs", "logger"];
+const FLAGS: [&str; 5] = ["config-file", "log-format", "log-output", "log-outputs", "logger"];
 
 /// Returns whether an argument or a variable decides how the log is written. If neither does, the
 /// log may look different on a terminal.

@@ -70,9 +70,6 @@ pub struct Config {
     pub max_request_bytes: u64,
     /// Settings for serving clients.
     pub serving: Serving,
-    /// TLS settings for the `https` and `unixs` URLs in `listen_client_urls`; `None` if there are
-    /// no such URLs.
-    pub client_tls: Option<tls::ServerSettings>,
     /// `--max-learners`; as in etcd, a negative number means 0.
     pub max_learners: u64,
     /// `--strict-reconfig-check`.
@@ -85,12 +82,30 @@ pub struct Config {
     pub v2_history_events: u64,
     /// `--v2-history-bytes`: maximum size of these events in the database.
     pub v2_history_bytes: u64,
-    /// `--self-repair`; always off with `--force-new-cluster`, which gives the other members up.
-    pub self_repair: bool,
-    /// `--scrub-interval`; `None` turns the scrub off.
-    pub scrub_interval: Option<std::time::Duration>,
-    /// `--scrub-bytes-per-second`; above 0.
-    pub scrub_bytes_per_second: u64,
+    /// How the data is written and checked.
+    pub storage: crate::storage::Storage,
+    /// `--feature-gates`.
+    pub gates: crate::gates::Gates,
+    /// `--listen-client-http-urls`; usually empty.
+    pub listen_client_http_urls: Vec<EndpointUrl>,
+    /// `--listen-metrics-urls`; usually empty.
+    pub listen_metrics_urls: Vec<EndpointUrl>,
+    /// `--socket-reuse-port`.
+    pub reuses_ports: bool,
+    /// `--raft-read-timeout` and `--raft-write-timeout`.
+    pub peer_timeouts: (std::time::Duration, std::time::Duration),
+    /// Whether `--initial-advertise-peer-urls` was given.
+    pub has_own_peer_urls: bool,
+    /// `--auto-promote`.
+    pub promotes_learners: bool,
+    /// `--discovery-srv`.
+    pub srv_discovery: Option<crate::SrvDiscovery>,
+    /// `--discovery-endpoints`.
+    pub v3_discovery: Option<crate::V3Discovery>,
+    /// TLS of all listeners, and of connections to peers.
+    pub security: crate::Security,
+    /// The value of each flag that has an effect, without passwords.
+    pub effective: Vec<(&'static str, String)>,
     /// `--unsafe-no-fsync`.
     pub unsafe_no_fsync: bool,
     /// `--log-level`.

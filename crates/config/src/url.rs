@@ -238,7 +238,13 @@ impl fmt::Display for EndpointUrl {
 /// Joins URLs with commas.
 #[must_use]
 pub fn join(urls: &[EndpointUrl]) -> String {
-    urls.iter().map(EndpointUrl::as_str).collect::<Vec<_>>().join(",")
+    texts(urls).join(",")
+}
+
+/// Returns the URLs as texts.
+#[must_use]
+pub fn texts(urls: &[EndpointUrl]) -> Vec<String> {
+    urls.iter().map(|url| url.as_str().to_owned()).collect()
 }
 
 /// Splits off the scheme of a URL like Go's parser. The returned scheme is empty when the URL has

@@ -14,6 +14,15 @@ Usage:
   etcd local-cluster [--members 3] [--data-dir DIR]
     Start several members on this machine, until ctrl-c.
 
+  etcd check-config FILE
+    Check a file for --config-file without starting.
+
+  etcd gateway start | etcd grpc-proxy start
+    Run a TCP or gRPC proxy in front of a cluster.
+
+  etcd man DIRECTORY | etcd completion bash|zsh|fish
+    Write the man page, or print a script that completes flags.
+
   etcd --version
     Show the version.
 
@@ -33,13 +42,26 @@ pub(crate) fn flags_help() -> String {
                 "initial-cluster" => "${name}=http://localhost:2380",
                 _ => flag.default,
             };
-            let _ = writeln!(out, "  --{} '{default}'\n    {}", flag.name, flag.help);
+            let _ = writeln!(out, "  --{} '{default}'\n{}", flag.name, wrapped(flag.help));
         }
     }
     out.push_str(
-        "\nEach flag can also be set with an environment variable: ETCD_ and its name in upper case, with _ instead of -.\nFlags of etcd that are not listed here are accepted only with values that do not change the behaviour of this server.\n",
+        "\nEach flag is also a variable: --data-dir is ETCD_DATA_DIR. Older names work too.\n\
+         Flags that only mean something to Go's etcd are accepted with a warning.\n",
     );
     out
+}
+
+/// Indents a text, and breaks it to fit a terminal of 80 columns.
+fn wrapped(text: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match lines.last_mut().filter(|line| line.len() + word.len() < 80) {
+            Some(line) => *line += &format!(" {word}"),
+            None => lines.push(format!("    {word}")),
+        }
+    }
+    lines.join("\n")
 }
 
 #[cfg(test)]

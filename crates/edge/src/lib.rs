@@ -23,4 +23,4 @@ mod socket;
 pub use client_names::ClientNames;
 pub use connection::{Limits, serve_connection};
 pub use request_body::RequestBody;
-pub use router::{Router, Security};
+pub use router::{Router, Scope, Security};

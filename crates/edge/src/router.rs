@@ -100,6 +100,36 @@ pub struct Router {
     /// The client's address, or `None` for a client on a Unix socket.
     remote: Option<SocketAddr>,
     security: Security,
+    scope: Scope,
+}
+
+/// What a listener serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// All APIs.
+    All,
+    /// Only gRPC, because `--listen-client-http-urls` serves the rest.
+    Grpc,
+    /// All but gRPC.
+    Http,
+    /// Only metrics and health.
+    Metrics,
+}
+
+impl Scope {
+    fn has_grpc(self) -> bool {
+        matches!(self, Self::All | Self::Grpc)
+    }
+
+    fn has_path(self, path: &str) -> bool {
+        match self {
+            Self::All | Self::Http => true,
+            Self::Grpc => false,
+            Self::Metrics => {
+                matches!(path.split('/').nth(1), Some("metrics" | "health" | "livez" | "readyz"))
+            }
+        }
+    }
 }
 
 /// What is known about the encryption of a connection and the identity of its client.
@@ -126,7 +156,16 @@ impl Router {
             context: Arc::new(context),
             remote: None,
             security: Security::Plain,
+            scope: Scope::All,
         }
+    }
+
+    /// Returns this router for a listener that serves `scope`, with or without the v2 API.
+    #[must_use]
+    pub fn for_listener(&self, scope: Scope, v2_enabled: bool) -> Self {
+        let mut context = HttpContext { v2_enabled, ..(*self.context).clone() };
+        context.v2_needs_v3_root &= v2_enabled;
+        Self { scope, context: Arc::new(context), ..self.clone() }
     }
 
     /// Returns this router for a connection from the client at the address `remote`.
@@ -147,7 +186,10 @@ impl Router {
     /// tokio move the future of an HTTP/2 request about six times.
     pub fn answer(&self, request: Request<RequestBody>, held: impl Send + 'static) -> Answer {
         let router = self.clone();
-        if request.version() == Version::HTTP_2 && is_grpc(request.headers()) {
+        if request.version() == Version::HTTP_2
+            && is_grpc(request.headers())
+            && self.scope.has_grpc()
+        {
             return Box::pin(async move {
                 let _held = held;
                 let reply = router.grpc.answer(request, router.caller()).await;
@@ -186,10 +228,17 @@ impl Router {
         if let Some(refusal) = http::refusal(&parts) {
             return refusal.map(ReplyBody::from);
         }
+        if !self.scope.has_path(parts.uri.path()) {
+            return http::reply::finish(&parts.method, http::reply::not_found())
+                .map(ReplyBody::from);
+        }
         // DNS rebinding works only without TLS, because the attacker has no certificate for the
         // other site.
         let is_plain = matches!(self.security, Security::Plain);
-        if is_plain && let Some(refusal) = self.context.access.refusal(&parts) {
+        if is_plain
+            && self.scope != Scope::Metrics
+            && let Some(refusal) = self.context.access.refusal(&parts)
+        {
             return refusal.map(ReplyBody::from);
         }
         let origin = parts.headers.get(header::ORIGIN).cloned();

@@ -12,12 +12,11 @@ mod places;
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use cli::{Call, Command, Flag, Kind, Program, Stop, Style, note, print};
+use cli::{Call, Command, Flag, Kind, Stop, note, print};
 use signal_hook::consts::{SIGINT, SIGTERM};
 
 use member::Member;
@@ -43,18 +42,7 @@ const FLAGS: &[Flag] = &[
     .or(places::PORTS),
 ];
 
-static PROGRAM: Program = Program {
-    name: "etcd",
-    help: "server of a key-value store",
-    version: config::version::text,
-    style: Style::Posix,
-    has_help_on_stdout: false,
-    globals: &[],
-    commands: &[COMMAND],
-    notes: "",
-};
-
-const COMMAND: Command = Command::new(
+pub(crate) const COMMAND: Command = Command::new(
     NAME,
     "[name...] [-- flags of each member]",
     "start several members on this machine, until ctrl-c",
@@ -65,13 +53,6 @@ const COMMAND: Command = Command::new(
     "The data stays in the directory, and the same command continues with it. With names, only\n\
      these members are started, for example one that was killed.",
 );
-
-/// Runs the local cluster if the first argument asks for it.
-pub(crate) fn run_if_named(words: &[OsString]) -> Option<ExitCode> {
-    let words = words.get(1..).filter(|words| words.first().is_some_and(|word| word == NAME))?;
-    let code = PROGRAM.run(words).map_or_else(Stop::report, |()| 0);
-    Some(u8::try_from(code).map_or(ExitCode::FAILURE, ExitCode::from))
-}
 
 fn run(call: &Call) -> Result<(), Stop> {
     let (names, flags) = call.arguments.split_at(call.separator.unwrap_or(call.arguments.len()));

@@ -7,6 +7,7 @@
 //!             stopped by a signal ends itself with the same signal.
 //! Source:     reference/server-config.md 1 and 11.
 
+mod commands;
 mod local_cluster;
 mod logging;
 
@@ -28,7 +29,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();
-    if let Some(code) = local_cluster::run_if_named(&words) {
+    if let Some(code) = commands::run_if_named(&words) {
         return code;
     }
     local_cluster::end_with_parent();
@@ -67,7 +68,7 @@ fn start(words: &[OsString], config: Config, notes: &[Note], format: Format) -> 
         Err(text) => return report_bad_settings(&ConfigError::Verify(text), format),
     };
     logging::install(sink.clone());
-    let end = serve(&sink, words, config, notes);
+    let end = serve(&sink, words, config, notes, format);
     sink.flush();
     match end {
         End::Code(code) => code,
@@ -79,9 +80,8 @@ fn start(words: &[OsString], config: Config, notes: &[Note], format: Format) -> 
 }
 
 /// Runs the server until it stops. Errors at the start are logged in etcd's format.
-fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note]) -> End {
-    let shown = |word: &OsString| Value::from(config::without_password(&word.to_string_lossy()));
-    let words: Vec<Value> = words.iter().map(shown).collect();
+fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note], format: Format) -> End {
+    let words = config::loggable(words.iter().map(|word| word.to_string_lossy().into_owned()));
     let version = [
         ("etcd-version", Value::from(config::version::SERVER)),
         ("etch-version", Value::from(config::version::ETCH)),
@@ -97,6 +97,11 @@ fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note]) -> End
             note.fields.iter().map(|(key, value)| (*key, Value::from(value.as_str()))).collect();
         log(sink, level, line!(), note.message, &fields);
     }
+    let settings = config.effective.iter().filter(|(_, value)| !value.is_empty());
+    let settings: Vec<_> = settings.map(|(name, value)| (*name, Value::from(&**value))).collect();
+    // The line would fill a terminal.
+    let level = if matches!(format, Format::Readable) { LogLevel::Debug } else { LogLevel::Info };
+    log(sink, level, line!(), "starting an etcd server", &settings);
     let owner = match look_into_data_dir(sink, &config) {
         Ok(owner) => owner,
         Err(text) => {

@@ -236,25 +236,17 @@ fn environment_mistakes_exit_with_1() {
 }
 
 #[test]
-fn unsupported_settings_are_refused() {
+fn unusable_settings_are_refused() {
     let rows: &[Row] = &[
-        (&["--peer-cert-file", "c.pem"], &[], 2, "flag --peer-cert-file=c.pem is not supported"),
-        (&["--auto-tls"], &[], 2, "flag --auto-tls=true is not supported"),
-        (&["--config-file=c.yml"], &[], 2, "flag --config-file=c.yml is not supported"),
-        (&["--experimental-initial-corrupt-check"], &[], 2, "--experimental-initial-corrupt-check"),
-        (&["--discovery-srv=example.com"], &[], 2, "--discovery-srv"),
-        // Health probes use the address in `--listen-metrics-urls`. If the flag were ignored, the
-        // probes would fail and have the server killed.
-        (&["--listen-metrics-urls=http://127.0.0.1:2381"], &[], 2, "; /metrics and /health are at"),
         (
+            &["--experimental-enable-v2v3=/a"],
             &[],
-            &[("ETCD_PEER_CERT_FILE", "c.pem")],
-            1,
-            "environment variable ETCD_PEER_CERT_FILE=c.pem is not supported",
+            2,
+            "flag --experimental-enable-v2v3=/a is not supported",
         ),
-        (&[], &[("ETCD_CONFIG_FILE", "c.yml")], 1, "environment variable ETCD_CONFIG_FILE=c.yml"),
-        (&["gateway", "start"], &[], 2, "sub-command gateway is not supported"),
-        (&["grpc-proxy"], &[], 2, "sub-command grpc-proxy is not supported"),
+        (&["--config-file=c.yml"], &[], 1, "read c.yml: No such file"),
+        (&[], &[("ETCD_CONFIG_FILE", "c.yml")], 1, "read c.yml: No such file"),
+        (&["--discovery-token=t"], &[], 1, "both --discovery-token and --discovery-endpoints"),
         (
             &["--listen-client-urls=https://127.0.0.1:1", "--advertise-client-urls=http://a:1"],
             &[],
@@ -265,7 +257,7 @@ fn unsupported_settings_are_refused() {
             &[],
             &[("ETCD_LISTEN_PEER_URLS", "https://127.0.0.1:1")],
             1,
-            "TLS between members (https://127.0.0.1:1 in --listen-peer-urls) is not supported",
+            "TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer url",
         ),
     ];
     check(rows);

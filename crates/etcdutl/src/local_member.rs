@@ -102,6 +102,8 @@ impl LocalMember {
             client_urls,
             // If the cluster has no version yet, it gets one that supports the v2 API.
             v2_enabled: true,
+            network: Default::default(),
+            tuning: Default::default(),
             v2_expires: false,
             runtime: tokio::runtime::Handle::current(),
         });

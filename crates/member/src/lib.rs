@@ -21,6 +21,7 @@ pub mod lost_log;
 mod purge;
 mod snap_file;
 
+pub mod compaction_hashes;
 pub mod counters;
 pub mod history;
 mod leadership;

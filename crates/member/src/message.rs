@@ -177,6 +177,8 @@ pub enum ToCheckpoint {
 pub enum ToCompact {
     /// A compaction at this revision was applied.
     Schedule(i64),
+    /// A start or a snapshot has brought this compaction, which may have deleted rows already.
+    Resume(i64),
     /// Another step has done what this one had asked for.
     Continue,
 }

@@ -66,6 +66,13 @@ pub struct Policies {
     pub scrub_interval: Option<Duration>,
     /// `--scrub-bytes-per-second`.
     pub scrub_bytes_per_second: u64,
+    /// `--corrupt-check-time`: how often the leader compares the hashes of all members.
+    pub hash_check: Option<Duration>,
+    /// `--compact-hash-check-time`: how often the leader compares the hashes of compactions. With
+    /// `None`, this member does not compute them.
+    pub compaction_hash_check: Option<Duration>,
+    /// `--auto-promote`.
+    pub promotes_learners: bool,
 }
 
 /// The default writes nothing to the log, as tools need it.
@@ -79,6 +86,9 @@ impl Default for Policies {
             token_ttl,
             scrub_interval: None,
             scrub_bytes_per_second: 0,
+            hash_check: None,
+            compaction_hash_check: None,
+            promotes_learners: false,
         }
     }
 }

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use types::{NodeId, RequestId};
 
 use crate::clock::{Clock, Stopwatch};
+use crate::compaction_hashes::CompactionHashes;
 use crate::counters::Counters;
 use crate::leasing::Leasing;
 use crate::logins::Logins;
@@ -36,6 +37,8 @@ pub struct Shared {
     pub waiters: Waiters,
     /// The reads that a compaction waits for.
     pub readers: Arc<Readers>,
+    /// The hashes of the last compactions.
+    pub compaction_hashes: CompactionHashes,
     /// The deadlines of leases.
     pub leasing: Leasing,
     /// The simple tokens.
@@ -72,6 +75,7 @@ impl Shared {
             waiters: Waiters::new(local),
             readers: Arc::new(Readers::new(Arc::clone(&clock))),
             leasing,
+            compaction_hashes: CompactionHashes::default(),
             counters: Arc::default(),
             ids: RequestIds::new(local, clock.since_epoch()),
             closing: watch::Sender::new(false),

@@ -134,7 +134,7 @@ impl Steps {
         let (host, connected) = connect(&shared);
         let mut compact = Compact::new(&shared);
         if let Some(revision) = restored.resume_compaction {
-            compact.receive(ToCompact::Schedule(revision));
+            compact.receive(ToCompact::Resume(revision));
         }
         let Booted { settings, adopted, snapshot_index, .. } = booted;
         let steps = Self {

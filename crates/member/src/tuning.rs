@@ -1,10 +1,10 @@
-//! Sizes and intervals that have no flag.
+//! Sizes and intervals of batches and queues.
 
 use std::time::Duration;
 
 use types::limits;
 
-/// Servers use the defaults. The simulation lowers them, so that short runs reach them.
+/// Only the first two have flags. The simulation lowers all, so that short runs reach them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tuning {
     /// Longest pause between two commits to the database, etcd's `--backend-batch-interval`.

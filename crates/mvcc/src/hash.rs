@@ -73,12 +73,24 @@ impl Store {
             return Err(EtcdError::FutureRev);
         }
         let revision = if revision == 0 { self.current_revision } else { revision };
+        Ok(self.plan_between(revision, self.compacted_revision))
+    }
+
+    /// Plans the hash of a compaction at `revision` that has not deleted any row yet. The one before
+    /// it was at `previous`. Returns `None` if no key exists at `revision`, where etcd's hash differs.
+    #[must_use]
+    pub fn compaction_hash_plan(&self, revision: i64, previous: i64) -> Option<HashPlan> {
+        let has_key = self.index.iter().any(|entry| entry.visible_at(revision).is_some());
+        (has_key && previous < revision).then(|| self.plan_between(revision, previous))
+    }
+
+    fn plan_between(&self, revision: i64, compacted: i64) -> HashPlan {
         let kept = self.index.iter().filter_map(|entry| {
             entry.visible_at(revision).map(|position| entry.change(position).revision())
         });
-        let mut keep: Vec<_> = kept.filter(|kept| kept.main <= self.compacted_revision).collect();
+        let mut keep: Vec<_> = kept.filter(|kept| kept.main <= compacted).collect();
         keep.sort_unstable();
-        Ok(HashPlan { revision, compacted: self.compacted_revision, keep })
+        HashPlan { revision, compacted, keep }
     }
 }
 

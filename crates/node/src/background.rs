@@ -89,8 +89,9 @@ async fn ask_versions(handle: &Handle) -> Vec<Option<String>> {
             versions.push(Some(handle.options().server_version.clone()));
             continue;
         }
+        let client = handle.transport().client();
         asked.spawn(async move {
-            let answer = transport::client::get_version(&urls, VERSION_TIMEOUT).await;
+            let answer = client.get_version(&urls, VERSION_TIMEOUT).await;
             answer.ok().map(|versions| versions.etcdserver)
         });
     }

@@ -27,7 +27,7 @@ pub(crate) async fn answer(handle: &Handle, request: PeerRequest) -> Option<Peer
     let Ok(body) = serde_json::from_slice::<Body>(&request.body) else {
         return Some(text(StatusCode::BAD_REQUEST, "error unmarshalling request"));
     };
-    Some(match handle.hash_kv(body.revision).await {
+    Some(match handle.hash_for_peers(body.revision).await {
         Ok((hash, current)) => {
             let json = hash_json(current, hash.hash, hash.compact_revision);
             reply(StatusCode::OK, "application/json", json, &own)

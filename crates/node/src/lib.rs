@@ -31,6 +31,7 @@ mod reads;
 
 mod auto_compaction;
 mod background;
+mod hash_checks;
 mod releases;
 mod restored;
 
@@ -46,7 +47,7 @@ pub use leases::LeaseTtl;
 pub use member::counters::{self, Counters};
 pub use member::history::{OverlayHistory, ViewSource};
 pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};
-pub use member::{CompactionBudget, Leadership, Options, Paths, Policies, Timing, boot};
+pub use member::{CompactionBudget, Leadership, Options, Paths, Policies, Timing, Tuning, boot};
 pub use member::{WatchCharge, WatchFigures, WatchItem, WatchStream};
 pub use node::{Node, Start};
 pub use peer_api::version_json;

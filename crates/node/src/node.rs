@@ -19,7 +19,7 @@ use crate::queues::Queues;
 use crate::removal::Removal;
 use crate::router::Router;
 use crate::stop::{Stop, StopReason};
-use crate::{auto_compaction, background, quota, restored, step_thread};
+use crate::{auto_compaction, background, hash_checks, promotion, quota, restored, step_thread};
 
 /// If no forwarded proposal arrives for this many ticks, a former leader assumes that all members
 /// know the new leader.
@@ -46,6 +46,10 @@ pub struct Start {
     pub v2_enabled: bool,
     /// Whether v2 nodes are removed when their TTL ends.
     pub v2_expires: bool,
+    /// How peers are reached.
+    pub network: transport::Network,
+    /// Sizes of batches and queues.
+    pub tuning: Tuning,
     /// The runtime for the member's asynchronous tasks.
     pub runtime: tokio::runtime::Handle,
 }
@@ -74,11 +78,11 @@ impl Node {
         let (version, timeout) =
             (options.server_version.clone(), options.timing.election_timeout());
         let transport = transport::Options::new(local, cluster_id, version, timeout, peer_urls);
-        let calls = CallPool::new(Arc::clone(&transport.connector));
+        let transport = transport::Options { network: start.network, ..transport };
+        let calls = CallPool::new(Arc::clone(&transport.network.connector));
         let duties =
             duties::Settings { v2_enabled: start.v2_enabled, v2_expires: start.v2_expires };
-        let setup =
-            Setup { options, tuning: Tuning::default(), duties, clock: Arc::new(SystemClock) };
+        let setup = Setup { options, tuning: start.tuning, duties, clock: Arc::new(SystemClock) };
         let (steps, (router, api)) = Steps::new(booted, setup, |shared| {
             let (router, api) = connect(shared, transport, &runtime);
             (Arc::clone(&router) as _, (router, api))
@@ -97,6 +101,9 @@ impl Node {
         runtime.spawn(background::request_lease_checkpoints(handle.clone()));
         runtime.spawn(auto_compaction::run(handle.clone()));
         runtime.spawn(quota::monitor(handle.clone()));
+        runtime.spawn(hash_checks::check_regularly(handle.clone()));
+        runtime.spawn(hash_checks::check_compactions(handle.clone()));
+        runtime.spawn(promotion::promote_automatically(handle.clone()));
         runtime.spawn(background::publish(handle.clone(), name, client_urls, publish));
         Ok(Self { handle, api, threads })
     }

@@ -32,6 +32,23 @@ pub(crate) fn refusals() -> [(EtcdError, StatusCode, String); 4] {
 
 type Promoted = Result<Vec<Member>, EtcdError>;
 
+/// Lets the leader promote each learner that is less than an election timeout behind.
+pub(crate) async fn promote_automatically(handle: Handle) {
+    while handle.options().policies.promotes_learners {
+        let committed = handle.committed();
+        if !handle.sleep(handle.options().timing.election_timeout()).await {
+            return;
+        }
+        let progress = handle.raft_status().map(|status| status.progress).unwrap_or_default();
+        for (id, _) in progress.into_iter().filter(|row| row.1.matched >= committed) {
+            let is_up = handle.transport().active_since(id).is_some();
+            if is_up && handle.check_learner(id).is_ok() && handle.promote_here(id).await.is_ok() {
+                tracing::info!(member = %id, "promoted a learner that has caught up");
+            }
+        }
+    }
+}
+
 impl Handle {
     /// Makes a learner a voter and returns all members. `token` is the client's auth token, which a
     /// Go leader checks again.

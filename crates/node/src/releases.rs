@@ -13,7 +13,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use membership::Member;
 use tokio::sync::Mutex;
-use transport::client::{Call, get_version};
+use transport::client::Call;
 use transport::{CallPool, Transport};
 use types::NodeId;
 
@@ -57,14 +57,14 @@ impl Releases {
             });
             if is_outdated {
                 let asked = Instant::now();
-                let release = Self::ask(calls, &peer.peer_urls).await;
+                let release = Self::ask(transport, calls, &peer.peer_urls).await;
                 known.insert(*id, (release.unwrap_or(Release::Unknown), asked));
             }
         }
         peers.keys().map(|id| known.get(id).map_or(Release::Unknown, |known| known.0)).collect()
     }
 
-    async fn ask(calls: &CallPool, urls: &[String]) -> Option<Release> {
+    async fn ask(transport: &Transport, calls: &CallPool, urls: &[String]) -> Option<Release> {
         let path = ETCH_PATH.to_owned();
         let call =
             Call { method: Method::GET, path, headers: HeaderMap::new(), body: Bytes::new() };
@@ -73,7 +73,12 @@ impl Releases {
             if answer.status == StatusCode::OK {
                 return Some(Release::Etch);
             }
-            let version = get_version(std::slice::from_ref(url), TIMEOUT).await.ok()?.etcdserver;
+            let version = transport
+                .client()
+                .get_version(std::slice::from_ref(url), TIMEOUT)
+                .await
+                .ok()?
+                .etcdserver;
             let mut numbers = version.split(['.', '-', '+']).map_while(|part| part.parse().ok());
             return Some(Release::Go([numbers.next()?, numbers.next()?, numbers.next()?]));
         }

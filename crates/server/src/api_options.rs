@@ -1,21 +1,30 @@
 //! Builds the settings of the v3 services, for which it reads the key files of `--auth-token`.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use api::{JwtIssuer, Options, TokenIssuer};
 use config::Config;
 use config::auth::TokenType;
+use tls::Watched;
 
 use crate::error::StartError;
 
 pub(crate) fn load(config: &Config) -> Result<Options, StartError> {
-    let tokens = match &config.auth.tokens {
-        TokenType::None => TokenIssuer::None,
-        TokenType::Simple => TokenIssuer::Simple,
-        TokenType::Jwt { method, private_key, public_key, ttl } => {
-            let keys = jwt::Keys::new(method, &read(private_key)?, &read(public_key)?)?;
-            TokenIssuer::Jwt(JwtIssuer::new(keys, *ttl))
+    let tokens = match (&config.auth.tokens, token_keys(&config.auth.tokens)?) {
+        (TokenType::Jwt { ttl, .. }, Some(keys)) => {
+            let issuer = JwtIssuer::new(keys.value(), *ttl);
+            let both = Arc::new((keys, Arc::clone(&issuer)));
+            crate::renewal::regularly(move || {
+                let both = Arc::clone(&both);
+                tokio::task::spawn_blocking(move || {
+                    both.0.refresh().then(|| both.1.renew(both.0.value()))
+                })
+            });
+            TokenIssuer::Jwt(issuer)
         }
+        (TokenType::Simple, _) => TokenIssuer::Simple,
+        _ => TokenIssuer::None,
     };
     Ok(Options {
         max_txn_ops: usize::try_from(config.max_txn_ops).unwrap_or(usize::MAX),
@@ -23,6 +32,18 @@ pub(crate) fn load(config: &Config) -> Result<Options, StartError> {
         tokens,
         bcrypt_cost: config.auth.bcrypt_cost,
     })
+}
+
+/// Reads the keys, if tokens are signed.
+pub(crate) fn token_keys(tokens: &TokenType) -> Result<Option<Watched<jwt::Keys>>, StartError> {
+    let TokenType::Jwt { method, private_key, public_key, .. } = tokens.clone() else {
+        return Ok(None);
+    };
+    let paths = private_key.iter().chain(&public_key).cloned().collect();
+    Watched::new(paths, move || {
+        Ok(jwt::Keys::new(&method, &read(&private_key)?, &read(&public_key)?)?)
+    })
+    .map(Some)
 }
 
 fn read(path: &Option<PathBuf>) -> Result<Vec<u8>, StartError> {

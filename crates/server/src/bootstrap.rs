@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use config::bootstrap::{InitialCluster, system_resolver, urls_match, verify};
+use config::url::texts;
 use config::{ClusterState, Config, EndpointUrl};
 use membership::{ClusterVersion, Member};
 use node::boot::Founding;
-use transport::client::{get_members, get_version};
+use transport::client::Client;
 use types::NodeId;
 
 use crate::discovery;
@@ -41,6 +42,7 @@ pub(crate) enum Attempt {
 /// Collects everything that is needed to create the log of this member.
 pub(crate) async fn plan(
     config: &Config,
+    client: &Client,
     newest: ClusterVersion,
     attempt: Attempt,
 ) -> Result<Plan, StartError> {
@@ -51,8 +53,8 @@ pub(crate) async fn plan(
     });
     let cluster = checked.await.map_err(|_| StartError::NoClusterInfo)??;
     match config.initial_cluster_state {
-        ClusterState::New => found(config, &cluster).await,
-        ClusterState::Existing => join(config, &cluster, newest).await,
+        ClusterState::New => found(config, client, &cluster).await,
+        ClusterState::Existing => join(config, client, &cluster, newest).await,
     }
 }
 
@@ -60,10 +62,18 @@ pub(crate) async fn plan(
 /// in them comes from that service.
 async fn discovered(config: &Config, attempt: Attempt) -> Result<Config, StartError> {
     let mut config = config.clone();
-    let Some(service) = &config.discovery else { return Ok(config) };
-    if config.initial_cluster_state == ClusterState::Existing {
+    if let Some(records) = &config.srv_discovery {
+        config.initial_cluster = discovery::srv::find_cluster(records, Some(&config)).await?;
+    }
+    let has_service = config.discovery.is_some() || config.v3_discovery.is_some();
+    if has_service && config.initial_cluster_state == ClusterState::Existing {
         return Err(StartError::DiscoveryOfExisting);
     }
+    if let Some(service) = &config.v3_discovery {
+        config.initial_cluster = discovery::v3::join(service, &config).await?;
+        config.initial_cluster_token.clone_from(&service.token);
+    }
+    let Some(service) = &config.discovery else { return Ok(config) };
     config.initial_cluster = discovery::join(service, &config, attempt).await?;
     // The URL of the discovery service becomes the cluster token, so that clusters found through
     // different URLs get different IDs.
@@ -71,7 +81,11 @@ async fn discovered(config: &Config, attempt: Attempt) -> Result<Config, StartEr
     Ok(config)
 }
 
-async fn found(config: &Config, cluster: &InitialCluster) -> Result<Plan, StartError> {
+async fn found(
+    config: &Config,
+    client: &Client,
+    cluster: &InitialCluster,
+) -> Result<Plan, StartError> {
     let named: BTreeMap<String, Vec<String>> =
         cluster.iter().map(|(name, urls)| (name.clone(), texts(urls))).collect();
     let (members, cluster_id) =
@@ -80,10 +94,20 @@ async fn found(config: &Config, cluster: &InitialCluster) -> Result<Plan, StartE
     let local = local.map_or(NodeId(0), |member| member.id);
     let others = members.iter().filter(|member| member.id != local);
     let urls: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
-    if let Ok((running, known)) = get_members(&urls, ALREADY_TIMEOUT).await {
+    if let Ok((running, known)) = client.get_members(&urls, ALREADY_TIMEOUT).await {
         let has_started = |member: &Member| !member.client_urls.is_empty();
         if known.iter().any(|member| member.id == local && has_started(member)) {
             return Err(StartError::AlreadyBootstrapped(local));
+        }
+        // After `etcdctl member replace`, the cluster waits at these URLs for another ID.
+        let own = named.get(&config.name);
+        let is_successor = |it: &&Member| it.id != local && Some(&it.peer_urls) == own;
+        if let Some(successor) = known.iter().find(is_successor).filter(|_| running == cluster_id) {
+            if has_started(successor) {
+                return Err(StartError::AlreadyBootstrapped(successor.id));
+            }
+            let founding = Founding { local: successor.id, cluster_id, members: Vec::new() };
+            return Ok(Plan { founding, peers: known });
         }
         if running != cluster_id && known.iter().any(has_started) {
             return Err(StartError::OtherCluster { running, new: cluster_id });
@@ -95,6 +119,7 @@ async fn found(config: &Config, cluster: &InitialCluster) -> Result<Plan, StartE
 
 async fn join(
     config: &Config,
+    client: &Client,
     cluster: &InitialCluster,
     newest: ClusterVersion,
 ) -> Result<Plan, StartError> {
@@ -102,7 +127,7 @@ async fn join(
     let mut urls: Vec<String> = others.flat_map(|(_, urls)| texts(urls)).collect();
     urls.sort();
     let (cluster_id, members) =
-        get_members(&urls, JOIN_TIMEOUT).await.map_err(|_| StartError::NoClusterInfo)?;
+        client.get_members(&urls, JOIN_TIMEOUT).await.map_err(|_| StartError::NoClusterInfo)?;
     let for_match = (cluster.clone(), members.clone(), config.name.clone());
     let matched = tokio::task::spawn_blocking(move || {
         let (cluster, members, name) = for_match;
@@ -112,7 +137,7 @@ async fn join(
     if members.iter().any(|member| member.id == local && !member.client_urls.is_empty()) {
         return Err(StartError::AlreadyBootstrapped(local));
     }
-    check_versions(&members, local, newest).await?;
+    check_versions(client, &members, local, newest).await?;
     let founding = Founding { local, cluster_id, members: Vec::new() };
     Ok(Plan { founding, peers: members })
 }
@@ -153,13 +178,16 @@ fn match_members(
 /// Checks that at least one other member reports a cluster version, and that this server supports
 /// every reported version.
 async fn check_versions(
+    client: &Client,
     members: &[Member],
     local: NodeId,
     newest: ClusterVersion,
 ) -> Result<(), StartError> {
     let mut seen = false;
     for member in members.iter().filter(|member| member.id != local) {
-        let Ok(versions) = get_version(&member.peer_urls, JOIN_TIMEOUT).await else { continue };
+        let Ok(versions) = client.get_version(&member.peer_urls, JOIN_TIMEOUT).await else {
+            continue;
+        };
         let Some(version) = ClusterVersion::parse(&versions.etcdcluster) else { continue };
         if version < OLDEST || version > newest {
             return Err(StartError::Incompatible);
@@ -175,8 +203,4 @@ fn describe(members: &[Member]) -> String {
         .map(|member| format!("{}={}", member.id, member.peer_urls.join(",")))
         .collect();
     format!("{{{}}}", texts.join(" "))
-}
-
-fn texts(urls: &[EndpointUrl]) -> Vec<String> {
-    urls.iter().map(|url| url.as_str().to_owned()).collect()
 }

@@ -36,6 +36,7 @@ struct Accepted {
     socket: Socket,
     protocol: ListenerProtocol,
     slot: ConnectionSlot,
+    router: Router,
 }
 
 /// An accepted connection that is not registered with any async runtime yet.
@@ -56,7 +57,7 @@ pub(crate) struct Clients {
 
 impl Clients {
     /// Starts one thread per core, each with its own runtime.
-    pub(crate) fn start(handle: &Handle, router: &Router, limits: Limits) -> io::Result<Self> {
+    pub(crate) fn start(handle: &Handle, limits: Limits) -> io::Result<Self> {
         let (stop, stopped) = watch::channel(false);
         let open = Arc::new(AtomicUsize::new(0));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -67,7 +68,6 @@ impl Clients {
             let (lane, connections) = mpsc::channel(HANDOVER_MAX);
             let serving = Serving {
                 handle: handle.clone(),
-                router: router.clone(),
                 limits,
                 stopped: stopped.clone(),
                 open: Arc::clone(&clients.open),
@@ -87,6 +87,7 @@ impl Clients {
         &self,
         bound: Bound,
         protocol: ListenerProtocol,
+        router: Router,
     ) -> io::Result<impl Future<Output = ()> + use<>> {
         let listener = Listener::new(bound)?;
         let lanes = self.lanes.clone();
@@ -104,7 +105,8 @@ impl Clients {
                         open.fetch_add(1, Ordering::Relaxed);
                         turn = (turn + 1) % lanes.len();
                         let (protocol, slot) = (protocol.clone(), slots.take());
-                        let connection = Accepted { socket, protocol, slot };
+                        let connection =
+                            Accepted { socket, protocol, slot, router: router.clone() };
                         if lanes[turn].send(connection).await.is_err() {
                             return;
                         }
@@ -140,7 +142,6 @@ impl Clients {
 
 struct Serving {
     handle: Handle,
-    router: Router,
     limits: Limits,
     stopped: watch::Receiver<bool>,
     open: Arc<AtomicUsize>,
@@ -167,8 +168,8 @@ impl Serving {
     }
 
     fn serve(&self, connection: Accepted) -> impl Future<Output = ()> + use<> {
-        let Accepted { socket, protocol, slot } = connection;
-        let front = Edges { router: self.router.clone(), limits: self.limits };
+        let Accepted { socket, protocol, slot, router } = connection;
+        let front = Edges { router, limits: self.limits };
         let (handshake, stopped) = (self.limits.start_timeout, self.stopped.clone());
         let serving = Connection { front, handshake, slot, stopped };
         let open = Arc::clone(&self.open);

@@ -1,21 +1,61 @@
-//! Connections from a proxy to members, with TLS if their URLs require it.
+//! Connections to members, with TLS if their URLs require it.
 //!
 //! Uses:       `transport` to connect, `tls` for encryption.
 
 use std::io;
+use std::net::IpAddr;
 
+use config::Config;
 use tls::{Alpn, ClientSettings, TlsError};
+use tokio::net::TcpSocket;
+use tokio::sync::OnceCell;
 use transport::{BoxFuture, BoxedIo, Connector, PeerUrl, PlainConnector, Scheme};
 
-/// Connects a proxy to the URLs of members, with or without TLS.
+use crate::renewal;
+
+/// Connects to the URLs of members, with or without TLS.
 pub(crate) struct Dialer {
-    tls: tls::Connector,
+    settings: ClientSettings,
+    /// Most members never need the system's CA certificates, which take long to read.
+    tls: OnceCell<tls::Connector>,
+    /// The address from which connections are made, unless the system chooses it.
+    local: Option<IpAddr>,
 }
 
 impl Dialer {
     /// Creates a dialer and reads the certificate files named in `settings`.
     pub(crate) fn new(settings: &ClientSettings) -> Result<Self, TlsError> {
-        Ok(Self { tls: tls::client(settings, Alpn::Http1)? })
+        let has_files = settings.ca.is_some() || settings.cert.is_some() || settings.key.is_some();
+        let tls = has_files.then(|| tls::client(settings, Alpn::Http1)).transpose()?;
+        if let Some(tls) = tls.clone() {
+            renewal::regularly(move || {
+                let tls = tls.clone();
+                async move { tls.refresh().await }
+            });
+        }
+        Ok(Self { settings: settings.clone(), tls: OnceCell::new_with(tls), local: None })
+    }
+
+    pub(crate) fn to_peers(config: &Config) -> Result<Self, TlsError> {
+        let urls = config.initial_advertise_peer_urls.iter();
+        let mut addresses = urls.filter_map(|url| url.host().parse::<IpAddr>().ok());
+        let local = addresses.find(|it| !it.is_unspecified());
+        let local = local.filter(|_| config.gates.is_on("SetMemberLocalAddr"));
+        Ok(Self { local, ..Self::new(&config.security.to_peers)? })
+    }
+
+    async fn connect_plain(&self, url: &PeerUrl) -> io::Result<BoxedIo> {
+        let Some(local) = self.local.filter(|_| url.scheme() == Scheme::Http) else {
+            return PlainConnector.connect(url).await;
+        };
+        let remote = tokio::net::lookup_host(url.address())
+            .await?
+            .find(|it| it.is_ipv4() == local.is_ipv4());
+        let socket = if local.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+        socket.bind((local, 0).into())?;
+        let stream = socket.connect(remote.ok_or(io::ErrorKind::AddrNotAvailable)?).await?;
+        transport::set_socket_options(&stream)?;
+        Ok(Box::new(stream))
     }
 }
 
@@ -23,13 +63,14 @@ impl Connector for Dialer {
     fn connect<'a>(&'a self, url: &'a PeerUrl) -> BoxFuture<'a, io::Result<BoxedIo>> {
         Box::pin(async move {
             let plain = url.without_tls();
-            let stream = PlainConnector.connect(&plain).await?;
+            let stream = self.connect_plain(&plain).await?;
             let host = match url.scheme() {
                 Scheme::Http | Scheme::Unix => return Ok(stream),
                 Scheme::Https => plain.address().rsplit_once(':').map_or("", |(host, _)| host),
                 Scheme::Unixs => "localhost",
             };
-            let secure = self.tls.connect(host, stream).await;
+            let tls = self.tls.get_or_try_init(async || tls::client(&self.settings, Alpn::Http1));
+            let secure = tls.await.map_err(io::Error::other)?.connect(host, stream).await;
             let secure = secure.map_err(|error| io::Error::other(tls::words(&error)))?;
             Ok(Box::new(secure) as BoxedIo)
         })

@@ -11,6 +11,8 @@
 mod error;
 mod pause;
 mod registry;
+pub(crate) mod srv;
+pub(crate) mod v3;
 
 #[cfg(test)]
 mod tests;
@@ -38,7 +40,7 @@ pub(crate) async fn join(
     attempt: Attempt,
 ) -> Result<String, DiscoveryError> {
     let own = vec![(config.name.clone(), config.initial_advertise_peer_urls.clone())];
-    let local = own_id(service, config)?;
+    let local = own_id(&service.url, config)?;
     let mut search =
         Search { registry: Registry::new(service)?, local: Some(local), pause: Pause::default() };
     // Look before registering: a member that finds the cluster full must not register.
@@ -71,12 +73,11 @@ pub(crate) async fn find_cluster(service: &Discovery) -> Result<String, Discover
     search.wait(seen).await
 }
 
-/// Computes the ID that this member will have in the new cluster. The URL of the discovery service
-/// serves as the cluster token.
-fn own_id(service: &Discovery, config: &Config) -> Result<NodeId, DiscoveryError> {
+/// Computes the ID that this member will have in the new cluster.
+fn own_id(token: &str, config: &Config) -> Result<NodeId, DiscoveryError> {
     let urls = config.initial_advertise_peer_urls.iter().map(|url| url.as_str().to_owned());
     let own = BTreeMap::from([(config.name.clone(), urls.collect())]);
-    let (members, _) = membership::bootstrap::initial_members(&own, &service.url)?;
+    let (members, _) = membership::bootstrap::initial_members(&own, token)?;
     members.first().map(|member| member.id).ok_or(DiscoveryError::InvalidUrl)
 }
 

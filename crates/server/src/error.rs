@@ -42,8 +42,8 @@ pub enum StartError {
     /// Another member reports that this member has already been running, so the data directory of
     /// this member was probably lost.
     #[error(
-        "member {0} has already been bootstrapped; if its data directory was lost, remove the \
-         member from the cluster, add it again and start it with --initial-cluster-state=existing"
+        "member {0} has already been bootstrapped; if its data directory was lost, run \
+         `etcdctl member replace {0}` at another member, and start this one again"
     )]
     AlreadyBootstrapped(types::NodeId),
     /// The configured peer URLs belong to a cluster that is already running, not to the new cluster

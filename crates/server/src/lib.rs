@@ -8,6 +8,7 @@
 //!             member has published itself.
 //! Source:     server-config.md 8, 9, 11.
 
+mod address;
 mod api_options;
 mod bootstrap;
 mod clients;
@@ -16,8 +17,13 @@ mod dial;
 mod discovery;
 mod error;
 mod listeners;
+mod member_options;
+mod peer_tls;
 mod port_user;
+mod ports;
 mod proxy_mode;
+mod ready;
+mod renewal;
 mod repair;
 mod run;
 mod secure;
@@ -28,4 +34,5 @@ pub use discovery::DiscoveryError;
 pub use error::StartError;
 pub use node::before_abort;
 pub use port_user::port_user;
+pub use renewal::check_files;
 pub use run::{Exit, run};

@@ -20,7 +20,7 @@ pub(crate) enum Bound {
 }
 
 /// Binds a socket to a listen URL.
-pub(crate) fn bind(url: &EndpointUrl) -> Result<Bound, StartError> {
+pub(crate) fn bind(url: &EndpointUrl, reuses_port: bool) -> Result<Bound, StartError> {
     let network = if url.scheme().is_unix() { "unix" } else { "tcp" };
     let failed = |error, user| {
         let address = url.address().to_owned();
@@ -31,7 +31,7 @@ pub(crate) fn bind(url: &EndpointUrl) -> Result<Bound, StartError> {
         return bound.map_err(|error| failed(error, String::new()));
     }
     let address = resolve(url).map_err(|error| failed(error, String::new()))?;
-    bind_tcp(address).map(Bound::Tcp).map_err(|error| {
+    bind_tcp(address, reuses_port).map(Bound::Tcp).map_err(|error| {
         let is_in_use = error.kind() == io::ErrorKind::AddrInUse;
         let user = if is_in_use { format!("; {}", port_user(address)) } else { String::new() };
         failed(error, user)
@@ -50,13 +50,14 @@ fn resolve(url: &EndpointUrl) -> io::Result<SocketAddr> {
 
 /// Sets `SO_REUSEADDR`, like Go: a restart need not wait until old connections have timed out,
 /// while a second listener is still refused.
-fn bind_tcp(address: SocketAddr) -> io::Result<std::net::TcpListener> {
+fn bind_tcp(address: SocketAddr, reuses_port: bool) -> io::Result<std::net::TcpListener> {
     let socket = if address.is_ipv4() {
         tokio::net::TcpSocket::new_v4()?
     } else {
         tokio::net::TcpSocket::new_v6()?
     };
     socket.set_reuseaddr(true)?;
+    socket.set_reuseport(reuses_port)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)?.into_std()
 }

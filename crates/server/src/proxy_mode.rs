@@ -25,8 +25,9 @@ use crate::clients::{self, ACCEPT_PAUSE, Listener};
 use crate::dial::Dialer;
 use crate::discovery;
 use crate::error::StartError;
-use crate::listeners::Bound;
-use crate::run::{Exit, notify_ready};
+use crate::ports::ClientPort;
+use crate::ready::notify_ready;
+use crate::run::Exit;
 use crate::secure::{Client, Connection, Frontend, ListenerProtocol, Serving};
 use crate::shutdown;
 
@@ -41,12 +42,11 @@ pub(crate) fn is_wanted(config: &Config, owner: Option<DataOwner>) -> bool {
 }
 
 /// Runs the proxy, which serves clients until a signal stops the process.
-pub(crate) async fn serve(
-    config: &Config,
-    bound: Vec<(Bound, ListenerProtocol)>,
-) -> Result<Exit, StartError> {
+pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exit, StartError> {
     tracing::info!("proxy: this proxy supports v2 API only!");
     let dialer = Arc::new(Dialer::new(&config.proxy.tls)?);
+    let has_peer_tls =
+        config.security.to_peers.ca.is_some() || config.security.to_peers.cert.is_some();
     let file = ClusterFile::below(&config.data_dir)?;
     let peer_urls = peer_urls(config, &file).await?;
     let clients_max = clients::connection_limit() / DESCRIPTORS_PER_CLIENT;
@@ -58,7 +58,7 @@ pub(crate) async fn serve(
         peer_urls,
         file,
         clients: Arc::clone(&dialer) as Arc<dyn Connector>,
-        peers: dialer,
+        peers: if has_peer_tls { Arc::new(Dialer::to_peers(config)?) } else { dialer },
     })
     .await;
     let room = Shared {
@@ -67,7 +67,11 @@ pub(crate) async fn serve(
     };
     let (stop, stopped) = watch::channel(false);
     let mut accepting = JoinSet::new();
-    for (bound, protocol) in bound {
+    for ClientPort { bound, protocol, scope } in ports {
+        if scope == edge::Scope::Metrics {
+            tracing::warn!("a v2 proxy does not serve --listen-metrics-urls");
+            continue;
+        }
         let listener = Listener::new(bound)
             .map_err(|source| StartError::System { operation: "serve clients", source })?;
         accepting.spawn(accept(listener, protocol, proxy.clone(), room.clone(), stopped.clone()));
@@ -96,9 +100,10 @@ async fn peer_urls(config: &Config, file: &ClusterFile) -> Result<Vec<String>, S
         tracing::info!(?peer_urls, cluster_file = %path, "proxy using peer URLs from cluster file");
         return Ok(peer_urls);
     }
-    let cluster = match &config.discovery {
-        Some(service) => discovery::find_cluster(service).await?,
-        None => config.initial_cluster.clone(),
+    let cluster = match (&config.discovery, &config.srv_discovery) {
+        (Some(service), _) => discovery::find_cluster(service).await?,
+        (None, Some(records)) => discovery::srv::find_cluster(records, None).await?,
+        (None, None) => config.initial_cluster.clone(),
     };
     let members = parse_initial_cluster(&cluster).map_err(BootstrapError::Map)?;
     let mut peer_urls: Vec<String> =

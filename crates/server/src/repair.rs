@@ -10,7 +10,7 @@ use membership::Member;
 use node::boot::BootError;
 use node::boot::repair::{Damaged, Peers};
 use node::{Handle, Options};
-use transport::client::get_members;
+use transport::client::Client;
 use types::{ClusterId, NodeId, with_causes};
 
 use crate::error::StartError;
@@ -24,10 +24,11 @@ const ASK_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) async fn begin(
     config: &Config,
     options: &Options,
+    client: &Client,
     error: BootError,
 ) -> Result<Vec<Member>, StartError> {
     let examine = || Damaged::examine(options, &error);
-    let Some(damaged) = config.self_repair.then(examine).flatten() else {
+    let Some(damaged) = config.storage.self_repair.then(examine).flatten() else {
         return Err(error.into());
     };
     let (local, error) = (damaged.identity.node_id, with_causes(&error));
@@ -36,7 +37,7 @@ pub(crate) async fn begin(
     urls.extend(flags.filter(|(name, _)| *name != config.name).map(|(_, url)| url.to_owned()));
     let deadline = Instant::now() + START_PATIENCE;
     while !urls.is_empty() && Instant::now() < deadline {
-        let peers = ask(&urls, local, damaged.identity.cluster_id).await;
+        let peers = ask(client, &urls, local, damaged.identity.cluster_id).await;
         if damaged.can_repair_from(&peers) {
             tracing::warn!(
                 error,
@@ -57,7 +58,8 @@ pub(crate) async fn wanted(handle: &Handle) {
     loop {
         let local = handle.local();
         let urls = handle.with_machine(|it| peer_urls(it.membership().members.values(), local));
-        if ask(&urls, local, handle.cluster_id()).await.have_quorum() {
+        if ask(&handle.transport().client(), &urls, local, handle.cluster_id()).await.have_quorum()
+        {
             return;
         }
         if !std::mem::replace(&mut has_warned, true) {
@@ -75,11 +77,11 @@ fn peer_urls<'a>(members: impl IntoIterator<Item = &'a Member>, local: NodeId) -
 }
 
 /// Gets the members from one of `urls`, and finds out which of them run.
-async fn ask(urls: &[String], local: NodeId, cluster: ClusterId) -> Peers {
+async fn ask(client: &Client, urls: &[String], local: NodeId, cluster: ClusterId) -> Peers {
     let members_at = async |urls: &[String]| {
         for url in urls.chunks(1) {
             // A peer that is being repaired itself knows no members.
-            if let Ok((id, members)) = get_members(url, ASK_TIMEOUT).await
+            if let Ok((id, members)) = client.get_members(url, ASK_TIMEOUT).await
                 && id == cluster
                 && members.iter().any(|member| member.id == local)
             {

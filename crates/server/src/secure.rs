@@ -4,23 +4,19 @@
 //! Invariants: a TLS handshake has a time limit, and runs on a client thread like any request.
 //! Source:     server-config.md 7; log lines of 3.5.1.
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-use config::EndpointUrl;
 use edge::{ClientNames, Security};
 use inbound::ConnectionSlot;
-use tls::Acceptor;
+use tls::{Accepted, Acceptor};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
 
 use crate::clients::{self, Socket};
-use crate::error::StartError;
-use crate::listeners::{Bound, bind};
 
 /// First byte of a TLS connection; no HTTP request begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -33,32 +29,6 @@ pub(crate) enum ListenerProtocol {
     /// Both `http` and `https` at the same address. The first byte of each connection tells which
     /// one the client uses.
     Either(Acceptor),
-}
-
-/// Binds the client URLs. As in etcd, `http` and `https` URLs may have the same address.
-pub(crate) fn bind_clients(
-    urls: &[EndpointUrl],
-    acceptor: Option<&Acceptor>,
-) -> Result<Vec<(Bound, ListenerProtocol)>, StartError> {
-    let mut listeners: BTreeMap<&str, (&EndpointUrl, ListenerProtocol)> = BTreeMap::new();
-    for url in urls {
-        let protocol = match acceptor {
-            Some(acceptor) if url.scheme().is_tls() => ListenerProtocol::Tls(acceptor.clone()),
-            _ => ListenerProtocol::Plain,
-        };
-        // The first byte of a connection over a unix socket cannot be read without consuming it, so
-        // the server could not tell plain connections from TLS. Each scheme therefore needs its own
-        // socket.
-        let address = if url.scheme().is_unix() { url.as_str() } else { url.address() };
-        let both = match (listeners.remove(address), protocol) {
-            (Some((_, ListenerProtocol::Plain)), ListenerProtocol::Tls(acceptor)) => {
-                ListenerProtocol::Either(acceptor)
-            }
-            (_, protocol) => protocol,
-        };
-        listeners.insert(address, (url, both));
-    }
-    listeners.into_values().map(|(url, protocol)| Ok((bind(url)?, protocol))).collect()
 }
 
 /// The stream of every client connection that is not plain TCP. These streams are boxed, so that
@@ -175,14 +145,10 @@ impl<F: Frontend> Connection<F> {
         S: Stream + 'static,
     {
         let shaken = tokio::select! {
-            shaken = tokio::time::timeout(self.handshake, acceptor.accept(stream)) => shaken,
+            shaken = handshake(&acceptor, stream, remote, self.handshake) => shaken,
             _ = self.stopped.wait_for(|stop| *stop) => return,
         };
-        let accepted = match shaken {
-            Ok(Ok(accepted)) => accepted,
-            Ok(Err(error)) => return log_rejected(remote, &tls::words(&error)),
-            Err(_) => return log_rejected(remote, "tls: handshake timed out"),
-        };
+        let Some(accepted) = shaken else { return };
         let proved = |names| Security::Proved(ClientNames(names));
         let security = accepted.names.map_or(Security::Encrypted, proved);
         let speaks_http2 = accepted.stream.get_ref().1.alpn_protocol() == Some(b"h2");
@@ -192,7 +158,23 @@ impl<F: Frontend> Connection<F> {
     }
 }
 
-fn log_rejected(remote: Option<SocketAddr>, error: &str) {
+/// Performs a TLS handshake within `limit`. A failure is logged.
+pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
+    acceptor: &Acceptor,
+    stream: S,
+    remote: Option<SocketAddr>,
+    limit: Duration,
+) -> Option<Accepted<S>> {
+    let mut name = String::new();
+    match tokio::time::timeout(limit, acceptor.accept_naming(stream, &mut name)).await {
+        Ok(Ok(accepted)) => return Some(accepted),
+        Ok(Err(error)) => log_rejected(remote, &name, &tls::words(&error)),
+        Err(_) => log_rejected(remote, &name, "tls: handshake timed out"),
+    }
+    None
+}
+
+pub(crate) fn log_rejected(remote: Option<SocketAddr>, server_name: &str, error: &str) {
     let remote = remote.map_or_else(|| "@".to_owned(), |remote| remote.to_string());
-    tracing::warn!(remote_addr = remote, error, "rejected connection");
+    tracing::warn!(remote_addr = remote, server_name, error, "rejected connection");
 }

@@ -200,7 +200,7 @@ fn may_serve(certificate: &X509Certificate<'_>, purpose: Purpose) -> bool {
 }
 
 /// Returns the last common name in a certificate, like Go.
-fn common_name(certificate: &X509Certificate<'_>) -> Option<String> {
+pub(crate) fn common_name(certificate: &X509Certificate<'_>) -> Option<String> {
     let names = certificate.subject().iter_common_name().filter_map(|name| name.as_str().ok());
     names.last().map(str::to_owned)
 }

@@ -12,7 +12,9 @@ use tokio_rustls::client::TlsStream;
 use crate::authorities::Authorities;
 use crate::error::TlsError;
 use crate::files;
+use crate::suites::{self, Version};
 use crate::verify::{ServerVerifier, Signatures};
+use crate::watched::Watched;
 
 /// TLS settings of a client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,6 +30,10 @@ pub struct ClientSettings {
     pub skip_verify: bool,
     /// The name that the server certificate must be valid for, instead of the host in the URL.
     pub server_name: Option<String>,
+    /// Cipher suites for TLS 1.2; all if empty.
+    pub cipher_suites: Vec<String>,
+    /// The lowest and the highest version; `None` allows all.
+    pub versions: Option<(Version, Version)>,
 }
 
 /// The protocol to use inside TLS.
@@ -42,7 +48,7 @@ pub enum Alpn {
 /// Creates TLS connections; cheap to clone.
 #[derive(Clone)]
 pub struct Connector {
-    tls: TlsConnector,
+    tls: Arc<Watched<TlsConnector>>,
     name: Option<String>,
 }
 
@@ -51,7 +57,16 @@ pub struct Connector {
 /// # Errors
 /// [`TlsError`] if a file cannot be used, or if only one of certificate and key is given.
 pub fn client(settings: &ClientSettings, alpn: Alpn) -> Result<Connector, TlsError> {
-    let provider = files::provider();
+    let paths = [&settings.ca, &settings.cert, &settings.key].into_iter().flatten().cloned();
+    let owned = settings.clone();
+    let tls = Watched::new(paths.collect(), move || connector(&owned, alpn))?;
+    Ok(Connector { tls: Arc::new(tls), name: settings.server_name.clone() })
+}
+
+fn connector(settings: &ClientSettings, alpn: Alpn) -> Result<TlsConnector, TlsError> {
+    let mut provider = files::provider();
+    suites::choose(&mut Arc::make_mut(&mut provider).cipher_suites, &settings.cipher_suites);
+    let (min, max) = settings.versions.unwrap_or((Version::Tls12, Version::Tls13));
     let algorithms = provider.signature_verification_algorithms;
     let verifier = match &settings.ca {
         _ if settings.skip_verify => ServerVerifier::Blind(Signatures(algorithms)),
@@ -59,7 +74,7 @@ pub fn client(settings: &ClientSettings, alpn: Alpn) -> Result<Connector, TlsErr
         None => ServerVerifier::strict(Authorities::of_system(algorithms), &provider)?,
     };
     let builder = rustls::ClientConfig::builder_with_provider(Arc::clone(&provider))
-        .with_safe_default_protocol_versions()?
+        .with_protocol_versions(&Version::between(min, max))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match (&settings.cert, &settings.key) {
@@ -81,10 +96,16 @@ pub fn client(settings: &ClientSettings, alpn: Alpn) -> Result<Connector, TlsErr
         Alpn::Http1 => vec![b"http/1.1".to_vec()],
         Alpn::Http2 => vec![b"h2".to_vec()],
     };
-    Ok(Connector { tls: TlsConnector::from(Arc::new(config)), name: settings.server_name.clone() })
+    Ok(TlsConnector::from(Arc::new(config)))
 }
 
 impl Connector {
+    /// Reads the files again if they have changed, on another thread.
+    pub async fn refresh(&self) {
+        let tls = Arc::clone(&self.tls);
+        drop(tokio::task::spawn_blocking(move || tls.refresh()).await);
+    }
+
     /// Performs a TLS handshake on a connection to `host`, which is a name or an address, with or
     /// without brackets.
     ///
@@ -99,7 +120,7 @@ impl Connector {
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         let name = ServerName::try_from(host)
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-        self.tls.connect(name, stream).await
+        self.tls.value().connect(name, stream).await
     }
 }
 

@@ -41,6 +41,15 @@ pub enum TlsError {
     /// A CA file has no usable certificate, so no certificate could ever be accepted.
     #[error("tls: no certificate in CA file {}", .0.display())]
     NoAuthority(PathBuf),
+    /// A file ends in the middle of a PEM block.
+    #[error("{} is incomplete", .0.display())]
+    Incomplete(PathBuf),
+    /// Both names and hosts of client certificates are restricted.
+    #[error("AllowedCNs and AllowedHostnames are mutually exclusive")]
+    NamesAndHosts,
+    /// A self-signed certificate cannot be made.
+    #[error("make a self-signed certificate")]
+    Generate(#[from] rcgen::Error),
     /// A revocation list is malformed.
     #[error("x509: malformed CRL in {}", .0.display())]
     BadRevocations(PathBuf),

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -20,6 +21,23 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let bytes = read(path)?;
     Ok(CertificateDer::pem_slice_iter(&bytes).filter_map(Result::ok).collect())
+}
+
+/// Returns when the first of the certificates in a regular file expires.
+pub(crate) fn end(path: &Path) -> Option<SystemTime> {
+    let end = |der: &CertificateDer<'_>| {
+        Some(X509Certificate::from_der(der).ok()?.1.validity().not_after.to_datetime().into())
+    };
+    path.is_file().then(|| certificates(path).ok()?.iter().filter_map(end).min())?
+}
+
+/// Refuses a half-written file, whose first blocks would pass for the whole.
+pub(crate) fn check_complete(path: &Path) -> Result<(), TlsError> {
+    let text = String::from_utf8_lossy(&read(path)?).into_owned();
+    if text.matches("-----BEGIN").count() > text.matches("-----END").count() {
+        return Err(TlsError::Incomplete(path.to_owned()));
+    }
+    Ok(())
 }
 
 /// Reads a certificate with its chain and its key, and checks that they belong together.

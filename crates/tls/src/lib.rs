@@ -13,6 +13,7 @@ mod authorities;
 mod client;
 mod error;
 mod files;
+mod self_signed;
 mod server;
 mod verify;
 mod watched;
@@ -20,5 +21,7 @@ mod words;
 
 pub use client::{Alpn, ClientSettings, Connector, client};
 pub use error::TlsError;
+pub use self_signed::self_signed;
 pub use server::{Accepted, Acceptor, ServerSettings, server};
+pub use watched::{Watched, certificate_ends, reload_failures};
 pub use words::words;

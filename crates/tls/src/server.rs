@@ -7,6 +7,7 @@
 //! Source:     server-config.md 7.
 
 use std::io;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -14,8 +15,9 @@ use rustls::pki_types::ServerName;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
+use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
 use crate::authorities::Authorities;
 use crate::error::TlsError;
@@ -41,6 +43,10 @@ pub struct ServerSettings {
     pub revoked: Option<PathBuf>,
     /// `--client-cert-allowed-hostname`: a client certificate must be valid for one of these names.
     pub allowed_hosts: Vec<String>,
+    /// `--peer-cert-allowed-cn`: the common name of a client certificate must be one of these.
+    pub allowed_names: Vec<String>,
+    /// Whether HTTP/2 is offered in the handshake.
+    pub offers_http2: bool,
     /// `--cipher-suites`; all if empty.
     pub cipher_suites: Vec<String>,
     /// `--tls-min-version`.
@@ -60,6 +66,8 @@ impl ServerSettings {
             client_cert_auth: false,
             revoked: None,
             allowed_hosts: Vec::new(),
+            allowed_names: Vec::new(),
+            offers_http2: true,
             cipher_suites: Vec::new(),
             min: Version::Tls12,
             max: Version::Tls13,
@@ -72,6 +80,9 @@ impl ServerSettings {
     /// [`TlsError`] with etcd's text.
     pub fn check(&self) -> Result<(), TlsError> {
         suites::check(&self.cipher_suites)?;
+        if !self.allowed_names.is_empty() && !self.allowed_hosts.is_empty() {
+            return Err(TlsError::NamesAndHosts);
+        }
         if self.min > self.max {
             return Err(TlsError::Versions { min: self.min.name(), max: self.max.name() });
         }
@@ -93,13 +104,18 @@ impl ServerSettings {
 pub struct Acceptor(Arc<Inner>);
 
 struct Inner {
-    tls: TlsAcceptor,
+    trust: Watched<Trust>,
     identity: Arc<Identity>,
     revoked: Option<Arc<Watched<Revoked>>>,
-    authorities: Option<Arc<Authorities>>,
     /// Lock that is held while checking for changed files, so that many clients that connect at
     /// once do not start many threads.
     turn: tokio::sync::Mutex<()>,
+}
+
+/// All that depends on the CA file.
+struct Trust {
+    config: Arc<rustls::ServerConfig>,
+    authorities: Option<Arc<Authorities>>,
 }
 
 /// A connection after the handshake.
@@ -112,47 +128,87 @@ pub struct Accepted<S> {
     pub names: Option<Arc<[String]>>,
 }
 
+impl<S> Accepted<S> {
+    /// Returns the addresses and the DNS names for which the client's certificate is valid.
+    pub fn client_hosts(&self) -> (Vec<IpAddr>, Vec<String>) {
+        let first = self.stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let parsed = first.and_then(|der| X509Certificate::from_der(der).ok());
+        let listed = parsed.as_ref().and_then(|(_, it)| it.subject_alternative_name().ok()?);
+        let (mut addresses, mut names) = (Vec::new(), Vec::new());
+        for host in listed.iter().flat_map(|it| &it.value.general_names) {
+            match *host {
+                GeneralName::DNSName(name) => names.push(name.to_lowercase()),
+                GeneralName::IPAddress(bytes) => {
+                    addresses.extend(<[u8; 4]>::try_from(bytes).map(IpAddr::from));
+                    addresses.extend(<[u8; 16]>::try_from(bytes).map(IpAddr::from));
+                }
+                _ => {}
+            }
+        }
+        (addresses, names)
+    }
+}
+
 /// Reads the certificate and key files of a server.
 ///
 /// # Errors
 /// [`TlsError`] if settings or files cannot be used.
 pub fn server(settings: &ServerSettings) -> Result<Acceptor, TlsError> {
     settings.check()?;
+    let identity = Arc::new(Identity::new(settings)?);
+    let revoked = settings.revoked.clone().filter(|_| settings.asks_for_certificates());
+    let revoked = revoked.map(watch_revoked).transpose()?;
+    let parts = (settings.clone(), Arc::clone(&identity), revoked.clone());
+    let read = move || trust(&parts.0, &parts.1, parts.2.clone());
+    let trust = Watched::new(settings.trusted_ca.iter().cloned().collect(), read)?;
+    Ok(Acceptor(Arc::new(Inner { trust, identity, revoked, turn: tokio::sync::Mutex::default() })))
+}
+
+fn trust(
+    settings: &ServerSettings,
+    identity: &Arc<Identity>,
+    revoked: Option<Arc<Watched<Revoked>>>,
+) -> Result<Trust, TlsError> {
     let mut provider = files::provider();
     suites::choose(&mut Arc::make_mut(&mut provider).cipher_suites, &settings.cipher_suites);
-    let identity = Arc::new(Identity::new(settings)?);
     let versions = Version::between(settings.min, settings.max);
     let builder = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions)?;
-    let (mut revocations, mut authorities) = (None, None);
+    let mut authorities = None;
     let builder = if settings.asks_for_certificates() {
         let algorithms = provider.signature_verification_algorithms;
         let trusted = Arc::new(match &settings.trusted_ca {
             Some(path) => Authorities::from_file(path, algorithms)?,
             None => Authorities::of_system(algorithms),
         });
-        revocations = settings.revoked.clone().map(watch_revoked).transpose()?;
         authorities = Some(Arc::clone(&trusted));
         let hosts = hosts(&settings.allowed_hosts)?;
-        let verifier = ClientVerifier::new(trusted, revocations.clone(), hosts, &provider)?;
+        let verifier = ClientVerifier::new(
+            trusted,
+            revoked,
+            hosts,
+            settings.allowed_names.clone(),
+            &provider,
+        )?;
         builder.with_client_cert_verifier(Arc::new(verifier))
     } else {
         builder.with_no_client_auth()
     };
-    let shown = Arc::clone(&identity) as Arc<dyn ResolvesServerCert>;
+    let shown = Arc::clone(identity) as Arc<dyn ResolvesServerCert>;
     let mut config = builder.with_cert_resolver(shown);
-    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    if settings.offers_http2 {
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    }
     if authorities.is_some() {
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
     }
-    let (tls, turn) = (TlsAcceptor::from(Arc::new(config)), tokio::sync::Mutex::default());
-    Ok(Acceptor(Arc::new(Inner { tls, identity, revoked: revocations, authorities, turn })))
+    Ok(Trust { config: Arc::new(config), authorities })
 }
 
 fn watch_revoked(path: PathBuf) -> Result<Arc<Watched<Revoked>>, TlsError> {
     let paths = vec![path.clone()];
-    Ok(Arc::new(Watched::new(paths, Box::new(move || revoked(&path)))?))
+    Ok(Arc::new(Watched::new(paths, move || revoked(&path))?))
 }
 
 fn hosts(names: &[String]) -> Result<Vec<ServerName<'static>>, TlsError> {
@@ -172,25 +228,45 @@ impl Acceptor {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        self.refresh().await?;
-        let stream = self.0.tls.accept(stream).await?;
+        self.accept_naming(stream, &mut String::new()).await
+    }
+
+    /// Like [`Acceptor::accept`]. Sets `server_name` to the name that the client has asked for, also
+    /// if the handshake fails after that.
+    ///
+    /// # Errors
+    /// As [`Acceptor::accept`].
+    pub async fn accept_naming<S>(
+        &self,
+        stream: S,
+        server_name: &mut String,
+    ) -> io::Result<Accepted<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let begun = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await?;
+        begun.client_hello().server_name().unwrap_or_default().clone_into(server_name);
+        self.refresh().await;
+        let trust = self.0.trust.value();
+        let stream = begun.into_stream(Arc::clone(&trust.config)).await?;
         let presented = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let names = self.0.authorities.as_ref().map(|trusted| trusted.names(presented).into());
+        let names = trust.authorities.as_ref().map(|trusted| trusted.names(presented).into());
         Ok(Accepted { stream, names })
     }
 
     /// Checks for changed files on another thread, because the check blocks and the calling thread
     /// serves other clients.
-    async fn refresh(&self) -> io::Result<()> {
+    pub async fn refresh(&self) {
         let _turn = self.0.turn.lock().await;
         let inner = Arc::clone(&self.0);
         let looked = tokio::task::spawn_blocking(move || {
             inner.identity.0.refresh();
+            inner.trust.refresh();
             if let Some(revoked) = &inner.revoked {
                 revoked.refresh();
             }
         });
-        looked.await.map_err(io::Error::other)
+        drop(looked.await);
     }
 }
 
@@ -210,7 +286,7 @@ impl Identity {
         let (cert, key) = (settings.cert.clone(), settings.key.clone());
         let provider = files::provider();
         let paths = vec![cert.clone(), key.clone()];
-        let read = Box::new(move || files::identity(&cert, &key, &provider));
+        let read = move || files::identity(&cert, &key, &provider);
         Watched::new(paths, read).map(Self)
     }
 }

@@ -20,7 +20,7 @@ use x509_parser::prelude::{
     CertificateRevocationList, FromDer, X509Certificate, X509Version, parse_x509_pem,
 };
 
-use crate::authorities::{Authorities, Purpose};
+use crate::authorities::{Authorities, Purpose, common_name};
 use crate::error::TlsError;
 use crate::files;
 use crate::watched::Watched;
@@ -51,6 +51,8 @@ pub(crate) struct ClientVerifier {
     /// The certificate must be valid for at least one of these names. If there are none, it may be
     /// valid for any name.
     hosts: Vec<ServerName<'static>>,
+    /// The common name must be one of these, unless there are none.
+    names: Vec<String>,
     signatures: Signatures,
 }
 
@@ -59,6 +61,7 @@ impl ClientVerifier {
         authorities: Arc<Authorities>,
         revoked: Option<Arc<Watched<Revoked>>>,
         hosts: Vec<ServerName<'static>>,
+        names: Vec<String>,
         provider: &Arc<CryptoProvider>,
     ) -> Result<Self, TlsError> {
         let roots = Arc::clone(authorities.store());
@@ -68,13 +71,12 @@ impl ClientVerifier {
         };
         let webpki = (!authorities.store().is_empty()).then(build).transpose()?;
         let signatures = Signatures(provider.signature_verification_algorithms);
-        Ok(Self { webpki, authorities, revoked, hosts, signatures })
+        Ok(Self { webpki, authorities, revoked, hosts, names, signatures })
     }
 
     fn check_revoked(&self, presented: &[&CertificateDer<'_>]) -> Result<(), Error> {
         let Some(revoked) = &self.revoked else { return Ok(()) };
-        // While the revocation list cannot be read, all clients are refused.
-        let revoked = revoked.strict_value().map_err(Error::General)?;
+        let revoked = revoked.value();
         let is_revoked = |one: &&CertificateDer<'_>| {
             let parsed = X509Certificate::from_der(one);
             parsed.is_ok_and(|(_, parsed)| revoked.contains(&bare(parsed.raw_serial())))
@@ -119,6 +121,10 @@ impl ClientCertVerifier for ClientVerifier {
         let presented: Vec<_> = std::iter::once(end_entity).chain(intermediates).collect();
         self.check_revoked(&presented)?;
         self.check_host(end_entity)?;
+        let name = common_name(&parse(end_entity)?.1);
+        if !self.names.is_empty() && !name.is_some_and(|name| self.names.contains(&name)) {
+            return Err(CertificateError::ApplicationVerificationFailure.into());
+        }
         Ok(ClientCertVerified::assertion())
     }
 

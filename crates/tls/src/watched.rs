@@ -1,26 +1,36 @@
 //! Values from files that may change at any time, such as renewed certificates.
 
+use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
 
-use crate::error::TlsError;
+use crate::files;
 
-type Read<T> = Box<dyn Fn() -> Result<T, TlsError> + Send + Sync>;
+static FAILURES: AtomicU64 = AtomicU64::new(0);
+static ENDS: Mutex<BTreeMap<PathBuf, SystemTime>> = Mutex::new(BTreeMap::new());
 
-/// A value read from files, and read again when they have changed.
-pub(crate) struct Watched<T> {
-    paths: Vec<PathBuf>,
-    read: Read<T>,
-    state: Mutex<State<T>>,
+/// Returns how often this process has found changed files unusable.
+pub fn reload_failures() -> u64 {
+    FAILURES.load(Ordering::Relaxed)
 }
 
-struct State<T> {
-    /// The state of the files when they were last read, whether they were valid or not.
-    stamps: Vec<Option<Stamp>>,
-    /// The latest valid value that was read from the files.
-    value: Arc<T>,
-    problem: Option<String>,
+/// Returns, for each certificate file in use, when the first certificate read from it expires.
+pub fn certificate_ends() -> BTreeMap<PathBuf, SystemTime> {
+    ENDS.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+/// A value read from files, and read again when they have changed.
+pub struct Watched<T> {
+    paths: Vec<PathBuf>,
+    read: Box<dyn Fn() -> Result<T, String> + Send + Sync>,
+    /// The state of the files when they were last read, whether they were valid or not. It stays
+    /// locked while they are read.
+    stamps: Mutex<Vec<Option<Stamp>>>,
+    /// The latest valid value.
+    value: Mutex<Arc<T>>,
 }
 
 /// Identifies the content of a file: inode, length and modification time. They practically always
@@ -30,43 +40,47 @@ struct Stamp(u64, u64, i64, i64);
 
 impl<T> Watched<T> {
     /// Reads the files for the first time.
-    pub(crate) fn new(paths: Vec<PathBuf>, read: Read<T>) -> Result<Self, TlsError> {
-        let stamps = stamps(&paths);
-        let value = Arc::new(read()?);
-        Ok(Self { paths, read, state: Mutex::new(State { stamps, value, problem: None }) })
+    ///
+    /// # Errors
+    /// Those of `read`.
+    pub fn new<E: ToString>(
+        paths: Vec<PathBuf>,
+        read: impl Fn() -> Result<T, E> + Send + Sync + 'static,
+    ) -> Result<Self, E> {
+        let (stamps, value) = (stamps(&paths).into(), Arc::new(read()?).into());
+        record_ends(&paths);
+        let read = Box::new(move || read().map_err(|error| error.to_string()));
+        Ok(Self { paths, read, stamps, value })
     }
 
-    /// Reads the files again if they have changed. Blocks.
-    pub(crate) fn refresh(&self) {
-        let stamps = stamps(&self.paths);
-        if self.state().stamps == stamps {
-            return;
+    /// Reads the files again if they have changed, and returns whether there is a new value. If they
+    /// are unusable, the old value stays. Blocks.
+    pub fn refresh(&self) -> bool {
+        let mut known = self.stamps.lock().unwrap_or_else(PoisonError::into_inner);
+        if std::mem::replace(&mut *known, stamps(&self.paths)) == *known {
+            return false;
         }
-        let read = (self.read)();
-        let mut state = self.state();
-        state.stamps = stamps;
-        match read {
-            Ok(value) => (state.value, state.problem) = (Arc::new(value), None),
+        let complete = self.paths.iter().try_for_each(|path| files::check_complete(path));
+        match complete.map_err(|error| error.to_string()).and_then(|()| (self.read)()) {
+            Ok(value) => *self.latest() = Arc::new(value),
             Err(error) => {
-                tracing::warn!(%error, "failed to read renewed TLS files");
-                state.problem = Some(error.to_string());
+                FAILURES.fetch_add(1, Ordering::Relaxed);
+                tracing::error!(files = ?self.paths, error, "failed to read renewed TLS files; the old ones stay in use");
+                return false;
             }
         }
+        record_ends(&self.paths);
+        tracing::info!(files = ?self.paths, "read renewed files");
+        true
     }
 
     /// Returns the latest valid value.
-    pub(crate) fn value(&self) -> Arc<T> {
-        Arc::clone(&self.state().value)
+    pub fn value(&self) -> Arc<T> {
+        Arc::clone(&self.latest())
     }
 
-    /// Returns the latest value, or an error if the present files are invalid.
-    pub(crate) fn strict_value(&self) -> Result<Arc<T>, String> {
-        let state = self.state();
-        state.problem.clone().map_or_else(|| Ok(Arc::clone(&state.value)), Err)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn latest(&self) -> MutexGuard<'_, Arc<T>> {
+        self.value.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -74,6 +88,11 @@ impl<T> std::fmt::Debug for Watched<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Watched").field("paths", &self.paths).finish_non_exhaustive()
     }
+}
+
+fn record_ends(paths: &[PathBuf]) {
+    let ends: Vec<_> = paths.iter().filter_map(|it| Some((it.clone(), files::end(it)?))).collect();
+    ENDS.lock().unwrap_or_else(PoisonError::into_inner).extend(ends);
 }
 
 fn stamps(paths: &[PathBuf]) -> Vec<Option<Stamp>> {

@@ -287,7 +287,30 @@ async fn revoked_certificates_and_other_hosts_are_refused() {
     assert_eq!(shake(&guarded, &five, HOST).await.0, names(&["five", "ours"]));
     assert_eq!(shake(&guarded, &six, HOST).await.0, said("transport: certificate revoked"));
     std::fs::write(&file, "nothing").unwrap();
-    assert!(shake(&guarded, &five, HOST).await.0.unwrap_err().contains("malformed CRL"));
+    assert_eq!(shake(&guarded, &five, HOST).await.0, names(&["five", "ours"]));
+    assert_eq!(shake(&guarded, &six, HOST).await.0, said("transport: certificate revoked"));
+}
+
+#[tokio::test]
+async fn a_ca_bundle_is_renewed_unless_it_is_half_written() {
+    let directory = TempDir::new("bundle");
+    let [old, new] = ["old", "new"].map(|name| Authority::new(directory.path(), name));
+    let (file, both) = (directory.join("bundle.pem"), format!("{}{}", old.pem, new.pem));
+    std::fs::write(&file, &old.pem).unwrap();
+    let guarded = server(&old.server("server", &[HOST]), |it| it.trusted_ca = Some(file.clone()));
+    let clients = [&old, &new].map(|by| client(&old.ca, Some(&by.client("ann"))));
+    for (bundle, expected) in [
+        (&old.pem[..], [true, false]),
+        (&both, [true, true]),
+        (&both[..both.len() - 100], [true, true]),
+        ("", [true, true]),
+        (&new.pem, [false, true]),
+    ] {
+        std::fs::write(&file, bundle).unwrap();
+        for (client, expected) in clients.iter().zip(expected) {
+            assert_eq!(shake(&guarded, client, HOST).await.0.is_ok(), expected, "{bundle}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -30,8 +30,26 @@ pub struct Options {
     pub election_timeout: Duration,
     /// The URLs at which other members reach this one, to send in the header `X-PeerURLs`.
     pub local_peer_urls: Vec<String>,
+    /// How peers are reached.
+    pub network: Network,
+}
+
+/// How peers are reached. The default has no TLS.
+#[derive(Clone)]
+pub struct Network {
     /// Creates the connections, with or without TLS.
     pub connector: Arc<dyn Connector>,
+    /// `--raft-read-timeout`: time without data after which a stream is closed.
+    pub read_timeout: Duration,
+    /// `--raft-write-timeout`: time for which a write to a stream may be blocked.
+    pub write_timeout: Duration,
+}
+
+impl Default for Network {
+    fn default() -> Self {
+        let timeout = crate::limits::IO_TIMEOUT;
+        Self { connector: Arc::new(PlainConnector), read_timeout: timeout, write_timeout: timeout }
+    }
 }
 
 impl Options {
@@ -44,9 +62,9 @@ impl Options {
         election_timeout: Duration,
         local_peer_urls: Vec<String>,
     ) -> Self {
-        let connector = Arc::new(PlainConnector);
+        let network = Network::default();
         let version = version.into();
-        Self { local_id, cluster_id, version, election_timeout, local_peer_urls, connector }
+        Self { local_id, cluster_id, version, election_timeout, local_peer_urls, network }
     }
 }
 

@@ -231,28 +231,6 @@ impl Client {
     }
 }
 
-/// Like [`Client::get_members`], over connections without TLS.
-///
-/// # Errors
-/// See [`Client::get_members`].
-pub async fn get_members(
-    urls: &[String],
-    timeout: Duration,
-) -> Result<(ClusterId, Vec<Member>), ClientError> {
-    Client::default().get_members(urls, timeout).await
-}
-
-/// Like [`Client::get_version`], over connections without TLS.
-///
-/// # Errors
-/// See [`Client::get_version`].
-pub async fn get_version(
-    urls: &[String],
-    timeout: Duration,
-) -> Result<ServerVersions, ClientError> {
-    Client::default().get_version(urls, timeout).await
-}
-
 fn malformed(url: &str, reason: &dyn ToString) -> ClientError {
     ClientError::Malformed { url: url.to_owned(), reason: reason.to_string() }
 }

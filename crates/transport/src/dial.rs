@@ -63,7 +63,10 @@ impl Connector for PlainConnector {
 }
 
 /// Sets the options for a peer's TCP connection.
-pub(crate) fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
+///
+/// # Errors
+/// Those of the system.
+pub fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let keepalive = socket2::TcpKeepalive::new()
         .with_time(limits::TCP_KEEPALIVE)

@@ -35,11 +35,11 @@ mod transport;
 mod url_picker;
 
 pub use api::{
-    BoxFuture, Options, PeerApi, PeerReply, PeerRequest, SnapshotBody, SnapshotSink,
+    BoxFuture, Network, Options, PeerApi, PeerReply, PeerRequest, SnapshotBody, SnapshotSink,
     SnapshotWriter, StepError,
 };
 pub use call_pool::CallPool;
-pub use dial::{BoxedIo, Connector, PeerUrl, PlainConnector, Scheme};
-pub use server::PeerListener;
+pub use dial::{BoxedIo, Connector, PeerUrl, PlainConnector, Scheme, set_socket_options};
+pub use server::{Handshake, PeerListener};
 pub use timed_io::TimedIo;
 pub use transport::Transport;

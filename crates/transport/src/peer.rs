@@ -98,7 +98,7 @@ impl PeerCore {
         url: &PeerUrl,
         stall: Duration,
     ) -> Result<Connection, DialError> {
-        let connector = &self.shared.options.connector;
+        let connector = &self.shared.options.network.connector;
         Connection::open(connector, url, self.shared.dial_timeout(), stall).await
     }
 

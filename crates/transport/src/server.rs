@@ -15,6 +15,7 @@ mod snapshot;
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use http::Request;
@@ -27,10 +28,17 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
+use crate::api::BoxFuture;
 use crate::dial::{BoxedIo, set_socket_options};
 use crate::limits;
 use crate::timed_io::TimedIo;
 use crate::transport::Transport;
+
+/// Secures accepted connections.
+pub trait Handshake: Send + Sync {
+    /// Returns the secured connection, or `None` if it is refused. Must end within a time limit.
+    fn accept(&self, io: BoxedIo, remote: Option<SocketAddr>) -> BoxFuture<'_, Option<BoxedIo>>;
+}
 
 /// A listening socket for peers.
 #[derive(Debug)]
@@ -53,21 +61,23 @@ impl From<UnixListener> for PeerListener {
     }
 }
 
+type Accepted = (BoxedIo, Option<SocketAddr>);
+
 impl PeerListener {
-    async fn accept(&self) -> io::Result<BoxedIo> {
+    async fn accept(&self) -> io::Result<Accepted> {
         match self {
             Self::Tcp(listener) => {
-                let (stream, _address) = listener.accept().await?;
+                let (stream, address) = listener.accept().await?;
                 // Setting the options fails when the peer has already disconnected. The first read
                 // reports that too.
                 if let Err(error) = set_socket_options(&stream) {
                     tracing::debug!(%error, "set options of an accepted connection");
                 }
-                Ok(Box::new(stream))
+                Ok((Box::new(stream), Some(address)))
             }
             Self::Unix(listener) => {
                 let (stream, _address) = listener.accept().await?;
-                Ok(Box::new(stream))
+                Ok((Box::new(stream), None))
             }
         }
     }
@@ -77,6 +87,7 @@ impl PeerListener {
 pub(crate) async fn serve(
     transport: Transport,
     listener: PeerListener,
+    handshake: Option<Arc<dyn Handshake>>,
     shutdown: impl Future<Output = ()>,
 ) {
     let places = Arc::new(Semaphore::new(limits::CONNECTIONS_MAX));
@@ -88,10 +99,16 @@ pub(crate) async fn serve(
             Some(_ended) = connections.join_next() => continue,
             accepted = accept(&listener, &places) => accepted,
         };
-        let Some((place, io)) = accepted else { continue };
-        let transport = transport.clone();
+        let Some((place, (io, remote))) = accepted else { continue };
+        let (transport, handshake) = (transport.clone(), handshake.clone());
         connections.spawn(async move {
-            serve_connection(transport, io).await;
+            let secured = match handshake {
+                Some(handshake) => handshake.accept(io, remote).await,
+                None => Some(io),
+            };
+            if let Some(io) = secured {
+                serve_connection(transport, io).await;
+            }
             drop(place);
         });
     }
@@ -102,7 +119,7 @@ pub(crate) async fn serve(
 async fn accept(
     listener: &PeerListener,
     places: &Arc<Semaphore>,
-) -> Option<(OwnedSemaphorePermit, BoxedIo)> {
+) -> Option<(OwnedSemaphorePermit, Accepted)> {
     let place = Arc::clone(places).acquire_owned().await.ok()?;
     match listener.accept().await {
         Ok(io) => Some((place, io)),
@@ -121,6 +138,7 @@ pub(crate) async fn serve_connection<T>(transport: Transport, io: T)
 where
     T: AsyncRead + AsyncWrite + Send + Unpin,
 {
+    let write_timeout = transport.shared().options.network.write_timeout;
     let service = service_fn(move |request: Request<Incoming>| {
         let transport = transport.clone();
         async move { Ok::<_, Infallible>(requests::answer(transport, request).await) }
@@ -129,7 +147,7 @@ where
         .title_case_headers(true)
         .timer(TokioTimer::new())
         .header_read_timeout(limits::IO_TIMEOUT)
-        .serve_connection(TokioIo::new(TimedIo::new(io, limits::IO_TIMEOUT)), service)
+        .serve_connection(TokioIo::new(TimedIo::new(io, write_timeout)), service)
         .await;
     if let Err(error) = ended {
         tracing::debug!(%error, "peer connection ended");

@@ -4,7 +4,7 @@
 //! Uses:       the codecs, `dial`, `inbound`.
 //! Never:      sends raft messages.
 //! Invariants: two attempts to connect are at least [`limits::REDIAL_INTERVAL`] apart; a stream
-//!             without data for [`limits::IO_TIMEOUT`] is closed.
+//!             without data for the read timeout is closed.
 //! Source:     peer-protocol.md 4.
 
 use std::io;
@@ -226,8 +226,9 @@ async fn read(core: &PeerCore, kind: StreamKind, mut body: Incoming) -> Ended {
     // Number of bytes received since the last append message.
     let mut bytes = 0;
     loop {
-        let frame = match tokio::time::timeout(limits::IO_TIMEOUT, body.frame()).await {
-            Err(_elapsed) => return Ended::Silent(limits::IO_TIMEOUT),
+        let limit = core.shared.options.network.read_timeout;
+        let frame = match tokio::time::timeout(limit, body.frame()).await {
+            Err(_elapsed) => return Ended::Silent(limit),
             Ok(None) if decoder.is_empty() => return Ended::Closed,
             Ok(None) => return Ended::CutShort,
             Ok(Some(Err(error))) => return Ended::Broken(error),

@@ -25,7 +25,7 @@ use crate::counters::{PeerCounters, Registry};
 use crate::limits;
 use crate::peer::{Peer, PeerCore, Relation, Shared, StreamKind};
 use crate::recent_warnings::RecentWarnings;
-use crate::server::{self, PeerListener};
+use crate::server::{self, Handshake, PeerListener};
 use crate::url_picker::parse_urls;
 
 /// The connections of one member to all others; cheap to clone.
@@ -262,6 +262,16 @@ impl Transport {
         listener: impl Into<PeerListener>,
         shutdown: impl Future<Output = ()>,
     ) {
+        self.serve_secured(listener.into(), None, shutdown).await;
+    }
+
+    /// Like [`Transport::serve`]; each connection first passes `handshake`, if there is one.
+    pub async fn serve_secured(
+        &self,
+        listener: PeerListener,
+        handshake: Option<Arc<dyn Handshake>>,
+        shutdown: impl Future<Output = ()>,
+    ) {
         let mut stopped = self.0.stopped.subscribe();
         let either = async move {
             tokio::select! {
@@ -270,7 +280,7 @@ impl Transport {
                 _stopped = stopped.wait_for(|stopped| *stopped) => {}
             }
         };
-        server::serve(self.clone(), listener.into(), either).await;
+        server::serve(self.clone(), listener, handshake, either).await;
     }
 
     /// Serves one connection accepted by another listener, for example one with TLS.
@@ -279,6 +289,12 @@ impl Transport {
         T: AsyncRead + AsyncWrite + Send + Unpin,
     {
         server::serve_connection(self.clone(), io).await;
+    }
+
+    /// Returns a client for single requests to peers, with the TLS settings of this transport.
+    #[must_use]
+    pub fn client(&self) -> crate::client::Client {
+        crate::client::Client::new(Arc::clone(&self.0.shared.options.network.connector))
     }
 
     /// Removes all peers and ends [`Transport::serve`].

@@ -89,7 +89,7 @@ impl Members {
 
 /// Whether the settings contain something that only TLS needs.
 fn names_tls(settings: &tls::ClientSettings) -> bool {
-    let tls::ClientSettings { ca, cert, key, server_name, skip_verify: _ } = settings;
+    let tls::ClientSettings { ca, cert, key, server_name, skip_verify: _, .. } = settings;
     ca.is_some() || cert.is_some() || key.is_some() || server_name.is_some()
 }
 

@@ -112,13 +112,6 @@ fn joining_member_need_not_advertise_what_the_map_says() {
 }
 
 #[test]
-fn peers_under_tls_are_refused_by_name() {
-    let line = "--initial-cluster default=http://localhost:2380,b=https://b.example:1";
-    let error = verify(&config(line), &mut resolve).unwrap_err();
-    assert!(error.to_string().contains("https://b.example:1"));
-}
-
-#[test]
 fn system_resolver_knows_literals_and_gives_up_in_time() {
     let mut resolve = system_resolver(Duration::ZERO);
     assert_eq!(resolve("10.0.0.1", 7).unwrap(), ["10.0.0.1:7".parse().unwrap()]);

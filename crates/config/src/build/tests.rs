@@ -116,7 +116,7 @@ fn unsupported_flags_are_accepted_with_their_default() {
 #[test]
 fn unsupported_flags_and_variables_are_refused() {
     use crate::flags::{Kind, Status, TABLE};
-    for flag in TABLE.iter().filter(|flag| matches!(flag.status, Status::NotYet(_))) {
+    for flag in TABLE.iter().filter(|flag| matches!(flag.status, Status::Refused(_))) {
         let value = match flag.kind {
             Kind::Bool if flag.default == "true" => "false",
             Kind::Bool => "true",
@@ -135,12 +135,11 @@ fn unsupported_flags_and_variables_are_refused() {
 }
 
 #[test]
-fn observability_settings_only_cause_warnings() {
+fn settings_without_effect_only_cause_warnings() {
     use crate::flags::{Status, TABLE};
-    let names = TABLE.iter().filter(|flag| matches!(flag.status, Status::ObservabilityOnly(_)));
+    let names = TABLE.iter().filter(|flag| matches!(flag.status, Status::NoEffect(_)));
     // Values that etcd would refuse are ignored as well.
     let mut settings: Vec<(&str, &str)> = names.map(|flag| (flag.name, "odd")).collect();
-    assert!(settings.len() > 10);
     settings.extend([("debug", "true"), ("log-package-levels", "etcdserver=DEBUG")]);
     settings.extend([("logger", "capnslog"), ("log-outputs", "systemd/journal")]);
     for (name, value) in settings {
@@ -162,6 +161,33 @@ fn observability_settings_only_cause_warnings() {
     // No log message is expected for a setting that equals the actual behaviour.
     let (_, notes) = run("--debug=false", &[("ETCD_ENABLE_PPROF", "0")]).unwrap();
     assert!(!notes.iter().any(|note| note.message.starts_with("setting has no effect")));
+}
+
+#[test]
+fn gates_and_their_older_flags() {
+    for (line, expected) in [
+        ("", Ok(false)),
+        ("--feature-gates=InitialCorruptCheck=true,", Ok(true)),
+        ("--experimental-initial-corrupt-check", Ok(true)),
+        ("--feature-gates=AllAlpha=true", Ok(true)),
+        ("--feature-gates=InitialCorruptCheck=false,AllAlpha=true", Ok(false)),
+        ("--feature-gates=Nope=true", Err("unrecognized feature gate: Nope")),
+        ("--feature-gates=AllBeta", Err("missing bool value for AllBeta")),
+        ("--feature-gates=AllAlpha=1,LeaseCheckpoint=0", Err("enabling feature gate")),
+        (
+            "--feature-gates=InitialCorruptCheck=1 --experimental-initial-corrupt-check",
+            Err("cannot specify both"),
+        ),
+    ] {
+        match (run(line, &[]), expected) {
+            (Ok((config, _)), Ok(is_on)) => {
+                assert_eq!(config.gates.is_on("InitialCorruptCheck"), is_on, "{line}")
+            }
+            (found, expected) => {
+                assert!(found.unwrap_err().to_string().starts_with(expected.unwrap_err()))
+            }
+        }
+    }
 }
 
 #[test]

@@ -10,9 +10,6 @@ fn names_are_unique_and_defaults_parse() {
         assert!(flag.is_default(flag.default), "{}", flag.name);
         let may_be_blank = matches!(flag.name, "data-dir" | "enable-v2" | "initial-cluster");
         assert!(may_be_blank || flag.check(flag.default).is_ok(), "default of {}", flag.name);
-        if let Status::NotYet(harmless) = flag.status {
-            assert!(harmless.iter().all(|value| flag.check(value).is_ok()), "{}", flag.name);
-        }
         if let Status::OldNameOf(newer) = flag.status {
             let newer = find(newer).expect("newer name in the table");
             assert_eq!(newer.status, Status::Supported, "{}", flag.name);

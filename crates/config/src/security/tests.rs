@@ -13,7 +13,7 @@ fn run(lines: &[&str]) -> Result<(Option<ServerSettings>, Vec<&'static str>), St
         Outcome::Run { config, notes } => {
             let messages = notes.iter().map(|note| note.message);
             let messages = messages.filter(|text| !text.starts_with("'data-dir'"));
-            Ok((config.client_tls, messages.collect()))
+            Ok((config.security.clients, messages.collect()))
         }
         Outcome::Print { .. } => panic!("not a start: {line}"),
     }

@@ -134,6 +134,21 @@ fn tokens_expire() {
 }
 
 #[test]
+fn a_renewed_key_ends_the_old_tokens() {
+    let directory = e2e::TempDir::new("auth-key");
+    let (key, next) = (directory.join("key"), directory.join("next"));
+    std::fs::write(&key, "first").and_then(|()| std::fs::write(&next, "second")).expect("write");
+    let jwt = format!("jwt,sign-method=HS512,priv-key={}", key.display());
+    let cluster = calls::start("auth-renewal", &[Program::Ours], &[("auth-token", &jwt)]);
+    let root = Caller::new(cluster.member(0).client()).enable_auth();
+    let is_refused =
+        || refusal(&root.call("kv/put", r#"{"key":`k`}"#)) == Some("invalid auth token");
+    assert!(!is_refused());
+    std::fs::rename(next, key).expect("rename");
+    eventually("the token to be refused", PATIENCE, || is_refused().then_some(()));
+}
+
+#[test]
 fn v2_needs_the_root_of_v3_unless_it_was_enabled_explicitly() {
     for (options, refused) in [(&[][..], 401), (&[("enable-v2", "true")], 200)] {
         let cluster = calls::start("auth-v2", &[Program::Ours], options);

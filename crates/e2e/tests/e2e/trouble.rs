@@ -19,6 +19,7 @@ mod leader_lost;
 mod listeners;
 mod malformed;
 mod odd_keys;
+mod operation;
 mod proxy;
 mod queues;
 mod quiet;

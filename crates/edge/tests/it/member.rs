@@ -122,6 +122,8 @@ impl Setup {
             name: "a".to_owned(),
             client_urls: vec!["http://127.0.0.9:2379".to_owned()],
             v2_enabled: true,
+            network: Default::default(),
+            tuning: Default::default(),
             v2_expires: true,
             runtime: tokio::runtime::Handle::current(),
         })

@@ -149,7 +149,7 @@ mod tests {
 
     fn flags(line: &str) -> Flags {
         let words: Vec<OsString> = line.split_whitespace().map(Into::into).collect();
-        super::super::PROGRAM.commands[0].parse(&words).expect("valid flags").flags
+        crate::commands::PROGRAM.commands[0].parse(&words).expect("valid flags").flags
     }
 
     fn listed(places: Result<Vec<Place>, Stop>) -> String {

@@ -6,6 +6,7 @@ mod add;
 mod list;
 mod promote;
 mod remove;
+mod replace;
 mod update;
 
 use cli::{Call, Command, Flag, Kind, Stop};
@@ -17,7 +18,14 @@ use super::session::{BAD_ARGUMENTS, FAILED};
 pub(crate) const COMMAND: Command = Command::group(
     "member",
     "list, add, promote, update and remove members",
-    &[add::COMMAND, remove::COMMAND, update::COMMAND, list::COMMAND, promote::COMMAND],
+    &[
+        add::COMMAND,
+        remove::COMMAND,
+        update::COMMAND,
+        list::COMMAND,
+        promote::COMMAND,
+        replace::COMMAND,
+    ],
 );
 
 const PEER_URLS: Flag =

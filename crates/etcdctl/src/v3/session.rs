@@ -200,6 +200,7 @@ async fn config(call: &Call) -> Result<Config, Stop> {
         key: flags.text("key").map(Into::into),
         skip_verify: flags.is("insecure-skip-tls-verify"),
         server_name: domain,
+        ..ClientSettings::default()
     };
     // With `--insecure-skip-tls-verify`, `snapshot` uses TLS for endpoints without a scheme. Existing scripts rely on
     // that.

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use types::{Bucket, RevKey};
 
 use super::{Fault, Next, Step};
+use crate::compaction_hashes;
 use crate::host::Host;
 use crate::message::{ApplyJob, CaptureFor, HistoryRows, Message, ToCompact};
 use crate::shared::Shared;
@@ -30,6 +31,10 @@ pub struct Compact {
     is_waiting: bool,
     began: Instant,
     finished: watch::Sender<i64>,
+    /// The hash of the compaction in progress.
+    hash: Option<mvcc::HashReply>,
+    /// Up to this revision, rows may have been deleted before they could be hashed.
+    resumed: i64,
 }
 
 /// What a compaction does next.
@@ -53,6 +58,8 @@ impl Compact {
             is_waiting: false,
             began: shared.clock.now(),
             finished: watch::Sender::new(0),
+            hash: None,
+            resumed: 0,
         }
     }
 
@@ -76,6 +83,10 @@ impl Step for Compact {
     fn receive(&mut self, message: ToCompact) {
         match message {
             ToCompact::Schedule(revision) => self.scheduled.push_back(revision),
+            ToCompact::Resume(revision) => {
+                self.resumed = revision;
+                self.scheduled.push_back(revision);
+            }
             ToCompact::Continue => self.is_waiting = false,
         }
     }
@@ -92,6 +103,10 @@ impl Step for Compact {
             }
             Stage::AwaitReaders => {
                 self.began = now;
+                if self.shared.options.policies.compaction_hash_check.is_some() {
+                    let hash = compaction_hashes::compute(&self.shared.state, at);
+                    self.hash = hash.map_err(Fault::during("hash compaction"))?;
+                }
                 Stage::Read { from: RevKey::new(0, 0), not_before: now }
             }
             Stage::Read { not_before, .. } if now < not_before => return Ok(Next::At(not_before)),
@@ -112,6 +127,9 @@ impl Step for Compact {
             Stage::CommitEnd => self.ask(host, CaptureFor::Compaction, Stage::Report),
             Stage::Report => {
                 self.shared.counters.compactions.observe(now - self.began);
+                if let Some(hash) = self.hash.take().filter(|_| at > self.resumed) {
+                    self.shared.compaction_hashes.add(hash);
+                }
                 self.finished.send_replace(at);
                 tracing::info!(revision = at, "finished compaction");
                 self.scheduled.pop_front();

@@ -207,6 +207,8 @@ fn start() -> Node {
         name: "a".to_owned(),
         client_urls: vec![CLIENT_URL.to_owned()],
         v2_enabled: true,
+        network: Default::default(),
+        tuning: Default::default(),
         v2_expires: true,
         runtime: tokio::runtime::Handle::current(),
     };

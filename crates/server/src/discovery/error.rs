@@ -28,6 +28,15 @@ pub enum DiscoveryError {
     /// `--discovery-proxy` is not the URL of an HTTP proxy.
     #[error("{0}")]
     BadProxy(String),
+    /// The v3 cluster does not know the token.
+    #[error("discovery: size key not found; put the number of members into {0}")]
+    NoSize(String),
+    /// The v3 cluster has refused a request, or its settings are unusable.
+    #[error(transparent)]
+    V3(Box<client::v3::Error>),
+    /// DNS does not list the members.
+    #[error("{0}")]
+    Records(String),
     /// The URLs of this member do not result in a valid ID.
     #[error(transparent)]
     Id(#[from] membership::bootstrap::BootstrapError),

@@ -179,7 +179,8 @@ async fn unix_sockets() {
     until(|| b.transport.has_streams(a.id)).await;
     b.transport.send(vec![b.message(&a, MessageType::Vote, 9)]);
     assert_eq!(a.received(1).await[0].term, 9);
-    let versions = client::get_version(&[url], Duration::from_secs(5)).await.unwrap();
+    let versions =
+        client::Client::default().get_version(&[url], Duration::from_secs(5)).await.unwrap();
     assert_eq!(versions.etcdserver, "3.5.12");
     a.stop().await;
     b.stop().await;
@@ -194,15 +195,15 @@ async fn client_calls() {
     let (closed, closed_address) = listen().await;
     drop(closed);
     let urls = [format!("http://{closed_address}"), a.url()];
-    let (cluster, members) = client::get_members(&urls, timeout).await.unwrap();
+    let (cluster, members) = client::Client::default().get_members(&urls, timeout).await.unwrap();
     assert_eq!(cluster, CLUSTER);
     assert_eq!(members.len(), 1);
     assert_eq!((members[0].id, members[0].name.as_str()), (NodeId(5), "m"));
-    let versions = client::get_version(&urls, timeout).await.unwrap();
+    let versions = client::Client::default().get_version(&urls, timeout).await.unwrap();
     assert_eq!((versions.etcdcluster.as_str(), versions.storage), ("3.4.0", None));
-    assert!(client::get_members(&urls[..1], timeout).await.is_err());
-    assert!(client::get_members(&[], timeout).await.is_err());
-    assert!(client::get_version(&["ftp://a".to_owned()], timeout).await.is_err());
+    assert!(client::Client::default().get_members(&urls[..1], timeout).await.is_err());
+    assert!(client::Client::default().get_members(&[], timeout).await.is_err());
+    assert!(client::Client::default().get_version(&["ftp://a".to_owned()], timeout).await.is_err());
     a.stop().await;
 }
 

@@ -59,7 +59,7 @@ async fn warn_if_alone(session: &Session, name: &str, urls: &[String]) {
 }
 
 /// Formats the environment variables with which the new member has to be started.
-fn settings(name: &str, urls: &[String], added: &MemberAddResponse) -> String {
+pub(super) fn settings(name: &str, urls: &[String], added: &MemberAddResponse) -> String {
     let id = added.member.as_ref().map_or(0, |member| member.id);
     let name_of = |member: &Member| {
         if member.id == id { name.to_owned() } else { member.name.clone() }

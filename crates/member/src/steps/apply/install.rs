@@ -56,7 +56,7 @@ impl Apply {
         host.send(Message::Flush(ToFlush::Resume));
         if let Some(revision) = restored.resume_compaction {
             // The sender had not finished this compaction.
-            host.send(Message::Compact(ToCompact::Schedule(revision)));
+            host.send(Message::Compact(ToCompact::Resume(revision)));
         }
         host.send(Message::Peers(ToPeers::Replace(peers)));
         self.shared.state.set_applied(index);

@@ -1,0 +1,86 @@
+use super::*;
+
+const YAML: &str =
+    "name: a\npeer-transport-security:\n  auto-tls: true\nlog-outputs: [stderr, x]\n";
+const VARIABLES: &str = "ETCD_NAME=a\nETCD_PEER_AUTO_TLS=true\nETCD_LOG_OUTPUTS=stderr,x\n";
+
+fn flags(bytes: &[u8]) -> String {
+    let mut notes = Vec::new();
+    let flags = parse(bytes, &mut notes).unwrap_or_else(|error| panic!("{error:?}"));
+    let flags = flags.iter().map(|(flag, value)| format!("{}={value}", flag.name));
+    let notes = notes.iter().flat_map(|note| &note.fields).map(|(_, value)| format!("[{value}]"));
+    flags.chain(notes).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn all_spellings_give_the_same_settings() {
+    for text in [
+        YAML,
+        VARIABLES,
+        "---\n# note\nName:\t'a' # note\nwal-dir:\npeer-transport-security:\n\tauto-tls: yes\nlog-outputs:\n- stderr\n- \"x\"\n---",
+        r#"{"name":"a","cors":null,"peer-transport-security":{"auto-tls":true},"log-outputs":["stderr","x"]}"#,
+        "[Member]\n ETCD_NAME = \"a\" # note\n\nexport ETCD_PEER_AUTO_TLS\t='true'\nETCD_WAL_DIR= # none\nETCD_LOG_OUTPUTS=stderr,\\\n  x # note",
+    ] {
+        let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in
+            [text.as_bytes(), marked.as_bytes(), &wide, text.replace('\n', "\r").as_bytes()]
+        {
+            assert_eq!(flags(bytes), "name=a peer-auto-tls=true log-outputs=stderr,x", "{text}");
+        }
+    }
+}
+
+#[test]
+fn what_only_files_have() {
+    for (text, expected) in [
+        ("", ""),
+        (
+            "corrupt-check-time: 5000\nscrub-interval: 5m",
+            "corrupt-check-time=5000ns scrub-interval=5m",
+        ),
+        ("name: a\nname: b", "name=b [name] [2]"),
+        ("cert-file: c", "[cert-file] [1] [client-transport-security.cert-file]"),
+        (
+            "client-transport-security: &t {key-file: k}\npeer-transport-security: {<<: *t}",
+            "key-file=k peer-key-file=k",
+        ),
+    ] {
+        assert_eq!(flags(text.as_bytes()), expected);
+    }
+}
+
+#[test]
+fn bad_files_name_line_and_cause() {
+    let doubling = (0..40).map(|n| format!("a{}: &a{} [*a{n}, *a{n}], ", n + 1, n + 1));
+    let doubling = format!("{{a: &a0 x, {}}}", doubling.collect::<String>());
+    let cases: [(&[u8], usize, &str); 15] = [
+        (b"name: a\nelection-timeout: 1s", 2, "election-timeout: expected a whole number"),
+        (b"pre-vote: maybe", 1, "expected true or false"),
+        (b"\nlisten-peer-urls: http://a", 2, "host:port"),
+        (b"initial-cluster-state: old", 1, "one of new, existing"),
+        (b"name: a\n  data-dir: b", 2, "not allowed"),
+        (b"wal-dir:\n  data-dir: b", 2, "check the indentation"),
+        (b"--name a", 1, "expected `key: value`"),
+        (b"peer-transport-security:\n  cert-file:c", 2, "below peer-transport-security"),
+        (b"name: a\n---\nname: b", 3, "only one document"),
+        (b"data-dir: caf\xe9", 1, "UTF-8"),
+        ("ETCD_NAME=“a”".as_bytes(), 1, "straight quotes"),
+        (b"# note\nETCD_NAME=\"a", 2, "closing quote"),
+        (b"ETCD_NAME=a\nETCD_DATA_DIR", 2, "NAME=value"),
+        (b"ETCD_NAME=${HOST}", 1, "not expanded"),
+        (doubling.as_bytes(), 1, "too many"),
+    ];
+    for (bytes, line, cause) in cases {
+        let found = parse(bytes, &mut Vec::new()).unwrap_err();
+        assert!(found.0 == line && found.1.contains(cause), "{cause}: {found:?}");
+    }
+}
+
+proptest::proptest! {
+    #[test]
+    fn an_error_is_in_a_line_of_the_file(text in "(name|ETCD_NAME|[-:=&*a'\"#\\\\{}\\[\\],|>é \t\n]){0,30}") {
+        let line = parse(text.as_bytes(), &mut Vec::new()).err().map_or(1, |mistake| mistake.0);
+        assert!((1..=text.lines().count() + 2).contains(&line));
+    }
+}

@@ -1,0 +1,107 @@
+//! `--feature-gates`, and the older flags for the same features.
+//!
+//! Source:     reference/server-config.md 5.
+
+use std::collections::BTreeMap;
+
+use crate::build::Reader;
+use crate::flags::parse_bool;
+use crate::load::{Note, without_effect};
+
+/// A feature that can be switched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gate {
+    /// Name in `--feature-gates`.
+    pub name: &'static str,
+    /// `ALPHA` or `BETA`.
+    pub stage: &'static str,
+    /// Whether the feature is on.
+    pub is_on: bool,
+    /// The older flag for the feature, or nothing.
+    pub flag: &'static str,
+    /// What to use instead, if the gate has no effect here.
+    pub instead: Option<&'static str>,
+}
+
+/// All gates with their defaults.
+pub const GATES: [Gate; 9] = [
+    alpha("CompactHashCheck", "experimental-compact-hash-check-enabled"),
+    alpha("InitialCorruptCheck", "experimental-initial-corrupt-check"),
+    Gate { is_on: true, ..alpha("LeaseCheckpoint", "experimental-enable-lease-checkpoint") },
+    alpha("SetMemberLocalAddr", ""),
+    alpha("LeaseCheckpointPersist", "experimental-enable-lease-checkpoint-persist")
+        .without_effect("nothing; after a restart, a lease may get its whole TTL again"),
+    alpha("PriorityRequest", "")
+        .without_effect("nothing; the leader's revokes have their own queue"),
+    alpha("StopGRPCServiceOnDefrag", "experimental-stop-grpc-service-on-defrag")
+        .without_effect("nothing; a member serves while it is defragmented"),
+    beta("FastLeaseKeepAlive", "").without_effect("nothing; renewals are always fast"),
+    beta("TxnModeWriteWithSharedBuffer", "experimental-txn-mode-write-with-shared-buffer")
+        .without_effect("nothing; there is no such buffer"),
+];
+
+const fn alpha(name: &'static str, flag: &'static str) -> Gate {
+    Gate { name, stage: "ALPHA", is_on: false, flag, instead: None }
+}
+
+const fn beta(name: &'static str, flag: &'static str) -> Gate {
+    Gate { stage: "BETA", is_on: true, ..alpha(name, flag) }
+}
+
+impl Gate {
+    const fn without_effect(self, instead: &'static str) -> Self {
+        Self { instead: Some(instead), ..self }
+    }
+}
+
+/// The state of all gates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gates(pub [Gate; GATES.len()]);
+
+impl Gates {
+    /// Whether the gate with this name is on.
+    #[must_use]
+    pub fn is_on(&self, name: &str) -> bool {
+        self.0.iter().any(|gate| gate.name == name && gate.is_on)
+    }
+
+    pub(crate) fn read(reader: &Reader<'_>, notes: &mut Vec<Note>) -> Result<Self, String> {
+        let (given, mut gates) = (parse(reader.text("feature-gates"))?, Self(GATES));
+        for gate in &mut gates.0 {
+            let Gate { name, flag, .. } = *gate;
+            let by_flag = parse_bool(reader.text(flag)).filter(|_| reader.is_given(flag));
+            if let (Some(old), Some(new)) = (by_flag, given.get(name)) {
+                return Err(format!(
+                    "cannot specify both flags: --{flag}={old} and --feature-gates={name}={new} at \
+                     the same time, please just use --feature-gates={name}={new}"
+                ));
+            }
+            let all = given.get(if gate.stage == "BETA" { "AllBeta" } else { "AllAlpha" });
+            let is_on = by_flag.or(given.get(name).or(all).copied()).unwrap_or(gate.is_on);
+            if let Some(instead) = gate.instead.filter(|_| is_on != gate.is_on) {
+                notes.push(without_effect(format!("feature gate {name}={is_on}"), instead));
+            }
+            gate.is_on = is_on;
+        }
+        if gates.is_on("LeaseCheckpointPersist") && !gates.is_on("LeaseCheckpoint") {
+            let text =
+                "enabling feature gate LeaseCheckpointPersist requires enabling feature gate";
+            return Err(format!("{text} LeaseCheckpoint"));
+        }
+        Ok(gates)
+    }
+}
+
+fn parse(list: &str) -> Result<BTreeMap<&str, bool>, String> {
+    let mut given = BTreeMap::new();
+    for pair in list.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
+        let (name, value) = pair.split_once('=').ok_or(format!("missing bool value for {pair}"))?;
+        let name = name.trim();
+        if !GATES.iter().map(|gate| gate.name).chain(["AllAlpha", "AllBeta"]).any(|it| it == name) {
+            return Err(format!("unrecognized feature gate: {name}"));
+        }
+        let invalid = format!("invalid value of {pair}, err: expected true or false");
+        given.insert(name, parse_bool(value.trim()).ok_or(invalid)?);
+    }
+    Ok(given)
+}

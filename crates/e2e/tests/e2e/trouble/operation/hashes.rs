@@ -1,0 +1,62 @@
+//! Members whose data differs although their files are valid, as after a bug.
+
+use std::ops::ControlFlow;
+
+use super::*;
+
+/// Starts three members, stops the last one, and changes a value in its database.
+fn diverged(label: &str, settings: &[(&str, &str)]) -> Cluster {
+    let adjust = |_, spec| settings.iter().fold(spec, |spec: Spec, it| spec.set(it.0, it.1));
+    let mut cluster = Cluster::start_with(label, &[Program::Ours; 3], adjust);
+    assert_works(cluster.members());
+    cluster.member_mut(2).terminate();
+    assert_eq!(etcdctl(cluster.member(0), "alarm list"), "");
+    let path = cluster.specs()[2].data_dir().join("member/snap/db");
+    let mut database =
+        bolt::Bolt::create_or_open(&osdisk::OsDisk, &path, Default::default()).expect("open");
+    let mut rows = Vec::new();
+    let mut change = |key: &[u8], value: &[u8]| {
+        rows.push((key.to_vec().into(), Some([&value[..value.len() - 1], b"!"].concat().into())));
+        ControlFlow::Continue(())
+    };
+    database.view().scan(b"key", b"", &mut change).expect("scan");
+    database.commit(&bolt::SortedBatch { buckets: vec![("key".into(), rows)] }).expect("commit");
+    cluster
+}
+
+fn assert_last_is_blamed(cluster: &Cluster) {
+    let first = cluster.member(0);
+    let alarms = eventually("an alarm", PATIENCE, || {
+        Some(etcdctl(first, "alarm list")).filter(|it| !it.is_empty())
+    });
+    let id = u64::from_str_radix(&listed(first, "m2")[0], 16).expect("an ID");
+    assert_eq!(alarms.trim(), format!("memberID:{id} alarm:CORRUPT"));
+    assert!(!Acknowledged::default().write(first.client(), "3-refused", "v"));
+}
+
+#[test]
+fn the_initial_check_stops_only_the_member_that_differs() {
+    let mut cluster = diverged("hash-initial", &[("feature-gates", "InitialCorruptCheck=true")]);
+    let (exit, log) = cluster.specs()[2].run_to_end(PATIENCE);
+    assert_refused(exit, &log, "found data inconsistency with peers");
+    *cluster.member_mut(2) = cluster.specs()[2].clone().unset("feature-gates").start();
+    cluster.member_mut(0).terminate();
+    cluster.member_mut(0).restart();
+}
+
+#[test]
+fn the_regular_check_raises_the_alarm() {
+    let mut cluster = diverged("hash-regular", &[("corrupt-check-time", "200ms")]);
+    *cluster.member_mut(2) = cluster.specs()[2].spawn();
+    assert_last_is_blamed(&cluster);
+}
+
+#[test]
+fn the_check_of_compactions_raises_the_alarm() {
+    let settings =
+        [("feature-gates", "CompactHashCheck=true"), ("compact-hash-check-time", "200ms")];
+    let mut cluster = diverged("hash-compaction", &settings);
+    cluster.member_mut(2).restart();
+    etcdctl(cluster.member(0), "compaction 2");
+    assert_last_is_blamed(&cluster);
+}

@@ -1,0 +1,103 @@
+//! TLS between members, and the renewal of its files.
+
+use std::path::Path;
+
+use e2e::{Authority, Identity, TempDir};
+
+use super::*;
+
+/// Connections on the loopback interface come from this address.
+const SOURCE: &str = "127.0.0.1";
+
+fn https(spec: Spec) -> Spec {
+    ["listen-peer-urls", "initial-advertise-peer-urls", "initial-cluster"].into_iter().fold(
+        spec,
+        |spec, name| {
+            let value = spec.setting(name).expect(name).replace("http:", "https:");
+            spec.set(name, value)
+        },
+    )
+}
+
+fn host(spec: &Spec) -> &str {
+    spec.setting("listen-peer-urls").and_then(|url| url.split(['/', ':']).nth(3)).expect("a host")
+}
+
+/// Writes the certificate of a member, over the one that it has.
+pub(super) fn issue(authority: &Authority, spec: &Spec) -> Identity {
+    authority.issue(spec.setting("name").expect("a name"), &[host(spec), SOURCE], |_| {})
+}
+
+pub(super) fn secure(spec: Spec, identity: &Identity, ca: &Path) -> Spec {
+    https(spec)
+        .set("peer-cert-file", identity.cert.to_string_lossy())
+        .set("peer-key-file", identity.key.to_string_lossy())
+        .set("peer-trusted-ca-file", ca.to_string_lossy())
+}
+
+fn start(label: &str, programs: &[Program]) -> (Cluster, Authority, TempDir) {
+    let directory = TempDir::new(label);
+    let authority = Authority::new(directory.path(), "ca");
+    let cluster = Cluster::start_with(label, programs, |_, spec| {
+        let spec = secure(spec.clone(), &issue(&authority, &spec), &authority.ca);
+        if spec.runs(Program::Ours) { spec.set("peer-cert-allowed-cn", "m0,m1,m2") } else { spec }
+    });
+    (cluster, authority, directory)
+}
+
+#[cfg(feature = "real")]
+#[test]
+fn go_members_accept_our_certificates_and_we_theirs() {
+    let programs = [Program::GoEtcd351, Program::Ours];
+    assert_works(start("peer-tls-go", &programs).0.members());
+    let automatic = |_, spec| https(spec).set("peer-auto-tls", "true");
+    assert_works(Cluster::start_with("peer-auto-go", &programs, automatic).members());
+}
+
+#[test]
+fn members_with_bad_certificates_are_refused() {
+    let (mut cluster, authority, directory) = start("peer-tls-bad", &[Program::Ours; 3]);
+    let (spec, foreign) = (cluster.specs()[2].clone(), Authority::new(directory.path(), "foreign"));
+    let hosts = [host(&spec), SOURCE];
+    let past = rcgen::date_time_ymd(2001, 1, 1);
+    let cases: [(&dyn Fn() -> Identity, &str); 4] = [
+        (&|| issue(&foreign, &spec), "unknown authority"),
+        (&|| authority.issue("m2", &hosts, |it| it.not_after = past), "has expired"),
+        (&|| authority.issue("stranger", &hosts, |_| {}), "authentication failed"),
+        (&|| authority.issue("m2", &hosts[..1], |_| {}), "does not match any of"),
+    ];
+    for (identity, reason) in cases {
+        cluster.member_mut(2).kill9();
+        *cluster.member_mut(2) = secure(spec.clone(), &identity(), &authority.ca).spawn();
+        let is_refusal =
+            |line: &str| ["rejected connection", SOURCE, reason].iter().all(|it| line.contains(it));
+        eventually(reason, PATIENCE, || {
+            cluster.member(0).log().lines().any(is_refusal).then_some(())
+        });
+    }
+    // The last certificate is right for connections from the advertised address.
+    restart_as(&mut cluster, 2, &spec.clone().set("feature-gates", "SetMemberLocalAddr=true"));
+    assert_works(cluster.members());
+}
+
+#[test]
+fn the_authority_is_exchanged_while_members_run() {
+    let (mut cluster, old, directory) = start("peer-tls-renewed", &[Program::Ours; 2]);
+    std::fs::write(&old.ca, &old.pem[..100]).expect("write");
+    let first = cluster.member(0);
+    eventually("a failure", PATIENCE, || {
+        metric(first, "etcd_tls_reload_failures_total").filter(|it| *it > 0.0)
+    });
+    first.wait_log("the old ones stay in use", PATIENCE);
+    let new = Authority::new(directory.path(), "ca");
+    let end = std::time::SystemTime::now() + std::time::Duration::from_secs(10 * 86_400);
+    let soon = new.issue("m0", &[host(first.spec()), SOURCE], |it| it.not_after = end.into());
+    let _ = issue(&new, &cluster.specs()[1]);
+    first.wait_log("a certificate expires soon", PATIENCE);
+    let days = metric(first, &format!("etcd_tls_certificate_days_left{{file={:?}", soon.cert));
+    assert_eq!(days.map(f64::round), Some(10.0));
+    // The restarted member has never heard of the old authority.
+    cluster.member_mut(1).terminate();
+    cluster.member_mut(1).restart();
+    assert_works(cluster.members());
+}

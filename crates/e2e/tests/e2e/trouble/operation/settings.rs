@@ -1,0 +1,51 @@
+//! A configuration file, and listeners that serve only a part of the APIs.
+
+use super::*;
+
+#[test]
+fn a_file_replaces_all_other_settings() {
+    let place = Place::new("config-file");
+    let (host, file) = (place.addresses.claim(), place.directory.join("etcd.yml"));
+    let text = format!(
+        "name: filed\ndata-dir: {}\nlisten-client-urls: https://{host}:2379\n\
+         listen-client-http-urls: http://{host}:2382\nlisten-metrics-urls: http://{host}:2381\n\
+         listen-peer-urls: http://{host}:2380\nclient-transport-security:\n  auto-tls: true\n",
+        place.directory.join("data").display()
+    );
+    std::fs::write(&file, text).expect("write");
+    let mut check = Spec::new(Program::Ours).command();
+    check.arg("check-config").arg(&file);
+    assert!(e2e::etcdctl::run(check, "", PATIENCE).success().contains("--auto-tls=\"true\""));
+    assert!(!place.directory.join("data").exists());
+    let server = place.single("ignored").set("config-file", file.to_string_lossy()).spawn();
+    server.wait_log("ready to serve client requests", PATIENCE);
+    assert!(server.log().contains(r#""starting an etcd server","name":"filed""#));
+    for (port, path, status) in
+        [(2381, "/readyz", 200), (2381, "/v2/keys", 404), (2382, "/v2/keys", 200)]
+    {
+        assert_eq!(
+            http::get((host, port).into(), path).expect(path).status,
+            status,
+            "{port}{path}"
+        );
+    }
+    for (scheme, port, is_served) in
+        [("https", 2379, true), ("http", 2381, false), ("http", 2382, false)]
+    {
+        let tool =
+            Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![format!("{scheme}://{host}:{port}")]);
+        let put = tool.run(&["--insecure-skip-tls-verify", "put", "k", "v"]);
+        assert_eq!(put.stdout == "OK\n", is_served, "{port}: {put:?}");
+    }
+}
+
+/// Otherwise a liveness probe would kill each member while it waits for the others.
+#[test]
+fn probes_are_answered_without_a_quorum() {
+    let cluster = Cluster::describe("probes", &[Program::Ours; 3], |_, spec| spec);
+    let address = std::net::SocketAddr::from((cluster.hosts()[0], 2381));
+    let _member =
+        cluster.specs()[0].clone().set("listen-metrics-urls", format!("http://{address}")).spawn();
+    assert_eq!(eventually("an answer", PATIENCE, || http::get(address, "/livez").ok()).status, 200);
+    assert_eq!(http::get(address, "/health").expect("an answer").status, 503);
+}

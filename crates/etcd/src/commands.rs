@@ -1,0 +1,108 @@
+//! The commands of `etcd` other than the server itself.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::ExitCode;
+
+use cli::{Call, Command, Flag, Kind, Program, Stop, Style, note, print};
+use config::flags::{self, Group};
+use config::{NoteLevel, Outcome};
+use types::with_causes;
+
+pub(crate) static PROGRAM: Program = Program {
+    name: "etcd",
+    help: "server of a key-value store",
+    version: config::version::text,
+    style: Style::Posix,
+    has_help_on_stdout: false,
+    globals: &[],
+    commands: &[
+        crate::local_cluster::COMMAND,
+        Command::new(
+            "check-config",
+            "<file>",
+            "check a configuration file, and print what it sets",
+            &[],
+            check_config,
+        ),
+        Command::new(
+            "completion",
+            "<bash|zsh|fish>",
+            "print a script that completes flags",
+            &[],
+            completion,
+        ),
+        Command::new("man", "<directory>", "write the man pages", &[], man),
+    ],
+    notes: "",
+};
+
+/// Runs a command if the first argument names one.
+pub(crate) fn run_if_named(words: &[OsString]) -> Option<ExitCode> {
+    let first = words.get(1)?;
+    PROGRAM.commands.iter().find(|command| first == command.name)?;
+    let code = PROGRAM.run(&words[1..]).map_or_else(Stop::report, |()| 0);
+    Some(u8::try_from(code).map_or(ExitCode::FAILURE, ExitCode::from))
+}
+
+fn check_config(call: &Call) -> Result<(), Stop> {
+    let flag = format!("--config-file={}", only_argument(call)?);
+    let outcome = config::parse(&[flag], &[], &crate::default_route_host).map_err(Stop::plain)?;
+    let Outcome::Run { config, notes } = outcome else { return Ok(()) };
+    for warning in notes.iter().filter(|note| note.level == NoteLevel::Warn) {
+        let fields = warning.fields.iter().map(|(key, value)| format!(" {key}={value:?}"));
+        note(&format!("warning: {}{}", warning.message, fields.collect::<String>()));
+    }
+    server::check_files(&config).map_err(|error| Stop::plain(with_causes(&error)))?;
+    // Only a first start needs the list, and its names may resolve only on the member's machine.
+    if !config.initial_cluster.is_empty() && config.proxy.mode == config::ProxyMode::Off {
+        let resolve = &mut config::bootstrap::system_resolver(std::time::Duration::ZERO);
+        if let Err(error) = config::bootstrap::verify(&config, resolve) {
+            note(&format!("warning: a first start would fail: {error}"));
+        }
+    }
+    let is_set =
+        |(name, value): &&(&str, String)| flags::find(name).is_some_and(|it| !it.is_default(value));
+    config
+        .effective
+        .iter()
+        .filter(is_set)
+        .try_for_each(|(name, value)| print(&format!("--{name}={value:?}\n")))
+}
+
+fn completion(call: &Call) -> Result<(), Stop> {
+    let script = cli::script(&only_argument(call)?, &[with_server_flags()]);
+    print(&script.ok_or_else(|| Stop::plain("expected bash, zsh or fish"))?)
+}
+
+fn man(call: &Call) -> Result<(), Stop> {
+    let directory = only_argument(call)?;
+    let write =
+        |(name, text): (String, String)| std::fs::write(Path::new(&directory).join(name), text);
+    std::fs::create_dir_all(&directory)
+        .and_then(|()| cli::pages(&[with_server_flags()]).into_iter().try_for_each(write))
+        .map_err(|error| Stop::plain(format_args!("write to {directory}: {error}")))
+}
+
+fn only_argument(call: &Call) -> Result<String, Stop> {
+    let argument = (call.arguments.len() == 1).then(|| call.word(0)).filter(|it| !it.is_empty());
+    argument.ok_or_else(|| Stop::plain("expected one argument; see --help"))
+}
+
+/// Describes the whole program. The process ends after using this, so nothing is freed.
+fn with_server_flags() -> &'static Program {
+    let convert = |flag: &'static flags::Flag| {
+        let kind = match flag.kind {
+            flags::Kind::Bool => Kind::Switch,
+            flags::Kind::Choice(words) => Kind::Choice(words),
+            _ if flag.name.ends_with("-file") || flag.name.ends_with("-dir") => Kind::Path,
+            _ => Kind::Text,
+        };
+        Flag::new(std::slice::from_ref(&flag.name), kind, flag.help).or(flag.default)
+    };
+    let listed = flags::TABLE.iter().filter(|flag| flag.group != Group::Hidden);
+    Box::leak(Box::new(Program {
+        globals: listed.map(convert).collect::<Vec<_>>().leak(),
+        ..PROGRAM
+    }))
+}

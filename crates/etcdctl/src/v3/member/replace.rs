@@ -1,0 +1,64 @@
+//! `member replace`: gives a member that has lost its data a new ID.
+
+use std::time::{Duration, Instant};
+
+use cli::{Call, Command, Stop, note, print};
+use client::v3::etcdserverpb::{Member, MemberAddRequest, MemberListRequest, MemberRemoveRequest};
+
+use super::{PEER_URLS, add, peer_urls};
+use crate::v3::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
+use crate::v3::show::{Added, Kind as Format};
+
+/// Members accept an addition only when they have been connected for five seconds.
+const PATIENCE: Duration = Duration::from_secs(15);
+const PAUSE: Duration = Duration::from_millis(250);
+
+pub(super) const COMMAND: Command =
+    Command::new("replace", "<name or memberID>", "replace a member that has lost its data", &[PEER_URLS], run)
+    .with_details(
+        "Removes the member, and adds one with a new ID and the same peer URLs, unless others are given.\n\
+         Start it with an empty data directory.",
+    );
+
+fn run(call: &Call) -> Result<(), Stop> {
+    if call.arguments.len() != 1 {
+        return Err(Stop::error(BAD_ARGUMENTS, "member name or ID is not provided"));
+    }
+    let given =
+        (!call.flags.string("peer-urls").is_empty()).then(|| peer_urls(call)).transpose()?;
+    session::run(call, async |session: Session| {
+        let old = find(&session, &call.word(0)).await?;
+        let urls = given.clone().unwrap_or(old.peer_urls);
+        session.client.member_remove(MemberRemoveRequest { id: old.id }).await.map_err(failed)?;
+        let request = MemberAddRequest { peer_urls: urls.clone(), is_learner: old.is_learner };
+        let deadline = Instant::now() + PATIENCE;
+        let added = loop {
+            match session.client.member_add(request.clone()).await {
+                Ok(added) => break added,
+                Err(error)
+                    if error.is_text("etcdserver: unhealthy cluster")
+                        && Instant::now() < deadline =>
+                {
+                    tokio::time::sleep(PAUSE).await;
+                }
+                Err(error) => {
+                    note("the member is removed, but its successor is not added; use `member add`");
+                    return Err(failed(error));
+                }
+            }
+        };
+        let settings = add::settings(&old.name, &urls, &added);
+        session.show(&Added(added))?;
+        if session.format.kind == Format::Simple { print(&settings) } else { Ok(()) }
+    })
+}
+
+async fn find(session: &Session, wanted: &str) -> Result<Member, Stop> {
+    let listed = session.client.member_list(MemberListRequest { linearizable: true }).await;
+    let mut members = listed.map_err(failed)?.members;
+    members.retain(|it| it.name == wanted || u64::from_str_radix(wanted, 16) == Ok(it.id));
+    let unclear = |found: Vec<_>| {
+        Stop::error(FAILED, format!("{} members have the name or ID {wanted:?}", found.len()))
+    };
+    <[Member; 1]>::try_from(members).map(|[one]| one).map_err(unclear)
+}

@@ -1,0 +1,100 @@
+//! Discovery through keys in another v3 cluster, in the layout of etcd 3.6.
+//!
+//! Invariants: the members are those that registered first. Registering again keeps the place.
+//! Source:     server-config.md 8.
+
+use std::time::Duration;
+
+use client::v3::etcdserverpb::{PutRequest, RangeRequest};
+use client::v3::{Client, Error, User, prefix_end};
+use config::bootstrap::{cluster_text, parse_initial_cluster};
+use config::{Config, V3Discovery};
+use types::error::GrpcCode;
+
+use super::{DiscoveryError, own_id};
+
+/// Pause before the registered members are read again.
+const POLL: Duration = Duration::from_millis(200);
+/// Pause after the service could not be reached.
+const RETRY: Duration = Duration::from_secs(2);
+
+/// Registers this member, waits for all others, and returns the initial cluster.
+pub(crate) async fn join(service: &V3Discovery, config: &Config) -> Result<String, DiscoveryError> {
+    let directory = format!("/_etcd/registry/{}", service.token.trim_matches('/'));
+    let own = vec![(config.name.clone(), config.initial_advertise_peer_urls.clone())];
+    let key = format!("{directory}/members/{}", own_id(&service.token, config)?).into();
+    let own = PutRequest { key, value: cluster_text(&own).into(), ..PutRequest::default() };
+    let client = connect(service)?;
+    loop {
+        match wait(&client, &directory, &own).await {
+            Err(DiscoveryError::V3(error)) if is_temporary(&error) => {
+                tracing::warn!(%error, "failed to get from discovery server; retrying");
+                tokio::time::sleep(RETRY).await;
+            }
+            ended => return ended,
+        }
+    }
+}
+
+async fn wait(
+    client: &Client,
+    directory: &str,
+    own: &PutRequest,
+) -> Result<String, DiscoveryError> {
+    client.authenticate().await?;
+    let key = format!("{directory}/_config/size");
+    let size = client.range(RangeRequest { key: key.clone().into(), ..Default::default() }).await?;
+    let size = String::from_utf8_lossy(&size.kvs.first().ok_or(DiscoveryError::NoSize(key))?.value);
+    let size = size.trim().parse().ok().filter(|size| *size > 0).ok_or(DiscoveryError::BadSize)?;
+    let prefix = format!("{directory}/members/");
+    let range_end = prefix_end(prefix.as_bytes()).into();
+    let list = RangeRequest { key: prefix.into(), range_end, ..RangeRequest::default() };
+    let mut logged = 0;
+    loop {
+        let mut found = client.range(list.clone()).await?.kvs;
+        found.sort_by_key(|pair| pair.create_revision);
+        found.truncate(size);
+        match (found.iter().any(|pair| pair.key == own.key), found.len() == size) {
+            (false, true) => return Err(DiscoveryError::Full),
+            (false, false) => drop(client.put(own.clone()).await?),
+            (true, false) => tokio::time::sleep(POLL).await,
+            (true, true) => {
+                let members: Vec<_> =
+                    found.iter().map(|it| String::from_utf8_lossy(&it.value)).collect();
+                return match parse_initial_cluster(&members.join(",")) {
+                    Ok(cluster) if cluster.len() == size => Ok(cluster_text(&cluster)),
+                    Ok(_) => Err(DiscoveryError::DuplicateName),
+                    Err(_) => Err(DiscoveryError::InvalidUrl),
+                };
+            }
+        }
+        if std::mem::replace(&mut logged, found.len()) != logged {
+            tracing::info!(found = logged, size, "waiting for peers from discovery service");
+        }
+    }
+}
+
+fn connect(service: &V3Discovery) -> Result<Client, DiscoveryError> {
+    let client = Client::new(client::v3::Config {
+        is_tls_default: service.is_tls_default,
+        user: service.user.clone().map(|(name, password)| User::Password { name, password }),
+        dial_timeout: service.dial_timeout,
+        keep_alive_time: service.keep_alive.0,
+        keep_alive_timeout: service.keep_alive.1,
+        tls: service.tls.clone(),
+        ..client::v3::Config::new(service.endpoints.clone())
+    })?;
+    Ok(client.with_time_limit(Some(service.request_timeout)))
+}
+
+/// Only wrong credentials and missing permissions are sure to stay.
+fn is_temporary(error: &Error) -> bool {
+    let is = |code: GrpcCode| error.code().is_some_and(|found| found as i32 == code as i32);
+    !is(GrpcCode::InvalidArgument) && !is(GrpcCode::PermissionDenied)
+}
+
+impl From<Error> for DiscoveryError {
+    fn from(error: Error) -> Self {
+        Self::V3(Box::new(error))
+    }
+}
