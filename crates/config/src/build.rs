@@ -13,6 +13,7 @@ use crate::duration::parse_nanos;
 use crate::flags::{Flag, Group, Status, TABLE, find, parse_bool, parse_signed, parse_unsigned};
 use crate::gates::Gates;
 use crate::load::{ConfigError, Note, Settings, Source, without_effect};
+use crate::observability;
 use crate::proxy::{self, ProxyMode, ProxySettings};
 use crate::retention;
 use crate::security::Security;
@@ -45,6 +46,7 @@ pub(crate) fn config(
     let reader = Reader { settings };
     check_logger(&reader, notes)?;
     let mut config = reader.config(notes)?;
+    config.log_rotation = observability::log_rotation(&reader, &config.log_outputs)?;
     verify_urls(&reader, &config)?;
     verify_one_way_to_members(&reader, &config)?;
     verify_timeouts(&config)?;
@@ -195,6 +197,8 @@ impl Reader<'_> {
             max_request_bytes: self.unsigned("max-request-bytes")?,
             serving: self.serving(notes)?,
             security: Security::default(),
+            log_rotation: None,
+            tracing: observability::tracing(self)?,
             max_learners: u64::try_from(self.value("max-learners", parse_signed)?).unwrap_or(0),
             strict_reconfig_check: self.switch("strict-reconfig-check")?,
             force_new_cluster: self.switch("force-new-cluster")?,

@@ -15,6 +15,7 @@ pub mod discovery;
 pub mod duration;
 pub mod file;
 pub mod gates;
+pub mod observability;
 pub mod proxy;
 pub mod serving;
 pub mod settings;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use crate::auth::AuthSettings;
 use crate::discovery::Discovery;
+use crate::observability::{LogRotation, Tracing};
 use crate::proxy::ProxySettings;
 use crate::serving::Serving;
 use crate::url::EndpointUrl;
@@ -114,6 +115,10 @@ pub struct Config {
     pub log_format: LogFormat,
     /// `--log-outputs`, sorted, without duplicates, never empty.
     pub log_outputs: Vec<LogOutput>,
+    /// `--enable-log-rotation` with its settings.
+    pub log_rotation: Option<LogRotation>,
+    /// `--enable-distributed-tracing` with its settings.
+    pub tracing: Option<Tracing>,
 }
 
 /// Limit for the database size when `--quota-backend-bytes` is 0: 2 GiB.

@@ -88,7 +88,8 @@ fn route(grpc: &Grpc, mut caller: Caller, parts: &Parts, path: &str) -> Result<E
             metadata::read(&mut caller, name, value);
         }
     }
-    Ok(Exchange { api: grpc.api.clone(), tally: grpc.tally(), index, caller, deadline })
+    let (observers, trace) = (grpc.observers.clone(), grpc.observers.sample(&parts.headers));
+    Ok(Exchange { api: grpc.api.clone(), observers, trace, index, caller, deadline })
 }
 
 /// Answers a POST. The HTTP status is that of the first response, so the headers wait for it.

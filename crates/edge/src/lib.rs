@@ -9,6 +9,7 @@
 pub mod decoders;
 pub mod grpc;
 pub mod http;
+pub mod traces;
 pub mod v2http;
 
 mod client_names;
@@ -18,6 +19,7 @@ mod http2;
 mod pings;
 mod request_body;
 mod router;
+mod slow_request;
 mod socket;
 
 pub use client_names::ClientNames;

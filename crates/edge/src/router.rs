@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -21,6 +21,7 @@ use crate::gateway;
 use crate::grpc::{Grpc, Outgoing};
 use crate::http::{self, HttpContext};
 use crate::request_body::RequestBody;
+use crate::slow_request::V2Write;
 use crate::v2http;
 
 /// The body of a response.
@@ -263,7 +264,12 @@ impl Router {
             {
                 return v2http::refuse_without_root(&parts.method, &error).map(ReplyBody::from);
             }
-            let reply = v2http::respond(&self.handle, &self.context, parts, body).await;
+            let write = V2Write::begin(&parts.method, self.remote, self.grpc.observers.slow);
+            let reply = pin!(v2http::respond(&self.handle, &self.context, parts, body));
+            let reply = match &write {
+                Some(write) => write.trail.follow(reply).await,
+                None => reply.await,
+            };
             return reply.map(ReplyBody::from);
         }
         if self.context.gateway_enabled && gateway::method_path(path).is_some() {

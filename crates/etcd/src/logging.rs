@@ -8,19 +8,22 @@
 //!             is limited (`sampling`).
 //! Source:     reference/server-config.md 11; keys and order as 3.5.1 writes them.
 
+mod backups;
 mod format;
 mod layer;
 mod output;
+mod rotation;
 mod sampling;
 mod timestamp;
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::panic::PanicHookInfo;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use config::observability::LogRotation;
 use config::{LogLevel, LogOutput};
 use serde_json::Value;
 
@@ -63,7 +66,7 @@ impl Sink {
     /// writes nothing if no thread can be started.
     pub(crate) fn early(format: Format) -> Self {
         let level = LogLevel::Info;
-        let opened = Self::open(level, format, &[LogOutput::Stderr]);
+        let opened = Self::open(level, format, &[LogOutput::Stderr], None);
         opened.unwrap_or_else(|_| Self::over(level, format, Vec::new()))
     }
 
@@ -75,18 +78,19 @@ impl Sink {
         level: LogLevel,
         format: Format,
         outputs: &[LogOutput],
+        rotation: Option<LogRotation>,
     ) -> Result<Self, String> {
         let open = |output: &LogOutput| {
             let (name, stream) = match output {
                 LogOutput::Stderr => ("stderr".to_owned(), own(&io::stderr())),
                 LogOutput::Stdout => ("stdout".to_owned(), own(&io::stdout())),
                 LogOutput::File(path) => {
-                    let file = OpenOptions::new().append(true).create(true).open(path);
+                    let file = rotation::open(path, rotation);
                     (path.display().to_string(), file)
                 }
             };
             stream
-                .and_then(|stream| start(Box::new(stream), format))
+                .and_then(|stream| start(stream, format))
                 .map_err(|error| format!("couldn't open log output {name:?}: {error}"))
         };
         let outputs = outputs.iter().map(open).collect::<Result<Vec<_>, _>>()?;
@@ -150,8 +154,8 @@ impl Sink {
 /// Opens the file behind a standard stream a second time. The handle of the standard library has a
 /// lock: a blocked log writer would hold it while other threads need it, for example at the end of
 /// the process.
-fn own(stream: &impl AsFd) -> io::Result<File> {
-    stream.as_fd().try_clone_to_owned().map(File::from)
+fn own(stream: &impl AsFd) -> io::Result<Box<dyn Write + Send>> {
+    Ok(Box::new(File::from(stream.as_fd().try_clone_to_owned()?)))
 }
 
 fn start(stream: Box<dyn Write + Send>, format: Format) -> io::Result<Output> {

@@ -63,7 +63,8 @@ enum End {
 
 /// Runs the server until it stops. Ends the process after writing as much of the log as possible.
 fn start(words: &[OsString], config: Config, notes: &[Note], format: Format) -> ExitCode {
-    let sink = match Sink::open(config.log_level, format, &config.log_outputs) {
+    let sink = match Sink::open(config.log_level, format, &config.log_outputs, config.log_rotation)
+    {
         Ok(sink) => sink,
         Err(text) => return report_bad_settings(&ConfigError::Verify(text), format),
     };

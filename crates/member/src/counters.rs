@@ -1,10 +1,12 @@
 //! The counters of a member, for `/metrics`: plain atomic numbers.
 //!
 //! Owns:       the counts since the start of the process.
-//! Never:      takes a lock; makes a decision that depends on the counters.
+//! Never:      takes a lock for reads or writes of keys; decides anything.
 //! Source:     server-config.md 10, which lists the metric names and buckets.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use apply::{Applied, Local, Reply, RequestKind, Response};
@@ -97,7 +99,7 @@ pub struct Counters {
     /// Learners that this member has promoted as the leader.
     pub promotions: Count,
     /// Promotions that failed while this member was the leader.
-    pub promotions_failed: Count,
+    pub promotions_failed: Failures,
     /// 1 while the database is close to its quota.
     pub quota_warning: Count,
     /// 1 while the database is being defragmented.
@@ -111,9 +113,41 @@ pub struct Counters {
     /// 1 if this process has fetched, or is fetching, the content of damaged files.
     pub repairs: Count,
     /// Durations of defragmentations.
-    pub defragments: Times<DatabaseBounds>,
+    pub defragments: Times<DefragmentBounds>,
     /// Durations of hashing the whole database.
     pub hashes: Times<HashBounds>,
+    /// `etcd_server_range_duration_seconds`, for failed and for successful ranges.
+    pub range_times: [Times<ApplyBounds>; 2],
+    /// Time to hand a batch of watch responses with events to the connection.
+    pub watch_sends: Times<DiskBounds>,
+    /// The same, divided by the number of events.
+    pub watch_sends_per_event: Times<DiskBounds>,
+    /// Time to hand a batch of watch responses without events to the connection.
+    pub watch_control_sends: Times<DiskBounds>,
+    /// Time to queue the periodic progress notifications of a stream.
+    pub watch_progress_rounds: Times<DiskBounds>,
+}
+
+/// Rare failures, counted by the fixed text of their error.
+#[derive(Debug, Default)]
+pub struct Failures(Mutex<BTreeMap<String, u64>>);
+
+impl Failures {
+    /// Counts one failure.
+    pub fn add(&self, error: EtcdError) {
+        *self
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(error.to_string())
+            .or_default() += 1;
+    }
+
+    /// Returns the number of failures for each text.
+    #[must_use]
+    pub fn by_reason(&self) -> BTreeMap<String, u64> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
 }
 
 /// For each kind of request, the durations of applying the failed and the successful ones.
@@ -254,6 +288,15 @@ pub struct SnapshotBounds;
 impl Bounds for SnapshotBounds {
     const FIRST: Duration = Duration::from_millis(10);
     const COUNT: usize = 17;
+}
+
+/// Bounds for a defragmentation: 100 ms to 7 minutes.
+#[derive(Debug, Default)]
+pub struct DefragmentBounds;
+
+impl Bounds for DefragmentBounds {
+    const FIRST: Duration = Duration::from_millis(100);
+    const COUNT: usize = 13;
 }
 
 /// Bounds for storing a received database: 100 ms to 51 s.

@@ -72,7 +72,7 @@ impl Shared {
         leasing.restored(machine.leases());
         drop(published);
         Self {
-            waiters: Waiters::new(local),
+            waiters: Waiters::new(local, Arc::clone(&clock)),
             readers: Arc::new(Readers::new(Arc::clone(&clock))),
             leasing,
             compaction_hashes: CompactionHashes::default(),

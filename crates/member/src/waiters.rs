@@ -2,15 +2,20 @@
 //! removed when its client disconnects.
 
 mod answer;
+mod timeline;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 use types::{EtcdError, LogIndex, NodeId, RequestId, Term};
 
+use crate::clock::Clock;
 use answer::Answer;
 pub use answer::{Batcher, BatcherId, Outcome, ReadResult};
+pub use timeline::Passage;
+use timeline::Timeline;
 
 /// Limit for reads that wait until raft has confirmed the commit index, including reads of
 /// disconnected clients. Once it is reached, further reads are refused with `too many requests`.
@@ -23,6 +28,8 @@ struct Proposal {
     leader: NodeId,
     /// The term in which the proposal was made.
     term: Term,
+    /// When raft took the proposal out of its inbox.
+    taken: Option<Instant>,
 }
 
 /// Reads that share one request to raft to confirm the commit index.
@@ -40,8 +47,11 @@ struct Tables {
     /// The last ID given to a group of reads.
     last_read: u64,
     /// IDs of reads for which raft has confirmed the commit index. They wait until the entry at the
-    /// index in the key is applied.
-    parked: BTreeMap<LogIndex, Vec<RequestId>>,
+    /// index in the key is applied, and have done so since the given time.
+    parked: BTreeMap<LogIndex, (Instant, Vec<RequestId>)>,
+    /// From when to when the parked reads that were answered last have waited.
+    last_parked: Option<(Instant, Instant)>,
+    timeline: Timeline,
     applied: LogIndex,
     /// The latest term whose first entry was applied.
     term: Term,
@@ -65,18 +75,28 @@ impl Tables {
         }
     }
 
-    fn take_parked(&mut self, into: &mut Answers) {
+    fn take_parked(&mut self, now: Instant, into: &mut Answers) {
+        let mut oldest = now;
         while let Some(first) = self.parked.first_entry()
             && *first.key() <= self.applied
         {
-            let ids = first.remove();
+            let (since, ids) = first.remove();
+            oldest = oldest.min(since);
+            self.last_parked = Some((oldest, now));
             self.take_reads(&ids, Ok(()), into);
         }
     }
 
-    fn take_proposals(&mut self, outcomes: Vec<(RequestId, Outcome)>, into: &mut Answers) {
-        for (id, outcome) in outcomes {
+    fn take_proposals(
+        &mut self,
+        outcomes: Vec<(RequestId, Outcome)>,
+        now: Instant,
+        into: &mut Answers,
+    ) {
+        for (id, mut outcome) in outcomes {
             if let Some(proposal) = self.proposals.remove(&id) {
+                outcome.passage =
+                    proposal.taken.map(|taken| Box::new(self.timeline.passage(taken, now)));
                 into.add(proposal.batcher, Answer::Proposal(proposal.sender, outcome));
             }
         }
@@ -134,13 +154,14 @@ impl Answers {
 /// All proposals and reads of a member that wait for an outcome.
 pub struct Waiters {
     local: NodeId,
+    clock: Arc<dyn Clock>,
     tables: Mutex<Tables>,
 }
 
 impl Waiters {
     /// Creates the empty tables of the member with the ID `local`.
-    pub(crate) fn new(local: NodeId) -> Self {
-        Self { local, tables: Mutex::default() }
+    pub(crate) fn new(local: NodeId, clock: Arc<dyn Clock>) -> Self {
+        Self { local, clock, tables: Mutex::default() }
     }
 
     /// Adds a batcher. It is kept until the member ends.
@@ -164,7 +185,7 @@ impl Waiters {
         if !tables.stopped {
             let proposals = waiting
                 .into_iter()
-                .map(|(id, sender)| (id, Proposal { sender, batcher, leader, term }));
+                .map(|(id, sender)| (id, Proposal { sender, batcher, leader, term, taken: None }));
             tables.proposals.extend(proposals);
         }
     }
@@ -196,10 +217,51 @@ impl Waiters {
         Some(id)
     }
 
-    /// Removes a proposal whose client has disconnected.
-    pub fn forget(&self, id: RequestId) {
-        let forgotten = self.lock().proposals.remove(&id);
-        drop(forgotten);
+    /// Removes a proposal whose client no longer waits, and returns how far it got.
+    pub fn forget(&self, id: RequestId) -> Passage {
+        let now = self.clock.now();
+        let mut tables = self.lock();
+        let forgotten = tables.proposals.remove(&id);
+        let taken = forgotten.as_ref().and_then(|proposal| proposal.taken);
+        let passage = taken.map(|taken| tables.timeline.passage(taken, now));
+        drop(tables);
+        passage.unwrap_or(Passage::not_taken(now))
+    }
+
+    /// Returns the passage of a read that has waited from `taken` until now.
+    pub fn read_passage(&self, taken: Instant) -> Passage {
+        let applied = self.clock.now();
+        let tables = self.lock();
+        let answered =
+            tables.last_parked.filter(|(_, until)| *until > taken).map(|(since, _)| since);
+        let parked = answered.or_else(|| tables.parked.values().next().map(|(since, _)| *since));
+        Passage { taken, log_write: Duration::ZERO, committed: parked.unwrap_or(applied), applied }
+    }
+
+    /// Records that raft has taken these proposals out of its inbox.
+    pub(crate) fn taken(&self, ids: impl Iterator<Item = RequestId>) {
+        let now = self.clock.now();
+        let mut tables = self.lock();
+        for id in ids {
+            if let Some(proposal) = tables.proposals.get_mut(&id) {
+                proposal.taken = Some(now);
+            }
+        }
+    }
+
+    /// Records the start of a log write with the indexes of its first and last entry.
+    pub(crate) fn write_began(&self, number: u64, indexes: (u64, u64)) {
+        self.lock().timeline.write_began(number, indexes, self.clock.now());
+    }
+
+    /// Records that all log writes up to `number` are durable.
+    pub(crate) fn write_ended(&self, number: u64, now: Instant) {
+        self.lock().timeline.write_ended(number, now);
+    }
+
+    /// Records that the entries up to `index` are passed to apply.
+    pub(crate) fn committed(&self, index: u64) {
+        self.lock().timeline.committed(index, self.clock.now());
     }
 
     /// Answers proposals with an error. Use this only for proposals that are certainly not in the
@@ -224,7 +286,12 @@ impl Waiters {
         if tables.applied >= index {
             tables.take_reads(&ids, Ok(()), &mut answers);
         } else {
-            tables.parked.entry(index).or_default().extend(ids);
+            tables
+                .parked
+                .entry(index)
+                .or_insert_with(|| (self.clock.now(), Vec::new()))
+                .1
+                .extend(ids);
         }
         answers.give(tables);
     }
@@ -236,7 +303,7 @@ impl Waiters {
         }
         let mut tables = self.lock();
         let mut answers = Answers::default();
-        tables.take_proposals(outcomes, &mut answers);
+        tables.take_proposals(outcomes, self.clock.now(), &mut answers);
         answers.give(tables);
     }
 
@@ -245,9 +312,11 @@ impl Waiters {
     pub(crate) fn applied(&self, index: LogIndex, outcomes: Vec<(RequestId, Outcome)>) {
         let mut tables = self.lock();
         let mut answers = Answers::default();
-        tables.take_proposals(outcomes, &mut answers);
+        let now = self.clock.now();
+        tables.take_proposals(outcomes, now, &mut answers);
+        tables.timeline.applied(index.0);
         tables.applied = index;
-        tables.take_parked(&mut answers);
+        tables.take_parked(now, &mut answers);
         answers.give(tables);
     }
 
@@ -336,6 +405,7 @@ impl Waiters {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::SystemClock;
 
     fn error_of(receiver: &mut oneshot::Receiver<Outcome>) -> Option<EtcdError> {
         receiver.try_recv().ok().and_then(|outcome| outcome.reply.err())
@@ -355,12 +425,12 @@ mod tests {
 
     fn outcome(revision: i64) -> Outcome {
         let reply = Err(EtcdError::NoSpace);
-        Outcome { reply, revision, term: Term(1) }
+        Outcome { reply, revision, term: Term(1), passage: None }
     }
 
     #[test]
     fn proposals_committed_by_an_earlier_leader_succeed() {
-        let waiters = Waiters::new(NodeId(1));
+        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut removal = propose(&waiters, 1, 2, 2);
         let mut sent_on = propose(&waiters, 2, 2, 2);
         let mut lost = propose(&waiters, 3, 2, 2);
@@ -379,7 +449,7 @@ mod tests {
 
     #[test]
     fn proposals_lost_with_an_exited_leader_fail_in_the_next_term() {
-        let waiters = Waiters::new(NodeId(1));
+        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
         waiters.leader_found(NodeId(2));
         let mut lost = propose(&waiters, 1, 2, 2);
         waiters.process_ended(NodeId(2));
@@ -399,7 +469,7 @@ mod tests {
 
     #[test]
     fn proposals_lost_with_a_removed_leader_fail_in_the_next_term() {
-        let waiters = Waiters::new(NodeId(1));
+        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut lost = propose(&waiters, 1, 2, 2);
         waiters.leader_found(NodeId(3));
         let mut later = propose(&waiters, 2, 3, 3);
@@ -412,7 +482,7 @@ mod tests {
 
     #[test]
     fn without_a_leader_only_forwarded_proposals_fail() {
-        let waiters = Waiters::new(NodeId(1));
+        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut own = propose(&waiters, 1, 1, 2);
         let mut forwarded = propose(&waiters, 2, 2, 2);
         waiters.leader_settled(NodeId(0));
@@ -425,7 +495,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_ends_the_wait_for_entries_that_it_holds() {
-        let waiters = Waiters::new(NodeId(1));
+        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut proposal = propose(&waiters, 1, 2, 2);
         let (_, mut read) = read(&waiters);
         waiters.overtaken();
@@ -435,7 +505,7 @@ mod tests {
 
     #[test]
     fn reads_wait_for_their_index_to_be_applied() {
-        let waiters = Waiters::new(NodeId(1));
+        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let (early_id, mut early) = read(&waiters);
         let (late_id, mut late) = read(&waiters);
         waiters.applied(LogIndex(5), Vec::new());
@@ -449,7 +519,7 @@ mod tests {
 
     #[test]
     fn each_outcome_goes_through_the_batcher_of_its_proposer() {
-        let waiters = Waiters::new(NodeId(1));
+        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let (number, batcher) = waiters.add_batcher();
         let mut direct = propose(&waiters, 1, 1, 1);
         let (sender, mut batched) = oneshot::channel();
@@ -465,7 +535,7 @@ mod tests {
 
     #[test]
     fn abandoned_reads_do_not_count_towards_the_limit() {
-        let waiters = Waiters::new(NodeId(1));
+        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let many = || (0..READS_WAITING_MAX).map(|_| oneshot::channel());
         let (senders, receivers): (Vec<_>, Vec<_>) = many().unzip();
         assert!(waiters.read(BatcherId::NONE, senders).is_some());
@@ -480,7 +550,7 @@ mod tests {
 
     #[test]
     fn stopping_answers_everybody() {
-        let waiters = Waiters::new(NodeId(1));
+        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut early = propose(&waiters, 1, 1, 2);
         let (_, mut reading) = read(&waiters);
         waiters.stop();

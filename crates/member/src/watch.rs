@@ -40,6 +40,8 @@ pub struct WatchFigures {
     pub slow_watchers: usize,
     /// Number of events sent to watchers since the start of the process.
     pub events_sent: u64,
+    /// Number of events in the queues of all streams.
+    pub events_pending: usize,
 }
 
 pub(crate) struct Table {
@@ -153,6 +155,7 @@ impl WatchHub {
             streams: table.queues.len(),
             watchers: table.watchers.len(),
             slow_watchers: table.watchers.behind(),
+            events_pending: table.queues.values().map(|queue| queue.events()).sum(),
             events_sent: self.events_sent.load(Ordering::Relaxed),
         }
     }

@@ -28,6 +28,7 @@ mod proposals;
 mod quota;
 mod read_threads;
 mod reads;
+mod trail;
 
 mod auto_compaction;
 mod background;
@@ -56,4 +57,5 @@ pub use reads::{RangeChunk, RangeStream};
 pub use releases::Release;
 pub use stop::StopReason;
 pub use threads::before_abort;
+pub use trail::{Stages, Trail};
 pub use v2store::HistoryLimits;

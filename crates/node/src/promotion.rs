@@ -91,7 +91,10 @@ impl Handle {
         };
         let promoted = promoted.await;
         let counters = self.counters();
-        if promoted.is_ok() { &counters.promotions } else { &counters.promotions_failed }.add(1);
+        match &promoted {
+            Ok(_) => counters.promotions.add(1),
+            Err(error) => counters.promotions_failed.add(*error),
+        }
         promoted
     }
 

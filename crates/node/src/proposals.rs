@@ -19,6 +19,7 @@ use v2store::Event;
 
 use crate::batcher;
 use crate::handle::{Handle, Inner};
+use crate::trail::{Trail, Wait, without_quorum};
 
 /// Limit for proposals that wait for a leader or an outcome. Once it is reached, further proposals
 /// are refused with `too many requests`.
@@ -46,16 +47,23 @@ struct Registered<'a> {
     inner: &'a Inner,
     id: RequestId,
     answered: bool,
+    trail: Option<Trail>,
 }
 
 impl<'a> Registered<'a> {
     fn new(inner: &'a Inner, id: RequestId) -> Self {
-        Self { inner, id, answered: false }
+        Self { inner, id, answered: false, trail: Trail::current() }
     }
 
     /// Records that the proposal has its outcome. It was removed from `waiters` at the same time,
     /// so dropping the guard need not do that.
-    fn answered(mut self) {
+    fn answered(mut self, outcome: &Outcome, deadline: Instant) {
+        if let Some(trail) = &self.trail {
+            // A proposal that ends without an entry was refused at once, or has lost its leader.
+            let began = || deadline - self.inner.shared.options.timing.request_timeout();
+            let passage = outcome.passage.as_deref().copied();
+            trail.note(passage.unwrap_or_else(|| without_quorum(began().into_std())));
+        }
         self.answered = true;
     }
 }
@@ -63,7 +71,10 @@ impl<'a> Registered<'a> {
 impl Drop for Registered<'_> {
     fn drop(&mut self) {
         if !self.answered {
-            self.inner.shared.waiters.forget(self.id);
+            let passage = self.inner.shared.waiters.forget(self.id);
+            if let Some(trail) = &self.trail {
+                trail.note(passage);
+            }
         }
     }
 }
@@ -158,7 +169,7 @@ impl Handle {
         let id = self.inner().shared.next_id();
         let change = ConfChange { id: id.0, change_type, node_id: node_id.0, context };
         let outcome = loop {
-            let leader = self.leader_by(deadline).await?;
+            let leader = self.wait_for_leader(deadline).await?;
             let outcome = self.change_and_wait(id, leader, change.clone(), deadline).await?;
             match outcome.reply {
                 Err(EtcdError::NoLeader) => self.pause(deadline).await?,
@@ -203,7 +214,7 @@ impl Handle {
             // Waiting for a leader is rare, so this future is boxed. That keeps the future of each
             // request small, which matters because every caller copies it.
             let leader = match self.leader() {
-                NodeId(0) => Box::pin(self.leader_by(deadline)).await?,
+                NodeId(0) => Box::pin(self.wait_for_leader(deadline)).await?,
                 leader => leader,
             };
             let receiver = batcher::post_proposal(&inner.router, id, leader, data.clone());
@@ -213,6 +224,11 @@ impl Handle {
                 _ => return Ok(outcome),
             }
         }
+    }
+
+    async fn wait_for_leader(&self, deadline: Instant) -> Result<NodeId, EtcdError> {
+        let _wait = Wait::begin(without_quorum);
+        self.leader_by(deadline).await
     }
 
     /// Waits briefly before retrying a proposal that raft did not accept.
@@ -255,7 +271,7 @@ impl Handle {
         let registered = Registered::new(self.inner(), id);
         match timeout_at(deadline, receiver).await {
             Ok(Ok(outcome)) => {
-                registered.answered();
+                registered.answered(&outcome, deadline);
                 profile::mark(Stage::Answered);
                 Ok(outcome)
             }

@@ -26,6 +26,7 @@ use v2store::Event;
 use crate::batcher;
 use crate::handle::{Handle, Inner};
 use crate::stop::StopReason;
+use crate::trail::Wait;
 
 /// A transaction first runs while holding the lock on the replicated state. In this time, its
 /// compares may read this many keys, and its ranges may read as many again. Most transactions
@@ -68,6 +69,7 @@ impl Handle {
             return Ok(());
         }
         let counters = &shared.counters;
+        let _wait = Wait::begin(|began| shared.waiters.read_passage(began));
         let receiver = batcher::post_read(&self.inner().router);
         match timeout_at(self.deadline(), receiver).await {
             Ok(Ok(result)) => result.inspect_err(|_| counters.read_indexes_failed.add(1)),

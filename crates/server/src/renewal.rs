@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use config::{Config, Security, SelfSigned};
+use edge::http::Families;
 use tls::{Acceptor, Alpn, ServerSettings, TlsError};
 
 use crate::error::StartError;
@@ -46,8 +47,22 @@ pub(crate) fn prepare(security: &Security) -> Result<(), TlsError> {
     Ok(())
 }
 
+pub(crate) fn add_metrics(families: &mut Families) {
+    let failures = f64::from(u32::try_from(tls::reload_failures()).unwrap_or(u32::MAX));
+    families.counter(
+        "etcd_tls_reload_failures_total",
+        "Changed files that were unusable.",
+        &[],
+        failures,
+    );
+    for (file, days) in days_left() {
+        let help = "Days until the first certificate of a file expires.";
+        families.labelled_gauge("etcd_tls_certificate_days_left", help, &[("file", &file)], days);
+    }
+}
+
 /// Returns the days until each certificate file in use expires; negative if it has.
-pub(crate) fn days_left() -> impl Iterator<Item = (String, f64)> {
+fn days_left() -> impl Iterator<Item = (String, f64)> {
     tls::certificate_ends().into_iter().map(|(path, end)| {
         let left = end.duration_since(SystemTime::now());
         let seconds =

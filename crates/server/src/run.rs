@@ -11,6 +11,7 @@ use config::url::texts;
 use config::{ClusterState, Config};
 use edge::grpc::Grpc;
 use edge::http::{Access, HttpContext};
+use edge::traces::Exporter;
 use edge::{Router, Scope};
 use nix::sys::signal::Signal;
 use node::boot::{self, BootError, Booted, Founding};
@@ -82,6 +83,8 @@ pub fn run(config: Config, owner: Option<DataOwner>) -> Result<Exit, StartError>
 
 async fn serve(config: Config) -> Result<Exit, StartError> {
     let api_options = api_options::load(&config)?;
+    let failed = |source| StartError::System { operation: "start tracing", source };
+    let exporter = config.tracing.as_ref().map(Exporter::start).transpose().map_err(failed)?;
     let peers = ports::for_peers(&config)?;
     let clients = ports::for_clients(&config)?;
     let options = options_of(&config);
@@ -118,7 +121,8 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
     tokio::spawn(advance_ticks(handle.clone(), known));
     tokio::spawn(waiting::log_until_leader(handle.clone(), initial));
     tokio::spawn(address::announce_if_changed(handle.clone(), config.clone()));
-    let (exit, served) = serve_clients(&config, api_options, &handle, clients, v2_default).await?;
+    let router = router_of(&config, api_options, &handle, exporter.as_ref());
+    let (exit, served) = serve_clients(&config, router, &handle, clients, v2_default).await?;
     handle.close_streams();
     let mut stopping = pin!(served.stop(options.timing.request_timeout()));
     if tokio::time::timeout(HAND_OVER_AFTER, &mut stopping).await.is_err() {
@@ -126,6 +130,9 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
         stopping.await;
     }
     let reason = node.stop().await;
+    if let Some(exporter) = exporter {
+        exporter.stop().await;
+    }
     Ok(exit.unwrap_or(match reason {
         StopReason::Removed => Exit::Removed,
         StopReason::Fault(_) if config.storage.self_repair && handle.is_database_damaged() => {
@@ -157,13 +164,12 @@ impl V2Default {
 /// signal arrives or the member stops.
 async fn serve_clients(
     config: &Config,
-    api_options: api::Options,
+    router: Router,
     handle: &Handle,
     mut ports: Vec<ClientPort>,
     v2_default: V2Default,
 ) -> Result<(Option<Exit>, Clients), StartError> {
     let mut signal = pin!(shutdown::requested());
-    let router = router_of(config, api_options, handle);
     let system = |source| StartError::System { operation: "serve clients", source };
     let clients = Clients::start(handle, limits_of(config)).map_err(system)?;
     let open = |ClientPort { bound, protocol, scope }, v2_enabled| {
@@ -192,7 +198,12 @@ async fn serve_clients(
     Ok((exit, clients))
 }
 
-fn router_of(config: &Config, api_options: api::Options, handle: &Handle) -> Router {
+fn router_of(
+    config: &Config,
+    api_options: api::Options,
+    handle: &Handle,
+    exporter: Option<&Exporter>,
+) -> Router {
     let grpc = Grpc::new(Api::new(handle.clone(), api_options), &grpc_options(config));
     let mut context = HttpContext::new(handle, true);
     context.v2_needs_v3_root = config.enable_v2.is_none();
@@ -201,6 +212,20 @@ fn router_of(config: &Config, api_options: api::Options, handle: &Handle) -> Rou
         Access { hosts: config.serving.hosts.clone(), origins: config.serving.origins.clone() };
     context.client_cert_auth =
         config.security.clients.as_ref().is_some_and(|tls| tls.client_cert_auth);
+    let gates = config.gates;
+    context.metrics.add_source(renewal::add_metrics);
+    context.metrics.add_source(move |families| {
+        for gate in gates.0 {
+            let labels = [("name", gate.name), ("stage", gate.stage)];
+            families.labelled_gauge(
+                "etcd_server_feature_enabled",
+                "1 if the feature gate is on.",
+                &labels,
+                f64::from(gate.is_on),
+            );
+        }
+    });
+    let grpc = grpc.with_tracer(exporter.map(|exporter| exporter.tracer(&context.metrics)));
     Router::new(handle.clone(), grpc, context)
 }
 

@@ -1,5 +1,7 @@
 //! The service KV.
 
+use std::time::Instant;
+
 use apply::Response as Applied;
 use proto::etcdserverpb as pb;
 use types::EtcdError;
@@ -13,7 +15,10 @@ pub(crate) async fn range(call: &mut Call, request: pb::RangeRequest) -> Result<
         return Err(EtcdError::NotSupportedForLearner.into());
     }
     prepare_read(call, &request).await?;
-    let (found, revision) = call.handle().range(&request).await?;
+    let began = Instant::now();
+    let read = call.handle().range(&request).await;
+    call.handle().counters().range_times[usize::from(read.is_ok())].observe(began.elapsed());
+    let (found, revision) = read?;
     call.reauthorize(|may| may.read(&request.key, &request.range_end))?;
     Ok(reply::range(call.header(revision), found))
 }
@@ -69,6 +74,7 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
 /// Answers a read-only transaction without writing a log entry. If all ranges in the transaction
 /// are serializable, no quorum is asked either.
 async fn read_txn(call: &mut Call, request: &pb::TxnRequest) -> Result<pb::TxnResponse> {
+    node::Trail::mark_read_only();
     if !mvcc::is_serializable(request) {
         call.handle().linearize().await?;
     }

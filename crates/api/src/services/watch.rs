@@ -13,7 +13,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt as _};
@@ -144,7 +144,7 @@ impl Session {
             // sent together.
             tokio::select! {
                 biased;
-                _ = ticks.tick() => self.stream.notify_progress(),
+                _ = ticks.tick() => self.notify_progress(),
                 request = requests.try_next(), if takes_more => match request {
                     Ok(Some(request)) => {
                         in_a_row += 1;
@@ -165,6 +165,12 @@ impl Session {
                 () = tokio::task::yield_now(), if in_a_row > 0 => in_a_row = 0,
             }
         }
+    }
+
+    fn notify_progress(&self) {
+        let began = Instant::now();
+        self.stream.notify_progress();
+        self.call.handle().counters().watch_progress_rounds.observe(began.elapsed());
     }
 
     async fn request(&mut self, request: WatchRequest) -> Result<(), Error> {
@@ -225,6 +231,8 @@ impl Session {
     /// Passes the responses for these items to the connection all at once, so that one write can
     /// send them. Returns an error if the client has disconnected.
     async fn reply(&mut self, items: Vec<WatchItem>, charge: WatchCharge) -> Result<(), ()> {
+        let began = Instant::now();
+        let events: usize = items.iter().map(WatchItem::event_count).sum();
         let mut responses = Vec::with_capacity(items.len());
         for item in items {
             let Some(response) = self.permitted_response(item) else { continue };
@@ -237,7 +245,17 @@ impl Session {
                 responses.push(response);
             }
         }
-        self.replies.send(Ok((responses, charge))).await.map_err(drop)
+        self.replies.send(Ok((responses, charge))).await.map_err(drop)?;
+        let (counters, took) = (self.call.handle().counters(), began.elapsed());
+        if events == 0 {
+            counters.watch_control_sends.observe(took);
+        } else {
+            counters.watch_sends.observe(took);
+            counters
+                .watch_sends_per_event
+                .observe(took / u32::try_from(events).unwrap_or(u32::MAX));
+        }
+        Ok(())
     }
 
     /// Records whether the responses of a watcher may be split into fragments, from its creation

@@ -209,9 +209,10 @@ fn log_outputs_are_sorted_and_checked() {
 }
 
 #[test]
-fn refusals_do_not_show_secrets() {
-    let error = run("", &[("ETCD_DISCOVERY_PASSWORD", "hunter2")]).unwrap_err().to_string();
-    assert!(error.contains("ETCD_DISCOVERY_PASSWORD") && !error.contains("hunter2"), "{error}");
+fn what_is_logged_has_no_secrets() {
+    let (config, notes) = run("", &[("ETCD_DISCOVERY_PASSWORD", "hunter2")]).unwrap();
+    let logged = format!("{:?}", (config.effective, notes));
+    assert!(logged.contains("ETCD_DISCOVERY_PASSWORD") && !logged.contains("hunter2"), "{logged}");
 }
 
 #[test]

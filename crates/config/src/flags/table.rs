@@ -2,12 +2,6 @@
 
 use super::{Flag, Group, Kind, Status};
 
-/// What to use instead of traces; warnings about unsupported flags name it.
-const TRACES: &str = "/metrics, and --warning-unary-request-duration for single requests";
-/// What to use instead of etcd's own log rotation. The server appends to the log file, so logrotate
-/// can copy and truncate it.
-const ROTATION: &str = "logrotate with copytruncate";
-
 const FREELIST: &str = "nothing; free pages are always kept in ordered runs";
 const MLOCK: &str = "MemorySwapMax=0 in the systemd unit; current values are always in memory";
 const V2V3: &str =
@@ -788,6 +782,55 @@ pub static TABLE: &[Flag] = &[
     ),
     shown("log-format", Kind::Format, "json", Group::Logging, "Log format: 'json' or 'console'."),
     shown(
+        "enable-distributed-tracing",
+        Kind::Bool,
+        "false",
+        Group::Logging,
+        "Send spans of client calls to an OpenTelemetry collector.",
+    ),
+    shown(
+        "distributed-tracing-address",
+        Kind::Text,
+        "localhost:4317",
+        Group::Logging,
+        "Host and port of the collector (OTLP over gRPC, without TLS).",
+    ),
+    shown(
+        "distributed-tracing-service-name",
+        Kind::Text,
+        "etcd",
+        Group::Logging,
+        "The attribute service.name of spans.",
+    ),
+    shown(
+        "distributed-tracing-instance-id",
+        Kind::Text,
+        "",
+        Group::Logging,
+        "The attribute service.instance.id of spans.",
+    ),
+    shown(
+        "distributed-tracing-sampling-rate",
+        Kind::Signed,
+        "0",
+        Group::Logging,
+        "How many in a million calls without a traceparent are traced.",
+    ),
+    shown(
+        "enable-log-rotation",
+        Kind::Bool,
+        "false",
+        Group::Logging,
+        "Rotate the one file in --log-outputs.",
+    ),
+    shown(
+        "log-rotation-config-json",
+        Kind::Text,
+        r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
+        Group::Logging,
+        "Size of the log file in MiB, and age in days, number, names and compression of backups.",
+    ),
+    shown(
         "force-new-cluster",
         Kind::Bool,
         "false",
@@ -885,18 +928,6 @@ pub static TABLE: &[Flag] = &[
         "false",
         "nothing; this server joins clusters of 3.4 to 3.7",
     ),
-    no_effect("enable-distributed-tracing", Kind::Bool, "false", TRACES),
-    no_effect("distributed-tracing-address", Kind::Text, "localhost:4317", TRACES),
-    no_effect("distributed-tracing-instance-id", Kind::Text, "", TRACES),
-    no_effect("distributed-tracing-sampling-rate", Kind::Signed, "0", TRACES),
-    no_effect("distributed-tracing-service-name", Kind::Text, "etcd", TRACES),
-    no_effect("enable-log-rotation", Kind::Bool, "false", ROTATION),
-    no_effect(
-        "log-rotation-config-json",
-        Kind::Text,
-        r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
-        ROTATION,
-    ),
     no_effect(
         "enable-pprof",
         Kind::Bool,
@@ -905,11 +936,36 @@ pub static TABLE: &[Flag] = &[
     ),
     no_effect("debug", Kind::Bool, "false", "--log-level=debug"),
     no_effect("log-package-levels", Kind::Text, "", "--log-level"),
-    no_effect("experimental-enable-distributed-tracing", Kind::Bool, "false", TRACES),
-    no_effect("experimental-distributed-tracing-address", Kind::Text, "localhost:4317", TRACES),
-    no_effect("experimental-distributed-tracing-instance-id", Kind::Text, "", TRACES),
-    no_effect("experimental-distributed-tracing-sampling-rate", Kind::Signed, "0", TRACES),
-    no_effect("experimental-distributed-tracing-service-name", Kind::Text, "etcd", TRACES),
+    hidden(
+        "experimental-enable-distributed-tracing",
+        Kind::Bool,
+        "false",
+        Status::OldNameOf("enable-distributed-tracing"),
+    ),
+    hidden(
+        "experimental-distributed-tracing-address",
+        Kind::Text,
+        "localhost:4317",
+        Status::OldNameOf("distributed-tracing-address"),
+    ),
+    hidden(
+        "experimental-distributed-tracing-instance-id",
+        Kind::Text,
+        "",
+        Status::OldNameOf("distributed-tracing-instance-id"),
+    ),
+    hidden(
+        "experimental-distributed-tracing-sampling-rate",
+        Kind::Signed,
+        "0",
+        Status::OldNameOf("distributed-tracing-sampling-rate"),
+    ),
+    hidden(
+        "experimental-distributed-tracing-service-name",
+        Kind::Text,
+        "etcd",
+        Status::OldNameOf("distributed-tracing-service-name"),
+    ),
     // This flag is ignored together with its value, as in etcd 3.7.
     hidden(
         "v2-deprecation",

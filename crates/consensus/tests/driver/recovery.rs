@@ -150,6 +150,11 @@ fn force_new_cluster_lets_one_member_continue() {
     };
     let mut driver = Driver::new(options(2, 5), recovered).unwrap();
     for effect in driver.drain() {
+        if let Effect::Persist { number, .. } = effect {
+            driver.step(Input::Persisted(number));
+        }
+    }
+    for effect in driver.drain() {
         let Effect::Apply(entries) = effect else { continue };
         for entry in entries {
             if entry.entry_type == proto::raftpb::EntryType::ConfChange {

@@ -24,6 +24,7 @@ mod log_output;
 mod lost_log;
 mod maintenance;
 mod many_streams;
+mod observability;
 mod quickstart;
 mod raw_requests;
 mod scripts;

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::{Answer, Api, Caller, Error, METHODS, Message, Responses, Shape};
 use bytes::Bytes;
@@ -13,7 +14,8 @@ use types::EtcdError;
 
 use super::json;
 use super::splitter::Splitter;
-use crate::grpc::{Account, Tally, status};
+use crate::grpc::{Account, Observers, status};
+use crate::traces::Context;
 
 /// Larger messages are converted on a thread for blocking work, so that other clients do not wait.
 const INLINE_MAX_BYTES: usize = 64 * 1024;
@@ -26,7 +28,8 @@ pub(super) type Texts = BoxStream<'static, Result<Bytes, Error>>;
 /// A call that has not started yet.
 pub(super) struct Exchange {
     pub(super) api: Arc<Api>,
-    pub(super) tally: Arc<Tally>,
+    pub(super) observers: Arc<Observers>,
+    pub(super) trace: Option<Box<Context>>,
     /// Index of the method in [`METHODS`].
     pub(super) index: usize,
     pub(super) caller: Caller,
@@ -42,9 +45,10 @@ impl Exchange {
     /// Starts the call. `chunks` may be cut anywhere; each item of the result is one response.
     pub(super) fn start(self, chunks: Texts) -> Texts {
         let splitter = Splitter::new(chunks, self.request_max_bytes());
-        let Self { api, tally, index, caller, deadline } = self;
+        let Self { api, observers, trace, index, caller, deadline } = self;
         let (method, limit) = (&METHODS[index], api.message_max_bytes());
-        let account = Account::open(Arc::clone(&tally), index);
+        let (tally, size) = (Arc::clone(&observers.tally), Arc::new(AtomicU64::new(0)));
+        let account = Account::open(observers, index, caller.address, trace, Arc::clone(&size));
         let requests = stream::try_unfold(splitter, move |mut splitter| async move {
             let Some(text) = splitter.next().await? else { return Ok(None) };
             if method.shape() != Shape::BidiStream {
@@ -54,12 +58,14 @@ impl Exchange {
             Ok(Some((request, splitter)))
         });
         let requests = requests.inspect_ok(move |request| {
+            size.fetch_add(request.len() as u64, Ordering::Relaxed);
             tally.received(index);
             tally.received_bytes(request.len());
         });
         let requests = requests.boxed();
         let responses = async move {
-            let (ready, more) = match api.call(method, caller, deadline, requests).await {
+            let answer = account.trail.follow(api.call(method, caller, deadline, requests)).await;
+            let (ready, more) = match answer {
                 Ok(Answer::One(message)) => (Ok(vec![message]), None),
                 Ok(Answer::Many(responses)) => (Ok(Vec::new()), Some(responses)),
                 Err(error) => (Err(status::before_3_6(error)), None),
@@ -74,7 +80,7 @@ impl Exchange {
 /// The responses that the client has not got yet.
 struct Sending {
     index: usize,
-    account: Account,
+    account: Box<Account>,
     ready: Result<std::vec::IntoIter<Message>, Error>,
     more: Option<Responses>,
 }

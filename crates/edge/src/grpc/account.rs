@@ -1,76 +1,105 @@
-//! Counts one call for the metrics, and logs it if it was slow.
+//! Counts one call for the metrics, logs it if it was slow, and traces it if it is sampled.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::atomic::AtomicU64;
+use std::time::{Duration, Instant, SystemTime};
 
+use ::http::HeaderMap;
 use api::METHODS;
+use node::Trail;
 use tonic::Code;
 
-use super::tally::Tally;
+use super::tally::{Tally, value};
+use crate::slow_request::SlowRequest;
+use crate::traces::{Context, FinishedCall, Tracer};
+
+/// Where the end of a call is reported.
+#[derive(Clone)]
+pub(crate) struct Observers {
+    pub(crate) tally: Arc<Tally>,
+    /// A request that takes longer is logged.
+    pub(crate) slow: Duration,
+    pub(super) tracer: Option<Tracer>,
+}
+
+impl Observers {
+    /// Decides whether the call with these headers is traced.
+    pub(crate) fn sample(&self, headers: &HeaderMap) -> Option<Box<Context>> {
+        self.tracer.as_ref()?.sample(headers)
+    }
+}
 
 /// A call in progress. It is counted as ended when this is dropped.
 pub(crate) struct Account {
-    tally: Arc<Tally>,
+    observers: Arc<Observers>,
     method: usize,
-    pub(super) began: Instant,
-    /// Number of message bytes sent so far.
+    remote: Option<SocketAddr>,
+    began: Instant,
+    pub(crate) trail: Trail,
+    trace: Option<Box<Context>>,
+    received_bytes: Arc<AtomicU64>,
     sent_bytes: u64,
-    /// Makes the end of the call log a warning. The size of the response is not known earlier.
-    pub(super) slow: Option<Box<Slow>>,
     /// A call that is dropped before its end was cancelled by its client.
     code: Code,
 }
 
-/// What the warning about a slow call reports.
-pub(super) struct Slow {
-    /// Time from the start of the call until the response was ready.
-    pub(super) took: Duration,
-    /// The client's address, or `None` for a client on a Unix socket.
-    pub(super) remote: Option<SocketAddr>,
-    /// Number of bytes in the request messages.
-    pub(super) request_bytes: u64,
-}
-
 impl Account {
-    /// Counts the start of a call; `method` is an index into [`METHODS`].
-    pub(crate) fn open(tally: Arc<Tally>, method: usize) -> Self {
-        tally.started(method);
-        let code = Code::Cancelled;
-        Self { tally, method, began: Instant::now(), sent_bytes: 0, slow: None, code }
+    /// Counts the start of a call; `method` is an index into [`METHODS`]. The result is boxed
+    /// because it is part of the response, which is moved many times.
+    pub(crate) fn open(
+        observers: Arc<Observers>,
+        method: usize,
+        remote: Option<SocketAddr>,
+        trace: Option<Box<Context>>,
+        received_bytes: Arc<AtomicU64>,
+    ) -> Box<Self> {
+        observers.tally.started(method);
+        Box::new(Self {
+            observers,
+            method,
+            remote,
+            began: Instant::now(),
+            trail: Trail::default(),
+            trace,
+            received_bytes,
+            sent_bytes: 0,
+            code: Code::Cancelled,
+        })
     }
 
     pub(crate) fn sent(&mut self, messages: usize, bytes: usize) {
         self.sent_bytes += bytes as u64;
-        self.tally.sent(self.method, messages as u64, bytes as u64);
+        self.observers.tally.sent(self.method, messages as u64, bytes as u64);
     }
 
     pub(crate) fn end_with(&mut self, code: Code) {
         self.code = code;
     }
-
-    /// Logs the warning about a slow call, with etcd's message and field names. etcd also logs the
-    /// request and the number of key-value pairs; both would have to be decoded again here.
-    fn warn(&self, slow: &Slow) {
-        let method = &METHODS[self.method];
-        let remote = slow.remote.map(|remote| remote.to_string());
-        tracing::warn!(
-            time_spent = ?slow.took,
-            remote = remote.as_deref().unwrap_or("No remote client info."),
-            response_type = format!("/{}/{}", method.service, method.name),
-            request_size = slow.request_bytes,
-            response_size = self.sent_bytes,
-            code = ?self.code,
-            "request stats"
-        );
-    }
 }
 
 impl Drop for Account {
     fn drop(&mut self) {
-        self.tally.handled(self.method, self.code, self.began.elapsed());
-        if let Some(slow) = &self.slow {
-            self.warn(slow);
+        let Observers { tally, slow, tracer } = &*self.observers;
+        let (method, remote, code) = (&METHODS[self.method], self.remote, self.code);
+        let took = self.began.elapsed();
+        tally.handled(self.method, code, took);
+        let is_read_txn = method.name == "Txn" && self.trail.is_read_only();
+        let times =
+            if is_read_txn { &tally.read_txns } else { &tally.methods()[self.method].requests };
+        times[usize::from(code == Code::Ok)].observe(took);
+        let stages =
+            || (!method.is_open_ended()).then(|| self.trail.stages(self.began, self.began + took));
+        if took > *slow
+            && let Some(stages) = stages()
+        {
+            let name = format!("/{}/{}", method.service, method.name);
+            let call = Some((value(&self.received_bytes), self.sent_bytes, code));
+            SlowRequest { name, remote, stages, call }.warn();
+        }
+        if let (Some(tracer), Some(context)) = (tracer, self.trace.take()) {
+            let (context, ended, stages) = (*context, SystemTime::now(), stages());
+            tracer.finish(FinishedCall { context, method, remote, code, ended, took, stages });
         }
     }
 }

@@ -15,8 +15,8 @@ pub(crate) mod preamble;
 pub(crate) mod status;
 mod tally;
 
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ::http::{HeaderValue, Request, Response, header};
@@ -26,14 +26,14 @@ use tonic::Status;
 use types::grpc_text;
 
 use crate::request_body::RequestBody;
-use account::Slow;
+use crate::traces::Tracer;
 use frames::{Check, Frames};
 use methods::Found;
 
 pub use outgoing::Outgoing;
 pub use tally::Tally;
 
-pub(crate) use account::Account;
+pub(crate) use account::{Account, Observers};
 pub(crate) use tally::{BOUNDS_MS, CODES, MethodTally, Times, value};
 
 /// Settings for observing gRPC calls.
@@ -49,8 +49,7 @@ pub struct GrpcOptions {
 /// Answers the gRPC calls of a member.
 pub struct Grpc {
     pub(crate) api: Arc<Api>,
-    slow: Duration,
-    tally: Arc<Tally>,
+    pub(crate) observers: Arc<Observers>,
 }
 
 impl Grpc {
@@ -58,13 +57,21 @@ impl Grpc {
     #[must_use]
     pub fn new(api: Arc<Api>, options: &GrpcOptions) -> Self {
         let tally = Arc::new(Tally::new(options.extensive_metrics));
-        Self { api, slow: options.warning_unary_request_duration, tally }
+        let slow = options.warning_unary_request_duration;
+        Self { api, observers: Arc::new(Observers { tally, slow, tracer: None }) }
+    }
+
+    /// Traces the calls over gRPC and through the JSON gateway, if there is a tracer.
+    #[must_use]
+    pub fn with_tracer(mut self, tracer: Option<Tracer>) -> Self {
+        Arc::make_mut(&mut self.observers).tracer = tracer;
+        self
     }
 
     /// The counters of all calls.
     #[must_use]
     pub fn tally(&self) -> Arc<Tally> {
-        Arc::clone(&self.tally)
+        Arc::clone(&self.observers.tally)
     }
 
     /// Answers one call. `caller` has what the connection tells about the client.
@@ -85,26 +92,22 @@ impl Grpc {
             }
         };
         let (method, remote) = (&METHODS[index], caller.address);
-        let mut account = Account::open(self.tally(), index);
         headers.iter().for_each(|(name, value)| metadata::read(&mut caller, name.as_str(), value));
         let knows_3_6 = metadata::knows_3_6(headers);
         // If the deadline is too far away for the clock to represent, the call has none.
         let deadline = call.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let limit = self.api.message_max_bytes();
         let check = Check::new(limit, call.encoding, method.shape(), self.tally(), index);
-        let size = check.size();
-        let answer = match metadata::count_version(&self.tally, method, headers) {
+        let (observers, trace) = (Arc::clone(&self.observers), self.observers.sample(headers));
+        let mut account = Account::open(observers, index, remote, trace, check.size());
+        let answer = match metadata::count_version(&self.observers.tally, method, headers) {
             Ok(()) => {
                 let requests = Box::new(Frames::new(request.into_body(), check));
-                self.api.call(method, caller, deadline, requests).await
+                let answer = pin!(self.api.call(method, caller, deadline, requests));
+                account.trail.follow(answer).await
             }
             Err(error) => Err(error.into()),
         };
-        let took = account.began.elapsed();
-        if took > self.slow && !method.is_open_ended() {
-            let request_bytes = size.load(Ordering::Relaxed);
-            account.slow = Some(Box::new(Slow { took, remote, request_bytes }));
-        }
         let mut response = match answer {
             Ok(answer) => Response::new(Outgoing::new(answer, account)),
             Err(error) => {

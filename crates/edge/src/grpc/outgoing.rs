@@ -20,11 +20,11 @@ pub struct Outgoing {
     /// `None` after the only message of a unary call.
     answer: Option<Answer>,
     /// `None` after the trailers.
-    account: Option<Account>,
+    account: Option<Box<Account>>,
 }
 
 impl Outgoing {
-    pub(super) fn new(answer: Answer, account: Account) -> Self {
+    pub(super) fn new(answer: Answer, account: Box<Account>) -> Self {
         Self { answer: Some(answer), account: Some(account) }
     }
 

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use api::METHODS;
+use node::counters::{self, DiskBounds};
 
 /// Number of gRPC status codes.
 pub(crate) const CODES: usize = 17;
@@ -21,10 +22,15 @@ const OTHER: &str = "other";
 /// The kinds of calls that are counted separately for each client API version.
 const KINDS: [&str; 2] = ["unary", "stream"];
 
+/// Durations of failed and of successful requests, for `etcd_server_request_duration_seconds`.
+type RequestTimes = [counters::Times<DiskBounds>; 2];
+
 /// The counters of all gRPC calls.
 #[derive(Debug)]
 pub struct Tally {
     methods: Vec<MethodTally>,
+    /// Transactions that only read; their method counts the others.
+    pub(crate) read_txns: RequestTimes,
     received_bytes: AtomicU64,
     sent_bytes: AtomicU64,
     /// Number of calls by kind and `client-api-version`, in the order in which these were first
@@ -67,6 +73,7 @@ pub(crate) struct MethodTally {
     pub(crate) broken: AtomicU64,
     pub(crate) handled: [AtomicU64; CODES],
     pub(crate) times: Times,
+    pub(crate) requests: RequestTimes,
 }
 
 /// How long calls took: the number of calls per bucket of the histogram (not cumulative), and the
@@ -81,6 +88,7 @@ impl Tally {
     pub(crate) fn new(times: bool) -> Self {
         Self {
             methods: METHODS.iter().map(|_| MethodTally::default()).collect(),
+            read_txns: RequestTimes::default(),
             received_bytes: AtomicU64::new(0),
             sent_bytes: AtomicU64::new(0),
             versions: (0..VERSIONS_MAX).map(|_| VersionTally::default()).collect(),

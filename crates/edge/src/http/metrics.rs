@@ -14,6 +14,7 @@ mod counted;
 mod families;
 mod figures;
 
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use prometheus::core::Collector;
@@ -26,15 +27,15 @@ use node::Counters;
 
 use crate::grpc::Tally;
 
-use self::families::Families;
+pub use self::families::Families;
 pub(crate) use self::figures::Figures;
 
 /// Content type of the Prometheus text format.
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The counters of the HTTP endpoints, and a registry for metrics of other parts of the server.
-#[derive(Debug)]
 pub struct Metrics {
+    sources: Mutex<Vec<Source>>,
     registry: Registry,
     health_success: IntCounter,
     health_failures: IntCounter,
@@ -46,6 +47,8 @@ pub struct Metrics {
     scrapes: IntCounterVec,
     scrapes_under_way: IntGauge,
 }
+
+type Source = Box<dyn Fn(&mut Families) + Send>;
 
 /// HTTP status codes for which the scrape counter exists from the start, as in etcd.
 const SCRAPE_CODES: [u16; 3] = [200, 500, 503];
@@ -140,6 +143,7 @@ impl Metrics {
                 "Scrapes being served.",
             ),
             registry,
+            sources: Mutex::default(),
         }
     }
 
@@ -147,6 +151,12 @@ impl Metrics {
     #[must_use]
     pub fn registry(&self) -> &Registry {
         &self.registry
+    }
+
+    /// Adds families of another part of the server. `source` is called at each scrape, on a thread
+    /// that serves clients, so it must not block.
+    pub fn add_source(&self, source: impl Fn(&mut Families) + Send + 'static) {
+        self.sources.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(source));
     }
 
     pub(crate) fn count_health(&self, is_healthy: bool) {
@@ -190,6 +200,9 @@ impl Metrics {
         counted::add_counted(&mut families, counters);
         if let Some(tally) = tally {
             calls::add_calls(&mut families, tally);
+        }
+        for source in &*self.sources.lock().unwrap_or_else(PoisonError::into_inner) {
+            source(&mut families);
         }
         let mut all = families.finish();
         all.extend(self.registry.gather());

@@ -1,5 +1,5 @@
-//! The small HTTP endpoints `/version`, `/health`, `/livez`, `/readyz` and `/metrics`, and the 404
-//! page.
+//! The small HTTP endpoints `/version`, `/health`, `/livez`, `/readyz`, `/metrics` and
+//! `/debug/vars`, and the 404 page.
 //!
 //! Owns:       the routes outside `/v2` and gRPC; Go's rules for paths and forms; replies that
 //!             several endpoints share.
@@ -12,6 +12,7 @@ mod access;
 mod health;
 mod metrics;
 mod process;
+mod vars;
 
 pub(crate) mod form;
 pub(crate) mod media_type;
@@ -33,7 +34,7 @@ use self::member::Member;
 use self::reply::Reply;
 
 pub use self::access::Access;
-pub use self::metrics::Metrics;
+pub use self::metrics::{Families, Metrics};
 
 /// The configuration and the shared state of the HTTP endpoints.
 #[derive(Clone)]
@@ -86,6 +87,9 @@ pub async fn respond(handle: &Handle, context: &HttpContext, parts: Parts) -> Re
     let reply = match preflight(&parts) {
         Preflight::Done(reply) => return reply,
         Preflight::Route(path) if path == "/metrics" => metrics(handle, context).await,
+        Preflight::Route(path) if path == "/debug/vars" => {
+            vars::answer(handle, &parts.method).await
+        }
         Preflight::Route(path) => answer(handle, context, &parts, &path).await,
     };
     reply::finish(&parts.method, reply)

@@ -16,6 +16,8 @@ pub(crate) struct Process {
     pub(crate) resident_bytes: u64,
     pub(crate) open_files: u64,
     pub(crate) open_files_max: u64,
+    /// Bytes received and sent over IPv4 in the network namespace of the process, as Go counts.
+    pub(crate) network_bytes: Option<(u64, u64)>,
 }
 
 impl Process {
@@ -32,7 +34,8 @@ impl Process {
             limits: &file("/proc/self/limits")?,
             system: &file("/proc/stat")?,
         };
-        Some(Self { open_files: open_files as u64, ..texts.parse()? })
+        let network_bytes = file("/proc/self/net/netstat").as_deref().and_then(network_bytes);
+        Some(Self { open_files: open_files as u64, network_bytes, ..texts.parse()? })
     }
 }
 
@@ -63,8 +66,17 @@ impl Texts<'_> {
             resident_bytes: value(self.status, "VmRSS:")?.parse::<u64>().ok()? * 1024,
             open_files: 0,
             open_files_max: value(self.limits, "Max open files")?.parse().ok()?,
+            network_bytes: None,
         })
     }
+}
+
+/// Parses `netstat`, in which a line of names is followed by a line of numbers.
+fn network_bytes(netstat: &str) -> Option<(u64, u64)> {
+    let mut lines = netstat.lines().filter(|line| line.starts_with("IpExt:"));
+    let pairs = lines.next()?.split(' ').zip(lines.next()?.split(' '));
+    let number = |wanted| pairs.clone().find(|(name, _)| *name == wanted)?.1.parse().ok();
+    Some((number("InOctets")?, number("OutOctets")?))
 }
 
 /// Returns the first word after `label`, on the line that begins with this label.
@@ -82,6 +94,13 @@ pub(crate) fn as_f64(count: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn network_bytes_are_found_by_name() {
+        let netstat = "TcpExt: A\nTcpExt: 1\nIpExt: B InOctets OutOctets\nIpExt: 2 3 4\n";
+        assert_eq!(network_bytes(netstat), Some((3, 4)));
+        assert_eq!(network_bytes("IpExt: InOctets OutOctets\nIpExt: 3"), None);
+    }
 
     #[test]
     fn figures_of_this_process_are_plausible() {
@@ -110,6 +129,7 @@ mod tests {
             resident_bytes: 12 * 1024,
             open_files: 0,
             open_files_max: 1024,
+            network_bytes: None,
         };
         assert_eq!(texts.parse(), Some(expected));
         assert_eq!(Texts { stat: "7 (a", ..texts }.parse(), None);

@@ -9,7 +9,7 @@ use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{
     AlarmRequest, AlarmType, CompactionRequest, DeleteRangeRequest, HashKvRequest,
-    LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest,
+    LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, TxnRequest,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -83,6 +83,7 @@ async fn use_v3(member: &Member) {
     let key = Bytes::from_static(b"c");
     kv.range(RangeRequest { key: key.clone(), ..RangeRequest::default() }).await.unwrap();
     kv.delete_range(DeleteRangeRequest { key, ..DeleteRangeRequest::default() }).await.unwrap();
+    kv.txn(TxnRequest::default()).await.unwrap();
     lease.lease_revoke(LeaseRevokeRequest { id: 7 }).await.unwrap();
     maintenance.hash_kv(HashKvRequest { revision: 0 }).await.unwrap();
     kv.compact(CompactionRequest { revision: 5, physical: true }).await.unwrap();
@@ -140,22 +141,35 @@ async fn every_metric_of_etcd_exists_or_is_excused() {
     let missing: BTreeSet<&str> = lines(MISSING)
         .map(|line| {
             let (name, reason) = line.split_once(": ").unwrap();
+            let (status, reason) = reason.split_once(": ").unwrap();
+            assert!(["absent", "elsewhere"].contains(&status), "{line}");
             assert!(reason.len() > 10, "{name} has no reason");
             name
         })
         .collect();
+    // Some sandboxes lack these counters of the kernel.
+    let netstat = std::fs::read_to_string("/proc/self/net/netstat").unwrap_or_default();
+    let counts_octets = netstat.contains("InOctets");
     let mut known = BTreeSet::new();
     for line in lines(FAMILIES) {
         let fields: Vec<&str> = line.splitn(3, ' ').collect();
         let (name, kind) = (fields[0], fields[1]);
         assert!(known.insert(name), "{name} is there twice");
-        let is_missing = missing.contains(name);
+        let is_missing =
+            missing.contains(name) || (name.starts_with("process_network_") && !counts_octets);
         let found = shown.get(name).map(String::as_str);
         assert_eq!(found, (!is_missing).then_some(kind), "{name}");
     }
     let known: BTreeSet<String> = known.into_iter().map(str::to_owned).collect();
     let unknown: Vec<&String> = shown.keys().filter(|name| !known.contains(*name)).collect();
-    assert_eq!(unknown, ["etcd_server_quota_backend_warning"], "names that etcd does not have");
+    let own = [
+        "etcd_disk_damaged",
+        "etcd_disk_repairs_total",
+        "etcd_disk_scrub_bytes_total",
+        "etcd_disk_scrub_passes_total",
+        "etcd_server_quota_backend_warning",
+    ];
+    assert_eq!(unknown, own, "names that etcd does not have");
     let stray: Vec<&&str> = missing.iter().filter(|name| !known.contains(**name)).collect();
     assert!(stray.is_empty(), "{stray:?} are excused, but etcd has no such metrics");
 }
@@ -163,6 +177,7 @@ async fn every_metric_of_etcd_exists_or_is_excused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_are_counted() {
     let text = scrape_of_all().await;
+    let requests = "etcd_server_request_duration_seconds_count";
     let applied = "etcd_server_apply_duration_seconds_count";
     expect(
         &text,
@@ -172,6 +187,11 @@ async fn requests_are_counted() {
             (&format!("{applied}{{op=\"LeaseRevoke\",success=\"true\",version=\"v3\"}}"), "1"),
             (&format!("{applied}{{op=\"POST\",success=\"false\",version=\"v2\"}}"), "1"),
             (&format!("{applied}{{op=\"DELETE\",success=\"true\",version=\"v2\"}}"), "1"),
+            (&format!("{requests}{{success=\"true\",type=\"Put\"}}"), "3"),
+            (&format!("{requests}{{success=\"false\",type=\"Put\"}}"), "1"),
+            (&format!("{requests}{{success=\"true\",type=\"ReadonlyTxn\"}}"), "1"),
+            (&format!("{requests}{{success=\"true\",type=\"Compaction\"}}"), "1"),
+            ("etcd_server_range_duration_seconds_count{success=\"true\"}", "1"),
             ("etcd_mvcc_put_total", "3"),
             ("etcd_mvcc_delete_total", "3"),
             ("etcd_debugging_mvcc_total_put_size_in_bytes", "9"),
@@ -228,4 +248,33 @@ async fn slow_operations_are_counted() {
     let after = scrape(&member).await;
     assert!(slow(&after) > slow(&before), "{} and then {}", slow(&before), slow(&after));
     member.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn labels_and_buckets_are_those_of_the_reference() {
+    let text = scrape_of_all().await;
+    let mut compared = 0;
+    for line in include_str!("../../../../docs/reference/server-config.md").lines() {
+        let cells: Vec<&str> = line.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
+        let [_, name, "counter" | "gauge" | "histogram", labels, buckets, ..] = cells[..] else {
+            continue;
+        };
+        let series = if buckets.is_empty() { name.to_owned() } else { format!("{name}_bucket") };
+        let rows = text.lines().filter_map(|line| line.strip_prefix(&series));
+        let rows: Vec<&str> = rows.filter(|rest| rest.starts_with(['{', ' '])).collect();
+        let Some(first) = rows.first() else { continue };
+        let found = first.split(['{', ',']).filter_map(|pair| Some(pair.split_once('=')?.0));
+        let found: BTreeSet<&str> = found.filter(|label| *label != "le").collect();
+        assert_eq!(found, labels.split_terminator(", ").collect(), "{name}");
+        if let [start, _, count] = buckets.split(", ").collect::<Vec<_>>()[..] {
+            assert!(first.contains(&format!("le=\"{}\"", start.parse::<f64>().unwrap())), "{name}");
+            assert_eq!(
+                rows.iter().position(|row| row.contains("+Inf")),
+                count.parse().ok(),
+                "{name}"
+            );
+        }
+        compared += 1;
+    }
+    assert!(compared > 100, "{compared}");
 }

@@ -104,6 +104,6 @@ fn messages_cannot_fake_lines() {
 #[test]
 fn outputs_that_cannot_be_opened_are_named() {
     let outputs = [LogOutput::File("no-such-directory/log".into())];
-    let error = Sink::open(LogLevel::Info, Format::Json, &outputs).err().unwrap_or_default();
+    let error = Sink::open(LogLevel::Info, Format::Json, &outputs, None).err().unwrap_or_default();
     assert!(error.contains("no-such-directory/log"), "{error}");
 }

@@ -56,8 +56,16 @@ impl Step for Raft {
             }
         };
         match &input {
-            Input::Propose(_) => profile::mark(Stage::Stepped),
-            Input::Persisted(number) => self.slow_log.ended(*number, clock.now()),
+            Input::Propose(proposals) => {
+                profile::mark(Stage::Stepped);
+                self.shared.waiters.taken(proposals.iter().map(|(id, _)| *id));
+            }
+            Input::ProposeConfChange(id, _) => self.shared.waiters.taken(std::iter::once(*id)),
+            Input::Persisted(number) => {
+                let now = clock.now();
+                self.slow_log.ended(*number, now);
+                self.shared.waiters.write_ended(*number, now);
+            }
             Input::SnapshotSent { to, .. } => self.log_keeper.sent(*to, clock.now()),
             Input::Compact(index) => return self.log_keeper.put_off(*index),
             _ => {}
@@ -175,7 +183,8 @@ impl Raft {
             match effect {
                 Effect::Send(messages) => host.send(Message::Peers(ToPeers::Send(messages))),
                 Effect::Persist { number, entries, hard_state, snapshot, must_sync, then } => {
-                    if !entries.is_empty() {
+                    if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
+                        self.shared.waiters.write_began(number, (first.index, last.index));
                         profile::mark(Stage::Written);
                     }
                     let received = snapshot.and_then(|_| received.take());
@@ -184,6 +193,9 @@ impl Raft {
                 }
                 Effect::Apply(entries) => {
                     profile::mark(Stage::Committed);
+                    if let Some(last) = entries.last() {
+                        self.shared.waiters.committed(last.index);
+                    }
                     host.send(ApplyJob::Entries(entries.into_iter()).into());
                 }
                 Effect::InstallSnapshot(snapshot) => received = Some(Box::new(snapshot)),

@@ -6,6 +6,8 @@ use apply::Reply;
 use tokio::sync::{Notify, oneshot};
 use types::{EtcdError, Term};
 
+use super::timeline::Passage;
+
 /// The outcome of a proposal.
 #[derive(Debug)]
 pub struct Outcome {
@@ -16,6 +18,9 @@ pub struct Outcome {
     pub revision: i64,
     /// Term of the log entry.
     pub term: Term,
+    /// The times of an applied proposal, which the waiters fill in. They are boxed because an
+    /// outcome is moved many times.
+    pub passage: Option<Box<Passage>>,
 }
 
 impl Outcome {
@@ -27,7 +32,7 @@ impl Outcome {
     }
 
     pub(super) fn failure(error: EtcdError) -> Self {
-        Self { reply: Err(error), revision: 0, term: Term(0) }
+        Self { reply: Err(error), revision: 0, term: Term(0), passage: None }
     }
 }
 

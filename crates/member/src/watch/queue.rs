@@ -71,6 +71,12 @@ pub enum WatchItem {
 }
 
 impl WatchItem {
+    /// Returns the number of events in this response.
+    #[must_use]
+    pub fn event_count(&self) -> usize {
+        if let Self::Events { events, .. } = self { events.len() } else { 0 }
+    }
+
     fn bytes(&self) -> usize {
         let events = match self {
             Self::Events { events, .. } => events.iter().map(event_bytes).sum(),
@@ -83,6 +89,8 @@ impl WatchItem {
 #[derive(Default)]
 struct Items {
     items: VecDeque<WatchItem>,
+    /// Number of events in `items`.
+    events: usize,
     /// Size in bytes of the responses that are queued, and of those that were taken but not sent
     /// yet.
     bytes: usize,
@@ -169,6 +177,7 @@ impl Queue {
     fn add(&self, items: &mut Items, item: WatchItem) {
         let bytes = item.bytes();
         items.bytes += bytes;
+        items.events += item.event_count();
         self.queued_bytes.fetch_add(bytes, Ordering::Relaxed);
         items.items.push_back(item);
     }
@@ -182,6 +191,11 @@ impl Queue {
             }
             self.changed.notified().await;
         }
+    }
+
+    /// Returns the number of queued events.
+    pub(crate) fn events(&self) -> usize {
+        self.lock().events
     }
 
     pub(crate) fn has_room(&self) -> bool {
@@ -210,6 +224,7 @@ impl Queue {
             bytes += more;
             taken.extend(items.items.pop_front());
         }
+        items.events -= taken.iter().map(WatchItem::event_count).sum::<usize>();
         Some(Taken::Items(taken, WatchCharge { queue: Arc::clone(self), bytes }))
     }
 
@@ -376,11 +391,13 @@ mod tests {
         let queue = queue(&total);
         let sizes = [1, 1, TAKEN_BYTES, TAKEN_BYTES / 2, 1, TAKEN_BYTES / 2];
         assert!(sizes.iter().all(|bytes| offer(&queue, *bytes)));
+        assert_eq!(queue.events(), sizes.len());
         let mut chunks = Vec::new();
         while let Some(Taken::Items(items, _)) = queue.take() {
             chunks.push(items.len());
         }
         assert_eq!(chunks, [2, 1, 2, 1]);
+        assert_eq!(queue.events(), 0);
         assert_eq!(total.load(Ordering::Relaxed), 0);
     }
 

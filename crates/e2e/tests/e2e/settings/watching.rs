@@ -12,10 +12,6 @@ const VARIABLES: &[(&str, &str, &str)] = &[
     ("ETCD_ENABLE_PPROF", "true", "/metrics"),
     ("ETCD_LOGGER", "capnslog", "--log-format=console"),
     ("ETCD_LOG_OUTPUTS", "systemd/journal", "stderr"),
-    ("ETCD_ENABLE_LOG_ROTATION", "true", "logrotate"),
-    ("ETCD_LOG_ROTATION_CONFIG_JSON", r#"{"maxsize": 10}"#, "logrotate"),
-    ("ETCD_EXPERIMENTAL_ENABLE_DISTRIBUTED_TRACING", "true", "/metrics"),
-    ("ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE", "100", "/metrics"),
 ];
 
 #[test]

@@ -3,6 +3,7 @@
 use api::{METHODS, Method, Shape};
 use prometheus::proto::MetricType;
 
+use super::counted::seconds;
 use super::families::{Families, Observed, counter_metric};
 use crate::grpc::{BOUNDS_MS, CODES, MethodTally, Tally, Times, value};
 use crate::http::process::as_f64;
@@ -45,6 +46,7 @@ pub(super) fn add_calls(families: &mut Families, tally: &Tally) {
             families.histogram(name, "Time that calls took.", &labels, &observed(&counts.times));
         }
     }
+    add_requests(families, tally);
     let (received, sent) = tally.bytes();
     let name = "etcd_network_client_grpc_received_bytes_total";
     families.counter(name, "Bytes received from gRPC clients.", &[], as_f64(received));
@@ -63,6 +65,36 @@ pub(super) fn add_calls(families: &mut Families, tally: &Tally) {
         let name = "etcd_server_client_requests_total";
         let labels = [("client_api_version", version.as_str()), ("type", kind)];
         families.counter(name, "Calls by version of the client.", &labels, as_f64(count));
+    }
+}
+
+/// Adds the durations of the types of requests that have occurred.
+fn add_requests(families: &mut Families, tally: &Tally) {
+    let methods = METHODS.iter().zip(tally.methods());
+    let rows =
+        methods.filter_map(|(method, counts)| Some((request_type(method)?, &counts.requests)));
+    for (kind, outcomes) in rows.chain([("ReadonlyTxn".to_owned(), &tally.read_txns)]) {
+        for (success, times) in ["false", "true"].into_iter().zip(outcomes) {
+            if times.total().0 > 0 {
+                let name = "etcd_server_request_duration_seconds";
+                let labels = [("success", success), ("type", &kind)];
+                families.histogram(name, "Time that requests took.", &labels, &seconds(times));
+            }
+        }
+    }
+}
+
+/// Returns etcd's label `type` for a method. etcd times only ranges and what goes through the log.
+fn request_type(method: &Method) -> Option<String> {
+    match method.name {
+        "Range" | "Put" | "Txn" | "DeleteRange" | "LeaseGrant" | "LeaseRevoke" | "Alarm" => {
+            Some(method.name.to_owned())
+        }
+        "Compact" => Some("Compaction".to_owned()),
+        name if method.service == "etcdserverpb.Auth" => {
+            Some(format!("Auth{}", name.trim_start_matches("Auth")))
+        }
+        _ => None,
     }
 }
 

@@ -3,6 +3,7 @@
 use apply::RequestKind;
 use node::Counters;
 use node::counters::{Bounds, Count, Times, V2Counters};
+use types::EtcdError;
 
 use super::families::{Families, Observed};
 use crate::http::process::as_f64;
@@ -11,15 +12,12 @@ use crate::http::process::as_f64;
 /// counter.
 type Row = (&'static str, &'static str, fn(&Counters) -> &Count);
 
-const COUNTERS: [Row; 25] = [
+const COUNTERS: [Row; 24] = [
     ("etcd_disk_scrub_bytes_total", "Bytes checked by the scrub.", |c| &c.scrubbed_bytes),
     ("etcd_disk_scrub_passes_total", "Passes of the scrub.", |c| &c.scrub_passes),
     ("etcd_disk_repairs_total", "Repairs of damaged files from peers.", |c| &c.repairs),
     ("etcd_server_learner_promote_successes", "Learners promoted by this leader.", |c| {
         &c.promotions
-    }),
-    ("etcd_server_learner_promote_failures", "Promotions that failed at this leader.", |c| {
-        &c.promotions_failed
     }),
     ("etcd_server_leader_changes_seen_total", "Leaders seen.", |c| &c.leader_changes),
     ("etcd_server_proposals_failed_total", "Proposals that failed.", |c| &c.proposals_failed),
@@ -97,6 +95,30 @@ pub(super) fn add_counted(families: &mut Families, counters: &Counters) {
     }
     add_applies(families, counters);
     add_v2(families, &counters.v2);
+    add_watch_sends(families, counters);
+    for (success, times) in ["false", "true"].into_iter().zip(&counters.range_times) {
+        let (name, help) = ("etcd_server_range_duration_seconds", "Reads of the store by ranges.");
+        families.histogram(name, help, &[("success", success)], &seconds(times));
+    }
+    let mut failures = counters.promotions_failed.by_reason();
+    // The usual reason starts at 0, so that its first increase can be seen.
+    failures.entry(EtcdError::LearnerNotReady.to_string()).or_default();
+    for (reason, count) in failures {
+        let (name, help) = ("etcd_server_learner_promote_failures", "Promotions that failed.");
+        families.counter(name, help, &[("Reason", &reason)], as_f64(count));
+    }
+}
+
+fn add_watch_sends(families: &mut Families, c: &Counters) {
+    for (part, help, times) in [
+        ("watch_stream_duration", "Sends of batches of events.", &c.watch_sends),
+        ("watch_stream_duration_per_event", "Sends, per event.", &c.watch_sends_per_event),
+        ("control_stream_duration", "Sends without events.", &c.watch_control_sends),
+        ("progress_duration", "Rounds of progress notifications.", &c.watch_progress_rounds),
+    ] {
+        let name = format!("etcd_debugging_server_watch_send_loop_{part}_seconds");
+        families.histogram(&name, help, &[], &seconds(times));
+    }
 }
 
 fn histograms(counters: &Counters) -> [(&'static str, &'static str, Observed); 16] {
@@ -202,7 +224,7 @@ fn add_v2(families: &mut Families, counters: &V2Counters) {
     families.counter(name, "Expired nodes of the v2 tree.", &[], as_f64(counters.expires.value()));
 }
 
-fn seconds<B: Bounds>(times: &Times<B>) -> Observed {
+pub(super) fn seconds<B: Bounds>(times: &Times<B>) -> Observed {
     scaled(times, 1.0)
 }
 

@@ -6,25 +6,19 @@ use prometheus::proto::{
 
 /// The metric families built so far.
 #[derive(Default)]
-pub(super) struct Families(Vec<MetricFamily>);
+pub struct Families(Vec<MetricFamily>);
 
 /// The name and the value of each label of a metric.
 pub(super) type Labels<'a> = &'a [(&'static str, &'a str)];
 
 impl Families {
     /// Adds a gauge without labels.
-    pub(super) fn gauge(&mut self, name: &str, help: &str, value: f64) {
+    pub fn gauge(&mut self, name: &str, help: &str, value: f64) {
         self.labelled_gauge(name, help, &[], value);
     }
 
     /// Adds a gauge with labels. Call this once for each set of labels.
-    pub(super) fn labelled_gauge(
-        &mut self,
-        name: &str,
-        help: &str,
-        labels: Labels<'_>,
-        value: f64,
-    ) {
+    pub fn labelled_gauge(&mut self, name: &str, help: &str, labels: Labels<'_>, value: f64) {
         let mut gauge = Gauge::default();
         gauge.set_value(value);
         let mut metric = labelled(labels);
@@ -33,7 +27,7 @@ impl Families {
     }
 
     /// Adds a counter. Call this once for each set of labels.
-    pub(super) fn counter(&mut self, name: &str, help: &str, labels: Labels<'_>, value: f64) {
+    pub fn counter(&mut self, name: &str, help: &str, labels: Labels<'_>, value: f64) {
         self.push(name, help, MetricType::COUNTER, counter_metric(labels, value));
     }
 

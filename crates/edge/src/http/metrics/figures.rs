@@ -190,6 +190,7 @@ impl Figures {
             ("watch_stream_total", "Open streams of watchers.", watches.streams),
             ("watcher_total", "Watchers.", watches.watchers),
             ("slow_watcher_total", "Watchers that are behind.", watches.slow_watchers),
+            ("pending_events_total", "Events that wait to be sent.", watches.events_pending),
         ];
         for (name, help, value) in gauges {
             let name = format!("etcd_debugging_mvcc_{name}");
@@ -291,6 +292,12 @@ fn add_process(families: &mut Families, process: &Process) {
     }
     let help = "User and system time of this process, in seconds.";
     families.counter("process_cpu_seconds_total", help, &[], process.cpu_seconds);
+    if let Some((received, sent)) = process.network_bytes {
+        let help = "Bytes received in the network namespace of this process.";
+        families.counter("process_network_receive_bytes_total", help, &[], as_f64(received));
+        let help = "Bytes sent in the network namespace of this process.";
+        families.counter("process_network_transmit_bytes_total", help, &[], as_f64(sent));
+    }
 }
 
 fn signed(value: i64) -> f64 {

@@ -39,6 +39,7 @@ fn figures() -> Figures {
         resident_bytes: 8,
         open_files: 9,
         open_files_max: 10,
+        network_bytes: Some((11, 12)),
     };
     Figures {
         status,
@@ -48,7 +49,13 @@ fn figures() -> Figures {
         keys: 6,
         proposals_pending: 1,
         v2_watchers: 7,
-        watches: WatchFigures { streams: 2, watchers: 5, slow_watchers: 1, events_sent: 30 },
+        watches: WatchFigures {
+            streams: 2,
+            watchers: 5,
+            slow_watchers: 1,
+            events_sent: 30,
+            events_pending: 3,
+        },
         open_reads: 4,
         server_version: "3.5.33".to_owned(),
         peers: vec![Peer { id: NodeId(0xcd), is_active: Some(true), counters: Arc::new(counters) }],
@@ -70,6 +77,7 @@ etcd_debugging_mvcc_db_total_size_in_bytes 40960
 etcd_debugging_mvcc_delete_total 0
 etcd_debugging_mvcc_events_total 30
 etcd_debugging_mvcc_keys_total 6
+etcd_debugging_mvcc_pending_events_total 3
 etcd_debugging_mvcc_put_total 0
 etcd_debugging_mvcc_range_total 0
 etcd_debugging_mvcc_slow_watcher_total 1
@@ -81,7 +89,11 @@ etcd_debugging_server_lease_expired_total 0
 etcd_debugging_store_expires_total 0
 etcd_debugging_store_watch_requests_total 0
 etcd_debugging_store_watchers 7
+etcd_disk_damaged 0
 etcd_disk_defrag_inflight 0
+etcd_disk_repairs_total 0
+etcd_disk_scrub_bytes_total 0
+etcd_disk_scrub_passes_total 0
 etcd_disk_wal_write_bytes_total 0
 etcd_mvcc_db_open_read_transactions 4
 etcd_mvcc_db_total_size_in_bytes 40960
@@ -119,7 +131,8 @@ etcd_server_id{server_id=\"ab\"} 1
 etcd_server_is_leader 1
 etcd_server_is_learner 0
 etcd_server_leader_changes_seen_total 0
-etcd_server_learner_promote_failures 0
+etcd_server_learner_promote_failures{Reason=\"etcdserver: can only promote a learner member \
+which is in sync with leader\"} 0
 etcd_server_learner_promote_successes 0
 etcd_server_proposals_applied_total 11
 etcd_server_proposals_committed_total 12
@@ -136,6 +149,8 @@ os_fd_limit 10
 os_fd_used 9
 process_cpu_seconds_total 1.25
 process_max_fds 10
+process_network_receive_bytes_total 11
+process_network_transmit_bytes_total 12
 process_open_fds 9
 process_resident_memory_bytes 8
 process_start_time_seconds 1000000000
@@ -195,5 +210,9 @@ fn without_peers_and_process_the_rest_is_shown() {
             .unwrap();
     assert!(text.contains("\netcd_server_has_leader 0\n"));
     assert!(text.contains("\netcd_server_is_leader 0\n"));
-    assert!(!text.contains("peer") && !text.contains("process_") && !text.contains("cluster_v"));
+    assert!(
+        !text.contains("etcd_network_")
+            && !text.contains("process_")
+            && !text.contains("cluster_v")
+    );
 }

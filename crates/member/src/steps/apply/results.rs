@@ -51,7 +51,10 @@ impl Apply {
             if request_id.0 != 0
                 && let Some(reply) = applied.reply
             {
-                outcomes.push((request_id, Outcome { reply: Ok(reply), revision, term }));
+                outcomes.push((
+                    request_id,
+                    Outcome { reply: Ok(reply), revision, term, passage: None },
+                ));
             }
         }
         if has_events {

@@ -1,0 +1,132 @@
+//! When entries were written and committed, so that a request can tell where its time went. Times
+//! are kept per batch of entries, until the batch is applied. No decision depends on them.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+/// Limit for remembered writes, and for remembered commits. The time of further ones counts as a
+/// wait for the quorum.
+const BATCHES_MAX: usize = 8192;
+
+/// The way of one request through raft. Stages that it has not reached end when it has given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Passage {
+    /// When raft took the request.
+    pub taken: Instant,
+    /// How long this member's log took to write the entry.
+    pub log_write: Duration,
+    /// When the answer of a quorum was known.
+    pub committed: Instant,
+    /// When the entry was applied.
+    pub applied: Instant,
+}
+
+impl Passage {
+    /// Returns the passage of a request that is still in the queue.
+    #[must_use]
+    pub fn not_taken(now: Instant) -> Self {
+        Self { taken: now, log_write: Duration::ZERO, committed: now, applied: now }
+    }
+}
+
+struct Write {
+    number: u64,
+    first_index: u64,
+    last_index: u64,
+    began: Instant,
+    ended: Option<Instant>,
+}
+
+struct Commit {
+    last_index: u64,
+    at: Instant,
+    log_write: Duration,
+}
+
+/// The writes that are not committed, and the commits that are not applied.
+#[derive(Default)]
+pub(super) struct Timeline {
+    writes: VecDeque<Write>,
+    commits: VecDeque<Commit>,
+}
+
+impl Timeline {
+    pub(super) fn write_began(&mut self, number: u64, indexes: (u64, u64), began: Instant) {
+        let (first_index, last_index) = indexes;
+        // A new leader may replace entries.
+        while self.writes.back().is_some_and(|write| write.last_index >= first_index) {
+            self.writes.pop_back();
+        }
+        if self.writes.len() < BATCHES_MAX {
+            self.writes.push_back(Write { number, first_index, last_index, began, ended: None });
+        }
+    }
+
+    /// Records that all writes up to `number` are durable.
+    pub(super) fn write_ended(&mut self, number: u64, now: Instant) {
+        let open = self.writes.iter_mut().rev().take_while(|write| write.ended.is_none());
+        open.filter(|write| write.number <= number).for_each(|write| write.ended = Some(now));
+    }
+
+    pub(super) fn committed(&mut self, last_index: u64, at: Instant) {
+        let mut log_write = Duration::ZERO;
+        while let Some(write) = self.writes.front().filter(|it| it.first_index <= last_index) {
+            log_write = log_write.max(write.ended.unwrap_or(at) - write.began);
+            if write.last_index > last_index {
+                break;
+            }
+            self.writes.pop_front();
+        }
+        if self.commits.len() < BATCHES_MAX {
+            self.commits.push_back(Commit { last_index, at, log_write });
+        }
+    }
+
+    pub(super) fn applied(&mut self, index: u64) {
+        while self.commits.front().is_some_and(|commit| commit.last_index <= index) {
+            self.commits.pop_front();
+        }
+    }
+
+    /// Returns the passage of a proposal in the oldest batch that is not applied. For a proposal
+    /// that gives up, that batch is the one that holds it up.
+    pub(super) fn passage(&self, taken: Instant, now: Instant) -> Passage {
+        let (committed, log_write) = match self.commits.front() {
+            Some(commit) => (commit.at, commit.log_write),
+            None => {
+                let open = self.writes.iter().find(|write| write.ended.is_none());
+                (now, open.map_or(Duration::ZERO, |write| now - write.began))
+            }
+        };
+        Passage { taken, log_write, committed, applied: now }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::{Clock as _, SystemClock};
+
+    #[test]
+    fn time_counts_for_the_stage_that_an_entry_is_in() {
+        let start = SystemClock.now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let seen = |timeline: &Timeline, now| {
+            let passage = timeline.passage(start, at(now));
+            (passage.log_write.as_secs(), (passage.committed - start).as_secs())
+        };
+        let mut timeline = Timeline::default();
+        timeline.write_began(1, (5, 9), at(0));
+        timeline.write_began(2, (5, 6), at(1));
+        assert_eq!(seen(&timeline, 3), (2, 3), "the disk hangs");
+        timeline.write_ended(2, at(4));
+        assert_eq!(seen(&timeline, 9), (0, 9), "the quorum is missing");
+        timeline.committed(5, at(10));
+        timeline.committed(6, at(11));
+        assert_eq!(seen(&timeline, 20), (3, 10));
+        timeline.applied(5);
+        assert_eq!(seen(&timeline, 20), (3, 11));
+        timeline.applied(6);
+        assert!(timeline.writes.is_empty() && timeline.commits.is_empty());
+    }
+}

@@ -1,0 +1,141 @@
+//! Tells in which stages a request has spent its time, also if it fails or is cancelled.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use member::waiters::Passage;
+
+tokio::task_local! {
+    static CURRENT: Trail;
+}
+
+/// Collects the times of one request. If it asks raft more than once, the longest wait is kept.
+#[derive(Clone, Default)]
+pub struct Trail(Arc<Mutex<Noted>>);
+
+#[derive(Default)]
+struct Noted {
+    passage: Option<Passage>,
+    is_read_only: bool,
+}
+
+/// The name and the duration of each stage of a request, in order.
+#[derive(Clone, Copy, Debug)]
+pub struct Stages(pub [(&'static str, Duration); 5]);
+
+impl Trail {
+    /// Runs a request, whose proposals and linearizable reads then leave their times here.
+    pub fn follow<F: Future>(&self, request: F) -> impl Future<Output = F::Output> + use<F> {
+        CURRENT.scope(self.clone(), request)
+    }
+
+    /// Notes that the running request is a transaction that only reads.
+    pub fn mark_read_only() {
+        if let Some(trail) = Self::current() {
+            trail.lock().is_read_only = true;
+        }
+    }
+
+    /// Whether the request has called [`Trail::mark_read_only`].
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        self.lock().is_read_only
+    }
+
+    /// Divides the time of the request among its stages. Without raft, all of it is `answer`.
+    #[must_use]
+    pub fn stages(&self, began: Instant, ended: Instant) -> Stages {
+        let passage = self.lock().passage.unwrap_or(Passage::not_taken(began));
+        let taken = passage.taken.max(began).min(ended);
+        let committed = passage.committed.max(taken).min(ended);
+        let applied = passage.applied.max(committed).min(ended);
+        let log_write = passage.log_write.min(committed - taken);
+        Stages([
+            ("queue", taken - began),
+            ("log write", log_write),
+            ("quorum", committed - taken - log_write),
+            ("apply", applied - committed),
+            ("answer", ended - applied),
+        ])
+    }
+
+    pub(crate) fn current() -> Option<Self> {
+        CURRENT.try_with(Self::clone).ok()
+    }
+
+    pub(crate) fn note(&self, passage: Passage) {
+        let kept = &mut self.lock().passage;
+        if kept.is_none_or(|kept| kept.applied - kept.taken <= passage.applied - passage.taken) {
+            *kept = Some(passage);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Noted> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Stages {
+    /// Returns the name of the stage that took longest.
+    #[must_use]
+    pub fn slowest(&self) -> &'static str {
+        self.0.iter().max_by_key(|(_, took)| *took).map_or("", |(name, _)| name)
+    }
+}
+
+/// Returns the passage of a request that has waited for other members from `taken` until now.
+pub(crate) fn without_quorum(taken: Instant) -> Passage {
+    Passage { taken, ..Passage::not_taken(Instant::now()) }
+}
+
+/// Notes a wait in the trail of the running request when it is dropped, however the wait ends.
+pub(crate) struct Wait<F: Fn(Instant) -> Passage> {
+    trail: Option<Trail>,
+    began: Instant,
+    passage: F,
+}
+
+impl<F: Fn(Instant) -> Passage> Wait<F> {
+    /// `passage` is called at the end, with the time of the beginning.
+    pub(crate) fn begin(passage: F) -> Self {
+        Self { trail: Trail::current(), began: Instant::now(), passage }
+    }
+}
+
+impl<F: Fn(Instant) -> Passage> Drop for Wait<F> {
+    fn drop(&mut self) {
+        if let Some(trail) = &self.trail {
+            trail.note((self.passage)(self.began));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stages_add_up_and_the_longest_is_named() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        for (taken, log_write, committed, applied, slowest) in [
+            (7, 1, 8, 9, "queue"),
+            (1, 60, 8, 9, "log write"),
+            (1, 1, 8, 9, "quorum"),
+            (2, 1, 1, 11, "apply"),
+            (1, 1, 2, 3, "answer"),
+        ] {
+            let (trail, log_write) = (Trail::default(), Duration::from_secs(log_write));
+            trail.note(Passage {
+                taken: at(taken),
+                log_write,
+                committed: at(committed),
+                applied: at(applied),
+            });
+            trail.note(Passage::not_taken(at(10)));
+            let stages = trail.stages(start, at(10));
+            assert_eq!(stages.slowest(), slowest);
+            assert_eq!(stages.0.iter().map(|(_, took)| took.as_secs()).sum::<u64>(), 10);
+        }
+    }
+}

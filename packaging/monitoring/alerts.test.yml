@@ -1,0 +1,119 @@
+# For `promtool test rules`. The trouble begins after 30 minutes: each alert is silent before, and fires after.
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="etcd"}', values: 1x30 0x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdMemberDown", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdMemberDown", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_server_has_leader', values: 1x30 0x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdNoLeader", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdNoLeader", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_network_active_peers', values: 1x30 0x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdPeerUnreachable", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdPeerUnreachable", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_server_leader_changes_seen_total', values: 0x30 60+60x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdFrequentElections", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdFrequentElections", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_server_proposals_failed_total', values: 0x30 60+60x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdProposalsFail", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdProposalsFail", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'grpc_server_handled_total{grpc_service="etcdserverpb.KV",grpc_type="unary",grpc_code="Unavailable"}', values: 0x30 60+60x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdCallsFail", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdCallsFail", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_server_proposals_committed_total', values: 0x30 2000x60}
+      - {series: 'etcd_server_proposals_applied_total', values: 0x90}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdApplyLags", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdApplyLags", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{le="0.001"}', values: 0x90}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{le="2"}', values: 0x30 10+10x60}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{le="+Inf"}', values: 0x30 10+10x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdSlowLog", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdSlowLog", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_disk_backend_commit_duration_seconds_bucket{le="0.001"}', values: 0x90}
+      - {series: 'etcd_disk_backend_commit_duration_seconds_bucket{le="2"}', values: 0x30 10+10x60}
+      - {series: 'etcd_disk_backend_commit_duration_seconds_bucket{le="+Inf"}', values: 0x30 10+10x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdSlowDatabase", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdSlowDatabase", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{le="0.001"}', values: 0x90}
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{le="2"}', values: 0x30 10+10x60}
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{le="+Inf"}', values: 0x30 10+10x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdSlowPeer", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdSlowPeer", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_server_quota_backend_warning', values: 0x30 1x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdQuotaNearlyUsed", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdQuotaNearlyUsed", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_debugging_server_alarms', values: 0x30 1x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdAlarmRaised", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdAlarmRaised", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_disk_damaged', values: 0x30 1x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdFileDamaged", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdFileDamaged", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_disk_repairs_total', values: _x30 1x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdFileRepaired", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdFileRepaired", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_tls_certificate_days_left', values: 90x30 20x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdCertificateEndsSoon", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdCertificateEndsSoon", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_tls_certificate_days_left', values: 20x30 3x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdCertificateEnds", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdCertificateEnds", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_tls_reload_failures_total', values: 0x30 1x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdCertificateNotLoaded", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdCertificateNotLoaded", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'os_fd_used', values: 1x30 9x60}
+      - {series: 'os_fd_limit', values: 10x90}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdFewFileDescriptors", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdFewFileDescriptors", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
