@@ -58,6 +58,42 @@ async fn lookup(
     domain: &str,
     scheme: &str,
 ) -> Result<Vec<String>, String> {
+    Ok(records(resolver, service, domain, scheme).await?.into_iter().map(|it| it.url).collect())
+}
+
+/// An endpoint with its rank in DNS.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SrvRecord {
+    /// Scheme, host and port.
+    pub url: String,
+    /// Endpoints with a lower number are used first.
+    pub priority: u16,
+    /// The share of this endpoint among those of the same priority.
+    pub weight: u16,
+}
+
+/// Like [`discover`], with priorities and weights.
+///
+/// # Errors
+/// As [`discover`].
+pub async fn discover_records(domain: &str, name: &str) -> Result<Vec<SrvRecord>, SrvError> {
+    let resolver = TokioResolver::builder_tokio()
+        .and_then(|builder| builder.build())
+        .map_err(|error| SrvError { https: error.to_string(), http: error.to_string() })?;
+    let suffix = if name.is_empty() { String::new() } else { format!("-{name}") };
+    let https = records(&resolver, &format!("_etcd-client-ssl{suffix}"), domain, "https").await;
+    match (https, records(&resolver, &format!("_etcd-client{suffix}"), domain, "http").await) {
+        (Err(https), Err(http)) => Err(SrvError { https, http }),
+        (https, http) => Ok(https.into_iter().chain(http).flatten().collect()),
+    }
+}
+
+async fn records(
+    resolver: &TokioResolver,
+    service: &str,
+    domain: &str,
+    scheme: &str,
+) -> Result<Vec<SrvRecord>, String> {
     // The dot at the end keeps the resolver from also trying the search domains of this machine.
     let name = format!("{service}._tcp.{}.", domain.trim_end_matches('.'));
     let found = resolver.srv_lookup(name.as_str()).await;
@@ -74,7 +110,11 @@ async fn lookup(
     records.sort_by_key(|record| (record.priority, u16::MAX - record.weight));
     Ok(records
         .iter()
-        .map(|record| format!("{scheme}://{}:{}", record.target, record.port))
+        .map(|record| SrvRecord {
+            url: format!("{scheme}://{}:{}", record.target, record.port),
+            priority: record.priority,
+            weight: record.weight,
+        })
         .collect())
 }
 

@@ -28,6 +28,8 @@ mod search;
 mod session;
 mod watch;
 
+pub use crate::srv::{SrvRecord, discover_records};
+pub use balance::Member;
 pub use client::Client;
 pub use config::{Config, User};
 pub use election::Election;

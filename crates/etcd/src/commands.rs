@@ -18,6 +18,8 @@ pub(crate) static PROGRAM: Program = Program {
     globals: &[],
     commands: &[
         crate::local_cluster::COMMAND,
+        crate::proxies::GATEWAY,
+        crate::proxies::GRPC_PROXY,
         Command::new(
             "check-config",
             "<file>",

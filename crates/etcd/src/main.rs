@@ -10,6 +10,7 @@
 mod commands;
 mod local_cluster;
 mod logging;
+mod proxies;
 
 use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};

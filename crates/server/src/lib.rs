@@ -34,5 +34,6 @@ pub use discovery::DiscoveryError;
 pub use error::StartError;
 pub use node::before_abort;
 pub use port_user::port_user;
+pub use ready::notify_ready;
 pub use renewal::check_files;
 pub use run::{Exit, run};

@@ -63,7 +63,7 @@ fn is_local(url: &config::EndpointUrl) -> bool {
 
 /// Tells the process supervisor (for example systemd) that the server is ready, if `$NOTIFY_SOCKET`
 /// is set.
-pub(crate) fn notify_ready() {
+pub fn notify_ready() {
     let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return };
     let sent = notify(&path, b"READY=1");
     if let Err(error) = sent {

@@ -56,6 +56,7 @@ const LAYERS: &[(&str, Kind)] = &[
     ("cli", Kind::Shell),
     ("offline", Kind::Shell),
     ("proxy", Kind::Shell),
+    ("v3proxy", Kind::Shell),
     ("jwt", Kind::Shell),
     ("api", Kind::Shell),
     ("edge", Kind::Shell),

@@ -22,15 +22,17 @@ const REST: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_TIME_MIN: Duration = Duration::from_secs(10);
 
 /// A member and the connection to it.
-pub(super) struct Member {
+pub struct Member {
     /// The endpoint as the user wrote it.
     pub(super) name: String,
-    pub(super) channel: Channel,
+    /// The connection, which opens itself when it is used.
+    pub channel: Channel,
     failed_at: Mutex<Option<Instant>>,
 }
 
 impl Member {
-    pub(super) fn set_healthy(&self, is_healthy: bool) {
+    /// Records how a request went. A member that has failed is tried last for a while.
+    pub fn set_healthy(&self, is_healthy: bool) {
         *self.failed_at.lock().unwrap_or_else(PoisonError::into_inner) =
             (!is_healthy).then(Instant::now);
     }
@@ -113,7 +115,8 @@ fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Membe
         .http2_keep_alive_interval(config.keep_alive_time.max(KEEP_ALIVE_TIME_MIN))
         .keep_alive_timeout(config.keep_alive_timeout)
         .initial_stream_window_size(1 << 20)
-        .initial_connection_window_size(8 << 20)
+        .initial_connection_window_size(config.unread_max_bytes)
+        .keep_alive_while_idle(config.pings_while_idle)
         .user_agent(concat!("etch/", env!("CARGO_PKG_VERSION")))
         .map_err(|_| invalid())?;
     let mut connector = Connector(Arc::clone(dialer));

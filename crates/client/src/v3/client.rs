@@ -255,7 +255,8 @@ impl Client {
     }
 
     /// The members in the order in which a stream should try them.
-    pub(super) fn members_in_turn(&self) -> Vec<Arc<Member>> {
+    #[must_use]
+    pub fn members_in_turn(&self) -> Vec<Arc<Member>> {
         self.members.in_turn()
     }
 

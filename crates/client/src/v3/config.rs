@@ -39,6 +39,10 @@ pub struct Config {
     pub keep_alive_time: Duration,
     /// How long the server may take to answer a ping before the connection is closed.
     pub keep_alive_timeout: Duration,
+    /// Whether a connection without calls is pinged, too.
+    pub pings_while_idle: bool,
+    /// A member stops sending when the streams of its connection together hold this many unread bytes.
+    pub unread_max_bytes: u32,
     /// Greatest size of a request, in bytes.
     pub request_max_bytes: usize,
     /// Greatest size of an answer, in bytes.
@@ -60,6 +64,8 @@ impl Config {
             dial_timeout: Duration::from_secs(2),
             keep_alive_time: Duration::from_secs(2),
             keep_alive_timeout: Duration::from_secs(6),
+            pings_while_idle: false,
+            unread_max_bytes: 8 << 20,
             request_max_bytes: REQUEST_MAX_BYTES,
             response_max_bytes: usize::MAX,
             tls: ClientSettings::default(),

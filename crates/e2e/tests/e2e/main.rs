@@ -25,6 +25,7 @@ mod lost_log;
 mod maintenance;
 mod many_streams;
 mod observability;
+mod proxies;
 mod quickstart;
 mod raw_requests;
 mod scripts;

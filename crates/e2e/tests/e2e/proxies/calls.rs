@@ -1,0 +1,108 @@
+//! The namespace, the cache, and what users do not share.
+
+use client::v3::WatchResponse;
+use e2e::v3::{Client, PATIENCE};
+use e2e::{Api, Cluster, Etcdctl, Program, eventually};
+use prost::Message as _;
+use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, RangeRequest};
+use proto::v3electionpb::{CampaignRequest, CampaignResponse};
+use proto::v3lockpb::{LockRequest, LockResponse};
+use tonic::Code;
+
+use super::watches::watch;
+use super::{Proxy, etcdctl, put};
+
+#[test]
+fn a_namespace_hides_all_other_keys() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &["--namespace=n/", "--max-send-bytes=999"]);
+    let (member, client) = (cluster.member(0).client(), Client::new(proxy.address));
+    let through = |line: &str| etcdctl(proxy.address, line);
+    let (mut stream, _) = watch(&client, &[], 0);
+    let id = through("lease grant 600").split(' ').nth(1).unwrap().to_owned();
+    etcdctl(member, &format!("put z outside --lease={id}"));
+    through(&format!("put k 1 --lease={id}"));
+    assert_eq!(stream.next::<WatchResponse>().events[0].kv.as_ref().unwrap().key, "k");
+    assert!(through(&format!("lease timetolive {id} --keys")).contains("keys([k])"));
+    assert_eq!(through("get a --from-key"), "k\n1\n");
+    let tool = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![proxy.address.to_string()]);
+    let txn = tool.run_with_input(&["txn"], "value(\"k\") = \"1\"\n\nput k 2\nget k\n\n\n");
+    assert_eq!(txn.success(), "SUCCESS\n\nOK\n\nk\n2\n");
+    let lease = i64::from_str_radix(&id, 16).unwrap();
+    let lock: LockResponse =
+        client.unary("/v3lockpb.Lock/Lock", &LockRequest { name: "l".into(), lease }).unwrap();
+    assert_eq!(lock.key, format!("l/{lease:x}"));
+    let request = CampaignRequest { name: "e".into(), lease, value: "v".into() };
+    let won: CampaignResponse = client.unary("/v3electionpb.Election/Campaign", &request).unwrap();
+    assert_eq!(won.leader.unwrap().name, "e");
+    assert_eq!(through("del a --from-key"), "3\n");
+    assert_eq!(etcdctl(member, "get a --from-key"), "z\noutside\n");
+    for (method, size, code) in [
+        ("Put", 0, Code::InvalidArgument),
+        ("Put", 9, Code::Internal),
+        ("Put", 1000, Code::ResourceExhausted),
+        ("%50ut", 0, Code::Unimplemented),
+    ] {
+        let answer =
+            client.unary_bytes(&format!("/etcdserverpb.KV/{method}"), &[], vec![255; size].into());
+        assert_eq!(answer.unwrap_err().code, code);
+    }
+}
+
+#[test]
+fn the_cache_follows_writes() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    for flags in [&[][..], &["--experimental-serializable-ordering"]] {
+        let proxy = Proxy::start("grpc-proxy", &cluster, flags);
+        let read = || etcdctl(proxy.address, "get k --consistency=s");
+        for value in ["1", "2"] {
+            put(&Client::new(proxy.address), "k", value);
+            let hits = proxy.metric("cache_hits");
+            eventually("a hit", PATIENCE, || {
+                assert_eq!(read(), format!("k\n{value}\n"));
+                (proxy.metric("cache_hits") > hits).then_some(())
+            });
+        }
+        put(&Client::new(cluster.member(0).client()), "k", "3");
+        assert_eq!(etcdctl(proxy.address, "get k"), "k\n3\n");
+        assert!(flags.is_empty() || read() == "k\n3\n");
+    }
+}
+
+#[test]
+fn users_share_neither_answers_nor_watches() {
+    let cluster =
+        Cluster::start_with("proxies", &[Program::Ours], |_, it| it.set("bcrypt-cost", "4"));
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    for line in ["user add root:p", "user add guest:p", "auth enable"] {
+        etcdctl(proxy.address, line);
+    }
+    let client = Client::new(proxy.address);
+    let [root, again, guest] = ["root", "root", "guest"].map(|name| {
+        let request = AuthenticateRequest { name: name.into(), password: "p".into() };
+        client
+            .unary::<AuthenticateResponse>("/etcdserverpb.Auth/Authenticate", &request)
+            .unwrap()
+            .token
+    });
+    let range = RangeRequest { key: "k".into(), serializable: true, ..Default::default() };
+    let mut streams = Vec::new();
+    for (header, is_allowed) in [
+        (("token", &*root), true),
+        (("token", &root), true),
+        (("token", &again), true),
+        (("authorization", &root), true),
+        (("token", &guest), false),
+        (("authorization", &guest), false),
+        (("other", "x"), false),
+    ] {
+        let answer =
+            client.unary_bytes("/etcdserverpb.KV/Range", &[header], range.encode_to_vec().into());
+        let (stream, created) = watch(&client, &[header], 0);
+        assert_eq!((answer.is_ok(), !created.canceled), (is_allowed, is_allowed), "{header:?}");
+        streams.push(stream);
+    }
+    assert_eq!(proxy.metric("watchers_coalescing"), 1);
+    let is_healthy = || e2e::http::get(proxy.address, "/proxy/health").unwrap().status == 200;
+    eventually("health", PATIENCE, || is_healthy().then_some(()));
+}

@@ -1,0 +1,116 @@
+//! Settings, TLS, registration and health.
+
+use std::process::Command;
+
+use e2e::v3::PATIENCE;
+use e2e::{Addresses, Authority, Cluster, Exit, Program, TempDir, http};
+use nix::sys::signal::Signal;
+
+use super::{Proxy, etcdctl};
+
+#[test]
+fn both_skip_a_dead_endpoint_and_follow_a_restart() {
+    let mut cluster = Cluster::start("proxies", Program::Ours, 1);
+    let endpoints = format!("{}:2379,{}", cluster.addresses().claim(), cluster.endpoints()[0]);
+    let gateway = Proxy::start("gateway", &cluster, &["--endpoints", &endpoints]);
+    let proxy = Proxy::start(
+        "grpc-proxy",
+        &cluster,
+        &["--endpoints", &endpoints, "--metrics-addr=http://HOST:2380"],
+    );
+    gateway.wait_log("ready to proxy client requests");
+    proxy.wait_log("started gRPC proxy");
+    for address in [gateway.address, proxy.address] {
+        assert_eq!(etcdctl(address, "put k v"), "OK\n");
+        assert!(http::get(address, "/metrics").unwrap().body.contains("etcd_server_has_leader 1"));
+    }
+    let health = |path| http::get((proxy.address.ip(), 2380).into(), path).unwrap().status;
+    e2e::eventually("health", PATIENCE, || (health("/proxy/health") == 200).then_some(()));
+    cluster.member_mut(0).kill9();
+    assert_eq!(health("/health"), 503);
+    assert!(http::get(gateway.address, "/health").is_err());
+    cluster.member_mut(0).restart();
+    for address in [gateway.address, proxy.address] {
+        assert_eq!(etcdctl(address, "get k"), "k\nv\n");
+    }
+}
+
+#[test]
+fn registered_proxies_are_the_members() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let flags = ["--resolver-prefix=p", "--resolver-ttl=600", "--advertise-client-url=HOST:2379"];
+    let [first, mut second] = [(); 2].map(|()| Proxy::start("grpc-proxy", &cluster, &flags));
+    first.wait_log("registered session with lease");
+    second.wait_log("registered session with lease");
+    let addresses = [first.address, second.address];
+    let listed =
+        || addresses.map(|it| etcdctl(first.address, "member list").contains(&it.to_string()));
+    assert_eq!(listed(), [true, true]);
+    second.process.signal(Signal::SIGTERM);
+    assert_eq!(second.process.wait(PATIENCE), Exit::Code(0));
+    e2e::eventually("the removal", PATIENCE, || (listed() == [true, false]).then_some(()));
+}
+
+#[test]
+fn tls_on_both_sides() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let (authority, host) =
+        (Authority::new(cluster.directory().path(), "a"), cluster.addresses().claim());
+    let _ = authority.server("s", &[&host.to_string()]);
+    let _ = authority.issue("c", &[], |it| it.distinguished_name = Default::default());
+    let address = format!("{host}:2379");
+    let inner = Proxy::start(
+        "grpc-proxy",
+        &cluster,
+        &[
+            "--listen-addr",
+            &address,
+            "--cert-file=s.pem",
+            "--key-file=s.key",
+            "--trusted-ca-file=a.ca.pem",
+        ],
+    );
+    let flags = ["--endpoints", &address, "--cacert=a.ca.pem", "--cert=c.pem", "--key=c.key"];
+    assert_eq!(etcdctl(Proxy::start("grpc-proxy", &cluster, &flags).address, "put k v"), "OK\n");
+    let anonymous = Proxy::start("grpc-proxy", &cluster, &flags[..3]);
+    assert_eq!(http::get(anonymous.address, "/health").unwrap().status, 503);
+    inner.wait_log("rejected connection");
+}
+
+#[test]
+fn auto_tls() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &["--auto-tls"]);
+    assert_eq!(
+        etcdctl(format!("https://{}", proxy.address), "put k v --insecure-skip-tls-verify"),
+        "OK\n"
+    );
+}
+
+#[test]
+fn bad_settings_are_named() {
+    let (addresses, directory) = (Addresses::new(), TempDir::new("proxies"));
+    let own = format!("{}:2379", addresses.claim());
+    let endpoint = format!("{}:2379", addresses.claim());
+    let _ = Authority::new(directory.path(), "a").client("root");
+    for (kind, flag, text) in [
+        ("gateway", "--endpoints=no-port", "error parsing endpoint"),
+        ("gateway", &format!("--endpoints={own}"), "own address"),
+        ("gateway", "--listen-addr=x", "listen tcp x"),
+        ("grpc-proxy", "--resolver-prefix=p", "invalid resolver-ttl 0"),
+        ("grpc-proxy", "--resolver-ttl=1", "invalid resolver-prefix"),
+        ("grpc-proxy", "--max-send-bytes=-1", "invalid max-send-bytes"),
+        ("grpc-proxy", "--tls-min-version=1", "tls-min-version is invalid"),
+        ("grpc-proxy", "--trusted-ca-file=a.ca.pem", "needs both"),
+        ("grpc-proxy", "--cert=root.pem", "non empty Common Name"),
+        ("grpc-proxy", "--metrics-addr=ftp://x", "invalid metrics-addr"),
+        ("grpc-proxy", "--experimental-leasing-prefix=p", "not supported"),
+    ] {
+        let mut command = Command::new(Program::Ours.path());
+        command
+            .args([kind, "start", "--listen-addr", &own, "--endpoints", &endpoint, flag])
+            .current_dir(directory.path());
+        let end = e2e::etcdctl::run(command, "", PATIENCE);
+        assert!(end.exit == Exit::Code(1) && end.stderr.contains(text), "{flag}: {end:?}");
+    }
+}

@@ -1,0 +1,117 @@
+//! Shared watches, with members that die and clients that do not read.
+
+use client::v3::WatchResponse;
+use e2e::v3::{Client, PATIENCE, Stream};
+use e2e::{Cluster, Program, eventually};
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{
+    LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchCreateRequest, WatchRequest,
+};
+
+use super::{Proxy, etcdctl, put};
+
+/// Watches the key `k`, and returns the first response.
+pub(super) fn watch(
+    client: &Client,
+    headers: &[(&str, &str)],
+    start_revision: i64,
+) -> (Stream, WatchResponse) {
+    let mut stream = client.stream("/etcdserverpb.Watch/Watch", headers);
+    let request = WatchCreateRequest {
+        key: "k".into(),
+        start_revision,
+        fragment: true,
+        ..Default::default()
+    };
+    let created = ask(&mut stream, RequestUnion::CreateRequest(request));
+    (stream, created)
+}
+
+fn ask(stream: &mut Stream, request: RequestUnion) -> WatchResponse {
+    stream.send(&WatchRequest { request_union: Some(request) });
+    stream.next()
+}
+
+#[track_caller]
+fn expect(stream: &mut Stream, revisions: &[i64]) {
+    let mut seen = Vec::new();
+    while seen.len() < revisions.len() {
+        let events = stream.next::<WatchResponse>().events;
+        seen.extend(events.into_iter().filter_map(|it| Some(it.kv?.mod_revision)));
+    }
+    assert_eq!(seen, revisions);
+}
+
+fn wait_shared(proxy: &Proxy, count: u64) {
+    eventually("shared watches", PATIENCE, || {
+        (proxy.metric("watchers_coalescing") == count).then_some(())
+    });
+}
+
+#[test]
+fn watches_and_leases_outlive_their_member() {
+    let mut cluster = Cluster::start("proxies", Program::Ours, 3);
+    let leader = cluster.wait_leader(PATIENCE);
+    let victim = (leader + 1) % 3;
+    let url = cluster.member(victim).client_url();
+    let synced = Proxy::start(
+        "grpc-proxy",
+        &cluster,
+        &["--endpoints", &url, "--endpoints-auto-sync-interval=100ms"],
+    );
+    synced.wait_log(&cluster.member(leader).client_url());
+    // The first call of a proxy goes to its first endpoint.
+    let endpoints = format!("{url},{}", cluster.member(leader).client_url());
+    let [proxy, of_leases] =
+        [(); 2].map(|()| Proxy::start("grpc-proxy", &cluster, &["--endpoints", &endpoints]));
+    let (client, direct) =
+        (Client::new(proxy.address), Client::new(cluster.member(leader).client()));
+    let mut streams = [(); 3].map(|()| watch(&client, &[], 0).0);
+    wait_shared(&proxy, 2);
+    let granted = etcdctl(synced.address, "lease grant 600");
+    let id = i64::from_str_radix(granted.split(' ').nth(1).unwrap(), 16).unwrap();
+    let mut lease =
+        Client::new(of_leases.address).stream("/etcdserverpb.Lease/LeaseKeepAlive", &[]);
+    let mut renew = || {
+        lease.send(&LeaseKeepAliveRequest { id });
+        assert_eq!(lease.next::<LeaseKeepAliveResponse>().ttl, 600);
+    };
+    let first = put(&direct, "k", "1");
+    renew();
+    cluster.member_mut(victim).kill9();
+    let revisions = [first, put(&direct, "k", "2"), put(&direct, "k", "3")];
+    renew();
+    streams.iter_mut().for_each(|stream| expect(stream, &revisions));
+    assert_eq!(etcdctl(synced.address, "get k"), "k\n3\n");
+}
+
+#[test]
+fn a_slow_watcher_delays_nobody_and_misses_nothing() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    let [client, other] = [(); 2].map(|()| Client::new(proxy.address));
+    let [mut quick, mut slow] = [&client, &other].map(|it| watch(it, &[], 0).0);
+    wait_shared(&proxy, 1);
+    let (value, mut revisions) = ("v".repeat(1 << 20), Vec::new());
+    while proxy.metric("watchers_coalescing") == 1 {
+        assert!(revisions.len() < 64, "the backlog has no limit");
+        let revision = put(&client, "k", &value);
+        expect(&mut quick, &[revision]);
+        revisions.push(revision);
+    }
+    expect(&mut slow, &revisions);
+    wait_shared(&proxy, 1);
+    let last = put(&client, "k", "last");
+    expect(&mut slow, &[last]);
+    expect(&mut quick, &[last]);
+    let progress = ask(&mut slow, RequestUnion::ProgressRequest(Default::default()));
+    assert_eq!((progress.is_progress(), progress.header.unwrap().revision), (true, last));
+    assert!(ask(&mut quick, RequestUnion::CancelRequest(Default::default())).canceled);
+    etcdctl(proxy.address, &format!("compaction {last}"));
+    assert_eq!(watch(&client, &[], 1).0.next::<WatchResponse>().compact_revision, last);
+    drop(slow);
+    eventually("the end of all watches", PATIENCE, || {
+        let metrics = e2e::http::get(proxy.address, "/metrics").ok()?.body;
+        metrics.contains("etcd_debugging_mvcc_watcher_total 0").then_some(())
+    });
+}

@@ -1,0 +1,197 @@
+//! Decides what happens to each gRPC method. Those that are not named here are passed through.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream, StreamExt as _};
+use hyper::body::Incoming;
+use tokio::sync::mpsc;
+use tonic::body::Body;
+use tonic::{Code, Request, Response, Status, Streaming};
+
+use crate::codec::Raw;
+use crate::kv::{self, Kv};
+use crate::namespace::Namespace;
+use crate::registry::Registry;
+use crate::upstream::{Call, Caller, Mode, Upstream};
+use crate::watch::{self, Hub};
+
+/// A forwarded stream is ended if its client reads nothing for this long.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Forwarded methods that another member may be asked again.
+const READS: &[&str] = &[
+    "AuthStatus",
+    "Leader",
+    "LeaseLeases",
+    "LeaseTimeToLive",
+    "MemberList",
+    "Observe",
+    "RangeStream",
+    "RoleGet",
+    "RoleList",
+    "Search",
+    "Snapshot",
+    "Status",
+    "UserGet",
+    "UserList",
+];
+
+/// The messages for a client.
+pub(crate) type Answers = BoxStream<'static, Result<Bytes, Status>>;
+
+/// All that the calls of clients share.
+pub(crate) struct Proxy {
+    pub(crate) upstream: Arc<Upstream>,
+    pub(crate) namespace: Namespace,
+    pub(crate) kv: Kv,
+    pub(crate) hub: Arc<Hub>,
+    pub(crate) registry: Registry,
+    pub(crate) request_max_bytes: usize,
+    pub(crate) logs_calls: bool,
+}
+
+impl Proxy {
+    pub(crate) async fn answer(
+        self: &Arc<Self>,
+        request: http::Request<Incoming>,
+        remote: SocketAddr,
+    ) -> http::Response<Body> {
+        let (path, caller) = (request.uri().path().to_owned(), Caller::of(request.headers()));
+        let proxy = Arc::clone(self);
+        let service = tower::service_fn(move |request: Request<Streaming<Bytes>>| {
+            let (proxy, caller, path) = (Arc::clone(&proxy), caller.clone(), path.clone());
+            async move {
+                let began = Instant::now();
+                let outcome = proxy.dispatch(caller, &path, request.into_inner()).await;
+                if proxy.logs_calls {
+                    let code = outcome.as_ref().map_or_else(Status::code, |_| Code::Ok);
+                    tracing::info!(method = path, %remote, ?code, took = ?began.elapsed(), "answered call");
+                }
+                outcome.map(Response::new)
+            }
+        });
+        let mut grpc =
+            tonic::server::Grpc::new(Raw).max_decoding_message_size(self.request_max_bytes);
+        grpc.streaming(service, request).await
+    }
+
+    async fn dispatch(
+        &self,
+        caller: Caller,
+        path: &str,
+        mut requests: Streaming<Bytes>,
+    ) -> Result<Answers, Status> {
+        let method = method(path).ok_or_else(|| Status::unimplemented("malformed method name"))?;
+        if path == watch::PATH {
+            return Ok(watch::serve(Arc::clone(&self.hub), caller, requests));
+        }
+        if matches!(method, "LeaseKeepAlive" | "ServerReflectionInfo") {
+            let dialogue = Dialogue {
+                upstream: Arc::clone(&self.upstream),
+                caller,
+                path: path.to_owned(),
+                requests,
+                call: None,
+            };
+            return Ok(stream::try_unfold(dialogue, Dialogue::turn).boxed());
+        }
+        let request = receive(&mut requests)
+            .await?
+            .ok_or_else(|| Status::internal("the call has no request"))?;
+        // A stream that is dropped before its end would be reset.
+        if receive(&mut requests).await?.is_some() {
+            return Err(Status::internal("the call has more than one request"));
+        }
+        let request = self.namespace.request(path, request)?;
+        let answer = match path {
+            kv::RANGE => self.kv.range(&self.upstream, caller, request).await?,
+            "/etcdserverpb.Cluster/MemberList" if self.registry.hides_members() => {
+                self.registry.members(&self.upstream, &caller).await?
+            }
+            _ if READS.contains(&method) => {
+                return self.forward(&caller, path, Mode::Read, &request).await;
+            }
+            _ => match kv::changed_by(path, &request)? {
+                Some(spans) => self.kv.write(&self.upstream, &caller, path, request, spans).await?,
+                None => return self.forward(&caller, path, Mode::Write, &request).await,
+            },
+        };
+        Ok(stream::iter([self.namespace.answer(path, answer)]).boxed())
+    }
+
+    async fn forward(
+        &self,
+        caller: &Caller,
+        path: &str,
+        mode: Mode,
+        request: &Bytes,
+    ) -> Result<Answers, Status> {
+        let (first, call) = self.upstream.open(caller, path, mode, request).await?;
+        let (out, mut rest) = mpsc::channel(1);
+        tokio::spawn(async move {
+            if let Err(status) = pump(call, &out).await {
+                let _ = out.send(Err(status)).await;
+            }
+        });
+        let answers = stream::iter(first.map(Ok))
+            .chain(stream::poll_fn(move |context| rest.poll_recv(context)));
+        let (namespace, path) = (self.namespace.clone(), path.to_owned());
+        Ok(answers.map(move |answer| namespace.answer(&path, answer?)).boxed())
+    }
+}
+
+/// Accepts only the plain spelling of a path, because another one might evade the namespace.
+fn method(path: &str) -> Option<&str> {
+    let (service, method) = path.strip_prefix('/')?.split_once('/')?;
+    let is_plain = |it: u8| it.is_ascii_alphanumeric() || b"._".contains(&it);
+    service.bytes().chain(method.bytes()).all(is_plain).then_some(method)
+}
+
+/// Returns the next request. One that is too large gets the code that Go's clients know.
+pub(crate) async fn receive(requests: &mut Streaming<Bytes>) -> Result<Option<Bytes>, Status> {
+    requests.message().await.map_err(|status| match status.code() {
+        Code::OutOfRange => Status::resource_exhausted(status.message()),
+        _ => status,
+    })
+}
+
+async fn pump(mut call: Call, out: &mpsc::Sender<Result<Bytes, Status>>) -> Result<(), Status> {
+    loop {
+        let answer = tokio::select! {
+            answer = call.next() => answer?,
+            () = out.closed() => None,
+        };
+        let Some(answer) = answer else { return Ok(()) };
+        out.send_timeout(Ok(answer), STALL_TIMEOUT)
+            .await
+            .map_err(|_| Status::unavailable("the client has stopped reading"))?;
+    }
+}
+
+/// A stream with one answer for each request. It outlives the member that serves it.
+struct Dialogue {
+    upstream: Arc<Upstream>,
+    caller: Caller,
+    path: String,
+    requests: Streaming<Bytes>,
+    call: Option<Call>,
+}
+
+impl Dialogue {
+    async fn turn(mut self) -> Result<Option<(Bytes, Self)>, Status> {
+        let Some(request) = receive(&mut self.requests).await? else { return Ok(None) };
+        if let Some(call) = &mut self.call
+            && call.requests.send(request.clone()).await.is_ok()
+            && let Ok(Some(answer)) = call.next().await
+        {
+            return Ok(Some((answer, self)));
+        }
+        let (answer, call) =
+            self.upstream.open(&self.caller, &self.path, Mode::Dialogue, &request).await?;
+        self.call = Some(call);
+        Ok(answer.map(|answer| (answer, self)))
+    }
+}

@@ -1,0 +1,142 @@
+//! The gateway: joins each TCP connection to one member, without looking at the bytes.
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use cli::Flags;
+use client::v3::SrvRecord;
+use tokio::net::TcpStream;
+
+use crate::{StartError, endpoints, listen};
+
+/// After this time without a connection, the next member is tried.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Runs the gateway until SIGINT or SIGTERM. Calls `ready` when clients can connect.
+///
+/// # Errors
+/// Fails if the settings cannot be used. Members that are down are no error.
+pub fn run(flags: &Flags, ready: fn()) -> Result<(), StartError> {
+    listen::run(async {
+        let listener = listen::bind(&flags.string("listen-addr")).await?;
+        let found = endpoints::find(flags, "trusted-ca-file", &listener).await?;
+        let targets = found.iter().map(Target::new).collect::<Result<Vec<_>, _>>()?;
+        let endpoints: Vec<_> = targets.iter().map(|it| it.address.clone()).collect();
+        let retry_delay = flags.time("retry-delay").unwrap_or_default();
+        let gateway = Arc::new(Gateway { targets: Mutex::new(targets), retry_delay });
+        let stop = listen::stop_signal()?;
+        tokio::spawn(listen::accept(listener, move |client, _| Arc::clone(&gateway).serve(client)));
+        tracing::info!(?endpoints, "ready to proxy client requests");
+        ready();
+        stop.await;
+        Ok(())
+    })
+}
+
+struct Target {
+    address: String,
+    priority: u16,
+    weight: i64,
+    /// Grows by the weight at each turn. The target with the most is chosen, and pays for all.
+    credit: i64,
+    failed_at: Option<Instant>,
+}
+
+impl Target {
+    fn new(record: &SrvRecord) -> Result<Self, StartError> {
+        let address = endpoints::address(&record.url).to_owned();
+        if address
+            .rsplit_once(':')
+            .is_none_or(|(host, port)| host.is_empty() || port.parse::<u16>().is_err())
+        {
+            return Err(StartError::Setting(format!(
+                "error parsing endpoint {:?}: expected host:port",
+                record.url
+            )));
+        }
+        Ok(Self {
+            address,
+            priority: record.priority,
+            weight: record.weight.max(1).into(),
+            credit: 0,
+            failed_at: None,
+        })
+    }
+}
+
+struct Gateway {
+    targets: Mutex<Vec<Target>>,
+    retry_delay: Duration,
+}
+
+impl Gateway {
+    async fn serve(self: Arc<Self>, mut client: TcpStream) {
+        let mut tried = Vec::new();
+        while let Some((place, address)) = self.choose(&tried) {
+            tried.push(place);
+            let dialed = tokio::time::timeout(DIAL_TIMEOUT, TcpStream::connect(&address)).await;
+            match dialed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+                Ok(mut member) => {
+                    if self.targets()[place].failed_at.take().is_some() {
+                        tracing::info!(address, "activated");
+                    }
+                    listen::tune(&member);
+                    // Each side learns of a failure of the other when its connection closes.
+                    let _ = tokio::io::copy_bidirectional(&mut client, &mut member).await;
+                    return;
+                }
+                Err(error) => {
+                    if self.targets()[place].failed_at.replace(Instant::now()).is_none() {
+                        tracing::warn!(address, %error, "deactivated endpoint");
+                    }
+                }
+            }
+        }
+    }
+
+    /// Chooses by priority, then by weight. Targets that failed recently are the last resort.
+    fn choose(&self, tried: &[usize]) -> Option<(usize, String)> {
+        let now = Instant::now();
+        let rank =
+            |it: &Target| (it.failed_at.is_some_and(|at| now - at < self.retry_delay), it.priority);
+        let mut targets = self.targets();
+        let mut left: Vec<_> =
+            targets.iter_mut().enumerate().filter(|(place, _)| !tried.contains(place)).collect();
+        let best = left.iter().map(|(_, it)| rank(it)).min()?;
+        left.retain(|(_, it)| rank(it) == best);
+        let mut total = 0;
+        for (_, target) in &mut left {
+            target.credit += target.weight;
+            total += target.weight;
+        }
+        let (place, chosen) = left.into_iter().min_by_key(|(_, it)| -it.credit)?;
+        chosen.credit -= total;
+        Some((place, chosen.address.clone()))
+    }
+
+    fn targets(&self) -> MutexGuard<'_, Vec<Target>> {
+        self.targets.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn priority_then_weight_and_failed_targets_last() {
+        let target = |(priority, weight)| {
+            Target::new(&SrvRecord { url: "a:1".into(), priority, weight }).unwrap()
+        };
+        let targets = Mutex::new([(0, 3), (0, 1), (1, 9)].map(target).into());
+        let gateway = Gateway { targets, retry_delay: Duration::MAX };
+        let choose = |tried: &[usize]| gateway.choose(tried).map(|(place, _)| place);
+        assert_eq!([(); 4].map(|()| choose(&[]).unwrap()), [0, 0, 1, 0]);
+        gateway.targets()[0].failed_at = Some(Instant::now());
+        assert_eq!(
+            [&[][..], &[1], &[1, 2], &[0, 1, 2]].map(choose),
+            [Some(1), Some(2), Some(0), None]
+        );
+    }
+}

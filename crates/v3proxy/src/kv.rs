@@ -1,0 +1,152 @@
+//! Reads that the cache may answer, and writes that make it forget.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use bytes::Bytes;
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{
+    DeleteRangeRequest, PutRequest, RangeRequest, ResponseHeader, TxnRequest,
+};
+use tonic::Status;
+
+use crate::cache::{Cache, Span};
+use crate::codec::{decode, edit, encode};
+use crate::metrics;
+use crate::upstream::{Caller, Mode, Upstream};
+
+pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
+pub(crate) const DELETE: &str = "/etcdserverpb.KV/DeleteRange";
+pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
+
+/// A transaction with more writes empties the cache, which is quicker than comparing them all.
+const SPANS_MAX: usize = 128;
+
+/// The cache, and the order of revisions.
+pub(crate) struct Kv {
+    cache: Mutex<Cache>,
+    /// The highest revision in an answer so far, if reads must not fall behind it; 0 at the start.
+    newest: Option<AtomicI64>,
+}
+
+impl Kv {
+    pub(crate) fn new(flags: &cli::Flags) -> Self {
+        Self {
+            cache: Mutex::default(),
+            newest: flags.is("experimental-serializable-ordering").then(AtomicI64::default),
+        }
+    }
+
+    pub(crate) async fn range(
+        &self,
+        upstream: &Upstream,
+        caller: Caller,
+        request: Bytes,
+    ) -> Result<Bytes, Status> {
+        let range: RangeRequest = decode(&request)?;
+        if !range.serializable {
+            return Ok(self.note(upstream.unary(&caller, RANGE, Mode::Read, &request).await?));
+        }
+        let newest = self.newest.as_ref().map(|it| it.load(Ordering::Relaxed));
+        let is_in_order = |answer: &Bytes| newest.is_none_or(|it| it > 0 && revision(answer) >= it);
+        let key = (caller, request.to_vec());
+        let (known, ticket) =
+            self.cache().look_up(&key, Span::new(&range.key, &range.range_end), Instant::now());
+        if let Some(answer) = known.filter(is_in_order) {
+            metrics::CACHE_HITS.add(1);
+            return Ok(answer);
+        }
+        metrics::CACHE_MISSES.add(1);
+        let mut answer = upstream.unary(&key.0, RANGE, Mode::Read, &request).await?;
+        if !is_in_order(&answer) {
+            let request = encode(&RangeRequest { serializable: false, ..range });
+            answer = upstream.unary(&key.0, RANGE, Mode::Read, &request).await?;
+        }
+        let answer = self.note(answer);
+        self.cache().fill(&key, ticket, &answer);
+        Ok(answer)
+    }
+
+    pub(crate) async fn write(
+        &self,
+        upstream: &Upstream,
+        caller: &Caller,
+        path: &str,
+        mut request: Bytes,
+        spans: Vec<Span>,
+    ) -> Result<Bytes, Status> {
+        if path == TXN && self.newest.is_some() {
+            request = edit(&request, |txn| {
+                each_operation(txn, &mut |operation| {
+                    if let Request::RequestRange(range) = operation {
+                        range.serializable = false;
+                    }
+                })
+            })?;
+        }
+        let answer = upstream.unary(caller, path, Mode::Write, &request).await;
+        // A write that has failed may have been carried out all the same.
+        self.cache().forget(&spans, Instant::now());
+        Ok(self.note(answer?))
+    }
+
+    pub(crate) fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn note(&self, answer: Bytes) -> Bytes {
+        if let Some(newest) = &self.newest {
+            newest.fetch_max(revision(&answer), Ordering::Relaxed);
+        }
+        answer
+    }
+}
+
+/// Returns the keys whose cached answers a request may make wrong; `None` if its method never does.
+pub(crate) fn changed_by(path: &str, request: &Bytes) -> Result<Option<Vec<Span>>, Status> {
+    let put = |it: &PutRequest| Span::new(&it.key, &[]);
+    let delete = |it: &DeleteRangeRequest| Span::new(&it.key, &it.range_end);
+    let mut spans = Vec::new();
+    match path {
+        PUT => spans.push(put(&decode(request)?)),
+        DELETE => spans.push(delete(&decode(request)?)),
+        TXN => each_operation(&mut decode(request)?, &mut |operation| match operation {
+            Request::RequestPut(it) => spans.push(put(it)),
+            Request::RequestDeleteRange(it) => spans.push(delete(it)),
+            Request::RequestRange(_) | Request::RequestTxn(_) => {}
+        }),
+        "/etcdserverpb.Auth/Authenticate" => return Ok(None),
+        "/etcdserverpb.KV/Compact" | "/etcdserverpb.Lease/LeaseRevoke" => spans.push(Span::ALL),
+        _ if ["/etcdserverpb.Auth/", "/v3lockpb.", "/v3electionpb."]
+            .iter()
+            .any(|it| path.starts_with(it)) =>
+        {
+            spans.push(Span::ALL)
+        }
+        _ => return Ok(None),
+    }
+    Ok(Some(if spans.len() > SPANS_MAX { vec![Span::ALL] } else { spans }))
+}
+
+/// Visits nested operations, too. The decoder has limited their depth.
+pub(crate) fn each_operation(txn: &mut TxnRequest, visit: &mut dyn FnMut(&mut Request)) {
+    for operation in txn.success.iter_mut().chain(&mut txn.failure).flat_map(|it| &mut it.request) {
+        visit(operation);
+        if let Request::RequestTxn(inner) = operation {
+            each_operation(inner, visit);
+        }
+    }
+}
+
+/// What all answers begin with.
+#[derive(prost::Message)]
+struct AnyAnswer {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+}
+
+fn revision(answer: &Bytes) -> i64 {
+    decode::<AnyAnswer>(answer).ok().and_then(|it| it.header).map_or(0, |it| it.revision)
+}

@@ -1,0 +1,34 @@
+//! `etcd gateway`, which forwards TCP connections, and `etcd grpc-proxy`, which forwards v3 calls.
+//!
+//! Owns:       the listeners of both, a cache of ranges, and the watches that clients share.
+//! Uses:       `client` for connections to members; `cli` for flags; `tls`.
+//! Never:      stores keys on disk; decides who may do what.
+//! Invariants: an answer reaches only clients with the token for which a member gave it. A write
+//!             that a member may have carried out is not sent again.
+//! Source:     server-config.md 13 and 14.
+//!
+//! Reading order: `flags`, `gateway`; then `start`, `serve`, `calls`, `upstream`, `kv`, `watch`.
+
+mod cache;
+mod calls;
+mod codec;
+mod endpoints;
+mod error;
+mod flags;
+mod gateway;
+mod kv;
+mod listen;
+mod metrics;
+mod namespace;
+mod pages;
+mod registry;
+mod security;
+mod serve;
+mod start;
+mod upstream;
+mod watch;
+
+pub use error::StartError;
+pub use flags::{GATEWAY_FLAGS, GRPC_PROXY_FLAGS};
+pub use gateway::run as run_gateway;
+pub use start::run as run_grpc_proxy;

@@ -1,0 +1,90 @@
+//! Accepts connections until a signal ends the process.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use socket2::{SockRef, TcpKeepalive};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Runtime;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Semaphore;
+
+use crate::StartError;
+
+/// Further clients of a listener wait until a connection closes.
+const CONNECTIONS_MAX: usize = 65_536;
+/// Pause after a failure to accept, which usually means that no file descriptor is left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Silence after which the system checks that the other machine still exists.
+const KEEPALIVE: Duration = Duration::from_secs(30);
+
+/// Runs `work` on all cores, with as many file descriptors as the system allows.
+pub(crate) fn run(work: impl Future<Output = Result<(), StartError>>) -> Result<(), StartError> {
+    let files = Resource::RLIMIT_NOFILE;
+    if let Err(error) = getrlimit(files).and_then(|(_, hard)| setrlimit(files, hard, hard)) {
+        tracing::warn!(%error, "failed to raise the limit of open files");
+    }
+    let runtime = Runtime::new().map_err(StartError::Process)?;
+    let outcome = runtime.block_on(work);
+    // A silent name server must not delay the end.
+    runtime.shutdown_background();
+    outcome
+}
+
+/// Catches SIGINT and SIGTERM from now on. The future ends when one has arrived.
+pub(crate) fn stop_signal() -> Result<impl Future<Output = ()>, StartError> {
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(StartError::Process)?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(StartError::Process)?;
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    })
+}
+
+/// Listens on `host:port`. Without a host, listens on all addresses.
+pub(crate) async fn bind(address: &str) -> Result<TcpListener, StartError> {
+    let bound = match address.strip_prefix(':').and_then(|port| port.parse().ok()) {
+        Some(port) => {
+            let all = [SocketAddr::from(([0_u16; 8], port)), SocketAddr::from(([0_u8; 4], port))];
+            TcpListener::bind(&all[..]).await
+        }
+        None => TcpListener::bind(address).await,
+    };
+    bound.map_err(|error| StartError::Listen(address.to_owned(), error))
+}
+
+/// Serves each connection in a task of its own.
+pub(crate) async fn accept<F>(listener: TcpListener, serve: impl Fn(TcpStream, SocketAddr) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    loop {
+        let place = Arc::clone(&places).acquire_owned().await;
+        match listener.accept().await {
+            Ok((stream, remote)) => {
+                tune(&stream);
+                let served = serve(stream, remote);
+                tokio::spawn(async move {
+                    served.await;
+                    drop(place);
+                });
+            }
+            Err(error) => {
+                tracing::warn!(%error, "failed to accept a connection");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Sets the options of a socket. That fails only if it is broken, which the next read reports.
+pub(crate) fn tune(stream: &TcpStream) {
+    let _ = stream.set_nodelay(true);
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
+    let _ = SockRef::from(stream).set_tcp_keepalive(&keepalive);
+}

@@ -1,0 +1,159 @@
+//! The watch stream of a client.
+//!
+//! Each `watcher` begins with a `source`, a watch of its own at a member, which checks the request
+//! and the permission. When it has caught up, it changes to a feed of the `hub` that equal watchers
+//! share. If it falls behind or the feed ends, it returns to a source of its own.
+//!
+//! Invariants: a watcher gets each event once and in order; a feed waits for no watcher.
+
+mod hub;
+mod source;
+mod watcher;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use client::v3::WatchResponse;
+use futures_util::stream::{self, StreamExt as _};
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest};
+use tokio::sync::{Notify, mpsc};
+use tokio::task::JoinHandle;
+use tonic::{Status, Streaming};
+
+use crate::calls::{Answers, receive};
+use crate::codec::{decode, encode};
+use crate::upstream::Caller;
+pub(crate) use hub::Hub;
+use watcher::Watcher;
+
+pub(crate) const PATH: &str = "/etcdserverpb.Watch/Watch";
+
+/// The ID in responses that concern no single watch.
+const NO_WATCH: i64 = -1;
+/// Further watches on one stream are refused.
+const WATCHERS_MAX: usize = 65_536;
+/// When so many responses wait for the client, its watchers wait, too.
+const QUEUE_MAX: usize = 4;
+
+/// The queue to the client. The fragments of a response are one item, so nothing gets between them.
+type Out = mpsc::Sender<Vec<Result<Bytes, Status>>>;
+
+/// Serves a stream until the client leaves.
+pub(crate) fn serve(hub: Arc<Hub>, caller: Caller, mut requests: Streaming<Bytes>) -> Answers {
+    let (out, mut queue) = mpsc::channel(QUEUE_MAX);
+    let mut session = Session {
+        hub,
+        caller,
+        out: out.clone(),
+        watchers: BTreeMap::new(),
+        next_id: 0,
+        header: ResponseHeader::default(),
+    };
+    tokio::spawn(async move {
+        // A client that has closed only its own side still gets events.
+        tokio::select! {
+            Err(status) = session.read(&mut requests) => drop(out.send(vec![Err(status)]).await),
+            () = out.closed() => {}
+        }
+    });
+    stream::poll_fn(move |context| queue.poll_recv(context)).flat_map(stream::iter).boxed()
+}
+
+struct Session {
+    hub: Arc<Hub>,
+    caller: Caller,
+    out: Out,
+    watchers: BTreeMap<i64, Running>,
+    next_id: i64,
+    /// The header from the latest creation, for the responses that no member sends.
+    header: ResponseHeader,
+}
+
+struct Running {
+    task: JoinHandle<()>,
+    progress: Arc<Notify>,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Session {
+    async fn read(&mut self, requests: &mut Streaming<Bytes>) -> Result<(), Status> {
+        while let Some(request) = receive(requests).await? {
+            match decode::<WatchRequest>(&request)?.request_union {
+                Some(RequestUnion::CreateRequest(request)) => self.create(request).await?,
+                Some(RequestUnion::CancelRequest(request)) => self.cancel(request.watch_id).await,
+                Some(RequestUnion::ProgressRequest(_)) => {
+                    self.watchers.values().for_each(|it| it.progress.notify_one())
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn create(&mut self, mut request: WatchCreateRequest) -> Result<(), Status> {
+        if let Some(reason) = self.obstacle(request.watch_id) {
+            self.send(WatchResponse {
+                created: true,
+                cancel_reason: reason.into(),
+                ..self.canceled(NO_WATCH)
+            })
+            .await;
+            return Ok(());
+        }
+        let mut source = self.hub.source(self.caller.clone(), &request);
+        let created = source.open().await?;
+        self.header = created.header.unwrap_or_default();
+        if created.canceled {
+            self.send(WatchResponse { watch_id: NO_WATCH, ..created }).await;
+            return Ok(());
+        }
+        if request.watch_id == 0 {
+            while self.watchers.contains_key(&self.next_id) {
+                self.next_id += 1;
+            }
+            request.watch_id = self.next_id;
+            self.next_id += 1;
+        }
+        let watch_id = request.watch_id;
+        self.send(WatchResponse { watch_id, ..created }).await;
+        let watcher = Watcher::new(Arc::clone(&self.hub), request, source, self.out.clone());
+        let progress = Arc::new(Notify::new());
+        let task = tokio::spawn(watcher.run(Arc::clone(&progress)));
+        self.watchers.insert(watch_id, Running { task, progress });
+        Ok(())
+    }
+
+    fn obstacle(&mut self, id: i64) -> Option<&'static str> {
+        if id != 0 && self.watchers.contains_key(&id) {
+            return Some(types::error::WATCH_DUPLICATE_ID);
+        }
+        if self.watchers.len() >= WATCHERS_MAX {
+            self.watchers.retain(|_, it| !it.task.is_finished());
+        }
+        (self.watchers.len() >= WATCHERS_MAX).then_some("too many watches on this stream")
+    }
+
+    async fn cancel(&mut self, id: i64) {
+        let Some(mut running) = self.watchers.remove(&id) else { return };
+        running.task.abort();
+        // No event may follow the confirmation.
+        let _ = (&mut running.task).await;
+        self.send(self.canceled(id)).await;
+    }
+
+    fn canceled(&self, watch_id: i64) -> WatchResponse {
+        WatchResponse { header: Some(self.header), watch_id, canceled: true, ..Default::default() }
+    }
+
+    async fn send(&self, response: WatchResponse) {
+        // If the client has left, `serve` ends the session.
+        let _ = self.out.send(vec![Ok(encode(&response))]).await;
+    }
+}

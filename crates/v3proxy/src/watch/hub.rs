@@ -1,0 +1,147 @@
+//! The feeds: sources whose responses go to several watchers.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use client::v3::WatchResponse;
+use prost::Message as _;
+use proto::etcdserverpb::WatchCreateRequest;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
+
+use super::source::{Source, Topic};
+use crate::namespace::Namespace;
+use crate::upstream::{Caller, Upstream};
+
+/// A watcher that is more responses behind its feed is taken off it.
+const BACKLOG_MAX: usize = 1024;
+/// The same for their size. One response always fits.
+const BACKLOG_MAX_BYTES: u32 = 4 << 20;
+
+/// A response, and the room that it takes in a backlog.
+type Queued = (Arc<WatchResponse>, OwnedSemaphorePermit);
+
+/// All feeds.
+pub(crate) struct Hub {
+    upstream: Arc<Upstream>,
+    pub(super) namespace: Namespace,
+    feeds: Mutex<BTreeMap<Topic, Feed>>,
+}
+
+struct Feed {
+    next_revision: i64,
+    backlogs: Vec<(mpsc::Sender<Queued>, Arc<Semaphore>)>,
+    progress: Arc<Notify>,
+    /// Closes when the last subscription is dropped.
+    interest: watch::Sender<()>,
+}
+
+/// A watcher's end of a feed.
+pub(super) struct Subscription {
+    pub(super) responses: mpsc::Receiver<Queued>,
+    /// Makes the feed ask its member for progress.
+    pub(super) progress: Arc<Notify>,
+    _interest: watch::Receiver<()>,
+}
+
+impl Hub {
+    pub(crate) fn new(upstream: Arc<Upstream>, namespace: Namespace) -> Self {
+        Self { upstream, namespace, feeds: Mutex::default() }
+    }
+
+    /// Returns a source for the request of a client. It is not open yet.
+    pub(crate) fn source(&self, caller: Caller, request: &WatchCreateRequest) -> Source {
+        let mut request = request.clone();
+        self.namespace.confine(&mut request.key, &mut request.range_end);
+        Source::new(Arc::clone(&self.upstream), caller, request)
+    }
+
+    /// How many more watches the members would have without feeds.
+    pub(crate) fn watches_saved(&self) -> usize {
+        let watchers = |feed: &Feed| feed.backlogs.iter().filter(|it| !it.0.is_closed()).count();
+        self.feeds().values().map(|feed| watchers(feed).saturating_sub(1)).sum()
+    }
+
+    /// Exchanges the source's watch at a member for a subscription, unless that would skip events.
+    pub(super) fn join(self: &Arc<Self>, source: &mut Source) -> Option<Subscription> {
+        let mut feeds = self.feeds();
+        if let Some(feed) = feeds.get_mut(&source.topic) {
+            if feed.next_revision > source.next_revision {
+                return None;
+            }
+            source.close();
+            return Some(feed.subscribe());
+        }
+        // A feed in the past would flood its watchers, and nobody could join one in the future.
+        if source.next_revision != source.member_revision.saturating_add(1) {
+            return None;
+        }
+        let (progress, interest) = (Arc::new(Notify::new()), watch::Sender::new(()));
+        let feed = Feed {
+            next_revision: source.next_revision,
+            backlogs: Vec::new(),
+            progress: Arc::clone(&progress),
+            interest: interest.clone(),
+        };
+        let subscription = feeds.entry(source.topic.clone()).or_insert(feed).subscribe();
+        tokio::spawn(Arc::clone(self).run(source.hand_over(), progress, interest));
+        Some(subscription)
+    }
+
+    /// A feed passes no failure on. It ends, and each watcher asks a member from its own position.
+    async fn run(
+        self: Arc<Self>,
+        mut source: Source,
+        progress: Arc<Notify>,
+        interest: watch::Sender<()>,
+    ) {
+        let publish = async {
+            while let Ok(response) = source.next(&progress, &mut false).await
+                && !response.canceled
+            {
+                source.advance(&response);
+                let mut feeds = self.feeds();
+                let Some(feed) = feeds.get_mut(&source.topic) else { return };
+                feed.next_revision = source.next_revision;
+                feed.publish(&Arc::new(response));
+                if feed.backlogs.is_empty() {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            () = publish => {}
+            () = interest.closed() => {}
+        }
+        self.feeds().remove(&source.topic);
+    }
+
+    fn feeds(&self) -> MutexGuard<'_, BTreeMap<Topic, Feed>> {
+        self.feeds.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Feed {
+    fn subscribe(&mut self) -> Subscription {
+        if self.backlogs.len() > 2 * self.interest.receiver_count() {
+            self.backlogs.retain(|(queue, _)| !queue.is_closed());
+        }
+        let (queue, responses) = mpsc::channel(BACKLOG_MAX);
+        self.backlogs.push((queue, Arc::new(Semaphore::new(BACKLOG_MAX_BYTES as usize))));
+        Subscription {
+            responses,
+            progress: Arc::clone(&self.progress),
+            _interest: self.interest.subscribe(),
+        }
+    }
+
+    fn publish(&mut self, response: &Arc<WatchResponse>) {
+        let bytes =
+            u32::try_from(response.encoded_len()).unwrap_or(u32::MAX).min(BACKLOG_MAX_BYTES);
+        self.backlogs.retain(|(queue, room)| {
+            let room = Arc::clone(room).try_acquire_many_owned(bytes);
+            room.is_ok_and(|room| queue.try_send((Arc::clone(response), room)).is_ok())
+        });
+        crate::metrics::EVENTS_SAVED
+            .add(response.events.len() * self.backlogs.len().saturating_sub(1));
+    }
+}

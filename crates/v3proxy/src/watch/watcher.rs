@@ -1,0 +1,133 @@
+//! One watch of a client.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::v3::WatchResponse;
+use prost::Message as _;
+use proto::etcdserverpb::WatchCreateRequest;
+use tokio::sync::Notify;
+use tokio::sync::mpsc::error::SendTimeoutError;
+use tonic::Status;
+
+use super::hub::{Hub, Subscription};
+use super::source::{Source, event_revision};
+use super::{NO_WATCH, Out};
+use crate::codec::encode;
+
+/// If the client reads nothing for this long, the watch at the member is closed until it does, so
+/// that unread events do not fill the connection that all clients share.
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// Size of the events in a fragment, unless a single one is larger.
+const FRAGMENT_MAX_BYTES: usize = 1 << 20;
+
+/// Takes responses from a source or a feed, and gives the client those that it has asked for.
+pub(super) struct Watcher {
+    hub: Arc<Hub>,
+    request: WatchCreateRequest,
+    source: Source,
+    subscription: Option<Subscription>,
+    out: Out,
+    owes_progress: bool,
+}
+
+impl Watcher {
+    pub(super) fn new(
+        hub: Arc<Hub>,
+        request: WatchCreateRequest,
+        mut source: Source,
+        out: Out,
+    ) -> Self {
+        // Only the member knows whether an earlier revision has been compacted.
+        let is_current = source.next_revision > source.member_revision;
+        let subscription = if is_current { hub.join(&mut source) } else { None };
+        Self { hub, request, source, subscription, out, owes_progress: false }
+    }
+
+    /// Runs until the watch is cancelled. `progress` is notified when the client asks for progress.
+    pub(super) async fn run(mut self, progress: Arc<Notify>) {
+        loop {
+            let response = match self.next(&progress).await {
+                Ok(response) => response,
+                Err(status) => return drop(self.out.send(vec![Err(status)]).await),
+            };
+            let is_last = response.canceled;
+            if let Some(response) = self.select(response) {
+                self.send(response).await;
+            }
+            if is_last {
+                return;
+            }
+            if self.subscription.is_none() {
+                self.subscription = self.hub.join(&mut self.source);
+                if self.subscription.is_some() && self.owes_progress {
+                    progress.notify_one();
+                }
+            }
+        }
+    }
+
+    async fn next(&mut self, progress: &Notify) -> Result<WatchResponse, Status> {
+        while let Some(feed) = &mut self.subscription {
+            tokio::select! {
+                queued = feed.responses.recv() => match queued {
+                    Some((response, _room)) => return Ok(Arc::unwrap_or_clone(response)),
+                    None => self.subscription = None,
+                },
+                () = progress.notified() => {
+                    self.owes_progress = true;
+                    feed.progress.notify_one();
+                }
+            }
+        }
+        self.source.next(progress, &mut self.owes_progress).await
+    }
+
+    /// Leaves out what the client already has or does not want.
+    fn select(&mut self, mut response: WatchResponse) -> Option<WatchResponse> {
+        let first = self.source.next_revision;
+        self.source.advance(&response);
+        let is_wanted = if !response.is_progress() {
+            response.events.retain(|event| event_revision(event) >= first);
+            response.canceled || !response.events.is_empty()
+        } else if self.source.member_revision.saturating_add(1) < first {
+            false
+        } else if response.watch_id == NO_WATCH {
+            std::mem::take(&mut self.owes_progress)
+        } else {
+            self.request.progress_notify
+        };
+        let pairs =
+            response.events.iter_mut().flat_map(|it| it.kv.iter_mut().chain(&mut it.prev_kv));
+        self.hub.namespace.strip_pairs(pairs);
+        response.watch_id = self.request.watch_id;
+        is_wanted.then_some(response)
+    }
+
+    async fn send(&mut self, response: WatchResponse) {
+        let parts = if self.request.fragment { fragments(response) } else { vec![response] };
+        let parts = parts.into_iter().map(|part| Ok(encode(&part))).collect();
+        if let Err(SendTimeoutError::Timeout(parts)) =
+            self.out.send_timeout(parts, STALL_TIMEOUT).await
+        {
+            self.source.close();
+            // If the client has left, the session ends this task.
+            let _ = self.out.send(parts).await;
+        }
+    }
+}
+
+fn fragments(mut last: WatchResponse) -> Vec<WatchResponse> {
+    let (mut parts, mut bytes) = (Vec::new(), 0);
+    for event in std::mem::take(&mut last.events) {
+        if bytes > 0 && bytes + event.encoded_len() > FRAGMENT_MAX_BYTES {
+            let events = std::mem::take(&mut last.events);
+            parts.push(WatchResponse { events, fragment: true, ..last.clone() });
+            bytes = 0;
+        }
+        bytes += event.encoded_len();
+        last.events.push(event);
+    }
+    parts.push(last);
+    parts
+}
