@@ -1,0 +1,128 @@
+//! The crates that the programs are made of: a CycloneDX bill of materials, and their licences.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+
+use super::{PROGRAMS, VERSION, cargo, cargo_on_programs, output};
+
+/// How the names of files with licence terms begin.
+const LICENCE_FILES: [&str; 5] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE"];
+
+/// The part of `cargo metadata` that is about crates in the programs.
+pub(super) struct Inventory {
+    /// The packages by Cargo's ID, which can contain a local path and is never written.
+    packages: BTreeMap<String, Value>,
+    /// The dependencies of each package.
+    nodes: Vec<Value>,
+}
+
+impl Inventory {
+    /// Asks Cargo about the programs as they are built for this machine.
+    pub(super) fn load() -> Result<Self> {
+        let host = output(Command::new("rustc").arg("--print=host-tuple"))?;
+        let arguments = ["--format-version=1", "--filter-platform", host.trim()];
+        let metadata: Value = serde_json::from_str(&output(cargo("metadata").args(arguments))?)
+            .context("parse cargo metadata")?;
+        // The metadata also has the crates and features of tests and tools; the tree has not.
+        let tree = output(cargo_on_programs("tree").args(["--edges=normal", "--prefix=none"]))?;
+        let used: BTreeSet<&str> =
+            tree.lines().filter_map(|line| line.split(" (").next()).collect();
+        let packages = list(&metadata["packages"])
+            .filter(|package| used.contains(label(package).as_str()))
+            .map(|package| (text(&package["id"]).to_owned(), package.clone()))
+            .collect();
+        Ok(Self { packages, nodes: list(&metadata["resolve"]["nodes"]).cloned().collect() })
+    }
+
+    /// Returns the bill of materials as CycloneDX 1.5 in JSON.
+    pub(super) fn cyclonedx(&self) -> String {
+        let programs: Vec<_> =
+            self.packages.values().filter(|package| is_program(package)).map(label).collect();
+        let mut dependencies = vec![json!({"ref": "etch", "dependsOn": programs})];
+        dependencies.extend(self.nodes.iter().filter_map(|node| self.dependencies(node)));
+        let product =
+            json!({"type": "application", "bom-ref": "etch", "name": "etch", "version": VERSION});
+        let document = json!({
+            "bomFormat": "CycloneDX",
+            "specVersion": "1.5",
+            "version": 1,
+            "metadata": {"component": product},
+            "components": self.packages.values().map(component).collect::<Vec<_>>(),
+            "dependencies": dependencies,
+        });
+        format!("{document:#}\n")
+    }
+
+    /// Returns the licence of each third-party crate, with the texts in its top directory.
+    pub(super) fn licence_texts(&self) -> Result<String> {
+        let mut texts = String::new();
+        for package in self.packages.values().filter(|package| !is_ours(package)) {
+            texts += &format!("==== {}: {} ====\n\n", label(package), text(&package["license"]));
+            let directory = Path::new(text(&package["manifest_path"])).with_file_name("");
+            let mut entries = fs::read_dir(&directory)
+                .and_then(Iterator::collect::<Result<Vec<_>, _>>)
+                .with_context(|| format!("list {}", directory.display()))?;
+            entries.sort_by_key(fs::DirEntry::file_name);
+            for entry in entries.iter().filter(|entry| entry.path().is_file()) {
+                let name = entry.file_name().to_string_lossy().to_uppercase();
+                if LICENCE_FILES.iter().any(|start| name.starts_with(start)) {
+                    texts += &String::from_utf8_lossy(&fs::read(entry.path())?);
+                    texts.push('\n');
+                }
+            }
+        }
+        Ok(texts)
+    }
+
+    fn dependencies(&self, node: &Value) -> Option<Value> {
+        let reference = |id: &Value| self.packages.get(text(id)).map(label);
+        let needed: BTreeSet<String> = list(&node["deps"])
+            .filter(|edge| list(&edge["dep_kinds"]).any(|kind| kind["kind"].is_null()))
+            .filter_map(|edge| reference(&edge["pkg"]))
+            .collect();
+        Some(json!({"ref": reference(&node["id"])?, "dependsOn": needed}))
+    }
+}
+
+fn component(package: &Value) -> Value {
+    let (name, version) = (text(&package["name"]), text(&package["version"]));
+    let kind = if is_program(package) { "application" } else { "library" };
+    let mut component =
+        json!({"type": kind, "bom-ref": label(package), "name": name, "version": version});
+    if let Some(licence) = package["license"].as_str() {
+        // Old crates write a slash for OR.
+        let choices: Vec<&str> = licence.split('/').map(str::trim).collect();
+        component["licenses"] = json!([{"expression": choices.join(" OR ")}]);
+    }
+    // With a package URL, scanners would take our crates for published ones of the same name.
+    if !is_ours(package) {
+        component["purl"] = format!("pkg:cargo/{name}@{}", version.replace('+', "%2B")).into();
+    }
+    component
+}
+
+/// Names a package as `cargo tree` does.
+fn label(package: &Value) -> String {
+    format!("{} v{}", text(&package["name"]), text(&package["version"]))
+}
+
+fn is_ours(package: &Value) -> bool {
+    package["source"].is_null()
+}
+
+fn is_program(package: &Value) -> bool {
+    PROGRAMS.contains(&text(&package["name"]))
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
