@@ -9,6 +9,7 @@
 mod bench;
 mod ci;
 mod codegen;
+mod dist;
 mod fuzz;
 mod instructions;
 mod mutate;
@@ -26,6 +27,8 @@ const USAGE: &str = "usage: cargo xtask <command>
                      compare etch with Go servers (release build)
   ci                 run everything that CI runs (.ci/run)
   codegen [--check]  write (or compare) crates/proto/src/generated from crates/proto/proto
+  dist [--programs DIRECTORY] [--out DIRECTORY] [--only tar|deb|rpm]
+                     build the programs (or take built ones) and make packages of them
   fuzz [--target T] [--executions N] [--seed S] ...
                      feed mutated inputs to the decoders, save those that fail
   instructions [--bless]
@@ -49,6 +52,7 @@ fn main() -> Result<()> {
         ["ci"] => ci::run(),
         ["codegen"] => codegen::write(),
         ["codegen", "--check"] => codegen::check(),
+        ["dist", arguments @ ..] => dist::run(arguments),
         ["fuzz", arguments @ ..] => fuzz::run(arguments),
         ["instructions"] => instructions::run(false),
         ["instructions", "--bless"] => instructions::run(true),

@@ -136,8 +136,10 @@ fn end(sink: &Sink, exit: server::Exit) -> End {
             log(sink, LogLevel::Warn, line!(), "restarting to repair damaged files", &[]);
             sink.flush();
             // The process keeps its ID, so a supervisor notices nothing.
-            let restart = |path| Command::new(path).args(std::env::args_os().skip(1)).exec();
-            let error = std::env::current_exe().map_or_else(|error| error, restart);
+            // An upgrade may have replaced the file; the link still leads to the running program.
+            let program = std::env::current_exe().ok().filter(|path| path.exists());
+            let program = program.unwrap_or_else(|| "/proc/self/exe".into());
+            let error = Command::new(program).args(std::env::args_os().skip(1)).exec();
             end(sink, server::Exit::Fault(format!("restart: {error}")))
         }
         server::Exit::Fault(text) => {

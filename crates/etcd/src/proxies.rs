@@ -30,7 +30,7 @@ fn grpc_proxy(call: &Call) -> Result<(), Stop> {
 }
 
 fn start(call: &Call, level: LogLevel, run: Run) -> Result<(), Stop> {
-    let sink = Sink::open(level, Format::Json, &[LogOutput::Stderr]).map_err(Stop::plain)?;
+    let sink = Sink::open(level, Format::Json, &[LogOutput::Stderr], None).map_err(Stop::plain)?;
     logging::install(sink.clone());
     if !call.arguments.is_empty() {
         tracing::warn!(arguments = ?call.arguments, "ignored words that are not flags");
