@@ -191,9 +191,6 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
         create_log(options, founding)?;
     }
     let snapshot = newest_snapshot(disk.as_ref(), &options.paths.wal, &snaps)?;
-    if let Some(snapshot) = &snapshot {
-        database = catch_up_database(options, &snaps, database, snapshot)?;
-    }
     let start = start_of(snapshot.as_ref());
     let opened = Wal::open(disk, &options.paths.wal, start, wal_options(options));
     let (mut wal, mut replay) = opened.map_err(|error| match error {
@@ -202,6 +199,10 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
     })?;
     if replay.repaired {
         tracing::warn!("cut a torn record off the end of the log; the file was copied to .broken");
+    }
+    // Opening the log has synced it, so a crash cannot take away the record of this snapshot.
+    if let Some(snapshot) = &snapshot {
+        database = catch_up_database(options, &snaps, database, snapshot)?;
     }
     Pair {
         disk: options.disk.as_ref(),
@@ -411,7 +412,7 @@ fn conf_state_of(replay: &Replay, snapshot: Option<&Snapshot>) -> ConfState {
 
 fn assemble(
     options: &Options,
-    wal: Wal,
+    mut wal: Wal,
     replay: Replay,
     snapshot: Option<Snapshot>,
     snaps: SnapStore,
@@ -443,6 +444,14 @@ fn assemble(
         consistent_index: consistent,
     };
     let driver = Driver::new(driver_options(options, metadata.node_id), recovered)?;
+    // A crash may have lost the last commit index. Raft takes it from the database and does not
+    // write it again, but the next start ignores snapshots above the commit index in the log.
+    if replay.hard_state.commit < consistent.0 {
+        let status = driver.status();
+        let state = HardState { term: status.term.0, vote: status.vote.0, commit: consistent.0 };
+        wal.append(&[], Some(&state))?;
+        wal.flush(true)?;
+    }
     Ok(Booted {
         metadata,
         wal,

@@ -130,6 +130,21 @@ impl Running {
         self.booted.engine.commit(&changes.begin_flush().to_first_batch()).unwrap();
     }
 
+    fn snapshot(&mut self) -> Snapshot {
+        let frozen = self.booted.machine.freeze().unwrap();
+        let conf_state = ConfState { voters: vec![1], ..ConfState::default() };
+        let metadata = SnapshotMetadata { conf_state, index: frozen.index.0, term: frozen.term.0 };
+        Snapshot { data: frozen.v2.to_json().into(), metadata }
+    }
+
+    /// Writes the file of a snapshot and its record in the log.
+    fn save(&mut self, snapshot: &Snapshot) {
+        self.booted.snaps.save(snapshot).unwrap();
+        let SnapshotMetadata { conf_state, index, term } = snapshot.metadata.clone();
+        let record = WalSnapshot { index, term, conf_state: Some(conf_state) };
+        self.booted.wal.save_snapshot(&record).unwrap();
+    }
+
     fn revision(&self) -> i64 {
         self.booted.machine.store().current_revision()
     }
@@ -368,16 +383,10 @@ fn a_log_that_begins_later_needs_its_snapshot() {
     copy(&sim, "/old", "/early");
     member.put_all("k", 600);
     member.flush();
-    let frozen = member.booted.machine.freeze().unwrap();
-    let conf_state = ConfState { voters: vec![1], ..ConfState::default() };
-    let (index, term) = (frozen.index.0, frozen.term.0);
-    let metadata = SnapshotMetadata { conf_state: conf_state.clone(), index, term };
-    let snapshot = Snapshot { data: frozen.v2.to_json().into(), metadata };
-    member.booted.snaps.save(&snapshot).unwrap();
-    let record = WalSnapshot { index, term, conf_state: Some(conf_state) };
-    member.booted.wal.save_snapshot(&record).unwrap();
+    let snapshot = member.snapshot();
+    member.save(&snapshot);
     member.put_all("k", 1);
-    member.booted.wal.release_to(index).unwrap();
+    member.booted.wal.release_to(snapshot.metadata.index).unwrap();
     drop(member);
     assert_ne!(wal::purge(live.disk.as_ref(), Path::new("/wal"), 1).unwrap(), Vec::<String>::new());
     assert_eq!(Running::open(&live, None).unwrap().revision(), 607);
@@ -390,4 +399,47 @@ fn a_log_that_begins_later_needs_its_snapshot() {
     let is_older =
         matches!(why, Contradiction::OlderThanSnapshot { database: 6, snapshot: 606, .. });
     assert!(is_older, "{why:?}");
+}
+
+#[test]
+fn a_snapshot_counts_although_a_crash_lost_the_commit_index() {
+    let live = options(&SimDisk::new(0), "/data", None);
+    let mut member = Running::start(&live, &[1]);
+    member.put_all("k", 5);
+    member.flush();
+    member.booted.wal.append(&[], Some(&HardState { term: 2, vote: 1, commit: 3 })).unwrap();
+    member.booted.wal.flush(true).unwrap();
+    drop(member);
+
+    let mut member = Running::open(&live, None).unwrap();
+    let snapshot = member.snapshot();
+    member.save(&snapshot);
+    drop(member);
+    assert_eq!(boot::open(&live, None).unwrap().snapshot_index.0, 6);
+}
+
+#[test]
+fn a_start_that_installs_a_snapshot_survives_a_power_loss_at_each_write() {
+    for (writes, seed) in (1..30).flat_map(|writes| (0..4).map(move |seed| (writes, seed))) {
+        let sim = SimDisk::new(seed);
+        let (ahead, behind) = (options(&sim, "/ahead", None), options(&sim, "/behind", None));
+        let (mut leader, mut member) =
+            (Running::start(&ahead, &[1]), Running::start(&behind, &[1]));
+        leader.put_all("k", 5);
+        leader.flush();
+        let snapshot = leader.snapshot();
+        drop(leader);
+        behind.disk.rename(&ahead.paths.db(), &member.booted.snaps.db_snapshot_path(6)).unwrap();
+        member.save(&snapshot);
+        // The process is killed before it syncs the commit index that makes the snapshot valid.
+        member.booted.wal.append(&[], Some(&HardState { term: 2, vote: 1, commit: 6 })).unwrap();
+        member.booted.wal.flush(false).unwrap();
+        drop(member);
+
+        sim.crash_at_write(sim.write_count() + writes);
+        assert!(boot::open(&behind, None).is_ok() || writes < 29, "not all writes were tried");
+        sim.crash();
+        let member = Running::open(&options(&sim, "/behind", None), None).unwrap();
+        assert!([1, 6].contains(&member.revision()), "write {writes}, seed {seed}");
+    }
 }
