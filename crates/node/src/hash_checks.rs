@@ -30,7 +30,7 @@ struct PeerHash {
     compact_revision: i64,
 }
 
-/// The comparable hashes of a cluster with so many members.
+/// The size of the cluster, and the hashes of those members that could be compared.
 struct Hashes {
     members: usize,
     known: Vec<(NodeId, u32)>,
@@ -51,7 +51,13 @@ impl Handle {
     /// majority agrees with it, stops the member and returns false.
     pub async fn passes_initial_check(&self) -> bool {
         tracing::info!("starting initial corruption check");
-        let Ok((own, _)) = self.hash_for_peers(0).await else { return false };
+        let own = match self.hash_for_peers(0).await {
+            Ok((own, _)) => own,
+            Err(error) => {
+                self.stop().begin(StopReason::Fault(format!("initial corruption check: {error}")));
+                return false;
+            }
+        };
         let (local, suspects) = (self.local(), self.compare(own).await.suspects());
         if !suspects.contains(&local) && !suspects.contains(&UNKNOWN) {
             tracing::info!("initial corruption checking passed; no corruption");
@@ -98,8 +104,10 @@ impl Handle {
             );
             let (action, alarm) = (AlarmAction::Activate.into(), AlarmType::Corrupt.into());
             let alarm = Some(AlarmRequest { action, member_id: suspect.0, alarm });
-            // After a failure, the next check tries again.
-            drop(self.propose(InternalRaftRequest { alarm, ..Default::default() }).await);
+            let request = InternalRaftRequest { alarm, ..Default::default() };
+            if let Err(error) = self.propose(request).await {
+                tracing::warn!(%error, "failed to raise the alarm; the next check tries again");
+            }
         }
         !suspects.is_empty() || hashes.known.len() == hashes.members
     }
@@ -128,9 +136,13 @@ async fn ask(handle: Handle, peer: Member, own: HashReply) -> Option<(NodeId, u3
 /// Lets the leader compare all data regularly.
 pub(crate) async fn check_regularly(handle: Handle) {
     while leads_after(&handle, handle.options().policies.hash_check).await {
-        let Ok((own, _)) = handle.hash_for_peers(0).await else { continue };
-        let is_complete = handle.check(own).await;
-        tracing::info!(is_complete, "finished peer corruption check");
+        match handle.hash_for_peers(0).await {
+            Ok((own, _)) => {
+                let is_complete = handle.check(own).await;
+                tracing::info!(is_complete, "finished peer corruption check");
+            }
+            Err(error) => tracing::warn!(%error, "failed to hash the data for a corruption check"),
+        }
     }
 }
 
