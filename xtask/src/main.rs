@@ -11,6 +11,7 @@ mod ci;
 mod codegen;
 mod dist;
 mod fuzz;
+mod git;
 mod instructions;
 mod mutate;
 mod sim;

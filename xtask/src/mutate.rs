@@ -3,7 +3,7 @@
 //! Owns:       `target/mutate`.
 //! Uses:       `git ls-files` for the list of files, `cargo` for one build, `sh` for limits.
 //! Never:      changes the working tree or its build.
-//! Invariants: faults are only judged after all tests have passed without one.
+//! Invariants: the tests must pass on the unchanged code before any mutation is tried.
 //! Source:     docs/mutation-tests.md.
 
 mod copy;

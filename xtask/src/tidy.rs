@@ -18,10 +18,9 @@ mod text;
 
 use std::fmt;
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 
 use metadata::Metadata;
 
@@ -104,20 +103,11 @@ pub(crate) fn run() -> Result<()> {
 
 /// Returns the text files that git tracks or would track. Binary files are left out.
 fn text_files(root: &Path) -> Result<Vec<SourceFile>> {
-    let output = Command::new("git")
-        .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
-        .current_dir(root)
-        .output()
-        .context("run git ls-files")?;
-    ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
-    let names = String::from_utf8(output.stdout).context("file names")?;
     let mut files = Vec::new();
-    for name in names.split('\0').filter(|name| !name.is_empty()) {
-        let path: PathBuf = root.join(name);
-        // A tracked file may have been deleted in the working tree.
-        let Ok(bytes) = fs::read(&path) else { continue };
+    for path in crate::git::files(root)? {
+        let bytes = fs::read(root.join(&path)).with_context(|| format!("read {path}"))?;
         if let Ok(text) = String::from_utf8(bytes) {
-            files.push(SourceFile { path: name.to_owned(), text });
+            files.push(SourceFile { path, text });
         }
     }
     Ok(files)

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::auth::{self, AuthSettings};
 use crate::discovery::{Discovery, Fallback, SrvDiscovery, V3Discovery};
 use crate::duration::parse_nanos;
-use crate::flags::{Flag, Group, Status, TABLE, find, parse_bool, parse_signed, parse_unsigned};
+use crate::flags::{self, Flag, Group, Status, find, parse_bool, parse_signed, parse_unsigned};
 use crate::gates::Gates;
 use crate::load::{ConfigError, Note, Settings, Source, without_effect};
 use crate::observability;
@@ -466,7 +466,7 @@ fn effective(reader: &Reader<'_>, config: &Config) -> Vec<(&'static str, String)
         name => flag.loggable(reader.text(name)),
     };
     let is_set = |flag: &Flag| flag.status == Status::Gate && reader.is_given(flag.name);
-    let flags = TABLE.iter().filter(|flag| flag.group != Group::Hidden || is_set(flag));
+    let flags = flags::all().filter(|flag| flag.group != Group::Hidden || is_set(flag));
     flags.map(|flag| (flag.name, value(flag))).collect()
 }
 

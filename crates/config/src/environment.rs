@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::flags::{Flag, Status, TABLE};
+use crate::flags::{self, Flag, Status};
 use crate::load::{ConfigError, Note};
 
 /// Variables that begin with `ETCD_` but are not settings. Container images set `ETCD_VERSION`; the
@@ -27,7 +27,7 @@ pub(crate) fn read(
     let mut found = Vec::new();
     let mut invalid = None;
     for (name, value) in variables {
-        let flag = TABLE.iter().find(|flag| flag.env_name() == *name);
+        let flag = flags::all().find(|flag| flag.env_name() == *name);
         let Some(flag) = flag.filter(|_| !NOT_SETTINGS.contains(&name.as_str())) else {
             notes.extend(note_on_other(name));
             continue;

@@ -6,9 +6,8 @@
 //! Source:     reference/server-config.md 2 and 3. Defaults are those of 3.7, or of the last
 //!             release that had the flag.
 
+mod hidden;
 mod table;
-
-pub use table::TABLE;
 
 use crate::duration;
 use crate::settings::{LogFormat, LogLevel};
@@ -122,10 +121,15 @@ impl Group {
     ];
 }
 
+/// Returns all flags. Those in the help come first, in the order of the help.
+pub fn all() -> impl Iterator<Item = &'static Flag> {
+    table::LISTED.iter().chain(hidden::HIDDEN)
+}
+
 /// Returns the flag with this name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Flag> {
-    TABLE.iter().find(|flag| flag.name == name)
+    all().find(|flag| flag.name == name)
 }
 
 impl Flag {

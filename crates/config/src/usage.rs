@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::flags::{Group, TABLE};
+use crate::flags::{self, Group};
 
 /// The short text printed to stderr after an error and before the help.
 pub(crate) const USAGE: &str = "\
@@ -36,7 +36,7 @@ pub(crate) fn flags_help() -> String {
     for (group, title) in Group::LISTED {
         // Writing to a String cannot fail.
         let _ = writeln!(out, "\n{title}:");
-        for flag in TABLE.iter().filter(|flag| flag.group == group) {
+        for flag in flags::all().filter(|flag| flag.group == group) {
             let default = match flag.name {
                 "data-dir" => "${name}.etcd",
                 "initial-cluster" => "${name}=http://localhost:2380",
@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn help_lists_every_supported_flag_once() {
         let help = flags_help();
-        for flag in TABLE.iter().filter(|flag| flag.name != "version") {
+        for flag in flags::all().filter(|flag| flag.name != "version") {
             let count = help.matches(&format!("  --{} '", flag.name)).count();
             assert_eq!(count, usize::from(flag.status == Status::Supported), "{}", flag.name);
         }

@@ -102,7 +102,7 @@ fn with_server_flags() -> &'static Program {
         };
         Flag::new(std::slice::from_ref(&flag.name), kind, flag.help).or(flag.default)
     };
-    let listed = flags::TABLE.iter().filter(|flag| flag.group != Group::Hidden);
+    let listed = flags::all().filter(|flag| flag.group != Group::Hidden);
     Box::leak(Box::new(Program {
         globals: listed.map(convert).collect::<Vec<_>>().leak(),
         ..PROGRAM

@@ -301,7 +301,7 @@ impl Wal {
         self.written
     }
 
-    /// Returns a reader for the records that were written so far and that a start would need.
+    /// Returns a reader that checks the records which a restart would replay.
     #[must_use]
     pub fn scrubber(&self) -> Scrubber {
         Scrubber::new(self.segments.iter().map(|it| it.path.clone()).collect(), self.offset)

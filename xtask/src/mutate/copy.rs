@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
 use super::faults::Fault;
 use super::{CORE_CRATES, FAULT_VARIABLE};
@@ -15,17 +14,10 @@ pub(super) type Files = BTreeMap<String, Vec<u8>>;
 
 /// Reads the files that git tracks or would track.
 pub(super) fn read(root: &Path) -> Result<Files> {
-    let output = Command::new("git")
-        .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
-        .current_dir(root)
-        .output()
-        .context("run git ls-files")?;
-    ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
     let mut files = Files::new();
-    for path in str::from_utf8(&output.stdout)?.split('\0').filter(|path| root.join(path).is_file())
-    {
-        let bytes = fs::read(root.join(path)).with_context(|| format!("read {path}"))?;
-        files.insert(path.to_owned(), bytes);
+    for path in crate::git::files(root)? {
+        let bytes = fs::read(root.join(&path)).with_context(|| format!("read {path}"))?;
+        files.insert(path, bytes);
     }
     Ok(files)
 }

@@ -115,8 +115,8 @@ fn unsupported_flags_are_accepted_with_their_default() {
 
 #[test]
 fn unsupported_flags_and_variables_are_refused() {
-    use crate::flags::{Kind, Status, TABLE};
-    for flag in TABLE.iter().filter(|flag| matches!(flag.status, Status::Refused(_))) {
+    use crate::flags::{self, Kind, Status};
+    for flag in flags::all().filter(|flag| matches!(flag.status, Status::Refused(_))) {
         let value = match flag.kind {
             Kind::Bool if flag.default == "true" => "false",
             Kind::Bool => "true",
@@ -136,8 +136,8 @@ fn unsupported_flags_and_variables_are_refused() {
 
 #[test]
 fn settings_without_effect_only_cause_warnings() {
-    use crate::flags::{Status, TABLE};
-    let names = TABLE.iter().filter(|flag| matches!(flag.status, Status::NoEffect(_)));
+    use crate::flags::{self, Status};
+    let names = flags::all().filter(|flag| matches!(flag.status, Status::NoEffect(_)));
     // Values that etcd would refuse are ignored as well.
     let mut settings: Vec<(&str, &str)> = names.map(|flag| (flag.name, "odd")).collect();
     settings.extend([("debug", "true"), ("log-package-levels", "etcdserver=DEBUG")]);

@@ -1,7 +1,7 @@
 //! Files of variables, as systemd and shells read them.
 
 use super::{Mistake, Setting};
-use crate::flags::{Flag, TABLE};
+use crate::flags::{self, Flag};
 
 /// Whether the first line that says anything assigns a variable.
 pub(super) fn is_used_in(text: &str) -> bool {
@@ -9,7 +9,7 @@ pub(super) fn is_used_in(text: &str) -> bool {
 }
 
 pub(super) fn flag_of(name: &str) -> Option<&'static Flag> {
-    TABLE.iter().find(|flag| flag.env_name().eq_ignore_ascii_case(name))
+    flags::all().find(|flag| flag.env_name().eq_ignore_ascii_case(name))
 }
 
 pub(super) fn settings(text: &str) -> Result<Vec<Setting>, Mistake> {

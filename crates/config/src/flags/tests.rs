@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn names_are_unique_and_defaults_parse() {
     let mut seen = BTreeSet::new();
-    for flag in TABLE {
+    for flag in all() {
         assert!(seen.insert(flag.name), "{} twice", flag.name);
         assert!(flag.is_default(flag.default), "{}", flag.name);
         let may_be_blank = matches!(flag.name, "data-dir" | "enable-v2" | "initial-cluster");

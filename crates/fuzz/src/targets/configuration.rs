@@ -1,6 +1,6 @@
 //! Flags and environment variables.
 
-use config::flags::{self, Kind, TABLE};
+use config::flags::{self, Kind};
 use config::{EndpointUrl, Outcome, bootstrap, duration};
 
 use super::texts;
@@ -15,7 +15,7 @@ pub(super) fn command_lines() -> Vec<Vec<u8>> {
         "--heartbeat-interval 10 --election-timeout 100 ",
         "--cert-file c --key-file k --tls-min-version TLS1.2 --cipher-suites TLS_AES_128_GCM_SHA256 ",
     ]);
-    for flag in TABLE {
+    for flag in flags::all() {
         let is_url = matches!(flag.kind, Kind::Urls | Kind::Origins);
         let value = if is_url { "http://127.0.0.1:2380" } else { flag.default };
         lines.push(format!("--{}={value} ", flag.name).into());

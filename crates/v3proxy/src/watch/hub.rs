@@ -17,7 +17,7 @@ const BACKLOG_MAX: usize = 1024;
 /// The same for their size. One response always fits.
 const BACKLOG_MAX_BYTES: u32 = 4 << 20;
 
-/// A response, and the room that it takes in a backlog.
+/// A queued response. Its size counts against the backlog's limit until it is dropped.
 type Queued = (Arc<WatchResponse>, OwnedSemaphorePermit);
 
 /// All feeds.
