@@ -2,9 +2,10 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize};
-use std::thread::{self, Scope};
+use std::thread::Scope;
 use std::time::Duration;
 
+use e2e::wait::until;
 use proto::etcdserverpb::{CompactionRequest, CompactionResponse};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -19,8 +20,8 @@ use super::watcher::Watcher;
 pub(super) const KEYS: u8 = 8;
 /// The clients of each member.
 pub(super) const CLIENTS: [Role; 5] = [Role::V3, Role::V3, Role::V3, Role::V2, Role::Reader];
-/// Longest pause of a client between two requests. It keeps the load low enough for two cores.
-const THINK_MAX: Duration = Duration::from_millis(20);
+/// How long a client waits for its member before it checks whether the round is over.
+const STOP_CHECK: Duration = Duration::from_millis(100);
 /// A compaction keeps this many revisions before the slowest watcher.
 const KEPT_REVISIONS: i64 = 500;
 
@@ -58,8 +59,10 @@ impl Load {
             }
             scope.spawn(move || {
                 while !self.stop.load(Relaxed) {
-                    self.watched_revisions[member].store(watcher.poll(), Relaxed);
-                    thread::sleep(THINK_MAX);
+                    let watched = &self.watched_revisions[member];
+                    let seen = watched.load(Relaxed);
+                    let newer = until(STOP_CHECK, || Some(watcher.poll()).filter(|it| *it > seen));
+                    watched.store(newer.unwrap_or(seen), Relaxed);
                 }
             });
         }
@@ -83,19 +86,21 @@ impl Load {
     fn work(&self, member: usize, role: Role, mut random: StdRng) {
         let connection = Connection::new(member);
         let (mut key, mut expected) = (0, String::new());
-        while !self.stop.load(Relaxed) {
+        let mut request = || {
             let action = self.draw(role, &expected, &mut random);
             // A swap has a chance only with a value that the client has just seen.
             if !matches!(action, Action::Swap { .. }) {
                 key = random.random_range(0..KEYS);
             }
             let call = Call { key, action };
-            if let Some(reply) = self.recorder.call(&connection, &call) {
-                self.acknowledged[member].fetch_add(reply.has_written.into(), Relaxed);
-                let found = reply.found.as_ref().map(|found| found.value.as_str());
-                expected = found.or(call.action.value()).unwrap_or_default().to_owned();
-            }
-            thread::sleep(random.random_range(Duration::ZERO..THINK_MAX));
+            let reply = self.recorder.call(&connection, &call)?;
+            self.acknowledged[member].fetch_add(reply.has_written.into(), Relaxed);
+            let found = reply.found.as_ref().map(|found| found.value.as_str());
+            expected = found.or(call.action.value()).unwrap_or_default().to_owned();
+            Some(())
+        };
+        while !self.stop.load(Relaxed) {
+            until(STOP_CHECK, &mut request);
         }
     }
 
