@@ -465,8 +465,12 @@ fn effective(reader: &Reader<'_>, config: &Config) -> Vec<(&'static str, String)
         "initial-advertise-peer-urls" => join(&config.initial_advertise_peer_urls),
         name => flag.loggable(reader.text(name)),
     };
-    let is_set = |flag: &Flag| flag.status == Status::Gate && reader.is_given(flag.name);
-    let flags = flags::all().filter(|flag| flag.group != Group::Hidden || is_set(flag));
+    let discovers = flags::all().any(|it| it.group == Group::Discovery && reader.is_given(it.name));
+    let flags = flags::all().filter(|flag| match flag.group {
+        Group::Hidden => flag.status == Status::Gate && reader.is_given(flag.name),
+        Group::Discovery => discovers,
+        _ => true,
+    });
     flags.map(|flag| (flag.name, value(flag))).collect()
 }
 

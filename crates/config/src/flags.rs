@@ -7,6 +7,7 @@
 //!             release that had the flag.
 
 mod hidden;
+mod security;
 mod table;
 
 use crate::duration;
@@ -121,9 +122,9 @@ impl Group {
     ];
 }
 
-/// Returns all flags. Those in the help come first, in the order of the help.
+/// Returns all flags. Those of one group are in the order of the help.
 pub fn all() -> impl Iterator<Item = &'static Flag> {
-    table::LISTED.iter().chain(hidden::HIDDEN)
+    table::LISTED.iter().chain(security::SECURITY).chain(hidden::HIDDEN)
 }
 
 /// Returns the flag with this name.

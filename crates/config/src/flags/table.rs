@@ -1,4 +1,4 @@
-//! The flags that the help lists, in its order.
+//! The flags that the help lists, except those for security.
 
 use super::{Flag, Group, Kind, Status};
 
@@ -542,174 +542,6 @@ pub(super) static LISTED: &[Flag] = &[
         "Time for which a write to a member may be blocked (at least 5s).",
     ),
     shown(
-        "cert-file",
-        Kind::Text,
-        "",
-        Group::Security,
-        "Server certificate for https clients; reloaded when the file changes.",
-    ),
-    shown("key-file", Kind::Text, "", Group::Security, "Private key of --cert-file."),
-    shown(
-        "client-cert-auth",
-        Kind::Bool,
-        "false",
-        Group::Security,
-        "Require a client certificate from https clients.",
-    ),
-    shown(
-        "trusted-ca-file",
-        Kind::Text,
-        "",
-        Group::Security,
-        "CA certificates to verify client certificates with; implies --client-cert-auth.",
-    ),
-    shown(
-        "client-crl-file",
-        Kind::Text,
-        "",
-        Group::Security,
-        "List of revoked client certificates (CRL); reloaded when the file changes.",
-    ),
-    shown(
-        "client-cert-allowed-hostname",
-        Kind::Text,
-        "",
-        Group::Security,
-        "Host names, separated by commas; a client certificate must be valid for at least one of \
-        them.",
-    ),
-    shown(
-        "client-cert-allowed-cn",
-        Kind::Text,
-        "",
-        Group::Security,
-        "Common names, separated by commas; a client certificate must have one of them.",
-    ),
-    shown(
-        "client-cert-file",
-        Kind::Text,
-        "",
-        Group::Security,
-        "Certificate that a v2 proxy shows to members (default: --cert-file).",
-    ),
-    shown("client-key-file", Kind::Text, "", Group::Security, "Private key of --client-cert-file."),
-    shown(
-        "auto-tls",
-        Kind::Bool,
-        "false",
-        Group::Security,
-        "Use a self-signed certificate for https clients.",
-    ),
-    shown(
-        "self-signed-cert-validity",
-        Kind::Unsigned,
-        "1",
-        Group::Security,
-        "Lifetime of self-signed certificates, in years.",
-    ),
-    shown(
-        "peer-cert-file",
-        Kind::Text,
-        "",
-        Group::PeerSecurity,
-        "Certificate for connections between members.",
-    ),
-    shown("peer-key-file", Kind::Text, "", Group::PeerSecurity, "Private key of --peer-cert-file."),
-    shown(
-        "peer-trusted-ca-file",
-        Kind::Text,
-        "",
-        Group::PeerSecurity,
-        "CA certificates to verify members with; implies --peer-client-cert-auth.",
-    ),
-    shown(
-        "peer-client-cert-auth",
-        Kind::Bool,
-        "false",
-        Group::PeerSecurity,
-        "Require a certificate from members that connect.",
-    ),
-    shown(
-        "peer-client-cert-file",
-        Kind::Text,
-        "",
-        Group::PeerSecurity,
-        "Certificate for connecting to members (default: --peer-cert-file).",
-    ),
-    shown(
-        "peer-client-key-file",
-        Kind::Text,
-        "",
-        Group::PeerSecurity,
-        "Private key of --peer-client-cert-file.",
-    ),
-    shown(
-        "peer-crl-file",
-        Kind::Text,
-        "",
-        Group::PeerSecurity,
-        "List of revoked certificates of members (CRL).",
-    ),
-    shown(
-        "peer-cert-allowed-cn",
-        Kind::Text,
-        "",
-        Group::PeerSecurity,
-        "Common names, separated by commas; a member that connects must have one of them.",
-    ),
-    shown(
-        "peer-cert-allowed-hostname",
-        Kind::Text,
-        "",
-        Group::PeerSecurity,
-        "Host names, separated by commas; its certificate must be valid for one of them.",
-    ),
-    shown(
-        "peer-skip-client-san-verification",
-        Kind::Bool,
-        "false",
-        Group::PeerSecurity,
-        "Do not compare the address of a member that connects with its certificate.",
-    ),
-    shown(
-        "peer-auto-tls",
-        Kind::Bool,
-        "false",
-        Group::PeerSecurity,
-        "Use a self-signed certificate between members, and accept any of theirs.",
-    ),
-    shown(
-        "cipher-suites",
-        Kind::Text,
-        "",
-        Group::Security,
-        "Cipher suites for TLS 1.2, with Go's names and separated by commas (default: all).",
-    ),
-    shown("tls-min-version", Kind::Text, "TLS1.2", Group::Security, "Minimum TLS version."),
-    shown("tls-max-version", Kind::Text, "", Group::Security, "Maximum TLS version."),
-    shown(
-        "auth-token",
-        Kind::Text,
-        "simple",
-        Group::Security,
-        "Type of v3 auth tokens: 'simple', or \
-        'jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m'.",
-    ),
-    shown(
-        "auth-token-ttl",
-        Kind::Unsigned,
-        "300",
-        Group::Security,
-        "Time after its last use at which a simple token expires, in seconds.",
-    ),
-    shown(
-        "bcrypt-cost",
-        Kind::Unsigned,
-        "10",
-        Group::Security,
-        "Cost of the hashes of new v3 passwords, from 4 to 31.",
-    ),
-    shown(
         "proxy",
         Kind::Choice(&["off", "readonly", "on"]),
         "off",
@@ -840,7 +672,7 @@ pub(super) static LISTED: &[Flag] = &[
     ),
 ];
 
-const fn shown(
+pub(super) const fn shown(
     name: &'static str,
     kind: Kind,
     default: &'static str,
