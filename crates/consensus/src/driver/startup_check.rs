@@ -34,8 +34,10 @@ use crate::admit;
 use proto::raftpb::MessageType;
 
 /// First bytes of a message's context, if the message is a query about logs or a reply to one.
-const LOG_QUERY: &[u8; 8] = b"\0log end";
-const LOG_REPLY: &[u8; 8] = b"\0my log\0";
+/// A leader of etcd 3.7 takes the first eight bytes for the number of reads that the sender
+/// confirms, so they must be zero.
+const LOG_QUERY: &[u8; 16] = b"\0\0\0\0\0\0\0\0log end?";
+const LOG_REPLY: &[u8; 16] = b"\0\0\0\0\0\0\0\0log end:";
 /// Limit for the number of members whose replies are kept; larger than any real cluster.
 const MEMBERS_MAX: usize = 64;
 
@@ -280,7 +282,7 @@ impl Driver {
     pub(super) fn take_log_query(&mut self, message: &Message) -> bool {
         let is_log_end_message =
             message.message_type == MessageType::HeartbeatResp && message.term == 0;
-        let Some((kind, rest)) = message.context.split_first_chunk::<8>() else { return false };
+        let Some((kind, rest)) = message.context.split_first_chunk::<16>() else { return false };
         let Some((run_id, voters)) = rest.split_first_chunk::<8>() else { return false };
         if !is_log_end_message || !admit::is_addressed(self.id.0, message) {
             return false;

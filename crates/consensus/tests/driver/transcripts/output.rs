@@ -52,8 +52,8 @@ pub(super) fn is_lost(message: &Message, cut: &BTreeSet<u64>) -> bool {
 /// heartbeat responses but get names of their own.
 pub(super) fn kind(message: &Message) -> String {
     match message.context.first_chunk() {
-        Some(b"\0log end") => "LogQuery".to_owned(),
-        Some(b"\0my log\0") => "LogReply".to_owned(),
+        Some(b"\0\0\0\0\0\0\0\0log end?") => "LogQuery".to_owned(),
+        Some(b"\0\0\0\0\0\0\0\0log end:") => "LogReply".to_owned(),
         _ => format!("{:?}", message.message_type),
     }
 }
