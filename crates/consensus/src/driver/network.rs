@@ -132,8 +132,10 @@ impl Driver {
     /// applied, which is the normal case after the removal of a leader; and a member that was just
     /// started first waits for the other members' replies about their logs.
     pub(super) fn lead_if_asked(&mut self) {
-        let is_asked = self.asked_to_lead.take() == Some(self.node.raft.term);
-        if is_asked && self.follows() && self.may_campaign() {
+        if !self.may_campaign() {
+            return;
+        }
+        if self.asked_to_lead.take() == Some(self.node.raft.term) && self.follows() {
             let mut message = eraftpb::Message::default();
             message.set_msg_type(MessageType::MsgTimeoutNow);
             (message.from, message.to) = (self.node.raft.leader_id, self.id.0);

@@ -99,7 +99,12 @@ fn a_restarted_member_takes_over_after_its_startup_check() {
         let own = net.copy(2);
         net.put_back(2, own);
         net.tick(ticks_before);
+        // Under load, the member applies entries between the request and the end of its wait.
+        net.slow_apply.insert(2);
+        net.propose(1, 7, "late");
         net.step(1, Input::TransferLeader(NodeId(2)));
+        net.settle();
+        net.slow_apply.clear();
         net.settle();
         assert_eq!(net.leader(), Some(1));
         net.tick(10);
