@@ -16,6 +16,7 @@ use membership::{Change, ClusterVersion, Membership};
 use types::{Bucket, NodeId, Op};
 
 use crate::contract::{Fault, Local};
+use crate::position::STORAGE_VERSION;
 
 /// Key of the row with the downgrade info, in the bucket `cluster`.
 pub(crate) const DOWNGRADE_KEY: &[u8] = b"downgrade";
@@ -141,9 +142,17 @@ impl Cluster {
         if stage == Stage::New {
             check_version(version, server)?;
         }
-        let ops = self.at_mut(stage).set_version(version);
-        let v2 = vec![v2_tree::version_write(version)];
-        Ok(self.effect(stage, ops, v2, vec![Local::ClusterVersionSet(version)]))
+        let before = self.at(stage).version;
+        let mut ops = self.at_mut(stage).set_version(version);
+        // Go etcd refuses a database whose storage version is higher than its own version.
+        if version >= ClusterVersion::V3_6 {
+            ops.push(Op::put(Bucket::Meta, STORAGE_VERSION, version.to_string()));
+        } else if before >= Some(ClusterVersion::V3_6) {
+            ops.push(Op::delete(Bucket::Meta, STORAGE_VERSION));
+        }
+        let mut local = vec![Local::ClusterVersionSet(version)];
+        local.extend((before > Some(version)).then_some(Local::ClusterVersionLowered));
+        Ok(self.effect(stage, ops, vec![v2_tree::version_write(version)], local))
     }
 
     /// Records the target version of a downgrade that starts, or, if `target` is `None`, the end of

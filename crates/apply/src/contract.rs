@@ -73,7 +73,7 @@ pub struct Settings {
     /// Limits for the v2 history of this member. Members may have different limits, because the
     /// history is not part of the replicated state.
     pub v2_history: HistoryLimits,
-    /// The version of this server. The member stops if the cluster version is higher.
+    /// The highest cluster version that this server supports. The member stops at a higher one.
     pub server_version: ClusterVersion,
 }
 
@@ -96,11 +96,27 @@ pub struct SnapshotBase {
     pub index: LogIndex,
     /// Term of the snapshot.
     pub term: Term,
-    /// The v2 tree in the snapshot; `None` when there is no snapshot.
+    /// The v2 tree in the snapshot; `None` when there is no snapshot, or it is of etcd 3.8.
     pub v2: Option<v2store::Store>,
     /// The raft configuration of the snapshot. It comes from the record in the WAL, or if that has
     /// none, from the `.snap` file. It is empty when there is no snapshot.
     pub conf_state: raftpb::ConfState,
+}
+
+impl SnapshotBase {
+    /// Decodes a raft snapshot.
+    ///
+    /// # Errors
+    /// Its data is neither empty nor a v2 tree.
+    pub fn of(snapshot: &raftpb::Snapshot) -> Result<Self, v2store::SnapshotError> {
+        let raftpb::Snapshot { data, metadata } = snapshot;
+        Ok(Self {
+            index: LogIndex(metadata.index),
+            term: Term(metadata.term),
+            v2: (!data.is_empty()).then(|| v2store::Store::from_json(data)).transpose()?,
+            conf_state: metadata.conf_state.clone(),
+        })
+    }
 }
 
 /// What a restore returns in addition to the state machine.
@@ -222,6 +238,9 @@ pub enum Local {
     FirstEntryOfTerm,
     /// The cluster version changed.
     ClusterVersionSet(ClusterVersion),
+    /// The cluster version was lowered. A checkpoint must follow, because the older release stops
+    /// if it replays the entry that set the higher version.
+    ClusterVersionLowered,
     /// The set of alarms changed.
     AlarmsChanged,
     /// A user has logged in, and this member must accept the token.

@@ -1,8 +1,10 @@
 //! The v3 request in a log entry.
 
 use auth::{Authorizer, Change};
+use proto::entry::{EntryPayload, decode_payload};
 use proto::etcdserverpb as pb;
 use proto::membershippb;
+use proto::raftpb::{Entry, EntryType};
 use types::{EtcdError, LeaseId};
 
 use crate::kind::RequestKind;
@@ -33,6 +35,19 @@ pub(crate) enum ClusterRequest<'a> {
     Version(&'a membershippb::ClusterVersionSetRequest),
     Attributes(&'a membershippb::ClusterMemberAttrSetRequest),
     Downgrade(&'a membershippb::DowngradeInfoSetRequest),
+}
+
+/// Whether the state machine knows the kind of an entry. It stops at any other.
+#[must_use]
+pub fn is_known_entry(entry: &Entry) -> bool {
+    match (entry.entry_type, decode_payload(&entry.data)) {
+        (EntryType::Normal, Ok(EntryPayload::V3(it))) => {
+            !matches!(Request::of(&it).0, Request::Unknown)
+        }
+        (EntryType::Normal, payload) => payload.is_ok(),
+        (EntryType::ConfChange, _) => true,
+        (EntryType::ConfChangeV2, _) => false,
+    }
 }
 
 impl<'a> Request<'a> {

@@ -272,6 +272,12 @@ fn write_down(
     Ok(StoredTree { tree, events })
 }
 
+/// Whether clients have stored anything in a v2 tree: keys, users or roles.
+#[must_use]
+pub fn has_v2_data(tree: &Store) -> bool {
+    ["/1", "/2/users", "/2/roles"].iter().any(|directory| tree.has_children(directory))
+}
+
 /// Creates a v2 tree that contains only the members.
 pub(crate) fn tree_of(members: &Membership) -> Store {
     let mut tree = Store::new();

@@ -1,5 +1,5 @@
-//! The periodic tasks of the leader: setting the cluster version, and removing v2 nodes whose TTL
-//! has ended.
+//! The periodic tasks of the leader: setting the cluster version, ending a downgrade, and removing
+//! v2 nodes whose TTL has ended.
 //!
 //! Owns:       the knowledge whether this member is the leader, and when each task is due next.
 //! Uses:       `style` to build the log entries.
@@ -12,7 +12,7 @@ use membership::ClusterVersion;
 use proto::v2_request::V2Request;
 use types::{Term, limits};
 
-use crate::style::{Proposal, set_cluster_version};
+use crate::style::{Proposal, Versions, end_downgrade, set_cluster_version};
 
 /// How often the leader compares the versions of all members, in milliseconds.
 const VERSION_INTERVAL_MS: u64 = 4_000;
@@ -24,9 +24,7 @@ const SYNC_INTERVAL_MS: u64 = 500;
 const SYNC_SLACK_MS: u64 = 50;
 /// The cluster version that a new cluster gets while the v2 API is enabled. Go etcd 3.4 and later
 /// can open its data.
-const BASELINE: ClusterVersion = ClusterVersion { major: 3, minor: 4 };
-/// The last cluster version at which all members can read v2 requests in the log.
-const V2_LAST: ClusterVersion = ClusterVersion { major: 3, minor: 5 };
+const BASELINE: ClusterVersion = ClusterVersion::V3_4;
 /// The cluster version that a Go etcd leader sets until it knows the version of every member.
 const GO_PLACEHOLDER: ClusterVersion = ClusterVersion { major: 3, minor: 0 };
 
@@ -56,10 +54,10 @@ pub enum Input {
     },
     /// This member is no longer the leader.
     LostLeadership,
-    /// The current cluster version. The caller passes it at the start and whenever it changes.
-    ClusterVersion(Option<ClusterVersion>),
-    /// A downgrade to this version is in progress.
-    Downgrading(ClusterVersion),
+    /// The current versions. The caller passes them at the start and whenever they change.
+    Versions(Versions),
+    /// The target of the downgrade in progress, if any. The caller passes it before each tick.
+    Downgrade(Option<ClusterVersion>),
     /// The answers to [`Action::AskVersions`]: the server version of every member, including this
     /// one. `None` stands for a member that did not answer.
     ClusterVersionsSeen(Vec<Option<String>>),
@@ -101,7 +99,8 @@ pub enum Action {
 pub struct Duties {
     settings: Settings,
     leading: Option<Leading>,
-    cluster_version: Option<ClusterVersion>,
+    versions: Versions,
+    downgrade_target: Option<ClusterVersion>,
 }
 
 /// When the periodic tasks are due. This state exists only while this member is the leader. A time
@@ -119,7 +118,7 @@ impl Duties {
     /// Creates the state for a member that is not the leader.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
-        Self { settings, leading: None, cluster_version: None }
+        Self { settings, leading: None, versions: Versions::default(), downgrade_target: None }
     }
 
     /// Processes one event, and returns the resulting actions.
@@ -134,11 +133,11 @@ impl Duties {
                 self.leading = None;
                 Vec::new()
             }
-            Input::ClusterVersion(version) => {
-                self.cluster_version = version;
+            Input::Versions(versions) => {
+                self.versions = versions;
                 Vec::new()
             }
-            Input::Downgrading(target) => self.downgrade(target),
+            Input::Downgrade(target) => self.downgrade(target),
             Input::Tick { now_ms } => self.tick(now_ms),
             Input::ClusterVersionsSeen(seen) => self.versions_seen(&seen),
             Input::V2Clock { now_ms, unix_ns, has_ttl } => self.sync(now_ms, unix_ns, has_ttl),
@@ -159,7 +158,7 @@ impl Duties {
     }
 
     fn tick(&mut self, now_ms: u64) -> Vec<Action> {
-        if !may_change(self.cluster_version) {
+        if !may_change(self.versions.cluster) && self.downgrade_target.is_none() {
             return Vec::new();
         }
         let Some(leading) = &mut self.leading else { return Vec::new() };
@@ -170,34 +169,40 @@ impl Duties {
         vec![Action::AskVersions]
     }
 
-    fn downgrade(&self, target: ClusterVersion) -> Vec<Action> {
-        match self.leading {
-            Some(Leading { term, .. }) if Some(target) < self.cluster_version => {
-                let proposal = set_cluster_version(target, self.cluster_version);
-                vec![Action::Propose { term, proposal }]
-            }
-            _ => Vec::new(),
-        }
+    fn downgrade(&mut self, target: Option<ClusterVersion>) -> Vec<Action> {
+        self.downgrade_target = target;
+        let lower = target.filter(|target| Some(*target) < self.versions.cluster);
+        self.propose(lower.map(|target| set_cluster_version(target, self.versions)))
     }
 
     fn versions_seen(&self, seen: &[Option<String>]) -> Vec<Action> {
-        let Some(Leading { term, .. }) = self.leading else { return Vec::new() };
-        match next_version(self.settings, self.cluster_version, seen) {
-            Some(next) => {
-                let proposal = set_cluster_version(next, self.cluster_version);
-                vec![Action::Propose { term, proposal }]
-            }
-            None => Vec::new(),
+        if self.is_downgraded(seen) {
+            return self.propose(Some(end_downgrade()));
         }
+        let next = next_version(self.settings, self.versions.cluster, seen);
+        self.propose(next.map(|next| set_cluster_version(next, self.versions)))
+    }
+
+    /// Whether the cluster and all members have the target version of a downgrade. Until it is
+    /// ended, Go etcd of that version refuses to join.
+    fn is_downgraded(&self, seen: &[Option<String>]) -> bool {
+        let target = self.downgrade_target;
+        target >= Some(ClusterVersion::V3_5)
+            && self.versions.cluster == target
+            && seen.iter().all(|text| text.as_deref().and_then(parse_server_version) == target)
+    }
+
+    fn propose(&self, proposal: Option<Proposal>) -> Vec<Action> {
+        let action = |(Leading { term, .. }, proposal)| Action::Propose { term, proposal };
+        self.leading.zip(proposal).map(action).into_iter().collect()
     }
 
     fn sync(&mut self, now_ms: u64, unix_ns: i64, has_ttl: bool) -> Vec<Action> {
         let Some(leading) = &mut self.leading else { return Vec::new() };
         // Even if this leader does not serve the v2 API, it proposes SYNC entries, because other
         // members may serve the API.
-        let may_log = self.cluster_version.is_none_or(|version| version <= V2_LAST);
-        if !has_ttl || !may_log || !self.settings.v2_expires || !is_due(leading.sync_due_ms, now_ms)
-        {
+        let may_log = self.versions.has_v2() && self.settings.v2_expires;
+        if !has_ttl || !may_log || !is_due(leading.sync_due_ms, now_ms) {
             return Vec::new();
         }
         leading.sync_due_ms = Some(now_ms.saturating_add(SYNC_INTERVAL_MS - SYNC_SLACK_MS));

@@ -5,8 +5,8 @@
 //! Uses:       `types`, `proto` for the proposals, `membership` for versions.
 //! Never:      I/O, clocks (time is an input), replicated state. All state of this crate may be
 //!             lost at any time, because the next leader starts without it.
-//! Invariants: a member that is not the leader proposes nothing; entries have the v2 format if and
-//!             only if the cluster version is below 3.6.
+//! Invariants: a member that is not the leader proposes nothing; each entry has a format that all
+//!             members can apply.
 //! Source:     peer-protocol.md 12.6, 13, 18; api-v2.md 1.12.
 
 mod auto_compaction;
@@ -15,4 +15,4 @@ pub mod style;
 
 pub use auto_compaction::{AutoCompaction, Retention};
 pub use duties::{Action, Duties, Input, Settings};
-pub use style::{Proposal, publish_attributes, set_cluster_version};
+pub use style::{Proposal, Versions, publish_attributes, set_cluster_version};

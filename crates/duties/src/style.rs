@@ -4,17 +4,40 @@
 //! Owns:       the decision which of the two formats is used.
 //! Uses:       `proto`, `membership` for JSON and versions.
 //! Never:      sets request IDs; the code that proposes the entry does.
-//! Invariants: the v2 format is used if and only if the cluster version is below 3.6 or unknown. Go
-//!             etcd 3.4 crashes on the v3 format and 3.7 on the v2 format; 3.5 and 3.6 read both.
+//! Invariants: Go etcd 3.4 crashes on the v3 format and 3.7 on the v2 format; 3.5 and 3.6 read both.
+//!             The v2 format is used until a later release is involved, so that 3.4 can still join.
 //! Source:     peer-protocol.md 12.6, 13, 18.
 
 use membership::{ClusterVersion, Member};
 use proto::etcdserverpb::InternalRaftRequest;
-use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest, ClusterVersionSetRequest};
+use proto::membershippb::{
+    Attributes, ClusterMemberAttrSetRequest, ClusterVersionSetRequest, DowngradeInfoSetRequest,
+};
 use proto::v2_request::V2Request;
 
-/// The first cluster version at which these entries are v3 requests.
-const V3_STYLE_FROM: ClusterVersion = ClusterVersion { major: 3, minor: 6 };
+/// The versions that decide which entries may be written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Versions {
+    /// The cluster version; `None` until the first leader has set it.
+    pub cluster: Option<ClusterVersion>,
+    /// The lowest version among the members that run Go etcd.
+    pub oldest_go: Option<ClusterVersion>,
+    /// The highest version among them.
+    pub newest_go: Option<ClusterVersion>,
+}
+
+impl Versions {
+    /// Whether all members can apply changes of v2 keys, as can all that the cluster version admits.
+    #[must_use]
+    pub fn has_v2(self) -> bool {
+        self.cluster.max(self.newest_go).is_none_or(ClusterVersion::has_v2)
+    }
+
+    /// Whether entries about members and versions are v3 requests.
+    fn is_v3_style(self) -> bool {
+        !self.has_v2() && self.oldest_go.is_none_or(|oldest| oldest >= ClusterVersion::V3_5)
+    }
+}
 
 /// A request to be proposed to raft. It has no ID yet.
 #[derive(Clone, Debug, PartialEq)]
@@ -27,8 +50,8 @@ pub enum Proposal {
 
 /// Builds the log entry that publishes the name and client URLs of a member.
 #[must_use]
-pub fn publish_attributes(member: &Member, cluster: Option<ClusterVersion>) -> Proposal {
-    if is_v3_style(cluster) {
+pub fn publish_attributes(member: &Member, versions: Versions) -> Proposal {
+    if versions.is_v3_style() {
         let attributes =
             Attributes { name: member.name.clone(), client_urls: member.client_urls.clone() };
         return Proposal::V3(Box::new(InternalRaftRequest {
@@ -46,8 +69,8 @@ pub fn publish_attributes(member: &Member, cluster: Option<ClusterVersion>) -> P
 
 /// Builds the log entry that sets the cluster version.
 #[must_use]
-pub fn set_cluster_version(next: ClusterVersion, cluster: Option<ClusterVersion>) -> Proposal {
-    if is_v3_style(cluster) {
+pub fn set_cluster_version(next: ClusterVersion, versions: Versions) -> Proposal {
+    if versions.is_v3_style() {
         return Proposal::V3(Box::new(InternalRaftRequest {
             cluster_version_set: Some(ClusterVersionSetRequest { ver: next.to_string() }),
             ..Default::default()
@@ -56,8 +79,13 @@ pub fn set_cluster_version(next: ClusterVersion, cluster: Option<ClusterVersion>
     Proposal::V2(put("/0/version".to_owned(), next.to_string()))
 }
 
-fn is_v3_style(cluster: Option<ClusterVersion>) -> bool {
-    cluster.is_some_and(|version| version >= V3_STYLE_FROM)
+/// Builds the log entry that ends a downgrade. It exists only as a v3 request.
+#[must_use]
+pub fn end_downgrade() -> Proposal {
+    Proposal::V3(Box::new(InternalRaftRequest {
+        downgrade_info_set: Some(DowngradeInfoSetRequest::default()),
+        ..Default::default()
+    }))
 }
 
 fn put(path: String, val: String) -> V2Request {

@@ -9,6 +9,7 @@
 //!             twice.
 //! Source:     disk-formats.md 4.
 
+mod from_database;
 mod pair;
 pub mod repair;
 
@@ -20,7 +21,7 @@ use backend::{Engine, EngineError, UncheckedEngine, View};
 use bolt::BoltError;
 use consensus::{Driver, Recovered};
 use disk::Disk;
-use membership::Member;
+use membership::{ClusterVersion, Member};
 use proto::raftpb::{ConfState, HardState, Snapshot};
 use types::{Bucket, ClusterId, LogIndex, NodeId, Op, Term};
 use wal::snap::SnapStore;
@@ -190,7 +191,12 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
             .ok_or_else(|| BootError::NothingToFound { path: options.paths.wal.clone() })?;
         create_log(options, founding)?;
     }
-    let snapshot = newest_snapshot(disk.as_ref(), &options.paths.wal, &snaps)?;
+    let mut snapshot = newest_snapshot(disk.as_ref(), &options.paths.wal, &snaps)?;
+    if let Some(record) = from_database::record_without_tree(options, &database, snapshot.as_ref())?
+    {
+        database = from_database::supply_snapshot(options, &snaps, database, record)?;
+        snapshot = newest_snapshot(disk.as_ref(), &options.paths.wal, &snaps)?;
+    }
     let start = start_of(snapshot.as_ref());
     let opened = Wal::open(disk, &options.paths.wal, start, wal_options(options));
     let (mut wal, mut replay) = opened.map_err(|error| match error {
@@ -202,7 +208,7 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
     }
     // Opening the log has synced it, so a crash cannot take away the record of this snapshot.
     if let Some(snapshot) = &snapshot {
-        database = catch_up_database(options, &snaps, database, snapshot)?;
+        database = catch_up_database(options, &snaps, database, snapshot.metadata.index)?;
     }
     Pair {
         disk: options.disk.as_ref(),
@@ -371,23 +377,22 @@ fn start_of(snapshot: Option<&Snapshot>) -> WalSnapshot {
     })
 }
 
-/// Finishes the installation of a received snapshot, if a crash interrupted it: replaces the file
-/// `db` with the received database.
+/// Finishes the installation of the snapshot with this index, if a crash interrupted it: replaces
+/// the file `db` with the received database.
 fn catch_up_database(
     options: &Options,
     snaps: &SnapStore,
     database: UncheckedEngine,
-    snapshot: &Snapshot,
+    snapshot: u64,
 ) -> Result<UncheckedEngine, BootError> {
     let consistent = consistent_index(database.view().as_ref())?;
-    if snapshot.metadata.index <= consistent.0 {
+    if snapshot <= consistent.0 {
         return Ok(database);
     }
-    let received = snaps.db_snapshot_path(snapshot.metadata.index);
+    let received = snaps.db_snapshot_path(snapshot);
     let disk = options.disk.as_ref();
     if !disk.exists(&received).map_err(io("look for received database"))? {
-        let (database, snapshot) = (consistent.0, snapshot.metadata.index);
-        let why = Contradiction::OlderThanSnapshot { database, snapshot, received };
+        let why = Contradiction::OlderThanSnapshot { database: consistent.0, snapshot, received };
         return Err(mismatch(options, why));
     }
     drop(database);
@@ -421,15 +426,7 @@ fn assemble(
     let consistent = consistent_index(database.view().as_ref())?;
     let conf_state = conf_state_of(&replay, snapshot.as_ref());
     let metadata = replay.metadata;
-    let settings = Settings {
-        local: metadata.node_id,
-        cluster_id: metadata.cluster_id,
-        max_learners: options.max_learners,
-        quota_bytes: options.quota_bytes,
-        election_timeout_ms: election_timeout_ms(options),
-        v2_history: options.v2_history,
-        server_version: options.cluster_version_max(),
-    };
+    let settings = settings_of(options, metadata);
     let base = snapshot_base(snapshot.as_ref(), conf_state.clone())?;
     let snapshot_index = base.index;
     let (engine, (machine, restored)) = restore(options, database, settings.clone(), base)?;
@@ -466,6 +463,18 @@ fn assemble(
         adopted: false,
         is_under_repair: false,
     })
+}
+
+fn settings_of(options: &Options, metadata: Metadata) -> Settings {
+    Settings {
+        local: metadata.node_id,
+        cluster_id: metadata.cluster_id,
+        max_learners: options.max_learners,
+        quota_bytes: options.quota_bytes,
+        election_timeout_ms: election_timeout_ms(options),
+        v2_history: options.v2_history,
+        server_version: ClusterVersion::NEWEST,
+    }
 }
 
 /// A checked database and the state restored from it.
@@ -518,14 +527,9 @@ fn snapshot_base(
 ) -> Result<SnapshotBase, BootError> {
     let Some(snapshot) = snapshot else { return Ok(SnapshotBase::default()) };
     let index = snapshot.metadata.index;
-    let v2 = v2store::Store::from_json(&snapshot.data)
+    let base = SnapshotBase::of(snapshot)
         .map_err(|error| BootError::BadTree { index, reason: error.to_string() })?;
-    Ok(SnapshotBase {
-        index: LogIndex(index),
-        term: Term(snapshot.metadata.term),
-        v2: Some(v2),
-        conf_state,
-    })
+    Ok(SnapshotBase { conf_state, ..base })
 }
 
 /// Rewrites the end of the log so that this member is the only one of its cluster, for

@@ -30,6 +30,7 @@ pub mod logins;
 pub mod quota;
 pub mod raft_state;
 pub mod readers;
+pub mod releases;
 mod request_id;
 mod shared;
 mod sole_member;

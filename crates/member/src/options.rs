@@ -134,7 +134,8 @@ pub struct Options {
     pub strict_reconfig_check: bool,
     /// `--force-new-cluster`.
     pub force_new_cluster: bool,
-    /// Version reported to peers and clients, `major.minor.patch`.
+    /// Version reported to peers and clients unless the cluster version is higher, as
+    /// `major.minor.patch`.
     pub server_version: String,
     /// Seed for the random part of election timeouts and of request IDs.
     pub seed: u64,
@@ -178,13 +179,5 @@ impl Options {
             segment_bytes: wal::Options::default().segment_bytes,
             start_threads: 1,
         }
-    }
-
-    /// Returns the highest cluster version that this server supports.
-    #[must_use]
-    pub fn cluster_version_max(&self) -> ClusterVersion {
-        let mut numbers = self.server_version.split('.').map(|part| part.parse().unwrap_or(0));
-        let (major, minor) = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
-        ClusterVersion::new(major, minor)
     }
 }

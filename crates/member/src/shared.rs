@@ -15,6 +15,7 @@ use crate::options::Options;
 use crate::quota::Quota;
 use crate::raft_state::RaftState;
 use crate::readers::Readers;
+use crate::releases::Releases;
 use crate::request_id::RequestIds;
 use crate::state::State;
 use crate::tuning::Tuning;
@@ -45,6 +46,8 @@ pub struct Shared {
     pub logins: Logins,
     /// The space that the database uses.
     pub quota: Quota,
+    /// The programs that the other members run.
+    pub releases: Releases,
     /// The values for metrics.
     pub counters: Arc<Counters>,
     pub(crate) watch: WatchHub,
@@ -70,6 +73,7 @@ impl Shared {
         quota.measure(machine, state.sizes());
         let leasing = Leasing::new(raft.subscribe(), stopwatch());
         leasing.restored(machine.leases());
+        let releases = Releases::restore(state.view().as_ref(), machine.membership());
         drop(published);
         Self {
             waiters: Waiters::new(local, Arc::clone(&clock)),
@@ -87,6 +91,7 @@ impl Shared {
             raft,
             logins,
             quota,
+            releases,
             watch,
         }
     }
@@ -103,6 +108,19 @@ impl Shared {
     pub fn is_up_to_date(&self) -> bool {
         self.raft.sole_member.is_up_to_date(self.state.applied())
             || (Bug::LeaderReadsLocally.is_on() && self.raft.view().is_leader)
+    }
+
+    /// Returns the version that this member reports to peers and clients.
+    pub fn announced_version(&self) -> String {
+        let cluster = self.state.read().machine.cluster_version();
+        membership::announced_version(&self.options.server_version, cluster)
+    }
+
+    /// Returns the versions that decide which entries may be written.
+    pub fn versions(&self) -> duties::Versions {
+        let state = self.state.read();
+        let cluster = state.machine.cluster_version();
+        duties::Versions { cluster, ..self.releases.versions(state.machine.membership()) }
     }
 
     /// Returns numbers about watch streams and their watchers.

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use proto::raftpb::{ConfChange, ConfChangeType};
+use proto::raftpb::{ConfChange, ConfChangeType, ConfState};
 use types::{ClusterId, NodeId, Op};
 
 use crate::{Change, ClusterVersion, MembershipError, json, rows};
@@ -40,6 +40,14 @@ impl Member {
     #[must_use]
     pub fn is_started(&self) -> bool {
         !self.name.is_empty()
+    }
+
+    /// Returns how messages name the member: `"NAME" (ID)`, with its peer URLs in place of the name
+    /// until it has started.
+    #[must_use]
+    pub fn label(&self) -> String {
+        let name = if self.is_started() { self.name.clone() } else { self.peer_urls.join(",") };
+        format!("{name:?} ({})", self.id)
     }
 }
 
@@ -79,6 +87,16 @@ impl Membership {
     /// Returns the members without a vote, ascending by ID.
     pub fn learners(&self) -> impl Iterator<Item = &Member> {
         self.members.values().filter(|member| member.is_learner)
+    }
+
+    /// Returns the configuration that raft has with these members.
+    #[must_use]
+    pub fn conf_state(&self) -> ConfState {
+        ConfState {
+            voters: self.voters().map(|member| member.id.0).collect(),
+            learners: self.learners().map(|member| member.id.0).collect(),
+            ..ConfState::default()
+        }
     }
 
     /// Decides whether a committed configuration change takes effect. Every member comes to the
@@ -187,7 +205,7 @@ impl Membership {
     /// 2026 (pull request 21719) for 3.5 and later, but only a cluster version of 3.6 guarantees
     /// the fix.
     fn keeps_learners_on_update(&self) -> bool {
-        self.version.is_some_and(|version| version >= ClusterVersion::new(3, 6))
+        self.version.is_some_and(|version| version >= ClusterVersion::V3_6)
     }
 
     fn validate_promotion(&self, id: NodeId) -> Result<Change, MembershipError> {

@@ -12,6 +12,23 @@ pub struct ClusterVersion {
 }
 
 impl ClusterVersion {
+    /// The oldest release that can share a cluster with etch or take over its files.
+    pub const V3_4: Self = Self { major: 3, minor: 4 };
+    /// The last release with the v2 API.
+    pub const V3_5: Self = Self { major: 3, minor: 5 };
+    /// The first release with a storage version, and the last that reads v2 requests about members.
+    pub const V3_6: Self = Self { major: 3, minor: 6 };
+    /// The first release that reads no v2 request at all.
+    pub const V3_7: Self = Self { major: 3, minor: 7 };
+    /// The highest cluster version that etch serves.
+    pub const NEWEST: Self = Self { major: 3, minor: 8 };
+
+    /// Whether Go etcd of this version has the v2 store.
+    #[must_use]
+    pub fn has_v2(self) -> bool {
+        self <= Self::V3_5
+    }
+
     /// Builds a cluster version from its major and minor version.
     #[must_use]
     pub fn new(major: u16, minor: u16) -> Self {

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use duties::Proposal;
 use member::message::{Message, ToDuties};
-use membership::Member;
+use membership::{Member, Release};
 use tokio::sync::watch;
 use types::{EtcdError, NodeId};
 
 use crate::handle::Handle;
-use crate::releases::Release;
 
 /// Pause between two batches of lease checkpoints.
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(250);
@@ -26,13 +25,13 @@ pub(crate) async fn publish(
     published: watch::Sender<bool>,
 ) {
     loop {
-        let (known, version) = handle.with_machine(|machine| {
-            let membership = machine.membership();
-            (membership.members.get(&handle.local()).cloned(), membership.version)
-        });
-        if let Some(known) = known {
+        // The format of the entry depends on the releases of the others. With a leader, this member
+        // has heard from at least the one that gets the entry first.
+        let has_leader = handle.leader_by(handle.deadline()).await.is_ok();
+        let known = handle.with_machine(|it| it.membership().members.get(&handle.local()).cloned());
+        if let Some(known) = known.filter(|_| has_leader) {
             let member = Member { name: name.clone(), client_urls: client_urls.clone(), ..known };
-            let proposal = duties::publish_attributes(&member, version);
+            let proposal = duties::publish_attributes(&member, handle.inner().shared.versions());
             match propose(&handle, proposal).await {
                 Ok(()) => {
                     tracing::info!(local = %handle.local(), name, "published local member");
@@ -57,10 +56,9 @@ pub(crate) async fn publish(
 /// Regularly lets the leader write lease checkpoints.
 pub(crate) async fn request_lease_checkpoints(handle: Handle) {
     while handle.options().policies.checkpoints_leases && handle.sleep(CHECKPOINT_PAUSE).await {
-        // Followers ask too, so that they know the release of a leader that they must replace.
-        // A Go leader without checkpoints would renew a lease only up to its last checkpoint.
-        let is_safe = handle.peer_releases().await.iter().all(|peer| *peer == Release::Etch);
         if handle.leader() == handle.local() {
+            // A Go leader without checkpoints would renew a lease only up to its last checkpoint.
+            let is_safe = handle.peer_releases().iter().all(|peer| *peer == Some(Release::Etch));
             handle.send(Message::Duties(ToDuties::CheckpointLeases { is_safe }));
         }
     }
@@ -86,7 +84,7 @@ async fn ask_versions(handle: &Handle) -> Vec<Option<String>> {
     let mut versions = Vec::new();
     for (id, urls) in members {
         if id == handle.local() {
-            versions.push(Some(handle.options().server_version.clone()));
+            versions.push(Some(handle.announced_version()));
             continue;
         }
         let client = handle.transport().client();

@@ -11,7 +11,7 @@ use member::counters::Counters;
 use member::message::{CaptureFor, Message};
 use member::v2_watch::{Slot, V2Watch};
 use member::{Host as _, Leadership, Options, Shared, WatchFigures, WatchStream, requests};
-use membership::ClusterVersion;
+use membership::{ClusterVersion, Member, Release};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 use transport::{CallPool, SnapshotBody, Transport};
@@ -21,7 +21,6 @@ use v2store::Watch;
 use crate::batcher;
 use crate::pinned_body::PinnedBody;
 use crate::read_threads::ReadThreads;
-use crate::releases::{Release, Releases};
 use crate::router::Router;
 use crate::stop::{Stop, StopReason};
 
@@ -71,7 +70,6 @@ pub(crate) struct Inner {
     pub(crate) started: std::time::Instant,
     started_at: SystemTime,
     cluster_id: ClusterId,
-    releases: Releases,
     v2_watchers: Arc<AtomicUsize>,
     /// Whether this member has published its name and client URLs since its start.
     published: watch::Receiver<bool>,
@@ -96,7 +94,6 @@ impl Handle {
             started: std::time::Instant::now(),
             started_at: SystemTime::now(),
             cluster_id,
-            releases: Releases::default(),
             v2_watchers: Arc::default(),
             published,
             compacted,
@@ -193,11 +190,33 @@ impl Handle {
         self.inner.shared.logins.token_user(secret)
     }
 
-    /// Returns the releases of all other members. One that is down counts with its last answer.
-    pub async fn peer_releases(&self) -> Vec<Release> {
-        let mut peers = self.with_machine(|machine| machine.membership().members.clone());
-        peers.remove(&self.local());
-        self.inner.releases.of(peers, self.transport(), &self.inner.calls).await
+    /// Returns the releases of all other members; `None` for one that this member has not heard
+    /// from. One that is down counts with the release that it ran.
+    #[must_use]
+    pub fn peer_releases(&self) -> Vec<Option<Release>> {
+        self.with_machine(|machine| {
+            let peers = machine.membership().members.keys().filter(|id| **id != self.local());
+            peers.map(|id| self.inner.shared.releases.of(*id)).collect()
+        })
+    }
+
+    /// Returns a member that cannot apply v2 writes, and its release.
+    #[must_use]
+    pub fn member_without_v2(&self) -> Option<(Member, Release)> {
+        let releases = &self.inner.shared.releases;
+        if !releases.any_limited() {
+            return None;
+        }
+        self.with_machine(|machine| {
+            let (member, release) = releases.without_v2(machine.membership())?;
+            Some((member.clone(), release))
+        })
+    }
+
+    /// Returns the version that this member reports to peers and clients.
+    #[must_use]
+    pub fn announced_version(&self) -> String {
+        self.inner.shared.announced_version()
     }
 
     /// Waits until this member has had no leader for three election timeouts (api-v3.md 9.4).

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use consensus::Input;
-use http::StatusCode;
 use member::Shared;
 use member::message::ToRaft;
+use membership::Release;
 use membership::json::members_to_json;
 use proto::raftpb::{Message, MessageType};
 use transport::sink::DiskSink;
@@ -19,7 +19,6 @@ use crate::hash_peer;
 use crate::lease_peer;
 use crate::promotion;
 use crate::queues::Queues;
-use crate::releases;
 use crate::removal::{Removal, Step};
 use crate::timed_sink::TimedSink;
 
@@ -73,14 +72,15 @@ impl PeerApi for NodeApi {
 
     fn version_json(&self) -> Vec<u8> {
         let cluster = self.shared.state.read().machine.cluster_version();
-        version_json(
-            &self.shared.options.server_version,
-            cluster.map(|version| version.to_string()),
-        )
+        version_json(&self.shared.announced_version(), cluster.map(|version| version.to_string()))
     }
 
     fn is_removed(&self, id: NodeId) -> bool {
         self.shared.state.read().machine.membership().removed.contains(&id)
+    }
+
+    fn release_seen(&self, id: NodeId, release: Release) {
+        self.shared.releases.record(id, release);
     }
 
     fn unreachable(&self, id: NodeId) {
@@ -111,7 +111,6 @@ impl PeerApi for NodeApi {
                 "/leases" => lease_peer::renew(handle, &request.body).await,
                 "/leases/internal" => lease_peer::time_to_live(handle, &request.body).await,
                 "/downgrade/enabled" => cluster_peer::downgrade_enabled(handle).await,
-                releases::ETCH_PATH => hash_peer::text(StatusCode::OK, env!("CARGO_PKG_VERSION")),
                 path => match path.strip_prefix(promotion::PATH) {
                     Some(id) => cluster_peer::promote(handle, id).await,
                     None => hash_peer::answer(handle, request).await?,

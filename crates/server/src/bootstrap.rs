@@ -43,7 +43,6 @@ pub(crate) enum Attempt {
 pub(crate) async fn plan(
     config: &Config,
     client: &Client,
-    newest: ClusterVersion,
     attempt: Attempt,
 ) -> Result<Plan, StartError> {
     let config = &discovered(config, attempt).await?;
@@ -54,7 +53,7 @@ pub(crate) async fn plan(
     let cluster = checked.await.map_err(|_| StartError::NoClusterInfo)??;
     match config.initial_cluster_state {
         ClusterState::New => found(config, client, &cluster).await,
-        ClusterState::Existing => join(config, client, &cluster, newest).await,
+        ClusterState::Existing => join(config, client, &cluster).await,
     }
 }
 
@@ -121,7 +120,6 @@ async fn join(
     config: &Config,
     client: &Client,
     cluster: &InitialCluster,
-    newest: ClusterVersion,
 ) -> Result<Plan, StartError> {
     let others = cluster.iter().filter(|(name, _)| *name != config.name);
     let mut urls: Vec<String> = others.flat_map(|(_, urls)| texts(urls)).collect();
@@ -137,7 +135,7 @@ async fn join(
     if members.iter().any(|member| member.id == local && !member.client_urls.is_empty()) {
         return Err(StartError::AlreadyBootstrapped(local));
     }
-    check_versions(client, &members, local, newest).await?;
+    check_versions(client, &members, local).await?;
     let founding = Founding { local, cluster_id, members: Vec::new() };
     Ok(Plan { founding, peers: members })
 }
@@ -181,7 +179,6 @@ async fn check_versions(
     client: &Client,
     members: &[Member],
     local: NodeId,
-    newest: ClusterVersion,
 ) -> Result<(), StartError> {
     let mut seen = false;
     for member in members.iter().filter(|member| member.id != local) {
@@ -189,7 +186,7 @@ async fn check_versions(
             continue;
         };
         let Some(version) = ClusterVersion::parse(&versions.etcdcluster) else { continue };
-        if version < OLDEST || version > newest {
+        if version < OLDEST || version > ClusterVersion::NEWEST {
             return Err(StartError::Incompatible);
         }
         seen = true;

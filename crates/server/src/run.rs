@@ -268,7 +268,7 @@ async fn open(
         }
     }
     let attempt = if has_log { Attempt::Again } else { Attempt::First };
-    let plan = bootstrap::plan(config, client, options.cluster_version_max(), attempt).await?;
+    let plan = bootstrap::plan(config, client, attempt).await?;
     Ok((open_with(options, Some(plan.founding)).await?, plan.peers))
 }
 

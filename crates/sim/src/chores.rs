@@ -40,13 +40,14 @@ impl World {
 }
 
 fn publish(Service { shared, host }: &Service) {
+    let versions = shared.versions();
     let (local, state) = (shared.local, shared.state.read());
     let membership = state.machine.membership();
     let Some(known) = membership.members.get(&local).filter(|it| !it.is_started()) else { return };
     let (name, client_urls) = (format!("m{local}"), vec![format!("http://client.{local}")]);
     let member = membership::Member { name, client_urls, ..known.clone() };
     let id = shared.next_id();
-    let data = match duties::publish_attributes(&member, membership.version) {
+    let data = match duties::publish_attributes(&member, versions) {
         Proposal::V2(request) => V2Request { id: id.0, ..request }.encode(),
         Proposal::V3(request) => shared.logins.encode_own(id, *request),
     };

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, StatusCode};
+use membership::Release;
 use proto::raftpb::Message;
 use types::{ClusterId, NodeId};
 
@@ -126,6 +127,11 @@ pub trait PeerApi: Send + Sync + 'static {
     /// Returns whether a member was permanently removed.
     fn is_removed(&self, id: NodeId) -> bool;
 
+    /// Reports which program a peer runs, before any message of that connection is passed on.
+    fn release_seen(&self, id: NodeId, release: Release) {
+        let _unused = (id, release);
+    }
+
     /// Reports that a message to the peer was dropped or could not be delivered.
     fn unreachable(&self, id: NodeId);
 
@@ -146,8 +152,8 @@ pub trait PeerApi: Send + Sync + 'static {
     fn receive_snapshot(&self) -> Arc<dyn SnapshotSink>;
 
     /// Answers requests for `/members/hashkv`, `/members/promote/...`, `/leases`,
-    /// `/leases/internal`, `/downgrade/enabled` and `/etch`. The transport has already checked the
-    /// HTTP method. `None` results in status 404.
+    /// `/leases/internal` and `/downgrade/enabled`. The transport has already checked the HTTP
+    /// method. `None` results in status 404.
     fn extra(&self, request: PeerRequest) -> BoxFuture<'_, Option<PeerReply>> {
         let _unused = request;
         Box::pin(std::future::ready(None))

@@ -3,12 +3,15 @@
 //! Source: peer-protocol.md 3.
 
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use membership::Release;
 use types::{ClusterId, NodeId};
 
 use crate::api::Options;
 
 pub(crate) const SERVER_FROM: HeaderName = HeaderName::from_static("x-server-from");
 pub(crate) const SERVER_VERSION: HeaderName = HeaderName::from_static("x-server-version");
+/// Only etch sends this header, with its own version.
+pub(crate) const ETCH_VERSION: HeaderName = HeaderName::from_static("x-etch-version");
 pub(crate) const MIN_CLUSTER_VERSION: HeaderName = HeaderName::from_static("x-min-cluster-version");
 pub(crate) const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 pub(crate) const PEER_URLS: HeaderName = HeaderName::from_static("x-peerurls");
@@ -30,11 +33,25 @@ pub(crate) fn value(text: &str) -> HeaderValue {
 pub(crate) fn request_headers(options: &Options) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert(SERVER_FROM, value(&options.local_id.to_string()));
-    headers.insert(SERVER_VERSION, value(&options.version));
+    name_release(options, &mut headers);
     headers.insert(MIN_CLUSTER_VERSION, HeaderValue::from_static(LOCAL_MIN_CLUSTER_VERSION));
     headers.insert(CLUSTER_ID, value(&options.cluster_id.to_string()));
     headers.insert(PEER_URLS, value(&options.local_peer_urls.join(",")));
     headers
+}
+
+/// Adds the headers that name the program of this member.
+pub(crate) fn name_release(options: &Options, headers: &mut HeaderMap) {
+    headers.insert(SERVER_VERSION, value(&options.version));
+    headers.insert(ETCH_VERSION, HeaderValue::from_static(env!("CARGO_PKG_VERSION")));
+}
+
+/// Returns the program that a peer names in a request or in its response to a stream request.
+pub(crate) fn release(headers: &HeaderMap) -> Option<Release> {
+    if headers.contains_key(ETCH_VERSION) {
+        return Some(Release::Etch);
+    }
+    Release::parse_go(&text(headers, &SERVER_VERSION))
 }
 
 /// Returns whether a response with status 403 means that the sender of the request was removed from

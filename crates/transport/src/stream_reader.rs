@@ -164,7 +164,12 @@ async fn dial(
     };
     match status {
         StatusCode::GONE => Err(Ended::Removed),
-        StatusCode::OK if supported => Ok((connection, response)),
+        StatusCode::OK if supported => {
+            if let Some(release) = headers::release(response.headers()) {
+                core.shared.api.release_seen(core.id, release);
+            }
+            Ok((connection, response))
+        }
         StatusCode::OK => Err(Ended::Unsupported),
         _ => {
             let text = read_up_to(response.into_body(), limits::ERROR_BODY_BYTES_MAX).await;

@@ -82,9 +82,10 @@ async fn issue_simple(call: &mut Call, name: &str) -> Result<String> {
     let Applied::LoggedIn(index) = done.response else {
         return Err(reply::mismatch(&done.response));
     };
-    let peers = call.handle().peer_releases().await;
-    let is_previous =
-        peers.iter().any(|peer| matches!(peer, Release::Go(it) if *it >= PREVIOUS_INDEX_FROM));
+    let peers = call.handle().peer_releases();
+    let is_previous = peers
+        .iter()
+        .any(|peer| matches!(peer, Some(Release::Go(it)) if *it >= PREVIOUS_INDEX_FROM));
     Ok(format!("{secret}.{}", index.0 - u64::from(is_previous)))
 }
 

@@ -12,9 +12,6 @@ use crate::call::Call;
 use crate::error::Result;
 use crate::reply;
 
-/// The oldest release that can share a cluster with etch or take over its files.
-const DOWNGRADE_TARGET_MIN: ClusterVersion = ClusterVersion { major: 3, minor: 4 };
-
 pub(crate) async fn alarm(call: &mut Call, request: pb::AlarmRequest) -> Result<pb::AlarmResponse> {
     if request.action == i32::from(AlarmAction::Get) {
         call.handle().linearize().await?;
@@ -39,9 +36,11 @@ pub(crate) async fn status(call: &mut Call, _: pb::StatusRequest) -> Result<pb::
     }
     errors.extend(seen.alarms.iter().map(alarm_text));
     let target = handle.with_machine(Machine::downgrade_target).map(|target| target.to_string());
+    let storage_version =
+        seen.cluster_version.filter(|it| !it.has_v2()).unwrap_or(ClusterVersion::V3_5);
     Ok(pb::StatusResponse {
         header: Some(reply::header(handle, seen.revision, seen.term)),
-        version: options.server_version.clone(),
+        version: handle.announced_version(),
         db_size: i64::try_from(seen.db_size).unwrap_or(i64::MAX),
         leader: seen.leader.0,
         raft_index: seen.commit.0,
@@ -50,7 +49,7 @@ pub(crate) async fn status(call: &mut Call, _: pb::StatusRequest) -> Result<pb::
         errors,
         db_size_in_use: i64::try_from(seen.db_size_in_use).unwrap_or(i64::MAX),
         is_learner: seen.is_learner,
-        storage_version: options.cluster_version_max().to_string(),
+        storage_version: storage_version.to_string(),
         db_size_quota: options.quota_bytes,
         downgrade_info: Some(pb::DowngradeInfo {
             enabled: target.is_some(),
@@ -94,7 +93,7 @@ pub(crate) async fn move_leader(
 }
 
 /// Validates, starts or cancels a downgrade. Once it has started, the leader lowers the cluster
-/// version.
+/// version, and ends the downgrade when all members report that version.
 pub(crate) async fn downgrade(
     call: &mut Call,
     request: pb::DowngradeRequest,
@@ -115,7 +114,7 @@ pub(crate) async fn downgrade(
             return Err(EtcdError::DowngradeInProcess.into());
         }
         let previous = ClusterVersion::new(current.major, current.minor.saturating_sub(1));
-        if target != previous || target < DOWNGRADE_TARGET_MIN {
+        if target != previous || target < ClusterVersion::V3_4 {
             return Err(EtcdError::InvalidDowngradeTargetVersion.into());
         }
         let start = DowngradeInfoSetRequest { enabled: true, ver: target.to_string() };

@@ -45,7 +45,7 @@ pub(crate) async fn add_user(
         request.password.clear();
     } else {
         request.hashed_password = hash(call, &request.password).await?;
-        request.password = password_for_3_4(call, request.password).await;
+        request.password = password_for_3_4(call, request.password);
     }
     let done = call.propose(|entry| entry.auth_user_add = Some(request)).await?;
     Ok(pb::AuthUserAddResponse { header: Some(call.header_of(&done)) })
@@ -58,7 +58,7 @@ pub(crate) async fn change_password(
     // As in etcd, a request without a password sets the hash that the client has sent, if any.
     if !request.password.is_empty() {
         request.hashed_password = hash(call, &request.password).await?;
-        request.password = password_for_3_4(call, request.password).await;
+        request.password = password_for_3_4(call, request.password);
     }
     let done = call.propose(|entry| entry.auth_user_change_password = Some(request)).await?;
     Ok(pb::AuthUserChangePasswordResponse { header: Some(call.header_of(&done)) })
@@ -75,9 +75,9 @@ async fn hash(call: &Call, password: &str) -> std::result::Result<String, EtcdEr
 /// Returns the field `password` for a log entry that has a hash. Only etcd 3.4 reads this field, so
 /// it has the real password only while such a member exists. Otherwise it is random: if it were
 /// empty, a 3.4 member that joins later would let the user in with an empty password.
-async fn password_for_3_4(call: &Call, password: String) -> String {
-    let peers = call.handle().peer_releases().await;
-    let is_needed = peers.iter().any(|peer| matches!(peer, Release::Go([3, ..=4, _])));
+fn password_for_3_4(call: &Call, password: String) -> String {
+    let peers = call.handle().peer_releases();
+    let is_needed = peers.iter().any(|peer| matches!(peer, Some(Release::Go([3, ..=4, _]))));
     if is_needed { password } else { random_secret() }
 }
 

@@ -110,6 +110,24 @@ fn version_works_alike_in_both_styles() {
 }
 
 #[test]
+fn the_storage_version_follows_the_cluster_version() {
+    let mut peer = Peer::new();
+    peer.machine.settings.server_version = ClusterVersion::NEWEST;
+    let steps = [
+        ("3.5.0", false, false),
+        ("3.7.0", true, false),
+        ("3.6.0", true, true),
+        ("3.5.0", false, true),
+    ];
+    for (version, has_row, is_lower) in steps {
+        let applied = peer.request(&v3_version(version));
+        assert_eq!(applied.local.contains(&Local::ClusterVersionLowered), is_lower, "{version}");
+        let row = peer.rows.row(Bucket::Meta, b"storageVersion");
+        assert_eq!(row, has_row.then_some(version.as_bytes()));
+    }
+}
+
+#[test]
 fn a_version_beyond_ours_or_no_version_is_a_fault() {
     for data in [v2_put("/0/version", "3.6.0").encode(), v3(&v3_version("3.6.0"))] {
         let mut peer = Peer::new();

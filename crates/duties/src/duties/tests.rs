@@ -4,6 +4,10 @@ fn version(text: &str) -> Option<ClusterVersion> {
     ClusterVersion::parse(text)
 }
 
+fn at(cluster: Option<ClusterVersion>) -> Versions {
+    Versions { cluster, ..Versions::default() }
+}
+
 fn leader(v2_enabled: bool) -> Duties {
     let mut duties = Duties::new(Settings { v2_enabled, v2_expires: true });
     assert_eq!(duties.step(Input::BecameLeader { term: Term(2) }), []);
@@ -64,13 +68,13 @@ fn version_is_decided_once() {
     for (v2_enabled, current, seen, expected) in cases {
         let mut duties = leader(*v2_enabled);
         let current = current.and_then(version);
-        let _ = duties.step(Input::ClusterVersion(current));
+        let _ = duties.step(Input::Versions(at(current)));
         let actions = duties.step(Input::ClusterVersionsSeen(seen.to_vec()));
         let expected: Vec<Action> = expected
             .and_then(version)
             .map(|next| Action::Propose {
                 term: Term(2),
-                proposal: set_cluster_version(next, current),
+                proposal: set_cluster_version(next, at(current)),
             })
             .into_iter()
             .collect();
@@ -78,6 +82,25 @@ fn version_is_decided_once() {
         let asks = tick(&mut duties, 0) == 1;
         assert_eq!(asks, may_change(current), "no requests once the version is set");
     }
+}
+
+#[test]
+fn a_downgrade_lowers_the_version_and_ends_when_all_members_have_it() {
+    let (mut duties, target) = (leader(true), ClusterVersion::V3_6);
+    let proposes = |proposal| [Action::Propose { term: Term(2), proposal }];
+    let seen = |other: Option<&str>| {
+        Input::ClusterVersionsSeen(vec![Some("3.6.14".to_owned()), other.map(str::to_owned)])
+    };
+    let _ = duties.step(Input::Versions(at(version("3.7.0"))));
+    let lower = set_cluster_version(target, at(version("3.7.0")));
+    assert_eq!(duties.step(Input::Downgrade(Some(target))), proposes(lower));
+    assert_eq!(duties.step(seen(Some("3.6.1"))), [], "the cluster version is still higher");
+    let _ = duties.step(Input::Versions(at(Some(target))));
+    assert_eq!(duties.step(Input::Downgrade(Some(target))), []);
+    assert_eq!(duties.step(Input::Tick { now_ms: 0 }), [Action::AskVersions]);
+    assert_eq!(duties.step(seen(None)), []);
+    assert_eq!(duties.step(seen(Some("3.7.1"))), []);
+    assert_eq!(duties.step(seen(Some("3.6.1"))), proposes(end_downgrade()));
 }
 
 #[test]
@@ -99,8 +122,10 @@ fn sync_is_proposed_only_while_something_can_expire() {
     assert_eq!(duties.step(clock(470, true)).len(), 1);
     let mut other = leader(false);
     assert_eq!(other.step(clock(0, true)).len(), 1, "other members may serve v2");
-    let _ = other.step(Input::ClusterVersion(version("3.6.0")));
-    assert_eq!(other.step(clock(9_000, true)), []);
+    for versions in [at(version("3.6.0")), Versions { newest_go: version("3.6.0"), ..at(None) }] {
+        let _ = other.step(Input::Versions(versions));
+        assert_eq!(other.step(clock(9_000, true)), []);
+    }
     let mut tool = Duties::new(Settings { v2_enabled: true, v2_expires: false });
     let _ = tool.step(Input::BecameLeader { term: Term(2) });
     assert_eq!(tool.step(clock(0, true)), []);

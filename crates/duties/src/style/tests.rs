@@ -11,15 +11,19 @@ fn member() -> Member {
     }
 }
 
-const BELOW: [Option<ClusterVersion>; 3] = [
-    None,
-    Some(ClusterVersion { major: 3, minor: 4 }),
-    Some(ClusterVersion { major: 3, minor: 5 }),
-];
+/// Builds the versions from minor numbers; 0 stands for none.
+fn versions([cluster, oldest_go, newest_go]: [u16; 3]) -> Versions {
+    let version = |minor| (minor > 0).then(|| ClusterVersion::new(3, minor));
+    Versions {
+        cluster: version(cluster),
+        oldest_go: version(oldest_go),
+        newest_go: version(newest_go),
+    }
+}
 
 #[test]
-fn below_three_six_entries_are_v2_requests() {
-    for version in BELOW {
+fn entries_are_v2_requests_while_3_4_may_have_to_read_them() {
+    for version in [[0, 0, 0], [4, 0, 0], [5, 5, 5], [4, 4, 6]].map(versions) {
         let expected = V2Request {
             method: "PUT".to_owned(),
             path: "/0/members/ad3cd5bbed8f0325/attributes".to_owned(),
@@ -37,7 +41,10 @@ fn below_three_six_entries_are_v2_requests() {
 
 #[test]
 fn from_three_six_on_entries_are_v3_requests() {
-    let version = Some(ClusterVersion::new(3, 6));
+    for minors in [[0, 7, 7], [4, 5, 6], [5, 7, 7], [7, 0, 0]] {
+        assert!(versions(minors).is_v3_style(), "{minors:?}");
+    }
+    let version = versions([6, 0, 0]);
     let Proposal::V3(publish) = publish_attributes(&member(), version) else {
         panic!("v2-style");
     };

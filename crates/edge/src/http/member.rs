@@ -4,7 +4,7 @@
 use std::future::Future;
 
 use membership::strict::Rule;
-use membership::{ClusterVersion, Member as ClusterMember};
+use membership::{ClusterVersion, Member as ClusterMember, Release};
 use node::{Handle, V2Watch};
 use proto::etcdserverpb::{AlarmMember, RangeRequest};
 use proto::v2_request::V2Request;
@@ -59,6 +59,8 @@ pub(crate) trait Member: Sync {
     fn is_learner(&self) -> bool;
     /// The cluster version, if it is known.
     fn cluster_version(&self) -> Option<ClusterVersion>;
+    /// A member that cannot apply v2 writes, and its release.
+    fn member_without_v2(&self) -> Option<(ClusterMember, Release)>;
     /// Whether authentication is enabled in the v2 API.
     fn is_v2_auth_on(&self) -> bool;
     /// All raised alarms of the cluster.
@@ -167,6 +169,10 @@ impl Member for Handle {
 
     fn cluster_version(&self) -> Option<ClusterVersion> {
         self.with_machine(apply::Machine::cluster_version)
+    }
+
+    fn member_without_v2(&self) -> Option<(ClusterMember, Release)> {
+        Self::member_without_v2(self)
     }
 
     fn is_v2_auth_on(&self) -> bool {

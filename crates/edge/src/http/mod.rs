@@ -169,8 +169,9 @@ impl Endpoint {
 }
 
 fn version(member: &impl Member, context: &HttpContext) -> Reply {
-    let cluster = member.cluster_version().map(|version| version.to_string());
-    reply::json(StatusCode::OK, node::version_json(&context.server_version, cluster))
+    let cluster = member.cluster_version();
+    let server = membership::announced_version(&context.server_version, cluster);
+    reply::json(StatusCode::OK, node::version_json(&server, cluster.map(|it| it.to_string())))
 }
 
 async fn metrics(handle: &Handle, context: &HttpContext) -> Reply {
@@ -178,7 +179,7 @@ async fn metrics(handle: &Handle, context: &HttpContext) -> Reply {
     // The process data is read on another thread: a thread that serves clients must never access
     // files, not even in `/proc`.
     let process = tokio::task::spawn_blocking(process::Process::read).await.ok().flatten();
-    let figures = metrics::Figures::collect(handle, &context.server_version, process);
+    let figures = metrics::Figures::collect(handle, &handle.announced_version(), process);
     let reply = match context.metrics.text(&figures, handle.counters(), context.tally.as_deref()) {
         Ok(text) => reply::with_type(StatusCode::OK, metrics::CONTENT_TYPE, text),
         Err(error) => {

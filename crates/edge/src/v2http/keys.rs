@@ -6,7 +6,6 @@ use ::http::request::Parts;
 use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use bytes::Bytes;
 use http_body::Body;
-use membership::ClusterVersion;
 use node::V2Watch;
 use proto::v2_request::V2Request;
 use types::{EtcdError, V2Code, V2Error};
@@ -24,9 +23,6 @@ use crate::http::{HttpContext, Metrics};
 use crate::socket::ClientProbe;
 
 const METHODS: &str = "HEAD,GET,PUT,POST,DELETE";
-/// The highest cluster version that allows v2 writes. Members that run Go's etcd 3.6 or later stop
-/// when they find a v2 write in the log (mixed-versions.md).
-const WRITABLE_MAX: (u16, u16) = (3, 5);
 
 /// Why a request for a key failed.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,8 +31,9 @@ pub(super) enum Failure {
     Keys(V2Error),
     /// The cluster returned an error, or the result is unknown.
     Cluster(EtcdError),
-    /// The cluster may have members that stop when they find a v2 write in the log.
-    TooNew(ClusterVersion),
+    /// The cluster may have members that stop when they find a v2 write in the log. The text
+    /// names the member or the cluster version.
+    TooNew(String),
 }
 
 impl Failure {
@@ -187,10 +184,16 @@ fn read(member: &impl Member, request: &V2Request) -> Result<Event, Failure> {
 /// Proposes a v2 write to the raft log, unless the cluster may have members that stop when they
 /// find one.
 pub(super) async fn write(member: &impl Member, request: V2Request) -> Result<Event, Failure> {
-    if let Some(version) = member.cluster_version()
-        && (version.major, version.minor) > WRITABLE_MAX
-    {
-        return Err(Failure::TooNew(version));
+    if let Some((other, release)) = member.member_without_v2() {
+        return Err(Failure::TooNew(format!(
+            "v2 writes are refused, because member {} runs {release}, which cannot apply them",
+            other.label()
+        )));
+    }
+    if let Some(version) = member.cluster_version().filter(|version| !version.has_v2()) {
+        return Err(Failure::TooNew(format!(
+            "v2 writes need a cluster version of at most 3.5.0, this cluster is at {version}"
+        )));
     }
     Ok(member.propose_v2(request).await??)
 }
@@ -235,13 +238,8 @@ fn failure_reply(failure: Failure) -> Reply {
     match failure {
         Failure::Keys(error) => error_reply(&error),
         Failure::Cluster(error) => internal(error.text().to_owned()),
-        Failure::TooNew(version) => internal(too_new(version)),
+        Failure::TooNew(text) => internal(text),
     }
-}
-
-/// The error text for a cluster whose version does not allow v2 writes.
-pub(super) fn too_new(version: ClusterVersion) -> String {
-    format!("v2 writes need a cluster version of at most 3.5.0, this cluster is at {version}")
 }
 
 pub(super) fn error_reply(error: &V2Error) -> Reply {

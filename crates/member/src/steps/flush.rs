@@ -75,6 +75,9 @@ impl Flush {
     fn take_rows(&mut self) {
         let published = &mut *self.shared.state.write();
         let index = published.machine.consistent_index();
+        if let Some(row) = self.shared.releases.take_change(published.machine.membership()) {
+            published.overlay.extend(vec![row]);
+        }
         let is_wanted = !self.captures.is_empty() && !published.machine.is_replaying();
         if published.overlay.active().ops() == 0 && self.flushed == Some(index) && !is_wanted {
             return;

@@ -1,6 +1,7 @@
 //! The step that owns the consensus core. It never waits for the disk while it has peers.
 
 mod log_keeper;
+mod release_filter;
 mod slow_log;
 
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use crate::profile::{self, Stage};
 use crate::raft_state::RaftView;
 use crate::shared::Shared;
 use log_keeper::LogKeeper;
+use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};
 use slow_log::SlowLog;
 
 /// Limit for the ticks that are made up for after a delay. More would only start elections.
@@ -38,6 +40,7 @@ pub struct Raft {
     /// been answered.
     leader_changed_at: Option<Instant>,
     log_keeper: LogKeeper,
+    release_filter: ReleaseFilter,
     slow_log: SlowLog,
 }
 
@@ -46,7 +49,7 @@ impl Step for Raft {
 
     fn receive(&mut self, message: ToRaft) {
         let clock = &self.shared.clock;
-        let input = match message {
+        let mut input = match message {
             ToRaft::Input(input) => input,
             ToRaft::Applied { index, .. } => Input::Applied(index),
             ToRaft::Snapshot(snapshot, view) => {
@@ -55,6 +58,11 @@ impl Step for Raft {
                 Input::SnapshotReady(snapshot)
             }
         };
+        if let Input::Message(message) = &mut input
+            && !drop_forwarded_v2_writes(&self.shared, message)
+        {
+            return;
+        }
         match &input {
             Input::Propose(proposals) => {
                 profile::mark(Stage::Stepped);
@@ -80,6 +88,9 @@ impl Step for Raft {
         }
         self.tick_until(now);
         self.work(host)?;
+        if let Some(index) = self.release_filter.take_withheld() {
+            self.driver.step(Input::Compact(index));
+        }
         // If the snapshot is being sent, the transfer holds its own reference to the database.
         self.offered = None;
         self.shared.raft.set_status(self.driver.status(), self.driver.log_bytes());
@@ -102,6 +113,7 @@ impl Raft {
             offered: None,
             leader_changed_at: None,
             log_keeper: LogKeeper::new(shared.tuning.follower_catch_up),
+            release_filter: ReleaseFilter::default(),
             slow_log: SlowLog::default(),
         }
     }
@@ -181,8 +193,12 @@ impl Raft {
         for effect in effects {
             host.observe(Observed::Effect(&effect));
             match effect {
-                Effect::Send(messages) => host.send(Message::Peers(ToPeers::Send(messages))),
-                Effect::Persist { number, entries, hard_state, snapshot, must_sync, then } => {
+                Effect::Send(mut messages) => {
+                    self.release_filter.outgoing(&self.shared, &mut messages);
+                    host.send(Message::Peers(ToPeers::Send(messages)));
+                }
+                Effect::Persist { number, entries, hard_state, snapshot, must_sync, mut then } => {
+                    self.release_filter.outgoing(&self.shared, &mut then);
                     if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
                         self.shared.waiters.write_began(number, (first.index, last.index));
                         profile::mark(Stage::Written);
@@ -216,11 +232,7 @@ impl Raft {
                     self.role_changed(RaftView { term, leader, is_leader }, lost_leader);
                     host.send(Message::Duties(ToDuties::RoleChanged));
                 }
-                Effect::WantSnapshot { to } => {
-                    tracing::info!(%to, "preparing snapshot for follower");
-                    self.log_keeper.wanted(to, self.shared.clock.now());
-                    host.send(CaptureFor::Follower.into());
-                }
+                Effect::WantSnapshot { to } => self.prepare_snapshot(to, host),
                 Effect::SendSnapshot(message) => self.send_snapshot(message, host),
                 Effect::LostEntries { first, last } => {
                     lost_log::report_lost(self.shared.local, first, last);
@@ -270,12 +282,22 @@ impl Raft {
         }
     }
 
+    fn prepare_snapshot(&mut self, to: NodeId, host: &dyn Host) {
+        if !self.release_filter.allows_snapshot(&self.shared, to) {
+            return host.send(Input::SnapshotUnavailable.into());
+        }
+        tracing::info!(%to, "preparing snapshot for follower");
+        self.log_keeper.wanted(to, self.shared.clock.now());
+        host.send(CaptureFor::Follower.into());
+    }
+
     fn send_snapshot(&mut self, message: raftpb::Message, host: &dyn Host) {
         let to = NodeId(message.to);
         self.log_keeper.sending(to, self.shared.clock.now());
         let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
+        let is_allowed = self.release_filter.allows_snapshot(&self.shared, to);
         match &self.offered {
-            Some((offered, view)) if *offered == index => {
+            Some((offered, view)) if *offered == index && is_allowed => {
                 tracing::info!(%to, index, bytes = view.image_len(), "sending snapshot");
                 host.send(Message::Peers(ToPeers::Snapshot(Box::new(message), Arc::clone(view))));
             }

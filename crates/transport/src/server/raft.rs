@@ -30,12 +30,15 @@ pub(crate) async fn pipeline(transport: &Transport, request: Request<Incoming>) 
     with_cluster_id(transport, reply)
 }
 
-/// Returns the response to a request from another cluster or an incompatible version; `None` if the
-/// request is acceptable.
+/// Returns the response to a request from another cluster or an incompatible version. If the request
+/// is acceptable, reports the release of its sender and returns `None`.
 pub(crate) fn incompatible(transport: &Transport, received: &HeaderMap) -> Option<Reply> {
     let Options { version, cluster_id, .. } = &transport.shared().options;
-    let refused = headers::check_compatible(received, version, *cluster_id).err()?;
     let from = headers::text(received, &headers::SERVER_FROM);
+    let Err(refused) = headers::check_compatible(received, version, *cluster_id) else {
+        transport.shared().api.release_seen(headers::parse_id(&from)?, headers::release(received)?);
+        return None;
+    };
     if transport.shared().warnings.admit(format!("{from}: {refused}")) {
         tracing::warn!(from, reason = refused, "refused a request of a peer");
     }
@@ -119,8 +122,7 @@ pub(crate) fn stream(transport: &Transport, request: &Request<Incoming>) -> Repl
         Some(refusal) => refusal,
         None => attach(transport, request).unwrap_or_else(|refusal| *refusal),
     };
-    let version = headers::value(&transport.shared().options.version);
-    reply.headers_mut().insert(headers::SERVER_VERSION, version);
+    headers::name_release(&transport.shared().options, reply.headers_mut());
     with_cluster_id(transport, reply)
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use membership::{ClusterVersion, Member as ClusterMember};
+use membership::{ClusterVersion, Member as ClusterMember, Release};
 use node::{V2Watch, V2Watchers};
 use proto::etcdserverpb::AlarmMember;
 use proto::v2_request::V2Request;
@@ -159,6 +159,10 @@ impl Member for FakeMember {
 
     fn cluster_version(&self) -> Option<ClusterVersion> {
         self.version
+    }
+
+    fn member_without_v2(&self) -> Option<(ClusterMember, Release)> {
+        None
     }
 
     fn is_v2_auth_on(&self) -> bool {

@@ -80,7 +80,7 @@ impl From<keys::Failure> for Failure {
         match failure {
             keys::Failure::Keys(error) => Self::Store(error),
             keys::Failure::Cluster(error) => error.into(),
-            keys::Failure::TooNew(version) => Self::Told(keys::too_new(version)),
+            keys::Failure::TooNew(text) => Self::Told(text),
         }
     }
 }

@@ -11,6 +11,7 @@ pub(super) struct CheckpointTrigger {
     /// Size of the last `.snap` file that this member wrote.
     last_bytes: u64,
     is_running: bool,
+    is_demanded: bool,
     /// The smallest size that the log in memory has had since the last checkpoint began.
     least_log_bytes: u64,
 }
@@ -31,11 +32,16 @@ impl CheckpointTrigger {
         self.least_log_bytes = self.least_log_bytes.min(log_bytes);
         let is_large = log_bytes > limits::RAFT_LOG_MEMORY_MAX_BYTES
             && log_bytes - self.least_log_bytes > limits::RAFT_LOG_MEMORY_MAX_BYTES / 4;
-        let begins = (is_due || is_large) && !self.is_running;
+        let begins = (is_due || is_large || self.is_demanded) && !self.is_running;
         if begins {
-            (self.is_running, self.least_log_bytes) = (true, log_bytes);
+            (self.is_running, self.is_demanded, self.least_log_bytes) = (true, false, log_bytes);
         }
         begins
+    }
+
+    /// Makes the next checkpoint due, however few entries it covers.
+    pub(super) fn demand(&mut self) {
+        self.is_demanded = true;
     }
 
     pub(super) fn ended(&mut self, index: LogIndex, bytes: u64) {

@@ -10,7 +10,7 @@ use apply::{Machine, SnapshotBase};
 use backend::View;
 use consensus::Input;
 use proto::raftpb::Snapshot;
-use types::{LogIndex, NodeId, Term};
+use types::NodeId;
 
 use super::{Apply, Waiting};
 use crate::boot;
@@ -33,19 +33,18 @@ impl Apply {
     /// Restores the state from the new database, and tells all who depend on the state.
     pub(super) fn install(
         &mut self,
-        Snapshot { data, metadata }: Snapshot,
+        snapshot: Snapshot,
         view: Arc<dyn View>,
         host: &dyn Host,
     ) -> Result<(), Fault> {
-        let index = LogIndex(metadata.index);
-        let v2 = v2store::Store::from_json(&data).map_err(Fault::during("v2 tree of snapshot"))?;
-        let conf_state = metadata.conf_state.clone();
-        let base = SnapshotBase { index, term: Term(metadata.term), v2: Some(v2), conf_state };
+        let base = SnapshotBase::of(&snapshot).map_err(Fault::during("v2 tree of snapshot"))?;
+        let index = base.index;
         let source = ViewSource { view: view.as_ref(), threads: 1 };
         let (machine, mut restored) = Machine::restore(&source, self.settings.clone(), base)?;
         host.observe(Observed::Installed(&machine, &restored.notes));
-        // This row must describe the directory of this member, not that of the sender.
+        // These rows must describe this member, not the sender.
         restored.ops.push(boot::adoption_op(self.is_adopted));
+        self.shared.releases.database_replaced();
         let members = machine.membership().members.values();
         let peers = members.filter(|member| ![self.shared.local, NodeId(0)].contains(&member.id));
         let peers = peers.map(|member| (member.id, member.peer_urls.clone())).collect();
@@ -63,7 +62,7 @@ impl Apply {
         self.reported = index;
         self.shared.waiters.applied(index, Vec::new());
         self.shared.waiters.overtaken();
-        host.send(Input::SnapshotInstalled(metadata).into());
+        host.send(Input::SnapshotInstalled(snapshot.metadata).into());
         self.shared.counters.snapshot_installs.set(0);
         Ok(())
     }

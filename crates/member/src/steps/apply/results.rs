@@ -119,6 +119,7 @@ impl Apply {
             Local::ClusterVersionSet(version) => {
                 tracing::info!(%version, "updated cluster version");
             }
+            Local::ClusterVersionLowered => self.checkpoints.demand(),
             Local::AlarmsChanged => tracing::warn!("the set of alarms changed"),
         }
     }

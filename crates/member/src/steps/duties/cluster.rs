@@ -27,7 +27,7 @@ pub(super) struct ClusterDuties {
     tick_at: Instant,
     led_term: Option<Term>,
     versions: Option<Vec<Option<String>>>,
-    /// The entry that sets the cluster version.
+    /// The entry that sets the cluster version or ends a downgrade.
     version_entry: Option<Pending>,
     /// The SYNC entry, which removes expired v2 nodes. There is one at a time, so that other writes
     /// wait only briefly even if many nodes expire together.
@@ -73,12 +73,12 @@ impl ClusterDuties {
             }
             inputs.push(Input::V2Synced { was_full });
         }
-        inputs.push(Input::ClusterVersion(shared.state.read().machine.cluster_version()));
+        inputs.push(Input::Versions(shared.versions()));
         inputs.extend(self.versions.take().map(Input::ClusterVersionsSeen));
         let (is_tick, now_ms) = (now >= self.tick_at, millis(now - self.origin));
         if is_tick {
             self.tick_at = now + TICK;
-            inputs.extend(shared.state.read().machine.downgrade_target().map(Input::Downgrading));
+            inputs.push(Input::Downgrade(shared.state.read().machine.downgrade_target()));
             inputs.push(Input::Tick { now_ms });
         }
         for input in inputs {

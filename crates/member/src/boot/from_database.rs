@@ -1,0 +1,72 @@
+//! Makes the snapshot for a data directory that has none: etcd 3.8 writes no `.snap` files, and
+//! sends snapshots without a v2 tree. Index and members then come from the database.
+//!
+//! Source: mixed-versions.md.
+
+use std::sync::Arc;
+
+use apply::{Machine, SnapshotBase};
+use backend::UncheckedEngine;
+use proto::raftpb::{HardState, Snapshot, SnapshotMetadata};
+use types::{Bucket, LogIndex, Term};
+use wal::snap::SnapStore;
+use wal::{Wal, WalSnapshot};
+
+use super::{BootError, catch_up_database, consistent_index, settings_of, wal_options};
+use crate::history::ViewSource;
+use crate::options::Options;
+
+/// Returns the newest snapshot record if its file has no v2 tree, or if it has no file and the
+/// database is of 3.6 or later. Earlier releases keep the right members only in that file. `newest`
+/// is the newest snapshot that has a file.
+pub(super) fn record_without_tree(
+    options: &Options,
+    database: &UncheckedEngine,
+    newest: Option<&Snapshot>,
+) -> Result<Option<WalSnapshot>, BootError> {
+    let with_tree = newest.filter(|it| !it.data.is_empty()).map(|it| it.metadata.index);
+    let has_exact_members = database.view().get(Bucket::Meta, b"storageVersion")?.is_some()
+        || (newest.is_some() && with_tree.is_none());
+    if !has_exact_members {
+        return Ok(None);
+    }
+    let (disk, dir, from) = (options.disk.as_ref(), &options.paths.wal, with_tree.unwrap_or(0));
+    let mut records = Wal::valid_snapshots_from(disk, dir, from)?;
+    if records.is_empty() {
+        records = Wal::valid_snapshots(disk, dir)?;
+    }
+    Ok(records.into_iter().filter(|record| record.index > from).max_by_key(|record| record.index))
+}
+
+/// Writes a snapshot at the last entry of the database, which follows `record` in the log. Returns
+/// the database, which a received one may have replaced.
+pub(super) fn supply_snapshot(
+    options: &Options,
+    snaps: &SnapStore,
+    database: UncheckedEngine,
+    record: WalSnapshot,
+) -> Result<UncheckedEngine, BootError> {
+    let disk = Arc::clone(&options.disk);
+    let (mut wal, log) = Wal::open(disk, &options.paths.wal, record.clone(), wal_options(options))?;
+    let database = catch_up_database(options, snaps, database, record.index)?;
+    let view = database.view();
+    let LogIndex(index) = consistent_index(view.as_ref())?;
+    let entry = log.entries.iter().find(|entry| entry.index == index);
+    let term = entry.map(|entry| entry.term).or((index == record.index).then_some(record.term));
+    // A log that ends before the database is refused later, with the reason.
+    let Some(term) = term else { return Ok(database) };
+
+    let source = ViewSource { view: view.as_ref(), threads: options.start_threads };
+    let base = SnapshotBase { index: LogIndex(index), term: Term(term), ..SnapshotBase::default() };
+    let (machine, _) = Machine::restore(&source, settings_of(options, log.metadata), base)?;
+    let conf_state = machine.membership().conf_state();
+    let metadata = SnapshotMetadata { conf_state: conf_state.clone(), index, term };
+    snaps.save(&Snapshot { data: machine.v2().to_json().into(), metadata })?;
+    if index > record.index {
+        let commit = log.hard_state.commit.max(index);
+        wal.append(&[], Some(&HardState { commit, ..log.hard_state }))?;
+        wal.save_snapshot(&WalSnapshot { index, term, conf_state: Some(conf_state) })?;
+    }
+    tracing::info!(index, "the log's snapshot has no v2 tree; took the members from the database");
+    Ok(database)
+}

@@ -1,0 +1,181 @@
+//! The programs that the other members run.
+//!
+//! Owns:       the row `etchV2Meta/releases`, with which a member that is down still counts as the
+//!             release that it ran, also after a restart of this one.
+//! Invariants: the driver records the release of a peer before it passes on a message of that peer.
+//! Source:     docs/decisions/0048-members-of-other-releases.md.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use backend::View;
+use duties::Versions;
+use membership::{ClusterVersion, Member, Membership, Release};
+use types::{Bucket, NodeId, Op};
+
+const ROW_KEY: &[u8] = b"releases";
+/// Limit for the recorded peers. A joining member hears from peers before it knows the members, so
+/// any ID is accepted. At the limit, further ones are ignored until the next commit to the database
+/// has dropped those that are not members.
+const PEERS_MAX: usize = 1_024;
+
+/// The release of each peer that this member has heard from.
+#[derive(Default)]
+pub struct Releases {
+    known: Mutex<Known>,
+    /// Whether a recorded release may be unable to apply an entry. Lets all others skip the lock.
+    any_limited: AtomicBool,
+}
+
+#[derive(Default)]
+struct Known {
+    peers: BTreeMap<NodeId, Release>,
+    is_row_outdated: bool,
+}
+
+impl Releases {
+    /// Reads the row. What cannot be read is learned again when the peer connects.
+    pub(crate) fn restore(view: &dyn View, membership: &Membership) -> Self {
+        let releases = Self::default();
+        let row = view.get(Bucket::V2Meta, ROW_KEY).ok().flatten().unwrap_or_default();
+        for (id, version) in
+            String::from_utf8_lossy(&row).lines().filter_map(|it| it.split_once(' '))
+        {
+            if let (Ok(id), Some(release)) =
+                (u64::from_str_radix(id, 16), Release::parse_go(version))
+                && membership.members.contains_key(&NodeId(id))
+            {
+                releases.record(NodeId(id), release);
+            }
+        }
+        releases
+    }
+
+    /// Records the release that a peer has named in a request or a response.
+    pub fn record(&self, id: NodeId, release: Release) {
+        let mut known = self.lock();
+        if known.peers.len() >= PEERS_MAX && !known.peers.contains_key(&id) {
+            return;
+        }
+        let before = known.peers.insert(id, release);
+        if before.unwrap_or(Release::Etch) != release {
+            tracing::info!(peer = %id, %release, "learned the release of a peer");
+            self.changed(&mut known);
+        }
+    }
+
+    /// Returns the release of a peer; `None` if this member has not heard from it.
+    pub fn of(&self, id: NodeId) -> Option<Release> {
+        self.lock().peers.get(&id).copied()
+    }
+
+    /// Whether some peer may be unable to apply some entry; takes no lock.
+    #[inline]
+    pub fn any_limited(&self) -> bool {
+        self.any_limited.load(Ordering::Acquire)
+    }
+
+    /// Returns a member that cannot apply v2 writes, and its release.
+    pub fn without_v2<'a>(&self, membership: &'a Membership) -> Option<(&'a Member, Release)> {
+        let known = self.lock();
+        membership.members.values().find_map(|member| {
+            known.peers.get(&member.id).filter(|it| !it.has_v2()).map(|it| (member, *it))
+        })
+    }
+
+    /// Returns the versions that decide which entries may be written.
+    pub fn versions(&self, membership: &Membership) -> Versions {
+        let known = self.lock();
+        let minors = membership.members.keys().filter_map(|id| known.peers.get(id)?.go_minor());
+        Versions {
+            cluster: membership.version,
+            oldest_go: minors.clone().min(),
+            newest_go: minors.max(),
+        }
+    }
+
+    /// Makes the next commit write the row, because the database was replaced by another member's.
+    pub(crate) fn database_replaced(&self) {
+        self.lock().is_row_outdated = true;
+    }
+
+    /// Forgets former members, and returns the change of the row if it is outdated.
+    pub(crate) fn take_change(&self, membership: &Membership) -> Option<Op> {
+        let mut known = self.lock();
+        let count = known.peers.len();
+        known.peers.retain(|id, _| {
+            membership.members.contains_key(id)
+                || (count < PEERS_MAX && !membership.removed.contains(id))
+        });
+        if known.peers.len() < count {
+            self.changed(&mut known);
+        }
+        std::mem::take(&mut known.is_row_outdated).then(|| row(&known.peers))
+    }
+
+    fn changed(&self, known: &mut Known) {
+        let is_limited = |it: &Release| it.go_minor().is_some_and(|it| it != ClusterVersion::V3_5);
+        self.any_limited.store(known.peers.values().any(is_limited), Ordering::Release);
+        known.is_row_outdated = true;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Builds the row: a line with ID and version for each peer that runs Go etcd.
+fn row(peers: &BTreeMap<NodeId, Release>) -> Op {
+    let line = |(id, release): (&NodeId, &Release)| match release {
+        Release::Etch => None,
+        Release::Go([major, minor, patch]) => Some(format!("{id} {major}.{minor}.{patch}\n")),
+    };
+    match peers.iter().filter_map(line).collect::<String>() {
+        lines if lines.is_empty() => Op::delete(Bucket::V2Meta, ROW_KEY),
+        lines => Op::put(Bucket::V2Meta, ROW_KEY, lines),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use types::ClusterId;
+
+    use super::*;
+
+    fn members(ids: &[u64]) -> Membership {
+        let mut membership = Membership::new(ClusterId(1));
+        for id in ids.iter().copied().map(NodeId) {
+            membership.members.insert(id, Member { id, ..Member::default() });
+        }
+        membership
+    }
+
+    #[test]
+    fn a_member_counts_until_it_is_removed_or_runs_another_release() {
+        let (releases, mut membership) = (Releases::default(), members(&[0xa, 0xb]));
+        releases.record(NodeId(0xa), Release::Etch);
+        assert_eq!(releases.take_change(&membership), None);
+        for id in [0xa, 0xb] {
+            releases.record(NodeId(id), Release::Go([3, 7, 1]));
+        }
+        let both = Op::put(Bucket::V2Meta, ROW_KEY, "a 3.7.1\nb 3.7.1\n");
+        assert_eq!(releases.take_change(&membership), Some(both));
+        releases.record(NodeId(0xa), Release::Etch);
+        assert_eq!(releases.without_v2(&membership).map(|it| it.0.id), Some(NodeId(0xb)));
+        membership.members.remove(&NodeId(0xb));
+        membership.removed.insert(NodeId(0xb));
+        assert_eq!(releases.versions(&membership), Versions::default());
+        assert_eq!(releases.take_change(&membership), Some(Op::delete(Bucket::V2Meta, ROW_KEY)));
+        assert!(!releases.any_limited());
+    }
+
+    #[test]
+    fn strangers_cannot_fill_the_table() {
+        let (releases, membership) = (Releases::default(), members(&[7]));
+        (1..5_000).for_each(|id| releases.record(NodeId(id), Release::Go([3, 5, 1])));
+        assert_eq!(releases.lock().peers.len(), PEERS_MAX);
+        let only_member = Op::put(Bucket::V2Meta, ROW_KEY, "7 3.5.1\n");
+        assert_eq!(releases.take_change(&membership), Some(only_member));
+    }
+}

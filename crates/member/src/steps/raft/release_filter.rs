@@ -1,0 +1,84 @@
+//! Keeps entries and snapshots away from peers that would stop at them.
+//!
+//! Invariants: it only drops messages and proposals, which the network may do too. So raft's
+//!             guarantees do not depend on it.
+//! Source:     docs/decisions/0048-members-of-other-releases.md.
+
+use std::time::{Duration, Instant};
+
+use proto::raftpb::{Message, MessageType};
+use types::{LogIndex, NodeId};
+
+use crate::shared::Shared;
+
+/// Pause between two log lines about a follower that gets no snapshot.
+const COMPLAINT_PAUSE: Duration = Duration::from_secs(10);
+
+/// Decides what may be sent to members that run Go etcd.
+#[derive(Default)]
+pub(super) struct ReleaseFilter {
+    /// The last entry that a follower needs and cannot apply.
+    withheld: Option<LogIndex>,
+    complained_at: Option<Instant>,
+}
+
+impl ReleaseFilter {
+    /// Drops the messages with an entry that their receiver cannot apply.
+    pub(super) fn outgoing(&mut self, shared: &Shared, messages: &mut Vec<Message>) {
+        if !shared.releases.any_limited() {
+            return;
+        }
+        messages.retain(|message| {
+            let is_append = message.message_type == MessageType::App;
+            let has_log_entries = is_append || message.message_type == MessageType::Prop;
+            let release = shared.releases.of(NodeId(message.to)).filter(|_| has_log_entries);
+            let Some(release) = release else { return true };
+            let harmful = message.entries.iter().rfind(|entry| !release.can_apply(entry));
+            if let Some(entry) = harmful.filter(|_| is_append) {
+                self.withheld = self.withheld.max(Some(LogIndex(entry.index)));
+            }
+            harmful.is_none()
+        });
+    }
+
+    /// Returns the index up to which the log must be truncated, so that raft sends a snapshot in
+    /// place of the entries that were dropped.
+    pub(super) fn take_withheld(&mut self) -> Option<LogIndex> {
+        self.withheld.take()
+    }
+
+    /// Whether a follower may get a snapshot. Go etcd 3.6 stops at one with v2 data. Later releases
+    /// drop that data, and then so would each member that gets a snapshot from them.
+    pub(super) fn allows_snapshot(&mut self, shared: &Shared, to: NodeId) -> bool {
+        let Some(release) = shared.releases.of(to).filter(|it| !it.has_v2()) else { return true };
+        if !apply::has_v2_data(shared.state.read().machine.v2()) {
+            return true;
+        }
+        let now = shared.clock.now();
+        if self.complained_at.is_none_or(|at| now - at >= COMPLAINT_PAUSE) {
+            self.complained_at = Some(now);
+            tracing::error!(
+                member = %to,
+                %release,
+                "a member gets no data, because its release would lose the v2 keys and users of \
+                this cluster; run etch or etcd 3.5 there, or remove the member, delete them and \
+                add it again"
+            );
+        }
+        false
+    }
+}
+
+/// Drops the v2 writes from a forwarded proposal while a member cannot apply them: the sender runs
+/// Go etcd, or has not heard from that member yet. Returns whether anything is left of the message.
+pub(super) fn drop_forwarded_v2_writes(shared: &Shared, message: &mut Message) -> bool {
+    let is_restricted = message.message_type == MessageType::Prop
+        && shared.releases.any_limited()
+        && shared.releases.without_v2(shared.state.read().machine.membership()).is_some();
+    if !is_restricted {
+        return true;
+    }
+    // The v2 requests about members must pass, or a member of 3.5 could never publish itself.
+    message.entries.retain(|entry| !membership::is_v2_write(entry));
+    !message.entries.is_empty()
+}

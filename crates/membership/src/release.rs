@@ -1,0 +1,161 @@
+//! The program that a member runs, and which log entries it can apply. Go etcd stops at an entry
+//! that it cannot apply, and again at each start.
+//!
+//! Source: mixed-versions.md.
+
+use std::fmt;
+
+use proto::entry::{EntryPayload, decode_payload};
+use proto::raftpb::{Entry, EntryType};
+use proto::v2_request::V2Request;
+
+use crate::{ClusterVersion, v2_tree};
+
+/// The program that a member runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Release {
+    /// This program.
+    Etch,
+    /// Go etcd with these major, minor and patch numbers. etch 0.1 looks like Go etcd 3.5.
+    Go([u16; 3]),
+}
+
+impl Release {
+    /// Parses the version of Go etcd: `major.minor.patch`, optionally followed by `-pre` or
+    /// `+build`.
+    #[must_use]
+    pub fn parse_go(version: &str) -> Option<Self> {
+        let mut numbers = version.split(['.', '-', '+']).map_while(|part| part.parse().ok());
+        Some(Self::Go([numbers.next()?, numbers.next()?, numbers.next()?]))
+    }
+
+    /// Returns the major and minor version of Go etcd; `None` for etch.
+    #[must_use]
+    pub fn go_minor(self) -> Option<ClusterVersion> {
+        match self {
+            Self::Etch => None,
+            Self::Go([major, minor, _]) => Some(ClusterVersion::new(major, minor)),
+        }
+    }
+
+    /// Whether this release has the v2 store, so that it keeps v2 keys and applies their changes.
+    #[must_use]
+    pub fn has_v2(self) -> bool {
+        self.go_minor().is_none_or(ClusterVersion::has_v2)
+    }
+
+    /// Whether this release can apply the entry. A malformed entry counts as one that it can,
+    /// because it stops all releases alike.
+    #[must_use]
+    pub fn can_apply(self, entry: &Entry) -> bool {
+        let Some(release) = self.go_minor() else { return true };
+        let supports =
+            |version: &str| ClusterVersion::parse(version).is_none_or(|it| it <= release);
+        if entry.entry_type != EntryType::Normal {
+            return true;
+        }
+        match decode_payload(&entry.data) {
+            Ok(EntryPayload::Empty) | Err(_) => true,
+            Ok(EntryPayload::V2(_)) if release > ClusterVersion::V3_6 => false,
+            Ok(EntryPayload::V2(it)) if !is_about_cluster(&it) => release.has_v2(),
+            Ok(EntryPayload::V2(it)) => it.path != v2_tree::VERSION_PATH || supports(&it.val),
+            Ok(EntryPayload::V3(it)) => {
+                let is_from_3_5 = it.cluster_version_set.is_some()
+                    || it.cluster_member_attr_set.is_some()
+                    || it.downgrade_info_set.is_some()
+                    || it.auth_status.is_some();
+                (!is_from_3_5 || release >= ClusterVersion::V3_5)
+                    && it.cluster_version_set.is_none_or(|set| supports(&set.ver))
+            }
+        }
+    }
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Etch => f.write_str("etch"),
+            Self::Go([major, minor, patch]) => write!(f, "etcd {major}.{minor}.{patch}"),
+        }
+    }
+}
+
+/// Whether an entry changes v2 keys, users or roles.
+#[must_use]
+pub fn is_v2_write(entry: &Entry) -> bool {
+    entry.entry_type == EntryType::Normal
+        && matches!(decode_payload(&entry.data), Ok(EntryPayload::V2(it)) if !is_about_cluster(&it))
+}
+
+/// Whether a v2 request publishes a member or sets the cluster version.
+fn is_about_cluster(request: &V2Request) -> bool {
+    request.method == "PUT"
+        && (request.path == v2_tree::VERSION_PATH
+            || v2_tree::attributes_owner(&request.path).is_some())
+}
+
+/// Returns the version that a member reports to peers and clients: its `own` one, unless the
+/// cluster version is higher. Go etcd raises the cluster version to the lowest one reported, so a
+/// member that always reported the newest release would close the way back.
+#[must_use]
+pub fn announced_version(own: &str, cluster: Option<ClusterVersion>) -> String {
+    match cluster.filter(|cluster| Some(*cluster) > ClusterVersion::parse(own)) {
+        None => own.to_owned(),
+        // Clients choose features by the patch level too; these are the releases that etch follows.
+        Some(ClusterVersion::V3_6) => "3.6.14".to_owned(),
+        Some(ClusterVersion::V3_7) => "3.7.1".to_owned(),
+        Some(cluster) => cluster.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn v2(method: &str, path: &str, val: &str) -> Vec<u8> {
+        let (method, path, val) = (method.to_owned(), path.to_owned(), val.to_owned());
+        V2Request { id: 1, method, path, val, ..V2Request::default() }.encode().to_vec()
+    }
+
+    #[test]
+    fn entries_are_applied_by_a_range_of_releases() {
+        // The tags are those of the fields 4, 1300 and 1302 of `InternalRaftRequest`.
+        let cases = [
+            (Vec::new(), 4..=7),
+            (b"\x22\x03\x0a\x01k".to_vec(), 4..=7),
+            (b"\xa2\x51\x07\x0a\x053.4.0".to_vec(), 5..=7),
+            (b"\xa2\x51\x07\x0a\x053.7.0".to_vec(), 7..=7),
+            (b"\xb2\x51\x00".to_vec(), 5..=7),
+            (v2("PUT", "/0/members/a1/attributes", "{}"), 4..=6),
+            (v2("PUT", "/0/version", "3.4.0"), 4..=6),
+            (v2("PUT", "/0/version", "3.5.0"), 5..=6),
+            (v2("PUT", "/1/key", ""), 4..=5),
+            (v2("DELETE", "/1/key", ""), 4..=5),
+            (v2("SYNC", "", ""), 4..=5),
+        ];
+        for (data, minors) in cases {
+            let entry = Entry { data: data.into(), ..Entry::default() };
+            assert!(Release::Etch.can_apply(&entry));
+            for minor in 4..=7 {
+                let can = Release::Go([3, minor, 1]).can_apply(&entry);
+                assert_eq!(can, minors.contains(&minor), "3.{minor}: {entry:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_announced_version_follows_a_higher_cluster_version() {
+        assert_eq!(announced_version("3.5.33", None), "3.5.33");
+        for (minor, expected) in [(4, "3.5.33"), (5, "3.5.33"), (6, "3.6.14"), (8, "3.8.0")] {
+            assert_eq!(announced_version("3.5.33", Some(ClusterVersion::new(3, minor))), expected);
+        }
+    }
+
+    #[test]
+    fn versions_of_go_need_three_numbers() {
+        assert_eq!(Release::parse_go("3.8.0-alpha.0"), Some(Release::Go([3, 8, 0])));
+        for bad in ["", "3.5", "3.x.1", "3.5.99999"] {
+            assert_eq!(Release::parse_go(bad), None, "{bad:?}");
+        }
+    }
+}
