@@ -10,11 +10,12 @@
 //!
 //! Reading order: `rows` (reads a database), `past` (reads snapshot and log), `tree` (builds the v2 tree from either),
 //! `place` (writes a new directory); then the commands `restore`, `v2` (backup), `recover`, `defrag`,
-//! `storage_version`.
+//! `storage_version`, `inspect`.
 
 mod database;
 pub mod defrag;
 mod error;
+mod inspect;
 mod past;
 mod place;
 pub mod recover;
@@ -27,6 +28,7 @@ mod tree;
 pub mod v2;
 
 pub use error::{BackupError, reason_of};
+pub use inspect::{Inspection, inspect};
 pub use past::Past;
 pub use rows::hash_kv;
 pub use snapshot_file::SnapshotSummary;

@@ -66,6 +66,12 @@ impl Source {
         }
     }
 
+    /// Reads the entries after the last snapshot record of the log, whether or not it has a file.
+    pub(crate) fn entries_after_last_record(&self) -> Result<Vec<Entry>, BackupError> {
+        let record = Wal::valid_snapshots(self.disk.as_ref(), &self.wal)?.pop().unwrap_or_default();
+        Ok(Wal::read(self.disk.as_ref(), &self.wal, record)?.entries)
+    }
+
     fn try_read(&self, at_most: Option<u64>) -> Result<Past, BackupError> {
         let disk = self.disk.as_ref();
         let mut valid = Wal::valid_snapshots(disk, &self.wal)?;
@@ -104,6 +110,11 @@ impl Past {
     /// Index and term of the snapshot; zeros if there is none.
     pub(crate) fn start(&self) -> (u64, u64) {
         self.snapshot.as_ref().map_or((0, 0), |it| (it.metadata.index, it.metadata.term))
+    }
+
+    /// Whether the v2 tree at the start of the entries is known.
+    pub(crate) fn has_v2_tree(&self) -> bool {
+        self.snapshot.as_ref().is_none_or(|snapshot| !snapshot.data.is_empty())
     }
 
     /// Index of the last entry.

@@ -1,5 +1,5 @@
-//! `migrate`: changes the row that names the storage format of a database. etcd 3.6 and later check this row when they
-//! open a database.
+//! `migrate`: changes the row that names the storage format of a database, which etcd 3.6 and later check. If the log
+//! has entries at which the release would stop, writes a snapshot behind them.
 //!
 //! Owns:       the row `meta/storageVersion`.
 //! Invariants: a database is not converted for a release that cannot read the log, unless the user forces it.
@@ -10,22 +10,24 @@ use std::sync::Arc;
 
 use bolt::{Bolt, BoltError};
 use disk::{Disk, Paths};
-use membership::ClusterVersion;
+use membership::{ClusterVersion, Release};
 use osdisk::OsDisk;
 use proto::entry::{EntryPayload, decode_payload};
-use proto::raftpb::{Entry, EntryType};
+use proto::raftpb::{Entry, EntryType, HardState, Snapshot, SnapshotMetadata};
 use types::{Bucket, Op};
+use wal::snap::SnapStore;
+use wal::{Wal, WalSnapshot};
 
-use crate::past::Source;
+use crate::past::{Past, Source};
 use crate::rows::Rows;
-use crate::{BackupError, database};
+use crate::{BackupError, database, tree};
 
 /// The oldest release whose format is supported.
-pub const OLDEST: ClusterVersion = ClusterVersion { major: 3, minor: 5 };
+pub const OLDEST: ClusterVersion = ClusterVersion::V3_5;
 /// The newest release whose format is supported.
-const NEWEST: ClusterVersion = ClusterVersion { major: 3, minor: 7 };
+const NEWEST: ClusterVersion = ClusterVersion::V3_7;
 /// The first release that writes the row with the storage format.
-const FIRST_WITH_ROW: ClusterVersion = ClusterVersion { major: 3, minor: 6 };
+const FIRST_WITH_ROW: ClusterVersion = ClusterVersion::V3_6;
 
 const STORAGE_VERSION: &[u8] = b"storageVersion";
 
@@ -50,6 +52,16 @@ pub enum MigrationError {
         /// The oldest release that can read the log.
         needed: ClusterVersion,
     },
+    /// The requested release has no v2 store.
+    #[error(
+        "this release cannot keep the v2 keys, users or roles; copy the keys with v2-to-v3, then delete all of them"
+    )]
+    V2Data,
+    /// A snapshot cannot replace entries that the database does not contain yet.
+    #[error(
+        "the release cannot apply entry {0}, which the member has not applied yet; start it and stop it with SIGTERM"
+    )]
+    NotApplied(u64),
 }
 
 /// Converts the database in a data directory to the storage format of a release. Returns the release whose format it
@@ -71,14 +83,18 @@ pub fn migrate(
     };
     let rows = Rows(database.view());
     let current = detect(&rows)?;
+    let (source, (applied, _)) = (Source::new(disk, data_dir, None), rows.position()?);
+    drop(rows);
+    let prepared = source.read(Some(applied)).and_then(|past| {
+        check(&past, current, target)?;
+        hide_harmful_entries(&source, past, applied, target)
+    });
+    match prepared {
+        Err(BackupError::Migration(_)) if is_forced => {}
+        prepared => prepared?,
+    }
     if current == target {
         return Ok(current);
-    }
-    let allowed = check(&disk, data_dir, rows.position()?.0, current, target);
-    drop(rows);
-    match allowed {
-        Err(BackupError::Migration(_)) if is_forced => {}
-        allowed => allowed?,
     }
     let row = match target < FIRST_WITH_ROW {
         true => Op::delete(Bucket::Meta, STORAGE_VERSION),
@@ -88,11 +104,15 @@ pub fn migrate(
     Ok(current)
 }
 
+/// Returns the version in the row with the storage format.
+pub(crate) fn row(rows: &Rows) -> Result<Option<ClusterVersion>, BackupError> {
+    let row = rows.0.get(Bucket::Meta.name(), STORAGE_VERSION)?;
+    Ok(row.and_then(|row| ClusterVersion::parse(std::str::from_utf8(&row).ok()?)))
+}
+
 /// Returns the release whose storage format a database has.
 fn detect(rows: &Rows) -> Result<ClusterVersion, BackupError> {
-    let row = rows.0.get(Bucket::Meta.name(), STORAGE_VERSION)?;
-    let text = row.and_then(|row| String::from_utf8(row.to_vec()).ok());
-    if let Some(version) = text.and_then(|text| ClusterVersion::parse(&text)) {
+    if let Some(version) = row(rows)? {
         return Ok(version);
     }
     match rows.position()? {
@@ -101,25 +121,55 @@ fn detect(rows: &Rows) -> Result<ClusterVersion, BackupError> {
     }
 }
 
-fn check(
-    disk: &Arc<dyn Disk>,
-    data_dir: &Path,
-    consistent_index: u64,
-    current: ClusterVersion,
-    target: ClusterVersion,
-) -> Result<(), BackupError> {
+fn check(past: &Past, current: ClusterVersion, target: ClusterVersion) -> Result<(), BackupError> {
     if let Some(unknown) = [target, current].into_iter().find(|version| *version > NEWEST) {
         return Err(MigrationError::Unsupported(unknown).into());
     }
-    if target > current {
+    if target >= current {
         return Ok(());
     }
-    let past = Source::new(Arc::clone(disk), data_dir, None).read(Some(consistent_index))?;
     let needed = past.entries.iter().filter_map(needed_release).max();
     match needed.filter(|needed| target < *needed) {
         Some(needed) => Err(MigrationError::NewerEntries { target, needed }.into()),
         None => Ok(()),
     }
+}
+
+/// Writes a snapshot at the last `applied` entry, if `target` would otherwise replay an entry that it cannot apply.
+fn hide_harmful_entries(
+    source: &Source,
+    mut past: Past,
+    applied: u64,
+    target: ClusterVersion,
+) -> Result<(), BackupError> {
+    let release = Release::Go([target.major, target.minor, 0]);
+    if past.has_v2_tree() && !release.has_v2() && apply::has_v2_data(&tree::end_state(&past)?.v2) {
+        return Err(MigrationError::V2Data.into());
+    }
+    match past.entries.iter().rfind(|entry| !release.can_apply(entry)) {
+        None => return Ok(()),
+        Some(last) if last.index > applied => {
+            return Err(MigrationError::NotApplied(last.index).into());
+        }
+        Some(_) => {}
+    }
+    let term = past.term_at(applied).ok_or_else(|| past.apart_from(applied))?;
+    past.entries.retain(|entry| entry.index <= applied);
+    let state = tree::end_state(&past)?;
+    let conf_state = state.membership.conf_state();
+    let (start_index, start_term) = past.start();
+    let start = WalSnapshot { index: start_index, term: start_term, conf_state: None };
+    let (mut log, replay) =
+        Wal::open(Arc::clone(&source.disk), &source.wal, start, wal::Options::default())?;
+    let metadata = SnapshotMetadata { conf_state: conf_state.clone(), index: applied, term };
+    let snapshot = Snapshot { data: state.v2.to_json().into(), metadata };
+    SnapStore::new(Arc::clone(&source.disk), &source.snap).save(&snapshot)?;
+    // A record counts only up to the commit index in the log.
+    log.append(
+        &[],
+        Some(&HardState { commit: replay.hard_state.commit.max(applied), ..replay.hard_state }),
+    )?;
+    Ok(log.save_snapshot(&WalSnapshot { index: applied, term, conf_state: Some(conf_state) })?)
 }
 
 /// Returns the oldest release that can read an entry; `None` if every release can.

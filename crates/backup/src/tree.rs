@@ -126,14 +126,8 @@ pub(crate) fn settings(local: NodeId, cluster_id: ClusterId) -> Settings {
 pub(crate) fn base(past: &Past) -> Result<SnapshotBase, BackupError> {
     let Some(snapshot) = &past.snapshot else { return Ok(SnapshotBase::default()) };
     let index = snapshot.metadata.index;
-    let tree = v2store::Store::from_json(&snapshot.data)
-        .map_err(|error| BackupError::BadTree { index, reason: error.to_string() })?;
-    Ok(SnapshotBase {
-        index: LogIndex(index),
-        term: Term(snapshot.metadata.term),
-        v2: Some(tree),
-        conf_state: snapshot.metadata.conf_state.clone(),
-    })
+    SnapshotBase::of(snapshot)
+        .map_err(|error| BackupError::BadTree { index, reason: error.to_string() })
 }
 
 /// Stands in for a database of which only the log position is known.

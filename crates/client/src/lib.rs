@@ -24,6 +24,7 @@ mod srv;
 mod status;
 mod tree;
 pub mod v3;
+mod version;
 mod watch;
 
 pub use auth::{Access, Permissions, Role, User};
@@ -36,4 +37,5 @@ pub use keys::{Delete, Get, Keys, PrevExist, Put};
 pub use members::Member;
 pub use node::{Node, Response};
 pub use srv::{SrvError, discover, discover_service};
+pub use version::Versions;
 pub use watch::{Watch, Watcher};

@@ -8,6 +8,7 @@
 //! Source:     etcdctl-v3.md 11; docs/guides/v2-and-v3.md.
 
 mod backup_command;
+mod check;
 mod completion;
 mod defrag;
 mod hashkv;
@@ -45,6 +46,7 @@ static PROGRAM: Program = Program {
         defrag::COMMAND,
         hashkv::COMMAND,
         migrate::COMMAND,
+        check::COMMAND,
         backup_command::COMMAND,
         v2_to_v3::COMMAND,
         version::COMMAND,

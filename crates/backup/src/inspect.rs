@@ -1,0 +1,95 @@
+//! Reads what decides whether another release can take over a data directory.
+//!
+//! Never:      locks or changes a file, so the member may be running.
+//! Source:     mixed-versions.md.
+
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+
+use apply::Source as _;
+use membership::{ClusterVersion, Membership, json, rows as member_rows};
+use osdisk::OsDisk;
+use prost::Message as _;
+use proto::etcdserverpb::AlarmMember;
+use proto::raftpb::Entry;
+use types::{Bucket, ClusterId};
+
+use crate::past::{Past, Source};
+use crate::rows::Rows;
+use crate::{BackupError, V2State, storage_version};
+
+/// The state of a data directory.
+#[derive(Clone, Debug)]
+pub struct Inspection {
+    /// The members and the cluster version.
+    pub membership: Membership,
+    /// The storage version, which exists from cluster version 3.6 on.
+    pub storage_version: Option<ClusterVersion>,
+    /// The target of a downgrade in progress.
+    pub downgrade_target: Option<ClusterVersion>,
+    /// The raised alarms.
+    pub alarms: Vec<AlarmMember>,
+    /// Whether there are v2 keys, users or roles.
+    pub has_v2_data: bool,
+    /// The entries that a start replays.
+    pub entries: Vec<Entry>,
+}
+
+/// Reads a data directory.
+///
+/// # Errors
+/// Fails if there is no member in the directory, or if its files are damaged.
+pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Inspection, BackupError> {
+    let source = Source::new(Arc::new(OsDisk), data_dir, wal_dir);
+    let db = source.snap.join("db");
+    std::fs::metadata(&db).map_err(BackupError::io("stat", &db))?;
+    let rows = Rows::open(&OsDisk, &db)?;
+    let storage_version = storage_version::row(&rows)?;
+    let stored = membership_of(&rows)?;
+    let (membership, has_v2_data, entries) = match source.read(None) {
+        Ok(past) if storage_version.is_none() || past.has_v2_tree() => replay(past, &stored)?,
+        Err(error) if storage_version.is_none() => return Err(error),
+        // etcd 3.8 has no v2 tree and no `.snap` files.
+        Ok(_) | Err(_) => (stored, false, source.entries_after_last_record()?),
+    };
+    let downgrade = rows.0.get(Bucket::Cluster.name(), b"downgrade")?;
+    let mut alarms = Vec::new();
+    rows.0.scan(Bucket::Alarm.name(), b"", &mut |key, _| {
+        alarms.extend(AlarmMember::decode(key).ok());
+        ControlFlow::Continue(())
+    })?;
+    let downgrade_target = downgrade.and_then(|row| json::downgrade_target(&row));
+    Ok(Inspection { membership, storage_version, downgrade_target, alarms, has_v2_data, entries })
+}
+
+/// Finds members and v2 data in the log, because the rows of 3.4 and 3.5 may list wrong members.
+fn replay(
+    mut past: Past,
+    stored: &Membership,
+) -> Result<(Membership, bool, Vec<Entry>), BackupError> {
+    let entries = past.entries.clone();
+    past.entries.truncate(entries.iter().take_while(|it| apply::is_known_entry(it)).count());
+    let V2State { tree, membership, .. } = V2State::of(&past)?;
+    let version = stored.version.or(membership.version);
+    Ok((Membership { version, ..membership }, apply::has_v2_data(&tree), entries))
+}
+
+fn membership_of(rows: &Rows) -> Result<Membership, BackupError> {
+    let mut found = Vec::new();
+    for bucket in [Bucket::Members, Bucket::MembersRemoved, Bucket::Cluster] {
+        let mut add = |key: &[u8], value: &[u8]| {
+            if bucket != Bucket::Cluster || key == member_rows::CLUSTER_VERSION_KEY {
+                found.push((bucket, key.to_vec(), value.to_vec()));
+            }
+            ControlFlow::Continue(())
+        };
+        rows.scan(bucket, b"", &mut add).map_err(apply::Fault::from)?;
+    }
+    let malformed = |error: member_rows::RowError| apply::Fault::BadRow {
+        bucket: std::str::from_utf8(error.bucket.name()).unwrap_or("?"),
+        reason: error.to_string(),
+        key: error.key,
+    };
+    Ok(Membership::from_rows(ClusterId(0), found).map_err(malformed)?)
+}

@@ -1,0 +1,98 @@
+//! `check upgrade`: says in advance what happens when members are exchanged for another program.
+
+mod facts;
+mod findings;
+
+use std::path::{Path, PathBuf};
+
+use cli::{Call, Command, Flag, Kind, Stop, print};
+use client::v3::{Client, Config, User};
+use membership::{ClusterVersion, Release};
+use tls::ClientSettings;
+
+use self::facts::Facts;
+use crate::local_member::runtime;
+
+/// Exit code if something stands in the way.
+const HAS_OBSTACLES: i32 = 1;
+/// Exit code if the check could not be made.
+const FAILED: i32 = 2;
+
+const TARGETS: &[&str] = &["etch", "3.4", "3.5", "3.6", "3.7"];
+
+pub(crate) const COMMAND: Command =
+    Command::group("check", "look for obstacles before a change", &[UPGRADE]);
+
+const UPGRADE: Command = Command::new(
+    "upgrade",
+    "<data-dir | endpoints>",
+    "say what happens if members are exchanged for etch or a release of etcd",
+    &[
+        Flag::new(&["to"], Kind::Choice(TARGETS), "the program that is to take over").or("etch"),
+        Flag::new(&["wal-dir"], Kind::Path, "directory of the log, if not in the data directory"),
+        Flag::new(&["user"], Kind::Text, "user of v3 as NAME:PASSWORD"),
+        Flag::new(&["cacert"], Kind::Path, "file with the CA certificates to trust, for TLS"),
+        Flag::new(&["cert"], Kind::Path, "file with the client's certificate, for TLS"),
+        Flag::new(&["key"], Kind::Path, "file with the private key of the client's certificate"),
+    ],
+    run,
+)
+.with_details(
+    "The argument is a data directory, whose member may be running, or client URLs separated by commas. Nothing is \
+     changed. The exit code is 0 without obstacles, 1 with obstacles, and 2 if the check could not be made.",
+);
+
+fn run(call: &Call) -> Result<(), Stop> {
+    let [subject] = &call.arguments[..] else {
+        return Err(Stop::error(
+            FAILED,
+            "name one data directory, or the endpoints of one cluster",
+        ));
+    };
+    let target = match call.flags.string("to").as_str() {
+        "etch" => Release::Etch,
+        minor => Release::parse_go(&format!("{minor}.0"))
+            .filter(|_| TARGETS.contains(&minor))
+            .ok_or_else(|| Stop::error(FAILED, format!("--to is one of {}", TARGETS.join(", "))))?,
+    };
+    let path = Path::new(subject);
+    let facts = if !path.exists() && call.word(0).contains(':') {
+        ask_cluster(call)
+    } else {
+        Facts::of_directory(path, call.flags.text("wal-dir").map(Path::new))
+    };
+    let facts = facts.map_err(|error| Stop::error(FAILED, format!("{error:#}")))?;
+    let findings = findings::of(&facts, target);
+    let to = target.go_minor().map_or("etch".to_owned(), |it| format!("etcd {}", short(it)));
+    let mut report = facts.to_string();
+    report.extend(findings.effects.iter().map(|text| format!("note: {text}\n")));
+    report.extend(findings.obstacles.iter().map(|text| format!("obstacle: {text}\n")));
+    report += &match findings.obstacles.len() {
+        0 => format!("{to} can take over\n"),
+        count => format!("{to} cannot take over yet; obstacles: {count}\n"),
+    };
+    print(&report)?;
+    if findings.obstacles.is_empty() { Ok(()) } else { Err(Stop::silent(HAS_OBSTACLES)) }
+}
+
+fn ask_cluster(call: &Call) -> anyhow::Result<Facts> {
+    let path = |name| call.flags.text(name).filter(|it| !it.is_empty()).map(PathBuf::from);
+    let mut config = Config::new(call.word(0).split(',').map(str::to_owned).collect());
+    config.tls =
+        ClientSettings { ca: path("cacert"), cert: path("cert"), key: path("key"), ..config.tls };
+    config.user = match call.flags.string("user").as_str() {
+        "" => None,
+        user => {
+            let Some((name, password)) = user.split_once(':') else {
+                anyhow::bail!("--user is NAME:PASSWORD");
+            };
+            Some(User::Password { name: name.to_owned(), password: password.to_owned() })
+        }
+    };
+    runtime()?.block_on(async { Facts::of_cluster(&Client::new(config)?).await })
+}
+
+/// Formats a version as commands take it: `3.5`.
+fn short(version: ClusterVersion) -> String {
+    format!("{}.{}", version.major, version.minor)
+}
