@@ -24,6 +24,10 @@ pub enum Program {
     GoEtcdctl351,
     /// Go's offline tool 3.5.1: the file `etcdutl` in the directory `GO_ETCD_351_DIR`.
     GoEtcdutl351,
+    /// Go's server 3.6, built from `clients/go/member`: the file `member-3.6` in `CLIENTS_DIR`.
+    GoEtcd36,
+    /// Go's server 3.7, likewise: the file `member-3.7` in `CLIENTS_DIR`.
+    GoEtcd37,
     /// Python with the client libraries python-etcd and etcd3. Its path is in `CLIENTS_PYTHON`.
     ClientsPython,
     /// Node.js. Its path is in `CLIENTS_NODE`. The client library node-etcd must be in the
@@ -50,6 +54,8 @@ impl Program {
             Self::GoEtcd351 => in_351("etcd"),
             Self::GoEtcdctl351 => in_351("etcdctl"),
             Self::GoEtcdutl351 => in_351("etcdutl"),
+            Self::GoEtcd36 => named("CLIENTS_DIR").join("member-3.6"),
+            Self::GoEtcd37 => named("CLIENTS_DIR").join("member-3.7"),
             Self::ClientsPython => named("CLIENTS_PYTHON"),
             Self::ClientsNode => named("CLIENTS_NODE"),
             Self::ClientsRust => named("CLIENTS_RUST_BIN"),

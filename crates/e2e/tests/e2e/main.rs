@@ -56,4 +56,6 @@ mod kill;
 #[cfg(feature = "real")]
 mod mixed;
 #[cfg(feature = "real")]
+mod releases;
+#[cfg(feature = "real")]
 mod transcripts;

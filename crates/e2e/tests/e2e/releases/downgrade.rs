@@ -1,0 +1,67 @@
+//! Line 7: downgrades, with our member as the leader and as a follower.
+
+use e2e::{Cluster, Program, eventually, http};
+use serde_json::json;
+
+use super::{assert_equal_hashes, name_of, put, start_settled, swap, v2, wait_cluster_version};
+use crate::calls::{Caller, PATIENCE};
+use crate::maintenance::move_leader;
+
+const OURS: usize = 0;
+const GO: usize = 1;
+
+/// Starts a downgrade of a cluster with one member of ours and one of `from`.
+fn begin(from: Program, to: Program, leader: usize) -> Cluster {
+    let mut cluster = start_settled("release-downgrade", from, 2);
+    swap(cluster.member_mut(OURS), Program::Ours);
+    let members = Caller::for_all(&cluster);
+    move_leader(&members, leader);
+    let request = |action, version| json!({"action": action, "version": version});
+    for member in &members {
+        let refused = member.call("maintenance/downgrade", request("VALIDATE", "3.3"));
+        assert_eq!(refused["message"], "etcdserver: invalid downgrade target version");
+        member.ok("maintenance/downgrade", request("VALIDATE", name_of(to)));
+    }
+    members[OURS].ok("maintenance/downgrade", request("ENABLE", name_of(to)));
+    cluster.members().iter().for_each(|member| wait_cluster_version(member, name_of(to)));
+    assert!(is_downgrading(&cluster));
+    cluster
+}
+
+fn is_downgrading(cluster: &Cluster) -> bool {
+    http::get(cluster.member(OURS).peer(), "/downgrade/enabled").expect("a reply").body != "false"
+}
+
+fn finish(from: Program, to: Program, leader: usize) -> Cluster {
+    let mut cluster = begin(from, to, leader);
+    cluster.member(GO).wait_log("The server is ready to downgrade", PATIENCE);
+    swap(cluster.member_mut(GO), to);
+    // Go's 3.5.1 cannot end a downgrade, so ours leads.
+    move_leader(&Caller::for_all(&cluster), OURS);
+    eventually("the downgrade to end", PATIENCE, || (!is_downgrading(&cluster)).then_some(()));
+    cluster
+}
+
+#[test]
+fn ours_leads_from_37_to_36_and_hands_its_directory_over() {
+    let mut cluster = finish(Program::GoEtcd37, Program::GoEtcd36, OURS);
+    swap(cluster.member_mut(OURS), Program::GoEtcd36);
+    let members = Caller::for_all(&cluster);
+    put(&members[OURS], "k", "v");
+    assert_equal_hashes(&members);
+}
+
+#[test]
+fn go_leads_from_36_to_35_and_v2_is_back() {
+    let cluster = finish(Program::GoEtcd36, Program::GoEtcd351, GO);
+    assert_eq!(v2(cluster.member(OURS), "PUT", "a", "value=1").status, 201);
+}
+
+#[test]
+fn either_member_cancels() {
+    for (leader, through) in [(OURS, GO), (GO, OURS)] {
+        let cluster = begin(Program::GoEtcd37, Program::GoEtcd36, leader);
+        Caller::for_all(&cluster)[through].ok("maintenance/downgrade", r#"{"action":"CANCEL"}"#);
+        assert!(!is_downgrading(&cluster));
+    }
+}

@@ -1,0 +1,71 @@
+//! Lines 2, 3 and 4: members that join a cluster of the other program.
+
+use e2e::{Program, eventually};
+use serde_json::json;
+
+use super::load::under_load;
+use super::{
+    add_learner, assert_equal_hashes, join, name_of, put, start, start_settled, v2, versions,
+    wait_cluster_version,
+};
+use crate::calls::{Caller, PATIENCE, number};
+use crate::maintenance::move_leader;
+
+for_releases!(go_joins_after_v2_was_used: go_36 = GoEtcd36, go_37 = GoEtcd37);
+for_releases!(ours_joins_and_gives_back: go_36 = GoEtcd36, go_37 = GoEtcd37);
+
+fn go_joins_after_v2_was_used(go: Program) {
+    let mut cluster = start("release-late", &[Program::Ours]);
+    let ours = Caller::new(cluster.member(0).client());
+    put(&ours, "k", "v");
+    let (id, spec) = add_learner(&mut cluster, 0, go);
+    // The release of a member that has not started is unknown, so it stops no v2 client.
+    assert_eq!(v2(cluster.member(0), "PUT", "old", "value=1&ttl=600").status, 201);
+
+    cluster.join(&spec);
+    cluster.member(0).wait_log("a member gets no data", PATIENCE);
+    let refusal = v2(cluster.member(0), "DELETE", "old", "").body;
+    let member = format!("({:x}) runs etcd {}.", number(&id), name_of(go));
+    assert!(refusal.contains(&member), "{refusal}");
+    assert_eq!(cluster.member_mut(1).exit(), None);
+    cluster.member_mut(1).kill9();
+    ours.ok("cluster/member/remove", json!({ "ID": id }));
+    assert_eq!(v2(cluster.member(0), "DELETE", "old", "").status, 200);
+
+    // The log still has the v2 requests, so the member must get a snapshot.
+    let (_, spec) = add_learner(&mut cluster, 0, go);
+    cluster.join(&spec);
+    let learner = Caller::new(cluster.member(2).client());
+    let has_key = |key: &str| {
+        let read = learner.call("kv/range", format!(r#"{{"key":`{key}`,"serializable":true}}"#));
+        read.get("kvs").cloned()
+    };
+    cluster.member(2).wait_log("ready to serve client requests", PATIENCE);
+    eventually("the key on the learner", PATIENCE, || has_key("k"));
+
+    // A member that is down counts with its release, also after a restart of ours.
+    let _ = cluster.member_mut(2).terminate();
+    let _ = cluster.member_mut(0).terminate();
+    cluster.member_mut(0).restart();
+    let refusal = v2(cluster.member(0), "PUT", "new", "value=1").body;
+    assert!(refusal.contains(r#"member \"m2\""#), "{refusal}");
+    put(&Caller::new(cluster.member(0).client()), "later", "v");
+    *cluster.member_mut(2) = spec.spawn();
+    eventually("the later key on the learner", PATIENCE, || has_key("later"));
+}
+
+fn ours_joins_and_gives_back(go: Program) {
+    let mut cluster = start_settled("release-join", go, 1);
+    under_load(&mut cluster, |cluster| {
+        let ours = join(cluster, 0, Program::Ours);
+        let announced = versions(cluster.member(1))["etcdserver"].to_string();
+        assert!(announced.starts_with(&format!("\"{}.", name_of(go))), "{announced}");
+        move_leader(&Caller::for_all(cluster), 1);
+        join(cluster, 1, go);
+        let members = Caller::for_all(cluster);
+        assert_equal_hashes(&members);
+        move_leader(&members, 2);
+        members[2].ok("cluster/member/remove", json!({ "ID": ours }));
+    });
+    wait_cluster_version(cluster.member(2), name_of(go));
+}

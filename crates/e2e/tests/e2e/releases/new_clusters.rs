@@ -1,0 +1,121 @@
+//! Lines 1, 2, 3 and 8: new clusters in which either program has the majority.
+
+use e2e::{Cluster, Program, eventually};
+use serde_json::json;
+
+use super::load::under_load;
+use super::{assert_equal_hashes, get, has_v2, name_of, put, start, v2};
+use crate::calls::{Caller, PATIENCE, number, text};
+use crate::maintenance::move_leader;
+
+const OURS: usize = 0;
+const GO: usize = 2;
+
+for_releases!(with_a_majority_of_ours);
+for_releases!(with_a_majority_of_go);
+
+fn with_a_majority_of_ours(go: Program) {
+    exercise(&[Program::Ours, Program::Ours, go]);
+}
+
+fn with_a_majority_of_go(go: Program) {
+    exercise(&[Program::Ours, go, go]);
+}
+
+/// A restarted member of ours asks the others about their logs, with a message that 3.7 could take
+/// for the confirmation of reads. With a majority of such confirmations, it panicked.
+#[test]
+fn a_leader_of_37_outlives_the_restarts_of_ours() {
+    let mut cluster = start("release-restarts", &[Program::Ours, Program::Ours, Program::GoEtcd37]);
+    move_leader(&Caller::for_all(&cluster), GO);
+    for member in &mut cluster.members_mut()[..GO] {
+        let _ = member.terminate();
+        member.restart();
+    }
+    put(&Caller::new(cluster.member(GO).client()), "k", "v");
+    assert_equal_hashes(&Caller::for_all(&cluster));
+}
+
+#[test]
+fn a_leader_of_37_checks_our_hash_after_a_compaction() {
+    let cluster = crate::calls::start(
+        "release-hashes",
+        &[Program::Ours, Program::GoEtcd37],
+        &[("feature-gates", "CompactHashCheck=true"), ("compact-hash-check-time", "200ms")],
+    );
+    let members = Caller::for_all(&cluster);
+    move_leader(&members, 1);
+    (0..3).for_each(|_| put(&members[0], "k", "v"));
+    members[0].ok("kv/compaction", r#"{"revision":3,"physical":true}"#);
+    cluster.member(1).wait_log("successfully checked hash on whole cluster", PATIENCE);
+}
+
+fn exercise(programs: &[Program; 3]) {
+    let mut cluster = start("release-new", programs);
+    under_load(&mut cluster, |cluster| {
+        for leader in [OURS, GO] {
+            let members = Caller::for_all(cluster);
+            move_leader(&members, leader);
+            for through in 0..members.len() {
+                use_keys_and_leases(&members, through, 1 + 10 * leader + through);
+                add_and_remove_a_learner(cluster, &members[through]);
+            }
+            try_v2(cluster, programs);
+            cluster.member_mut(leader).kill9();
+            eventually("a write without the old leader", PATIENCE, || {
+                members[1].call("kv/put", r#"{"key":`k`}"#).get("header").cloned()
+            });
+            cluster.member_mut(leader).restart();
+        }
+    });
+    let members = Caller::for_all(&cluster);
+    members.iter().zip(["ann", "bob", "eve"]).for_each(|(member, name)| member.add_user(name));
+    members[GO].enable_auth();
+    for member in &members {
+        let ann = eventually("auth to be enabled on this member", PATIENCE, || {
+            let login = member.call("auth/authenticate", crate::calls::credentials("ann"));
+            login["token"].as_str().map(|token| member.with_token(Some(token)))
+        });
+        put(&ann, "ann/k", "v");
+        assert_eq!(ann.call("kv/put", r#"{"key":`bob/k`}"#)["code"], 7);
+    }
+    assert_equal_hashes(&members.iter().map(|member| member.login("root")).collect::<Vec<_>>());
+}
+
+fn use_keys_and_leases(members: &[Caller], through: usize, lease: usize) {
+    let (member, key) = (&members[through], format!("key{lease}"));
+    member.ok("lease/grant", json!({"ID": lease, "TTL": 600}));
+    let written = member.ok("kv/put", format!(r#"{{"key":`{key}`,"value":`v`,"lease":{lease}}}"#));
+    assert!(members.iter().all(|other| get(other, &key) == "v"));
+    let revision = number(&written["header"]["revision"]);
+    let watch = format!(r#"{{"create_request":{{"key":`{key}`,"start_revision":{revision}}}}}"#);
+    let mut events = member.open("watch", watch);
+    assert_eq!(events.next()["created"], true);
+    assert_eq!(text(&events.next()["events"][0]["kv"]["value"]), "v");
+    assert_eq!(member.ok("lease/keepalive", json!({ "ID": lease }))["TTL"], "600");
+    member.ok("lease/revoke", json!({ "ID": lease }));
+    assert_eq!(events.next()["events"][0]["type"], "DELETE");
+}
+
+fn add_and_remove_a_learner(cluster: &Cluster, member: &Caller) {
+    let peer = e2e::etcd::peer_url(cluster.addresses().claim());
+    let added = member.ok("cluster/member/add", json!({"peerURLs": [peer], "isLearner": true}));
+    assert_eq!(added["member"]["isLearner"], true);
+    let left = member.ok("cluster/member/remove", json!({"ID": added["member"]["ID"]}));
+    assert_eq!(left["members"].as_array().map(Vec::len), Some(3));
+}
+
+fn try_v2(cluster: &Cluster, programs: &[Program; 3]) {
+    let go = programs[GO];
+    for (method, key, form) in [("PUT", "a", "value=1"), ("PUT", "b", "ttl=1"), ("DELETE", "c", "")]
+    {
+        let reply = v2(cluster.member(OURS), method, key, form);
+        if has_v2(go) {
+            assert_ne!(reply.status, 500, "{}", reply.body);
+        } else {
+            let names = |number: usize| reply.body.contains(&format!(r#"member \"m{number}\" ("#));
+            assert!((1..3).any(|number| programs[number] == go && names(number)), "{}", reply.body);
+            assert!(reply.body.contains(&format!("runs etcd {}.", name_of(go))), "{}", reply.body);
+        }
+    }
+}
