@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
 use client::v3::Client;
 use client::v3::etcdserverpb::{self as pb, AlarmMember};
 use client::{Error, Get, Versions, within};
@@ -47,7 +47,8 @@ pub(super) struct Files {
 
 impl Facts {
     pub(super) fn of_directory(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Self> {
-        let found = backup::inspect(data_dir, wal_dir)?;
+        // The text of this error has its cause already.
+        let found = backup::inspect(data_dir, wal_dir).map_err(|error| anyhow!("{error}"))?;
         Ok(Self {
             cluster_version: found.membership.version,
             members: found
@@ -66,6 +67,8 @@ impl Facts {
     pub(super) async fn of_cluster(client: &Client) -> Result<Self> {
         let client = client.with_time_limit(Some(PATIENCE));
         let listed = client.member_list(pb::MemberListRequest::default()).await;
+        let listed =
+            listed.map_err(|it| anyhow!(it.connection_failure().unwrap_or(it.to_string())));
         let mut facts = Self::default();
         for member in listed.context("list the members")?.members {
             let pb::Member { id, name, peer_urls, client_urls, is_learner } = member;
