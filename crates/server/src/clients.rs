@@ -19,8 +19,6 @@ use crate::secure::{self, Client, Connection, Frontend, ListenerProtocol};
 
 /// Limit for accepted connections that wait until the runtime that will serve them takes them over.
 const HANDOVER_MAX: usize = 1024;
-/// File descriptors reserved for uses other than client connections, as in etcd.
-const RESERVED_DESCRIPTORS: u64 = 150;
 /// Limit for idle connections, which wait for their first or next request; at most half of all
 /// connections. It is far above what client connection pools keep open, and leaves room for clients
 /// that send requests. Above the limit, the connection that has been idle longest is closed.
@@ -61,7 +59,7 @@ impl Clients {
         let (stop, stopped) = watch::channel(false);
         let open = Arc::new(AtomicUsize::new(0));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let limit = connection_limit();
+        let limit = crate::descriptors::for_clients();
         let (slots, lanes, threads) = (slots(limit), Vec::new(), Vec::new());
         let mut clients = Self { lanes, threads, open, limit, slots, stop };
         for core in 0..cores {
@@ -251,14 +249,6 @@ pub(crate) fn raise_descriptor_limit() {
 /// client connections, of which at most half may be idle.
 pub(crate) fn slots(connections_max: usize) -> Arc<ConnectionSlots> {
     ConnectionSlots::new(WAITING_MAX.min(connections_max / 2))
-}
-
-/// Returns the limit for client connections: what the system allows, minus a reserve for files and
-/// peers.
-pub(crate) fn connection_limit() -> usize {
-    let limit = getrlimit(Resource::RLIMIT_NOFILE);
-    let descriptors = limit.map_or(1024, |(soft, _)| soft);
-    usize::try_from(descriptors.saturating_sub(RESERVED_DESCRIPTORS)).unwrap_or(usize::MAX).max(1)
 }
 
 #[cfg(test)]

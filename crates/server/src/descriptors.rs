@@ -1,12 +1,17 @@
-//! File descriptors of the process.
+//! Divides the file descriptors of the process, so that connections cannot use up those for files.
 
 use nix::sys::resource::{Resource, getrlimit};
 
-use crate::clients::{connection_limit, raise_descriptor_limit};
+use crate::clients::raise_descriptor_limit;
 
 /// If fewer file descriptors than this are available at the start, a warning is logged. Some
 /// hundred clients are common, and a member also needs descriptors for files and peers.
 const FEW: u64 = 512;
+/// Descriptors for files and for connections to peers. With the least share of the peer listeners,
+/// this is the 150 that etcd keeps from clients.
+const FOR_FILES: usize = 86;
+/// The least share of the peer listeners. A peer needs about ten connections.
+const FOR_PEERS_MIN: usize = 64;
 
 /// Raises the limit of open files to the maximum that the system allows, and logs a warning if it
 /// is low.
@@ -20,8 +25,23 @@ pub(crate) fn prepare() {
     if left < FEW {
         tracing::warn!(
             left,
-            clients = connection_limit(),
+            clients = for_clients(),
             "few file descriptors are left, which limits the connections of clients; raise the limit of open files"
         );
     }
+}
+
+/// Returns the limit for the connections of all peer listeners: a sixteenth of the descriptors.
+pub(crate) fn for_peers() -> usize {
+    (limit() / 16).clamp(FOR_PEERS_MIN, transport::limits::CONNECTIONS_MAX)
+}
+
+/// Returns the limit for the connections of clients, who get what files and peers leave.
+pub(crate) fn for_clients() -> usize {
+    limit().saturating_sub(FOR_FILES + for_peers()).max(1)
+}
+
+fn limit() -> usize {
+    let soft = getrlimit(Resource::RLIMIT_NOFILE).map_or(1024, |(soft, _)| soft);
+    usize::try_from(soft).unwrap_or(usize::MAX)
 }

@@ -49,7 +49,7 @@ pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exi
         config.security.to_peers.ca.is_some() || config.security.to_peers.cert.is_some();
     let file = ClusterFile::below(&config.data_dir)?;
     let peer_urls = peer_urls(config, &file).await?;
-    let clients_max = clients::connection_limit() / DESCRIPTORS_PER_CLIENT;
+    let clients_max = crate::descriptors::for_clients() / DESCRIPTORS_PER_CLIENT;
     let clients_max = clients_max.clamp(1, Semaphore::MAX_PERMITS);
     let proxy = Proxy::start(Setup {
         requests_max: clients_max,

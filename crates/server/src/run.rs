@@ -89,8 +89,12 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
     let clients = ports::for_clients(&config)?;
     let options = options_of(&config);
     let (read_timeout, write_timeout) = config.peer_timeouts;
-    let network =
-        Network { connector: Arc::new(Dialer::to_peers(&config)?), read_timeout, write_timeout };
+    let network = Network {
+        connector: Arc::new(Dialer::to_peers(&config)?),
+        read_timeout,
+        write_timeout,
+        connections_max: descriptors::for_peers().div_ceil(peers.len().max(1)),
+    };
     let client = Client::new(Arc::clone(&network.connector));
     let (booted, peer_members) = match open(&config, &options, &client).await {
         Err(StartError::Discovery(error)) if discovery::falls_back(&config, &error) => {

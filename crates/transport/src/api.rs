@@ -44,12 +44,19 @@ pub struct Network {
     pub read_timeout: Duration,
     /// `--raft-write-timeout`: time for which a write to a stream may be blocked.
     pub write_timeout: Duration,
+    /// Connections of each listener; further ones are accepted only after another one has closed.
+    pub connections_max: usize,
 }
 
 impl Default for Network {
     fn default() -> Self {
         let timeout = crate::limits::IO_TIMEOUT;
-        Self { connector: Arc::new(PlainConnector), read_timeout: timeout, write_timeout: timeout }
+        Self {
+            connector: Arc::new(PlainConnector),
+            read_timeout: timeout,
+            write_timeout: timeout,
+            connections_max: crate::limits::CONNECTIONS_MAX,
+        }
     }
 }
 

@@ -45,7 +45,7 @@ pub const POOL_KEPT_MAX: usize = 64;
 /// Size in bytes of the response to a forwarded call, which may contain all keys of a lease (the
 /// limit is etcd's). The call fails if it is larger.
 pub const FORWARD_ANSWER_BYTES_MAX: usize = 100 * 1024 * 1024;
-/// Connections of the peer listener; further ones are accepted only after another one has closed.
+/// Connections of a peer listener, if the process may open enough files.
 pub const CONNECTIONS_MAX: usize = 2048;
 /// Senders known only from their own requests; further ones are not stored.
 pub const REMOTES_MAX: usize = 64;

@@ -3,7 +3,7 @@
 //! Owns:       accepted connections.
 //! Uses:       the request handlers in the modules of `server`.
 //! Never:      interprets messages.
-//! Invariants: there are at most [`limits::CONNECTIONS_MAX`] connections; one that sends no request
+//! Invariants: there are at most `Network::connections_max` connections; one that sends no request
 //!             headers or accepts no data for [`limits::IO_TIMEOUT`] is closed.
 //! Source:     peer-protocol.md 1, 2.
 
@@ -90,7 +90,7 @@ pub(crate) async fn serve(
     handshake: Option<Arc<dyn Handshake>>,
     shutdown: impl Future<Output = ()>,
 ) {
-    let places = Arc::new(Semaphore::new(limits::CONNECTIONS_MAX));
+    let places = Arc::new(Semaphore::new(transport.shared().options.network.connections_max));
     let mut connections = JoinSet::new();
     tokio::pin!(shutdown);
     loop {
