@@ -38,6 +38,7 @@ mod stall_detector;
 pub mod state;
 pub mod waiters;
 
+pub mod access;
 pub mod profile;
 pub mod requests;
 mod v2_history;

@@ -79,6 +79,10 @@ pub enum Bug {
     LostV2Row,
     /// A restarted member relies on its own log, because its questions to the others are lost.
     UnheardQuestions,
+    /// A read is not checked again although the permissions have changed while it ran.
+    ReadCheckedOnce,
+    /// A watcher goes on after its user has lost the permission.
+    WatchOutlivesPermission,
 }
 
 impl Bug {

@@ -153,6 +153,8 @@ impl Clients {
                 | Request::Delete { key }
                 | Request::Swap { key, .. }),
             ) => Request::AsUser { key, request: Box::new(request) },
+            (10..60, &Request::Read { key }) => Request::UserRead { key, is_serializable: false },
+            (10.., &Request::SerializableRead { key }) => Request::UserRead { key, is_serializable: true },
             _ => request,
         }
     }
@@ -224,6 +226,8 @@ impl World {
             }
             (Request::Defragment, _) => "defragmentations",
             (Request::BackupRead { .. }, _) => "backups",
+            (Request::UserRead { .. }, Answer::Failed(_)) => "reads denied",
+            (Request::UserRead { .. }, _) => "reads of a user",
             (_, Answer::Locked { .. }) => "locks won",
             (_, Answer::Failed(EtcdError::PermissionDenied)) => "writes denied",
             _ => "other answers",
@@ -266,6 +270,7 @@ impl World {
         lost.into_iter().for_each(|id| self.give_up(id));
         self.watch_clients.disconnect(at);
         self.v2_watch_clients.disconnect(at);
+        self.user_watcher.take_if(|watcher| watcher.process == at);
     }
 
     fn continue_caller(&mut self, caller: Caller, answer: Option<&Answer>) {

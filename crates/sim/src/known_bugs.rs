@@ -42,6 +42,8 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::DuplicateV2, "made up", "none", "v2 watch"),
     KnownBug(Bug::LostV2Row, "made up", "none", "v2 watch"),
     KnownBug(Bug::UnheardQuestions, "made up", "old directory", "leader completeness"),
+    KnownBug(Bug::ReadCheckedOnce, "made up", "permission revoked", "permissions"),
+    KnownBug(Bug::WatchOutlivesPermission, "made up", "permission revoked", "permissions"),
 ];
 
 impl KnownBug {

@@ -39,6 +39,7 @@ mod lock_clients;
 mod restore;
 mod stalls;
 mod transfers;
+mod user_watcher;
 mod v2_watch_clients;
 mod watch_clients;
 mod world;

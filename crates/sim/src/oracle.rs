@@ -177,7 +177,9 @@ impl Oracles {
     /// the answer must not be older.
     pub(crate) fn invoked(&mut self, id: RequestId, request: &Request) -> Floor {
         self.acknowledged.issued(id, request);
-        self.history.floor()
+        let mut floor = self.history.floor();
+        floor.auth_changes = self.acknowledged.permissions().acknowledged();
+        floor
     }
 
     /// Checks the answer that a client has received to a request.
@@ -222,6 +224,16 @@ impl Oracles {
         events: &[WatchedEvent],
     ) -> Result<i64, Violation> {
         interest.told(self.model(), next, events)
+    }
+
+    /// Checks that the user may have seen the changes of a key up to this revision.
+    pub(crate) fn watched_by_user(&self, key: u8, revision: i64) -> Verdict {
+        self.acknowledged.permissions().check_event(key, revision)
+    }
+
+    /// Checks that a watcher of the user was rightly refused or ended at this revision.
+    pub(crate) fn watch_denied(&self, key: u8, revision: i64) -> Verdict {
+        self.acknowledged.permissions().check_watch_denied(key, revision)
     }
 
     /// Checks a progress notification that a watcher has received. Returns the next revision that

@@ -22,7 +22,7 @@ use proto::etcdserverpb::{
 use proto::v2_request::V2Request;
 use types::{EtcdError, RequestId};
 
-pub(crate) use users::AuthChange;
+pub(crate) use users::{AuthChange, USER};
 
 /// TTL in seconds of leases that must not expire. It is longer than any simulation run.
 const LEASE_TTL: i64 = 100_000;
@@ -85,6 +85,11 @@ pub(crate) enum Request {
     AsUser {
         key: u8,
         request: Box<Self>,
+    },
+    /// A read by that user.
+    UserRead {
+        key: u8,
+        is_serializable: bool,
     },
     Defragment,
     Renew {
@@ -193,7 +198,7 @@ impl Request {
         match self.to_v2() {
             Some(request) => V2Request { id: id.0, ..request }.encode(),
             None => {
-                let user = if let Self::AsUser { .. } = self { users::USER } else { users::ROOT };
+                let user = if let Self::AsUser { .. } = self { USER } else { users::ROOT };
                 let header = Some(RequestHeader {
                     id: id.0,
                     username: user.into(),

@@ -58,6 +58,8 @@ pub(crate) enum Event {
     WatchClient(usize),
     /// A client with v2 watches takes an action.
     V2WatchClient(usize),
+    /// The user who watches takes an action.
+    UserWatcher,
     /// The clients with leases take an action.
     LeaseClient,
     /// A client that wants the lock takes an action.

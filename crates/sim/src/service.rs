@@ -1,6 +1,8 @@
 //! Serves the requests of simulated clients at one member. It stands in for the crates `api` and
 //! `node`, which add encodings, time limits and forwarding.
 
+mod user;
+
 use std::path::Path;
 use std::sync::Arc;
 
@@ -26,6 +28,8 @@ use types::{EtcdError, LeaseId, NodeId, RequestId};
 use crate::host::SimHost;
 use crate::requests::{self, Answer, Request, text_of, value_of};
 use crate::transfers::{read_image, write_image};
+
+pub(crate) use user::UserWatch;
 
 /// How a call ends.
 pub(crate) type Ending = Result<Answer, Failed>;
@@ -57,6 +61,7 @@ impl Service {
             Request::Read { key } => self.linearize().await.map(|()| self.read(key, 0))?,
             Request::ReadAt { key, at } => self.linearize().await.map(|()| self.read(key, at))?,
             Request::SerializableRead { key } => self.read(key, 0),
+            Request::UserRead { key, is_serializable } => self.read_as_user(key, is_serializable).await,
             Request::V2Read { key } => Ok(self.linearize().await.map(|()| self.v2_read(key))?),
             Request::BackupRead { key } => self.backup_read(key).await,
             Request::AwaitLock { key } => self.await_lock(key).await,

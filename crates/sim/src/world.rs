@@ -30,6 +30,7 @@ use crate::oracle::Oracles;
 use crate::process::{Process, Task};
 use crate::schedule::{Event, ProcessRun, Schedule};
 use crate::trace::Trace;
+use crate::user_watcher::UserWatcher;
 use crate::v2_watch_clients::V2WatchClients;
 use crate::watch_clients::WatchClients;
 use crate::{Config, Failure, Outcome, Tally, Violation};
@@ -50,6 +51,7 @@ pub(crate) struct World {
     pub(crate) watch_clients: WatchClients,
     pub(crate) lock_clients: LockClients,
     pub(crate) v2_watch_clients: V2WatchClients,
+    pub(crate) user_watcher: Option<UserWatcher>,
     pub(crate) admin: Admin,
     pub(crate) data_loss: DataLoss,
     pub(crate) trace: Trace,
@@ -102,6 +104,7 @@ impl World {
             watch_clients: WatchClients::new(config.seed),
             lock_clients: LockClients::default(),
             v2_watch_clients: V2WatchClients::new(config.seed),
+            user_watcher: None,
             admin: Admin::default(),
             data_loss: DataLoss::new(config.seed),
             trace: Trace::new(config.verbose),
@@ -141,6 +144,9 @@ impl World {
         self.start_lock_clients();
         self.start_watch_clients();
         self.start_v2_watch_clients();
+        if self.config.auth {
+            self.schedule.after(50_000, Event::UserWatcher);
+        }
         self.schedule.after(50_000, Event::LeaseClient);
         self.schedule.after(1_000, Event::Admin);
         self.plan_faults();
@@ -177,6 +183,7 @@ impl World {
             Event::Client(client) => self.client_turn(client),
             Event::WatchClient(number) => self.watch_client_turn(number)?,
             Event::V2WatchClient(number) => self.v2_watch_client_turn(number)?,
+            Event::UserWatcher => self.user_watcher_turn()?,
             Event::LeaseClient => self.lease_client_turn(),
             Event::LockClient(key) => self.lock_client_turn(key),
             Event::GiveUp(id) => self.give_up(id),

@@ -43,7 +43,7 @@ impl Acknowledged {
         // reply of another member, or does not wait for one.
         let told = note.reply.clone().unwrap_or(Answer::Strange);
         self.fence.applied(request, &told)?;
-        let is_permitted = self.permissions.applied(request, &told)?;
+        let is_permitted = self.permissions.applied((note.request, request), &told, self.model.revision())?;
         let right = if is_permitted { self.model.apply(request, &told) } else { told };
         if note.revision != self.model.revision() {
             let (found, right) = (note.revision, self.model.revision());
@@ -71,7 +71,7 @@ impl Acknowledged {
 
     /// Checks the answer that a client received, and returns the request of the client.
     pub(super) fn answered(
-        &self,
+        &mut self,
         id: RequestId,
         floor: Floor,
         answer: &Answer,
@@ -84,6 +84,13 @@ impl Acknowledged {
             | Request::SerializableRead { key }
             | Request::BackupRead { key }
             | Request::V2Read { key } => self.model.check_read(key, answer)?,
+            Request::UserRead { key, is_serializable } => {
+                let first = if is_serializable { 0 } else { floor.auth_changes };
+                self.permissions.check_read(key, first, answer)?;
+                if let Answer::Read { .. } = answer {
+                    self.model.check_read(key, answer)?;
+                }
+            }
             Request::ReadAt { key, at } => {
                 compaction_safety::check(&self.model, floor, (key, at), answer)?
             }
@@ -95,6 +102,7 @@ impl Acknowledged {
                 return Err(Violation::new("acknowledged", detail));
             }
         }
+        self.permissions.answered(id);
         Ok(request.clone())
     }
 
@@ -105,6 +113,10 @@ impl Acknowledged {
         }
         self.refused.insert(id);
         Ok(())
+    }
+
+    pub(super) fn permissions(&self) -> &Permissions {
+        &self.permissions
     }
 
     pub(super) fn model(&self) -> &Model {

@@ -20,6 +20,8 @@ pub(crate) struct Floor {
     index: u64,
     /// The highest revision at which a compaction was acknowledged.
     pub(super) compacted: i64,
+    /// The number of changes of users and permissions up to the last acknowledged one.
+    pub(super) auth_changes: usize,
 }
 
 /// The revisions and v2 indexes in all answers that clients have received.
@@ -40,7 +42,7 @@ impl History {
         request: &Request,
         answer: &Answer,
     ) -> Verdict {
-        if matches!(request, Request::SerializableRead { .. }) {
+        if matches!(request, Request::SerializableRead { .. } | Request::UserRead { is_serializable: true, .. }) {
             return Ok(());
         }
         if let (Request::Compact { revision }, Answer::Compacted) = (request, answer) {

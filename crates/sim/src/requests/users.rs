@@ -6,7 +6,7 @@ use proto::etcdserverpb as pb;
 use super::v3_key;
 
 pub(super) const ROOT: &str = "root";
-pub(super) const USER: &str = "app";
+pub(crate) const USER: &str = "app";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AuthChange {

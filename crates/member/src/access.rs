@@ -1,0 +1,210 @@
+//! When the permissions of a call are checked, and checked again while users and roles change.
+//!
+//! Owns:       the user of a call, and the auth revision at its last check.
+//! Uses:       a [`Context`], through which the server and the simulation supply their member.
+//! Never:      decides what a role permits (`auth` does that), or reads credentials.
+//! Invariants: a client is told nothing that its user could not have read at some moment since it
+//!             was written.
+//! Source:     api-v3.md 5.4 and 5.5.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use apply::Machine;
+use auth::{Authorizer, Identity};
+use planted::Bug;
+use types::EtcdError;
+
+use crate::watch::WatchItem;
+
+/// The result of a check.
+pub type Verdict = Result<(), EtcdError>;
+
+/// The user behind a call.
+#[derive(Clone, Debug)]
+pub struct User {
+    /// Name of the user.
+    pub name: Arc<str>,
+    /// The auth revision at which the credentials were valid.
+    pub revision: u64,
+}
+
+/// A member, together with the credentials that one of its clients has shown.
+pub trait Context: Copy {
+    /// Returns the auth revision, or `None` while auth is off.
+    fn auth_revision(self) -> Option<u64>;
+
+    /// Returns the user whom the credentials name at this auth revision, or `None` without any.
+    ///
+    /// # Errors
+    /// `InvalidAuthToken`.
+    fn identify(self, revision: u64) -> Result<Option<User>, EtcdError>;
+
+    /// Reads the replicated state.
+    fn with_machine(self, look: impl FnOnce(&Machine) -> Verdict) -> Verdict;
+
+    /// Whether the member knows a leader.
+    fn has_leader(self) -> bool;
+
+    /// Waits until the member has applied all that was acknowledged before.
+    fn linearize(self) -> impl Future<Output = Verdict> + Send;
+}
+
+/// The checks of one call.
+#[derive(Clone, Debug, Default)]
+pub struct Checks {
+    user: Option<User>,
+    checked_at: Option<u64>,
+}
+
+#[expect(clippy::missing_errors_doc, reason = "the errors are those of `Context` and of the check")]
+impl Checks {
+    /// Returns the user whom the last check has identified.
+    #[inline]
+    #[must_use]
+    pub fn user(&self) -> Option<&User> {
+        self.user.as_ref()
+    }
+
+    /// Whether users and roles are as they were at the last check.
+    pub fn is_current(&self, context: impl Context) -> bool {
+        context.auth_revision() == self.checked_at
+    }
+
+    /// Identifies the user and checks a permission.
+    pub async fn authorize(
+        &mut self,
+        context: impl Context,
+        check: impl Fn(&Authorizer<'_>) -> Verdict,
+    ) -> Verdict {
+        let verdict = self.authorize_locally(context, &check);
+        if verdict.is_ok() || !context.has_leader() {
+            return verdict;
+        }
+        // This member may lag behind a login or a grant that another member has acknowledged.
+        Box::pin(context.linearize()).await?;
+        self.authorize_locally(context, &check)
+    }
+
+    /// Repeats the check after a read if users or roles have changed meanwhile.
+    pub fn reauthorize(
+        &mut self,
+        context: impl Context,
+        check: impl Fn(&Authorizer<'_>) -> Verdict,
+    ) -> Verdict {
+        if self.is_current(context) || Bug::ReadCheckedOnce.is_on() {
+            return Ok(());
+        }
+        self.authorize_locally(context, &check)
+    }
+
+    /// Checks the present permissions of the user of a long call, whose token may have expired.
+    pub fn still_may(
+        &self,
+        context: impl Context,
+        check: impl FnOnce(&Authorizer<'_>) -> Verdict,
+    ) -> Verdict {
+        let Some(revision) = context.auth_revision() else { return Ok(()) };
+        let user = match &self.user {
+            Some(user) => Some(user.clone()),
+            None => context.identify(revision)?,
+        };
+        check_as(context, user.map(|user| User { revision: u64::MAX, ..user }).as_ref(), check)
+    }
+
+    /// Identifies the user again, without a check.
+    pub fn refresh_user(&mut self, context: impl Context) -> Verdict {
+        self.checked_at = context.auth_revision();
+        if let Some(revision) = self.checked_at {
+            self.user = context.identify(revision)?;
+        }
+        Ok(())
+    }
+
+    fn authorize_locally(
+        &mut self,
+        context: impl Context,
+        check: &impl Fn(&Authorizer<'_>) -> Verdict,
+    ) -> Verdict {
+        loop {
+            self.refresh_user(context)?;
+            if self.checked_at.is_none() {
+                return Ok(());
+            }
+            let verdict = check_as(context, self.user.as_ref(), check);
+            if self.is_current(context) {
+                return verdict;
+            }
+        }
+    }
+}
+
+fn check_as(
+    context: impl Context,
+    user: Option<&User>,
+    check: impl FnOnce(&Authorizer<'_>) -> Verdict,
+) -> Verdict {
+    let identity = user.map(|user| Identity { name: &user.name, revision: user.revision });
+    context.with_machine(|machine| check(&machine.authorizer(identity.unwrap_or_default())))
+}
+
+/// The checks of what a watch stream sends.
+#[derive(Debug)]
+pub struct WatchChecks {
+    /// The auth revision when the stream was opened. As long as it is current, the checks at the
+    /// creation of the watchers cover all events.
+    first_auth_revision: Option<u64>,
+    /// IDs of the watchers that were cancelled for lack of permission, but still have queued items.
+    revoked: BTreeSet<i64>,
+}
+
+/// What happens to an item of a watch stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use]
+pub enum Delivery {
+    /// The client gets it.
+    Send,
+    /// It belongs to a watcher of whose end the client knows.
+    Skip,
+    /// The user may no longer read one of its events. The caller must cancel the watcher, and tell
+    /// the client so in place of the item.
+    Revoke {
+        /// ID of the watcher.
+        id: i64,
+        /// The revision for the header of the response.
+        revision: i64,
+        /// The reason.
+        error: EtcdError,
+    },
+}
+
+impl WatchChecks {
+    /// Begins the checks of a stream that has no watchers yet.
+    pub fn new(context: impl Context) -> Self {
+        Self { first_auth_revision: context.auth_revision(), revoked: BTreeSet::new() }
+    }
+
+    /// Decides about the next item of the stream. `checks` are those of its call.
+    pub fn delivery(&mut self, checks: &Checks, context: impl Context, item: &WatchItem) -> Delivery {
+        if let WatchItem::Events { id, revision, ref events, .. } = *item
+            && context.auth_revision() != self.first_auth_revision
+            && !Bug::WatchOutlivesPermission.is_on()
+            && let Err(error) = checks.still_may(context, |may| {
+                events.iter().try_for_each(|event| may.read(&event.key, &[]))
+            })
+            && self.revoked.insert(id)
+        {
+            return Delivery::Revoke { id, revision, error };
+        }
+        let is_revoked = match item {
+            WatchItem::Canceled { id, .. } => self.revoked.remove(id),
+            WatchItem::Compacted { id, .. }
+            | WatchItem::Events { id, .. }
+            | WatchItem::Progress { id: Some(id), .. } => self.revoked.contains(id),
+            WatchItem::Created { .. }
+            | WatchItem::Refused { .. }
+            | WatchItem::Progress { id: None, .. } => false,
+        };
+        if is_revoked { Delivery::Skip } else { Delivery::Send }
+    }
+}
