@@ -59,6 +59,7 @@ impl Shared {
     pub(crate) fn new(
         local: NodeId,
         state: State,
+        waiters: Waiters,
         options: Options,
         tuning: Tuning,
         clock: Arc<dyn Clock>,
@@ -76,7 +77,7 @@ impl Shared {
         let releases = Releases::restore(state.view().as_ref(), machine.membership());
         drop(published);
         Self {
-            waiters: Waiters::new(local, Arc::clone(&clock)),
+            waiters,
             readers: Arc::new(Readers::new(Arc::clone(&clock))),
             leasing,
             compaction_hashes: CompactionHashes::default(),

@@ -38,6 +38,7 @@ use crate::options::Options;
 use crate::shared::Shared;
 use crate::state::State;
 use crate::tuning::Tuning;
+use crate::waiters::Waiters;
 
 /// One activity of a member. The driver runs it once at the start, after it has received messages,
 /// and as [`Next`] asks. Running it more often does no harm.
@@ -129,7 +130,8 @@ impl Steps {
             tracing::info!(note, "restored");
         }
         let state = State::new(metadata.node_id, machine, restored.ops, engine.as_ref());
-        let shared = Arc::new(Shared::new(metadata.node_id, state, options, tuning, clock));
+        let (waiters, raft_end, apply_end) = Waiters::new(metadata.node_id, Arc::clone(&clock));
+        let shared = Arc::new(Shared::new(metadata.node_id, state, waiters, options, tuning, clock));
         shared.counters.repairs.set(u64::from(booted.is_under_repair));
         let (host, connected) = connect(&shared);
         let mut compact = Compact::new(&shared);
@@ -138,9 +140,9 @@ impl Steps {
         }
         let Booted { settings, adopted, snapshot_index, .. } = booted;
         let steps = Self {
-            raft: Raft::new(&shared, driver),
+            raft: Raft::new(&shared, raft_end, driver),
             log: Log::new(&shared, wal, snaps.clone()),
-            apply: Apply::new(&shared, &host, settings, adopted, snapshot_index),
+            apply: Apply::new(&shared, apply_end, &host, settings, adopted, snapshot_index),
             flush: Flush::new(&shared, engine, snaps.clone()),
             scrub: Scrub::new(&shared, snaps.clone()),
             checkpoint: Checkpoint::new(&shared, snaps, snapshot_index),

@@ -1,7 +1,12 @@
 //! The proposals and reads that wait for an outcome. Each of them is answered exactly once, or
 //! removed when its client disconnects.
+//!
+//! The tables have three ends. Requests come and go through [`Waiters`]. Only the steps `Raft` and
+//! `Apply` tell what has become of them: each owns an end of which there is no second.
 
 mod answer;
+mod apply_end;
+mod raft_end;
 mod timeline;
 
 use std::collections::BTreeMap;
@@ -14,6 +19,8 @@ use types::{EtcdError, LogIndex, NodeId, RequestId, Term};
 use crate::clock::Clock;
 use answer::Answer;
 pub use answer::{Batcher, BatcherId, Outcome, ReadResult};
+pub(crate) use apply_end::ApplyEnd;
+pub(crate) use raft_end::RaftEnd;
 pub use timeline::Passage;
 use timeline::Timeline;
 
@@ -151,23 +158,68 @@ impl Answers {
     }
 }
 
-/// All proposals and reads of a member that wait for an outcome.
-pub struct Waiters {
+/// The tables, and what all three ends need to change them.
+struct Room {
     local: NodeId,
     clock: Arc<dyn Clock>,
     tables: Mutex<Tables>,
 }
 
+impl Room {
+    fn reject(&self, ids: &[RequestId], error: EtcdError) {
+        if ids.is_empty() {
+            return;
+        }
+        let mut tables = self.lock();
+        for id in ids {
+            if let Some(proposal) = tables.proposals.remove(id) {
+                drop(proposal.sender.send(Outcome::failure(error)));
+            }
+        }
+    }
+
+    fn fail_reads(&self, ids: &[RequestId], error: EtcdError) {
+        let mut tables = self.lock();
+        let mut answers = Answers::default();
+        tables.take_reads(ids, Err(error), &mut answers);
+        answers.give(tables);
+    }
+
+    fn park_reads(&self, ids: Vec<RequestId>, index: LogIndex) {
+        let mut tables = self.lock();
+        let mut answers = Answers::default();
+        if tables.applied >= index {
+            tables.take_reads(&ids, Ok(()), &mut answers);
+        } else {
+            tables
+                .parked
+                .entry(index)
+                .or_insert_with(|| (self.clock.now(), Vec::new()))
+                .1
+                .extend(ids);
+        }
+        answers.give(tables);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Tables> {
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The end at which requests begin to wait, or give up.
+pub struct Waiters(Arc<Room>);
+
 impl Waiters {
-    /// Creates the empty tables of the member with the ID `local`.
-    pub(crate) fn new(local: NodeId, clock: Arc<dyn Clock>) -> Self {
-        Self { local, clock, tables: Mutex::default() }
+    /// Creates the empty tables of the member with the ID `local`, and returns their three ends.
+    pub(crate) fn new(local: NodeId, clock: Arc<dyn Clock>) -> (Self, RaftEnd, ApplyEnd) {
+        let room = Arc::new(Room { local, clock, tables: Mutex::default() });
+        (Self(Arc::clone(&room)), RaftEnd(Arc::clone(&room)), ApplyEnd(room))
     }
 
     /// Adds a batcher. It is kept until the member ends.
     pub fn add_batcher(&self) -> (BatcherId, Arc<Batcher>) {
         let batcher = Arc::new(Batcher::default());
-        let mut tables = self.lock();
+        let mut tables = self.0.lock();
         tables.batchers.push(Arc::clone(&batcher));
         (BatcherId(tables.batchers.len()), batcher)
     }
@@ -181,7 +233,7 @@ impl Waiters {
         term: Term,
         waiting: impl IntoIterator<Item = (RequestId, oneshot::Sender<Outcome>)>,
     ) {
-        let mut tables = self.lock();
+        let mut tables = self.0.lock();
         if !tables.stopped {
             let proposals = waiting
                 .into_iter()
@@ -198,7 +250,7 @@ impl Waiters {
         batcher: BatcherId,
         senders: Vec<oneshot::Sender<ReadResult>>,
     ) -> Option<RequestId> {
-        let mut tables = self.lock();
+        let mut tables = self.0.lock();
         if tables.reads_waiting + senders.len() > READS_WAITING_MAX {
             tables.prune_reads();
         }
@@ -217,10 +269,17 @@ impl Waiters {
         Some(id)
     }
 
+    /// Answers `sender` once the entry at `index` is applied.
+    pub fn await_applied(&self, index: LogIndex, sender: oneshot::Sender<ReadResult>) {
+        if let Some(id) = self.read(BatcherId::NONE, vec![sender]) {
+            self.0.park_reads(vec![id], index);
+        }
+    }
+
     /// Removes a proposal whose client no longer waits, and returns how far it got.
     pub fn forget(&self, id: RequestId) -> Passage {
-        let now = self.clock.now();
-        let mut tables = self.lock();
+        let now = self.0.clock.now();
+        let mut tables = self.0.lock();
         let forgotten = tables.proposals.remove(&id);
         let taken = forgotten.as_ref().and_then(|proposal| proposal.taken);
         let passage = taken.map(|taken| tables.timeline.passage(taken, now));
@@ -230,163 +289,28 @@ impl Waiters {
 
     /// Returns the passage of a read that has waited from `taken` until now.
     pub fn read_passage(&self, taken: Instant) -> Passage {
-        let applied = self.clock.now();
-        let tables = self.lock();
+        let applied = self.0.clock.now();
+        let tables = self.0.lock();
         let answered =
             tables.last_parked.filter(|(_, until)| *until > taken).map(|(since, _)| since);
         let parked = answered.or_else(|| tables.parked.values().next().map(|(since, _)| *since));
         Passage { taken, log_write: Duration::ZERO, committed: parked.unwrap_or(applied), applied }
     }
 
-    /// Records that raft has taken these proposals out of its inbox.
-    pub(crate) fn taken(&self, ids: impl Iterator<Item = RequestId>) {
-        let now = self.clock.now();
-        let mut tables = self.lock();
-        for id in ids {
-            if let Some(proposal) = tables.proposals.get_mut(&id) {
-                proposal.taken = Some(now);
-            }
-        }
-    }
-
-    /// Records the start of a log write with the indexes of its first and last entry.
-    pub(crate) fn write_began(&self, number: u64, indexes: (u64, u64)) {
-        self.lock().timeline.write_began(number, indexes, self.clock.now());
-    }
-
-    /// Records that all log writes up to `number` are durable.
-    pub(crate) fn write_ended(&self, number: u64, now: Instant) {
-        self.lock().timeline.write_ended(number, now);
-    }
-
-    /// Records that the entries up to `index` are passed to apply.
-    pub(crate) fn committed(&self, index: u64) {
-        self.lock().timeline.committed(index, self.clock.now());
-    }
-
     /// Answers proposals with an error. Use this only for proposals that are certainly not in the
     /// log.
     pub fn reject(&self, ids: &[RequestId], error: EtcdError) {
-        if ids.is_empty() {
-            return;
-        }
-        let mut tables = self.lock();
-        for id in ids {
-            if let Some(proposal) = tables.proposals.remove(id) {
-                drop(proposal.sender.send(Outcome::failure(error)));
-            }
-        }
+        self.0.reject(ids, error);
     }
 
-    /// Called when raft has confirmed that `index` is recent enough for these reads. They are
-    /// answered once the entry at `index` is applied.
-    pub fn reads_ready(&self, ids: Vec<RequestId>, index: LogIndex) {
-        let mut tables = self.lock();
-        let mut answers = Answers::default();
-        if tables.applied >= index {
-            tables.take_reads(&ids, Ok(()), &mut answers);
-        } else {
-            tables
-                .parked
-                .entry(index)
-                .or_insert_with(|| (self.clock.now(), Vec::new()))
-                .1
-                .extend(ids);
-        }
-        answers.give(tables);
-    }
-
-    /// Answers the given proposals with their outcomes.
-    pub(crate) fn settle(&self, outcomes: Vec<(RequestId, Outcome)>) {
-        if outcomes.is_empty() {
-            return;
-        }
-        let mut tables = self.lock();
-        let mut answers = Answers::default();
-        tables.take_proposals(outcomes, self.clock.now(), &mut answers);
-        answers.give(tables);
-    }
-
-    /// Records that all entries up to `index` are applied, and answers the proposals in `outcomes`
-    /// and the reads that waited for this index.
-    pub(crate) fn applied(&self, index: LogIndex, outcomes: Vec<(RequestId, Outcome)>) {
-        let mut tables = self.lock();
-        let mut answers = Answers::default();
-        let now = self.clock.now();
-        tables.take_proposals(outcomes, now, &mut answers);
-        tables.timeline.applied(index.0);
-        tables.applied = index;
-        tables.take_parked(now, &mut answers);
-        answers.give(tables);
-    }
-
-    /// Answers reads with an error, because raft has not confirmed the commit index for them.
+    /// Answers reads with an error, because raft could not be asked for them.
     pub fn reads_failed(&self, ids: &[RequestId], error: EtcdError) {
-        let mut tables = self.lock();
-        let mut answers = Answers::default();
-        tables.take_reads(ids, Err(error), &mut answers);
-        answers.give(tables);
-    }
-
-    /// Records a new leader. If its process was thought to have exited, that was wrong and is
-    /// forgotten.
-    pub(crate) fn leader_found(&self, leader: NodeId) {
-        let mut tables = self.lock();
-        tables.leader = leader;
-        tables.exited_leader.take_if(|dead| *dead == leader);
-    }
-
-    /// Records that the process of another member has exited.
-    pub fn process_ended(&self, id: NodeId) {
-        let mut tables = self.lock();
-        if tables.leader == id {
-            tables.exited_leader = Some(id);
-        }
-    }
-
-    /// Records that the removal of another member was applied.
-    pub(crate) fn member_removed(&self, id: NodeId) {
-        self.lock().removed = Some(id);
-    }
-
-    /// Called when the first entry of `term` is applied. By then, this member has applied
-    /// everything from earlier terms that the new leader has. If a proposal was sent to a leader
-    /// that has exited or was removed, and it is still not applied, it fails now, with its outcome
-    /// unknown. Any other former leader forwards proposals that arrive too late, so these are
-    /// likely to be applied. They wait until [`Waiters::leader_settled`].
-    pub(crate) fn term_began(&self, term: Term) {
-        let mut tables = self.lock();
-        tables.term = tables.term.max(term);
-        let gone = [tables.exited_leader, tables.removed];
-        tables.fail_where(EtcdError::TimeoutDueToLeaderFail, |proposal| {
-            proposal.term < term && gone.contains(&Some(proposal.leader))
-        });
-    }
-
-    /// Called three election timeouts after the leader changed or was lost. `leader` is the current
-    /// leader; 0 when there is none. Some proposals were forwarded to an earlier leader or made in
-    /// an earlier term, and are still not applied. Their clients are told that the outcome is
-    /// unknown, and the proposals are never repeated. Proposals that this member made as the leader
-    /// are in its log, so only a later term decides their outcome.
-    pub(crate) fn leader_settled(&self, leader: NodeId) {
-        let mut tables = self.lock();
-        let (local, term) = (self.local, tables.term);
-        tables.fail_where(EtcdError::TimeoutDueToLeaderFail, |proposal| {
-            let is_forwarded = proposal.leader != local;
-            proposal.term < term || is_forwarded && proposal.leader != leader
-        });
-    }
-
-    /// Called when this member has installed a snapshot in place of entries that it never received.
-    /// It cannot know the results of these entries, so the outcome of all waiting proposals is
-    /// unknown.
-    pub(crate) fn overtaken(&self) {
-        self.lock().fail_where(EtcdError::TimeoutDueToConnectionLost, |_| true);
+        self.0.fail_reads(ids, error);
     }
 
     /// Answers all waiting requests with an error, and refuses further ones.
     pub fn stop(&self) {
-        let mut tables = self.lock();
+        let mut tables = self.0.lock();
         tables.stopped = true;
         for (_, proposal) in std::mem::take(&mut tables.proposals) {
             drop(proposal.sender.send(Outcome::failure(EtcdError::Stopped)));
@@ -395,10 +319,6 @@ impl Waiters {
         for (_, reads) in std::mem::take(&mut tables.reads) {
             Answer::Reads(reads.senders, Err(EtcdError::Stopped)).give();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Tables> {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -430,103 +350,103 @@ mod tests {
 
     #[test]
     fn proposals_committed_by_an_earlier_leader_succeed() {
-        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
+        let (waiters, raft, apply) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut removal = propose(&waiters, 1, 2, 2);
         let mut sent_on = propose(&waiters, 2, 2, 2);
         let mut lost = propose(&waiters, 3, 2, 2);
         // This member learns of the next leader before it applies that leader's entries.
-        waiters.leader_found(NodeId(3));
+        raft.leader_found(NodeId(3));
         assert!(removal.try_recv().is_err());
-        waiters.settle(vec![(RequestId(1), outcome(7))]);
+        apply.settle(vec![(RequestId(1), outcome(7))]);
         assert_eq!(removal.try_recv().unwrap().revision, 7);
-        waiters.term_began(Term(3));
+        apply.term_began(Term(3));
         assert!(sent_on.try_recv().is_err());
-        waiters.applied(LogIndex(9), vec![(RequestId(2), outcome(8))]);
+        apply.applied(LogIndex(9), vec![(RequestId(2), outcome(8))]);
         assert_eq!(sent_on.try_recv().unwrap().revision, 8);
-        waiters.leader_settled(NodeId(3));
+        raft.leader_settled(NodeId(3));
         assert_eq!(error_of(&mut lost), Some(EtcdError::TimeoutDueToLeaderFail));
     }
 
     #[test]
     fn proposals_lost_with_an_exited_leader_fail_in_the_next_term() {
-        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
-        waiters.leader_found(NodeId(2));
+        let (waiters, raft, apply) = Waiters::new(NodeId(1), Arc::new(SystemClock));
+        raft.leader_found(NodeId(2));
         let mut lost = propose(&waiters, 1, 2, 2);
-        waiters.process_ended(NodeId(2));
-        waiters.leader_found(NodeId(3));
-        waiters.term_began(Term(3));
+        raft.process_ended(NodeId(2));
+        raft.leader_found(NodeId(3));
+        apply.term_began(Term(3));
         assert_eq!(error_of(&mut lost), Some(EtcdError::TimeoutDueToLeaderFail));
         // The first report that member 3 has exited is wrong, because member 3 leads again. Then
         // member 3 transfers its leadership before it exits, so no proposal is lost.
         let mut kept = propose(&waiters, 2, 3, 3);
-        waiters.process_ended(NodeId(3));
-        waiters.leader_found(NodeId(3));
-        waiters.leader_found(NodeId(2));
-        waiters.process_ended(NodeId(3));
-        waiters.term_began(Term(4));
+        raft.process_ended(NodeId(3));
+        raft.leader_found(NodeId(3));
+        raft.leader_found(NodeId(2));
+        raft.process_ended(NodeId(3));
+        apply.term_began(Term(4));
         assert!(kept.try_recv().is_err());
     }
 
     #[test]
     fn proposals_lost_with_a_removed_leader_fail_in_the_next_term() {
-        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
+        let (waiters, raft, apply) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut lost = propose(&waiters, 1, 2, 2);
-        waiters.leader_found(NodeId(3));
+        raft.leader_found(NodeId(3));
         let mut later = propose(&waiters, 2, 3, 3);
-        waiters.member_removed(NodeId(2));
+        apply.member_removed(NodeId(2));
         assert!(lost.try_recv().is_err(), "the next leader may have it");
-        waiters.term_began(Term(3));
+        apply.term_began(Term(3));
         assert_eq!(error_of(&mut lost), Some(EtcdError::TimeoutDueToLeaderFail));
         assert!(later.try_recv().is_err());
     }
 
     #[test]
     fn without_a_leader_only_forwarded_proposals_fail() {
-        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
+        let (waiters, raft, apply) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut own = propose(&waiters, 1, 1, 2);
         let mut forwarded = propose(&waiters, 2, 2, 2);
-        waiters.leader_settled(NodeId(0));
+        raft.leader_settled(NodeId(0));
         assert_eq!(error_of(&mut forwarded), Some(EtcdError::TimeoutDueToLeaderFail));
         assert!(own.try_recv().is_err());
-        waiters.term_began(Term(3));
-        waiters.leader_settled(NodeId(3));
+        apply.term_began(Term(3));
+        raft.leader_settled(NodeId(3));
         assert_eq!(error_of(&mut own), Some(EtcdError::TimeoutDueToLeaderFail));
     }
 
     #[test]
     fn a_snapshot_ends_the_wait_for_entries_that_it_holds() {
-        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
+        let (waiters, _, apply) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut proposal = propose(&waiters, 1, 2, 2);
         let (_, mut read) = read(&waiters);
-        waiters.overtaken();
+        apply.overtaken();
         assert_eq!(error_of(&mut proposal), Some(EtcdError::TimeoutDueToConnectionLost));
         assert!(read.try_recv().is_err());
     }
 
     #[test]
     fn reads_wait_for_their_index_to_be_applied() {
-        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
+        let (waiters, raft, apply) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let (early_id, mut early) = read(&waiters);
         let (late_id, mut late) = read(&waiters);
-        waiters.applied(LogIndex(5), Vec::new());
-        waiters.reads_ready(vec![early_id], LogIndex(5));
-        waiters.reads_ready(vec![late_id], LogIndex(6));
+        apply.applied(LogIndex(5), Vec::new());
+        raft.reads_ready(vec![early_id], LogIndex(5));
+        raft.reads_ready(vec![late_id], LogIndex(6));
         assert_eq!(early.try_recv(), Ok(Ok(())));
         assert!(late.try_recv().is_err());
-        waiters.applied(LogIndex(7), Vec::new());
+        apply.applied(LogIndex(7), Vec::new());
         assert_eq!(late.try_recv(), Ok(Ok(())));
     }
 
     #[test]
     fn each_outcome_goes_through_the_batcher_of_its_proposer() {
-        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
+        let (waiters, _, apply) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let (number, batcher) = waiters.add_batcher();
         let mut direct = propose(&waiters, 1, 1, 1);
         let (sender, mut batched) = oneshot::channel();
         waiters.propose(number, NodeId(1), Term(1), [(RequestId(2), sender)]);
         let of_others = (RequestId(9), outcome(12));
         let outcomes = vec![(RequestId(1), outcome(10)), (RequestId(2), outcome(11)), of_others];
-        waiters.applied(LogIndex(12), outcomes);
+        apply.applied(LogIndex(12), outcomes);
         assert_eq!(direct.try_recv().unwrap().revision, 10);
         assert!(batched.try_recv().is_err());
         batcher.deliver_answers();
@@ -535,7 +455,7 @@ mod tests {
 
     #[test]
     fn abandoned_reads_do_not_count_towards_the_limit() {
-        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
+        let (waiters, raft, _) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let many = || (0..READS_WAITING_MAX).map(|_| oneshot::channel());
         let (senders, receivers): (Vec<_>, Vec<_>) = many().unzip();
         assert!(waiters.read(BatcherId::NONE, senders).is_some());
@@ -544,13 +464,13 @@ mod tests {
         assert_eq!(receiver.try_recv(), Ok(Err(EtcdError::RequestTooManyRequests)));
         drop(receivers);
         let (id, mut again) = read(&waiters);
-        waiters.reads_ready(vec![id], LogIndex(0));
+        raft.reads_ready(vec![id], LogIndex(0));
         assert_eq!(again.try_recv(), Ok(Ok(())));
     }
 
     #[test]
     fn stopping_answers_everybody() {
-        let waiters = Waiters::new(NodeId(1), Arc::new(SystemClock));
+        let (waiters, _, _) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut early = propose(&waiters, 1, 1, 2);
         let (_, mut reading) = read(&waiters);
         waiters.stop();

@@ -15,7 +15,6 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{HeaderMap, Method, StatusCode};
 use member::leasing::Attempt;
 use member::requests;
-use member::waiters::BatcherId;
 use prost::Message as _;
 use proto::etcdserverpb as pb;
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
@@ -188,9 +187,7 @@ impl Handle {
     pub(crate) async fn wait_applied(&self) -> Result<(), EtcdError> {
         let shared = &self.inner().shared;
         let (sender, receiver) = oneshot::channel();
-        if let Some(id) = shared.waiters.read(BatcherId::NONE, vec![sender]) {
-            shared.waiters.reads_ready(vec![id], shared.raft.committed());
-        }
+        shared.waiters.await_applied(shared.raft.committed(), sender);
         match tokio::time::timeout(APPLY_TIMEOUT, receiver).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(EtcdError::Stopped),

@@ -88,7 +88,6 @@ impl PeerApi for NodeApi {
     }
 
     fn exited(&self, id: NodeId) {
-        self.shared.waiters.process_ended(id);
         self.queues.raft.report(Input::PeerExited(id));
     }
 

@@ -234,9 +234,6 @@ impl World {
     /// Passes an input to raft at a member.
     pub(crate) fn post(&mut self, process: ProcessRun, input: Input) -> Result<(), Violation> {
         let Some(running) = self.running(process) else { return Ok(()) };
-        if let Input::PeerExited(id) = input {
-            running.service.shared.waiters.process_ended(id);
-        }
         running.service.host.send(input.into());
         self.pass_on_output(process)
     }

@@ -26,6 +26,7 @@ use crate::profile::{self, Stage};
 use crate::shared::Shared;
 use crate::state::Published;
 use crate::v2_watch::{V2Registration, V2Watchers};
+use crate::waiters::ApplyEnd;
 use checkpoint_trigger::CheckpointTrigger;
 
 /// Longest time for which the replicated state is locked to apply entries.
@@ -37,6 +38,7 @@ const V2_REGISTRATIONS_MAX: usize = 64;
 /// Applies entries, installs snapshots, deletes compacted rows, and serves v2 watchers.
 pub struct Apply {
     shared: Arc<Shared>,
+    waiters: ApplyEnd,
     settings: Settings,
     /// Whether another etcd implementation created the data directory.
     is_adopted: bool,
@@ -98,6 +100,7 @@ impl From<apply::Fault> for Fault {
 impl Apply {
     pub(super) fn new(
         shared: &Arc<Shared>,
+        waiters: ApplyEnd,
         host: &Arc<dyn Host>,
         settings: Settings,
         is_adopted: bool,
@@ -107,6 +110,7 @@ impl Apply {
         let leave = Arc::new(move |id| host.send(Message::Apply(ToApply::V2Leave(id))));
         Self {
             shared: Arc::clone(shared),
+            waiters,
             settings,
             is_adopted,
             jobs: VecDeque::new(),

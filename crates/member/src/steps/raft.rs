@@ -21,6 +21,7 @@ use crate::message::{
 use crate::profile::{self, Stage};
 use crate::raft_state::RaftView;
 use crate::shared::Shared;
+use crate::waiters::RaftEnd;
 use log_keeper::LogKeeper;
 use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};
 use slow_log::SlowLog;
@@ -31,6 +32,7 @@ const LATE_TICKS_MAX: u32 = 3;
 /// Passes inputs and ticks to the consensus core, and executes its effects.
 pub struct Raft {
     shared: Arc<Shared>,
+    waiters: RaftEnd,
     driver: Driver,
     election_timeout: Duration,
     next_tick: Instant,
@@ -66,14 +68,15 @@ impl Step for Raft {
         match &input {
             Input::Propose(proposals) => {
                 profile::mark(Stage::Stepped);
-                self.shared.waiters.taken(proposals.iter().map(|(id, _)| *id));
+                self.waiters.taken(proposals.iter().map(|(id, _)| *id));
             }
-            Input::ProposeConfChange(id, _) => self.shared.waiters.taken(std::iter::once(*id)),
+            Input::ProposeConfChange(id, _) => self.waiters.taken(std::iter::once(*id)),
             Input::Persisted(number) => {
                 let now = clock.now();
                 self.slow_log.ended(*number, now);
-                self.shared.waiters.write_ended(*number, now);
+                self.waiters.write_ended(*number, now);
             }
+            Input::PeerExited(id) => self.waiters.process_ended(*id),
             Input::SnapshotSent { to, .. } => self.log_keeper.sent(*to, clock.now()),
             Input::Compact(index) => return self.log_keeper.put_off(*index),
             _ => {}
@@ -104,9 +107,10 @@ impl Step for Raft {
 }
 
 impl Raft {
-    pub(super) fn new(shared: &Arc<Shared>, driver: Driver) -> Self {
+    pub(super) fn new(shared: &Arc<Shared>, waiters: RaftEnd, driver: Driver) -> Self {
         Self {
             shared: Arc::clone(shared),
+            waiters,
             driver,
             election_timeout: shared.options.timing.election_timeout(),
             next_tick: shared.clock.now() + shared.options.timing.tick,
@@ -168,7 +172,7 @@ impl Raft {
         if self.leader_changed_at.is_some_and(|since| now - since >= 3 * self.election_timeout) {
             self.leader_changed_at = None;
             let leader = self.shared.raft.view().leader;
-            self.shared.waiters.leader_settled(leader);
+            self.waiters.leader_settled(leader);
         }
     }
 
@@ -200,7 +204,7 @@ impl Raft {
                 Effect::Persist { number, entries, hard_state, snapshot, must_sync, mut then } => {
                     self.release_filter.outgoing(&self.shared, &mut then);
                     if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
-                        self.shared.waiters.write_began(number, (first.index, last.index));
+                        self.waiters.write_began(number, (first.index, last.index));
                         profile::mark(Stage::Written);
                     }
                     let received = snapshot.and_then(|_| received.take());
@@ -210,7 +214,7 @@ impl Raft {
                 Effect::Apply(entries) => {
                     profile::mark(Stage::Committed);
                     if let Some(last) = entries.last() {
-                        self.shared.waiters.committed(last.index);
+                        self.waiters.committed(last.index);
                     }
                     host.send(ApplyJob::Entries(entries.into_iter()).into());
                 }
@@ -219,13 +223,13 @@ impl Raft {
                     host.send(Message::Apply(ToApply::ConfState(index, Box::new(conf_state))));
                 }
                 Effect::ReadReady { requests, index } => {
-                    self.shared.waiters.reads_ready(requests, index);
+                    self.waiters.reads_ready(requests, index);
                 }
                 Effect::ReadDropped { requests } => {
-                    self.shared.waiters.reads_failed(&requests, EtcdError::RequestTooManyRequests);
+                    self.waiters.reads_failed(&requests, EtcdError::RequestTooManyRequests);
                 }
                 Effect::Rejected { requests, reason } => {
-                    self.shared.waiters.reject(&requests, reject_error(reason));
+                    self.waiters.reject(&requests, reject_error(reason));
                 }
                 Effect::Role { term, leader, role, lost_leader } => {
                     let is_leader = role == Role::Leader;
@@ -278,7 +282,7 @@ impl Raft {
             tracing::info!(%local, %term, %leader, "leader elected");
             self.shared.raft.leader_found(leader, self.shared.clock.as_ref());
             self.shared.counters.leader_changes.add(1);
-            self.shared.waiters.leader_found(leader);
+            self.waiters.leader_found(leader);
         }
     }
 

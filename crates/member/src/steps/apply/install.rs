@@ -60,8 +60,8 @@ impl Apply {
         host.send(Message::Peers(ToPeers::Replace(peers)));
         self.shared.state.set_applied(index);
         self.reported = index;
-        self.shared.waiters.applied(index, Vec::new());
-        self.shared.waiters.overtaken();
+        self.waiters.applied(index, Vec::new());
+        self.waiters.overtaken();
         host.send(Input::SnapshotInstalled(snapshot.metadata).into());
         self.shared.counters.snapshot_installs.set(0);
         Ok(())

@@ -30,7 +30,7 @@ impl Apply {
                 match local {
                     // The first entry of a term makes earlier proposals fail if they have no
                     // outcome yet. So the outcomes known so far are delivered first.
-                    Local::FirstEntryOfTerm => self.shared.waiters.settle(outcomes.split_off(0)),
+                    Local::FirstEntryOfTerm => self.waiters.settle(outcomes.split_off(0)),
                     Local::SelfRemoved => is_removed = true,
                     _ => {}
                 }
@@ -61,7 +61,7 @@ impl Apply {
             host.send(Message::Publish);
         }
         profile::mark(Stage::Applied);
-        self.shared.waiters.applied(last, outcomes);
+        self.waiters.applied(last, outcomes);
         if is_removed {
             host.send(Message::Removed);
         }
@@ -102,7 +102,7 @@ impl Apply {
                 host.send(Message::Peers(ToPeers::Update(member.id, member.peer_urls)));
             }
             Local::MemberRemoved(id) => {
-                self.shared.waiters.member_removed(id);
+                self.waiters.member_removed(id);
                 host.send(Message::Peers(ToPeers::Remove(id)));
             }
             // This is reported after the client that requested the removal has its reply.
@@ -139,7 +139,7 @@ impl Apply {
     /// lease expire, because its lease table may lack changes that earlier leaders acknowledged.
     fn term_began(&self, term: Term) {
         let shared = &self.shared;
-        shared.waiters.term_began(term);
+        self.waiters.term_began(term);
         shared.raft.sole_member.term_begun(term);
         // An earlier leader may have been replaced before the election timeout (decision 0025). It
         // still renews leases until it notices that, so all leases are extended.

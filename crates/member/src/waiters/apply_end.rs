@@ -1,0 +1,62 @@
+//! What the step `Apply` tells the waiting requests.
+
+use std::sync::Arc;
+
+use types::{EtcdError, LogIndex, NodeId, RequestId, Term};
+
+use super::{Answers, Outcome, Room};
+
+/// The end of the tables that the step `Apply` owns.
+pub(crate) struct ApplyEnd(pub(super) Arc<Room>);
+
+impl ApplyEnd {
+    /// Answers the given proposals with their outcomes.
+    pub(crate) fn settle(&self, outcomes: Vec<(RequestId, Outcome)>) {
+        if outcomes.is_empty() {
+            return;
+        }
+        let mut tables = self.0.lock();
+        let mut answers = Answers::default();
+        tables.take_proposals(outcomes, self.0.clock.now(), &mut answers);
+        answers.give(tables);
+    }
+
+    /// Records that all entries up to `index` are applied, and answers the proposals in `outcomes`
+    /// and the reads that waited for this index.
+    pub(crate) fn applied(&self, index: LogIndex, outcomes: Vec<(RequestId, Outcome)>) {
+        let mut tables = self.0.lock();
+        let mut answers = Answers::default();
+        let now = self.0.clock.now();
+        tables.take_proposals(outcomes, now, &mut answers);
+        tables.timeline.applied(index.0);
+        tables.applied = index;
+        tables.take_parked(now, &mut answers);
+        answers.give(tables);
+    }
+
+    /// Records that the removal of another member was applied.
+    pub(crate) fn member_removed(&self, id: NodeId) {
+        self.0.lock().removed = Some(id);
+    }
+
+    /// Called when the first entry of `term` is applied. By then, this member has applied
+    /// everything from earlier terms that the new leader has. If a proposal was sent to a leader
+    /// that has exited or was removed, and it is still not applied, it fails now, with its outcome
+    /// unknown. Any other former leader forwards proposals that arrive too late, so these are
+    /// likely to be applied. They wait until `RaftEnd::leader_settled`.
+    pub(crate) fn term_began(&self, term: Term) {
+        let mut tables = self.0.lock();
+        tables.term = tables.term.max(term);
+        let gone = [tables.exited_leader, tables.removed];
+        tables.fail_where(EtcdError::TimeoutDueToLeaderFail, |proposal| {
+            proposal.term < term && gone.contains(&Some(proposal.leader))
+        });
+    }
+
+    /// Called when this member has installed a snapshot in place of entries that it never received.
+    /// It cannot know the results of these entries, so the outcome of all waiting proposals is
+    /// unknown.
+    pub(crate) fn overtaken(&self) {
+        self.0.lock().fail_where(EtcdError::TimeoutDueToConnectionLost, |_| true);
+    }
+}

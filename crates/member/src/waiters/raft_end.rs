@@ -1,0 +1,85 @@
+//! What the step `Raft` tells the waiting requests.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use types::{EtcdError, LogIndex, NodeId, RequestId};
+
+use super::Room;
+
+/// The end of the tables that the step `Raft` owns.
+pub(crate) struct RaftEnd(pub(super) Arc<Room>);
+
+impl RaftEnd {
+    /// Records that raft has taken these proposals out of its inbox.
+    pub(crate) fn taken(&self, ids: impl Iterator<Item = RequestId>) {
+        let now = self.0.clock.now();
+        let mut tables = self.0.lock();
+        for id in ids {
+            if let Some(proposal) = tables.proposals.get_mut(&id) {
+                proposal.taken = Some(now);
+            }
+        }
+    }
+
+    /// Records the start of a log write with the indexes of its first and last entry.
+    pub(crate) fn write_began(&self, number: u64, indexes: (u64, u64)) {
+        self.0.lock().timeline.write_began(number, indexes, self.0.clock.now());
+    }
+
+    /// Records that all log writes up to `number` are durable.
+    pub(crate) fn write_ended(&self, number: u64, now: Instant) {
+        self.0.lock().timeline.write_ended(number, now);
+    }
+
+    /// Records that the entries up to `index` are passed to apply.
+    pub(crate) fn committed(&self, index: u64) {
+        self.0.lock().timeline.committed(index, self.0.clock.now());
+    }
+
+    /// Called when raft has confirmed that `index` is recent enough for these reads. They are
+    /// answered once the entry at `index` is applied.
+    pub(crate) fn reads_ready(&self, ids: Vec<RequestId>, index: LogIndex) {
+        self.0.park_reads(ids, index);
+    }
+
+    /// Answers proposals that raft has not put into the log.
+    pub(crate) fn reject(&self, ids: &[RequestId], error: EtcdError) {
+        self.0.reject(ids, error);
+    }
+
+    /// Answers reads for which raft cannot confirm the commit index.
+    pub(crate) fn reads_failed(&self, ids: &[RequestId], error: EtcdError) {
+        self.0.fail_reads(ids, error);
+    }
+
+    /// Records a new leader. If its process was thought to have exited, that was wrong and is
+    /// forgotten.
+    pub(crate) fn leader_found(&self, leader: NodeId) {
+        let mut tables = self.0.lock();
+        tables.leader = leader;
+        tables.exited_leader.take_if(|dead| *dead == leader);
+    }
+
+    /// Records that the process of another member has exited.
+    pub(crate) fn process_ended(&self, id: NodeId) {
+        let mut tables = self.0.lock();
+        if tables.leader == id {
+            tables.exited_leader = Some(id);
+        }
+    }
+
+    /// Called three election timeouts after the leader changed or was lost. `leader` is the current
+    /// leader; 0 when there is none. Some proposals were forwarded to an earlier leader or made in
+    /// an earlier term, and are still not applied. Their clients are told that the outcome is
+    /// unknown, and the proposals are never repeated. Proposals that this member made as the leader
+    /// are in its log, so only a later term decides their outcome.
+    pub(crate) fn leader_settled(&self, leader: NodeId) {
+        let mut tables = self.0.lock();
+        let (local, term) = (self.0.local, tables.term);
+        tables.fail_where(EtcdError::TimeoutDueToLeaderFail, |proposal| {
+            let is_forwarded = proposal.leader != local;
+            proposal.term < term || is_forwarded && proposal.leader != leader
+        });
+    }
+}
