@@ -63,6 +63,7 @@ pub const TARGETS: &[Target] = &[
     target("kubernetes", 1000, Protobuf, values::objects, values::read_object),
     target("flags", 1000, Text, configuration::command_lines, configuration::read_command_line),
     target("flag-values", 6000, Text, configuration::values, configuration::read_value),
+    target("config-file", 1000, Text, configuration::files, configuration::read_file),
 ];
 
 const fn target(

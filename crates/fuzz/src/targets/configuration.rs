@@ -1,6 +1,8 @@
-//! Flags and environment variables.
+//! Flags, environment variables and configuration files.
 
-use config::flags::{self, Kind};
+use std::collections::BTreeSet;
+
+use config::flags::{self, Flag, Kind};
 use config::{EndpointUrl, Outcome, bootstrap, duration};
 
 use super::texts;
@@ -67,4 +69,40 @@ pub(super) fn read_value(input: &[u8]) -> Option<()> {
         || flags::parse_unsigned(&text).is_some()
         || bootstrap::parse_initial_cluster(&text).is_ok();
     is_valid.then_some(())
+}
+
+/// Each format of `--config-file`, also as Windows saves it, and each flag in two of them.
+pub(super) fn files() -> Vec<Vec<u8>> {
+    let yaml = "---\nname: &n 'a' # b\ninitial-cluster: >-\n  a=http://a:1,\n  b=http://b:2\n\
+        initial-cluster-token: *n\nlog-outputs: [stderr, \"a\\tb\"]\ncipher-suites:\n\t- A\n\t- B\n\
+        client-transport-security:\n  cert-file: c\n  auto-tls: yes\ncorrupt-check-time: 1000\n";
+    let json = r#"{"name": "a", "cors": null, "peer-transport-security": {"allowed-cn": ["a"]}}"#;
+    let variables = "# [Member]\nETCD_NAME = \"a b\" # c\nexport ETCD_DATA_DIR='/d'\n\
+        ETCD_INITIAL_CLUSTER=\"a=http://a:1,\\\nb=http://b:2\"\n";
+    let mut files = Vec::new();
+    for text in [yaml, json, variables] {
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        files.push(windows.encode_utf16().flat_map(u16::to_le_bytes).collect());
+        files.extend(texts(&[text, &windows]));
+    }
+    for flags in flags::all().collect::<Vec<_>>().chunks(12) {
+        let file = |line: fn(&Flag) -> String| flags.iter().copied().map(line).collect::<String>();
+        files.push(file(|flag| format!("{}: '{}'\n", flag.name, flag.default)).into());
+        files.push(file(|flag| format!("{}={}\n", flag.env_name(), flag.default)).into());
+    }
+    files
+}
+
+/// A file gives each flag at most once and with a valid value, or a mistake in one of its lines.
+pub(super) fn read_file(input: &[u8]) -> Option<()> {
+    let settings = config::file::parse(input, &mut Vec::new()).inspect_err(|(line, why)| {
+        let line_ends = input.iter().filter(|byte| matches!(byte, b'\n' | b'\r')).count();
+        // The YAML parser ends an unfinished last line before it reports the end of the file.
+        assert!((1..=line_ends + 2).contains(line), "there is no line {line}: {why}");
+    });
+    let mut seen = BTreeSet::new();
+    for (flag, value) in settings.ok()? {
+        assert!(seen.insert(flag.name) && flag.check(&value).is_ok(), "{}={value}", flag.name);
+    }
+    Some(())
 }
