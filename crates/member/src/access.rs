@@ -185,7 +185,12 @@ impl WatchChecks {
     }
 
     /// Decides about the next item of the stream. `checks` are those of its call.
-    pub fn delivery(&mut self, checks: &Checks, context: impl Context, item: &WatchItem) -> Delivery {
+    pub fn delivery(
+        &mut self,
+        checks: &Checks,
+        context: impl Context,
+        item: &WatchItem,
+    ) -> Delivery {
         if let WatchItem::Events { id, revision, ref events, .. } = *item
             && context.auth_revision() != self.first_auth_revision
             && !Bug::WatchOutlivesPermission.is_on()

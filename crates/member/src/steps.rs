@@ -131,7 +131,8 @@ impl Steps {
         }
         let state = State::new(metadata.node_id, machine, restored.ops, engine.as_ref());
         let (waiters, raft_end, apply_end) = Waiters::new(metadata.node_id, Arc::clone(&clock));
-        let shared = Arc::new(Shared::new(metadata.node_id, state, waiters, options, tuning, clock));
+        let shared =
+            Arc::new(Shared::new(metadata.node_id, state, waiters, options, tuning, clock));
         shared.counters.repairs.set(u64::from(booted.is_under_repair));
         let (host, connected) = connect(&shared);
         let mut compact = Compact::new(&shared);

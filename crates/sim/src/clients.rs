@@ -154,7 +154,9 @@ impl Clients {
                 | Request::Swap { key, .. }),
             ) => Request::AsUser { key, request: Box::new(request) },
             (10..60, &Request::Read { key }) => Request::UserRead { key, is_serializable: false },
-            (10.., &Request::SerializableRead { key }) => Request::UserRead { key, is_serializable: true },
+            (10.., &Request::SerializableRead { key }) => {
+                Request::UserRead { key, is_serializable: true }
+            }
             _ => request,
         }
     }

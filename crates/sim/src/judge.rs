@@ -17,7 +17,6 @@ impl World {
         let Some(running) = &self.members[&id].running else { return Ok(()) };
         let (status, machine) = (running.driver().status(), &running.state().machine);
         let index = machine.consistent_index().0;
-        self.tally.add("starts with a database ahead of the log", u64::from(index > log.commit));
         self.oracles.restarted(id, log, (status.term.0, status.vote.0))?;
         if index > 0 {
             self.oracles.restored(id, StateNote::of(machine))?;

@@ -61,7 +61,9 @@ impl Service {
             Request::Read { key } => self.linearize().await.map(|()| self.read(key, 0))?,
             Request::ReadAt { key, at } => self.linearize().await.map(|()| self.read(key, at))?,
             Request::SerializableRead { key } => self.read(key, 0),
-            Request::UserRead { key, is_serializable } => self.read_as_user(key, is_serializable).await,
+            Request::UserRead { key, is_serializable } => {
+                self.read_as_user(key, is_serializable).await
+            }
             Request::V2Read { key } => Ok(self.linearize().await.map(|()| self.v2_read(key))?),
             Request::BackupRead { key } => self.backup_read(key).await,
             Request::AwaitLock { key } => self.await_lock(key).await,

@@ -357,7 +357,11 @@ impl World {
     /// Starts a member from the data on its disk.
     pub(crate) fn boot(&mut self, id: NodeId) -> Result<(), Violation> {
         let Some(mut member) = self.members.remove(&id) else { return Ok(()) };
+        // The start raises the commit index in the log to that of the database.
+        let commit = member.read_log().ok().flatten().map_or(u64::MAX, |log| log.commit);
         let booted = member.boot(&self.config, self.schedule.now_us());
+        let index = member.running.as_ref().map(|it| it.state().machine.consistent_index().0);
+        self.tally.add("starts with a database ahead of the log", u64::from(index > Some(commit)));
         let (process, is_cut) = (member.process(), member.is_cut());
         let found = if booted.is_ok() && !is_cut { Some(member.read_log()) } else { None };
         self.members.insert(id, member);

@@ -43,7 +43,8 @@ impl Acknowledged {
         // reply of another member, or does not wait for one.
         let told = note.reply.clone().unwrap_or(Answer::Strange);
         self.fence.applied(request, &told)?;
-        let is_permitted = self.permissions.applied((note.request, request), &told, self.model.revision())?;
+        let is_permitted =
+            self.permissions.applied((note.request, request), &told, self.model.revision())?;
         let right = if is_permitted { self.model.apply(request, &told) } else { told };
         if note.revision != self.model.revision() {
             let (found, right) = (note.revision, self.model.revision());

@@ -42,7 +42,10 @@ impl History {
         request: &Request,
         answer: &Answer,
     ) -> Verdict {
-        if matches!(request, Request::SerializableRead { .. } | Request::UserRead { is_serializable: true, .. }) {
+        if matches!(
+            request,
+            Request::SerializableRead { .. } | Request::UserRead { is_serializable: true, .. }
+        ) {
             return Ok(());
         }
         if let (Request::Compact { revision }, Answer::Compacted) = (request, answer) {

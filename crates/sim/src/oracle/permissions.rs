@@ -72,7 +72,8 @@ impl Permissions {
 
     fn change(&mut self, id: RequestId, change: AuthChange, revision: i64) {
         let present = &mut self.present;
-        self.past.push(Period { revisions: *present.revisions.start()..=revision, ..present.clone() });
+        self.past
+            .push(Period { revisions: *present.revisions.start()..=revision, ..present.clone() });
         present.revisions = revision..=i64::MAX;
         match change {
             AuthChange::Enable => present.is_enabled = true,
