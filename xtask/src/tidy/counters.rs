@@ -1,0 +1,61 @@
+//! Checks that each counter of a member is changed by few modules.
+//!
+//! `Counters` is a list of independent numbers, so what counts is who changes each of them. A file
+//! counts if it names the counter as a field of `counters`, however it then uses it.
+
+use super::{Finding, SourceFile};
+
+const DEFINITION: &str = "crates/member/src/counters.rs";
+/// The source folders of the crates that count. `edge` only reads.
+const FOLDERS: [&str; 3] = ["crates/member/src/", "crates/node/src/", "crates/api/src/"];
+const WRITERS_MAX: usize = 3;
+
+/// Reports each counter that too many files name.
+pub(super) fn check(files: &[SourceFile]) -> Vec<Finding> {
+    let Some(definition) = files.iter().find(|file| file.path == DEFINITION) else {
+        return vec![Finding::whole(DEFINITION, "the counters have moved; tell this check")];
+    };
+    let counting = files.iter().filter(|file| {
+        !file.is_test() && FOLDERS.iter().any(|folder| file.path.starts_with(folder))
+    });
+    let uses: Vec<_> = counting.map(|file| (&*file.path, counters_in(file))).collect();
+    let fields =
+        definition.text.lines().filter_map(|line| line.strip_prefix("    pub ")?.split_once(": "));
+    let finding = |(name, _): (&str, &str)| {
+        let writers = uses.iter().filter(|(_, names)| names.iter().any(|it| it == name));
+        let writers: Vec<&str> = writers.map(|(path, _)| *path).collect();
+        let text = format!("{name} is changed by more than {WRITERS_MAX} files: {writers:?}");
+        (writers.len() > WRITERS_MAX).then(|| Finding::whole(DEFINITION, text))
+    };
+    fields.filter_map(finding).collect()
+}
+
+/// Returns the fields that follow `counters` or `counters()`, and in the definition `self`.
+fn counters_in(file: &SourceFile) -> Vec<String> {
+    let code = file.text.split("#[cfg(test)]").next().unwrap_or_default();
+    let code = code.split_whitespace().collect::<String>().replace("counters()", "counters");
+    let owner = if file.path == DEFINITION { "self." } else { "counters." };
+    let field =
+        |rest: &str| rest.chars().take_while(|it| it.is_alphanumeric() || *it == '_').collect();
+    code.split(owner).skip(1).map(field).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tidy::file;
+
+    #[test]
+    fn a_fourth_writer_is_reported() {
+        let mut files = vec![
+            file(DEFINITION, "    pub puts: Count,\n    pub put: Count,\n self.puts.add(1)"),
+            file("crates/member/src/a.rs", "shared.counters\n    .puts.add(1)"),
+            file("crates/node/src/b.rs", "handle.counters().puts.add(1)"),
+            file("crates/node/src/c.rs", "counters.put.add(1)\n#[cfg(test)] counters.puts"),
+            file("crates/edge/src/d.rs", "counters.puts.value()"),
+        ];
+        assert_eq!(check(&files), []);
+        files.push(file("crates/api/src/e.rs", "counters.puts.add(1)"));
+        assert_eq!(check(&files).len(), 1);
+    }
+}
