@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use auth::{Authorizer, Identity};
+use auth::Authorizer;
 use bytes::Bytes;
+use node::access::{self, Checks, User, Verdict};
 use node::{Handle, ProposeReply};
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
@@ -42,12 +43,36 @@ impl Caller {
     }
 }
 
-/// The user behind a call.
-#[derive(Clone, Debug)]
-pub(crate) struct User {
-    pub(crate) name: Arc<str>,
-    /// The auth revision at which the credentials were valid.
-    pub(crate) revision: u64,
+/// The member and the client of a call, as the checks of permissions need them.
+#[derive(Clone, Copy)]
+pub(crate) struct Parties<'a>(&'a Api, &'a Caller);
+
+impl access::Context for Parties<'_> {
+    fn auth_revision(self) -> Option<u64> {
+        self.0.handle.auth_revision()
+    }
+
+    fn identify(self, revision: u64) -> Result<Option<User>, EtcdError> {
+        let Self(api, caller) = self;
+        if let Some(token) = caller.token() {
+            let user = api.options.tokens.user(&api.handle, token, revision);
+            return user.map(Some).ok_or(EtcdError::InvalidAuthToken);
+        }
+        let name = caller.certificate_names.as_ref().and_then(|names| names.first());
+        Ok(name.map(|name| User { name: name.as_str().into(), revision }))
+    }
+
+    fn with_machine(self, look: impl FnOnce(&apply::Machine) -> Verdict) -> Verdict {
+        self.0.handle.with_machine(look)
+    }
+
+    fn has_leader(self) -> bool {
+        self.0.handle.leader() != NodeId(0)
+    }
+
+    fn linearize(self) -> impl Future<Output = Verdict> + Send {
+        self.0.handle.linearize()
+    }
 }
 
 /// What a handler knows about its call.
@@ -55,17 +80,16 @@ pub(crate) struct User {
 pub(crate) struct Call {
     pub(crate) api: Arc<Api>,
     pub(crate) caller: Caller,
-    /// The user whom the last check has identified.
-    user: Option<User>,
-    /// The auth revision at the last check; `None` if auth was off.
-    checked_at: Option<u64>,
+    pub(crate) checks: Checks,
 }
-
-type Verdict = Result<(), EtcdError>;
 
 impl Call {
     pub(crate) fn new(api: Arc<Api>, caller: Caller) -> Self {
-        Self { api, caller, user: None, checked_at: None }
+        Self { api, caller, checks: Checks::default() }
+    }
+
+    pub(crate) fn parties(&self) -> Parties<'_> {
+        Parties(&self.api, &self.caller)
     }
 
     pub(crate) fn handle(&self) -> &Handle {
@@ -88,75 +112,21 @@ impl Call {
     }
 
     /// Identifies the user and checks a permission.
-    pub(crate) async fn authorize(
+    pub(crate) fn authorize(
         &mut self,
         check: impl Fn(&Authorizer<'_>) -> Verdict,
-    ) -> Verdict {
-        let verdict = self.authorize_locally(&check);
-        if verdict.is_ok() || self.handle().leader() == NodeId(0) {
-            return verdict;
-        }
-        // This member may lag behind a login or a grant that another member has acknowledged.
-        Box::pin(self.handle().linearize()).await?;
-        self.authorize_locally(&check)
+    ) -> impl Future<Output = Verdict> {
+        self.checks.authorize(Parties(&self.api, &self.caller), check)
     }
 
     /// Repeats the check after a read if users or roles have changed meanwhile.
     pub(crate) fn reauthorize(&mut self, check: impl Fn(&Authorizer<'_>) -> Verdict) -> Verdict {
-        if self.handle().auth_revision() == self.checked_at {
-            return Ok(());
-        }
-        self.authorize_locally(&check)
+        self.checks.reauthorize(Parties(&self.api, &self.caller), check)
     }
 
     /// Checks the present permissions of the user of a long call, whose token may have expired.
     pub(crate) fn still_may(&self, check: impl FnOnce(&Authorizer<'_>) -> Verdict) -> Verdict {
-        let Some(revision) = self.handle().auth_revision() else { return Ok(()) };
-        let user = match &self.user {
-            Some(user) => Some(user.clone()),
-            None => self.identify(revision)?,
-        };
-        self.check(user.map(|user| User { revision: u64::MAX, ..user }).as_ref(), check)
-    }
-
-    fn authorize_locally(&mut self, check: &impl Fn(&Authorizer<'_>) -> Verdict) -> Verdict {
-        loop {
-            self.refresh_user()?;
-            if self.checked_at.is_none() {
-                return Ok(());
-            }
-            let verdict = self.check(self.user.as_ref(), check);
-            if self.handle().auth_revision() == self.checked_at {
-                return verdict;
-            }
-        }
-    }
-
-    fn refresh_user(&mut self) -> Verdict {
-        self.checked_at = self.handle().auth_revision();
-        if let Some(revision) = self.checked_at {
-            self.user = self.identify(revision)?;
-        }
-        Ok(())
-    }
-
-    fn identify(&self, revision: u64) -> Result<Option<User>, EtcdError> {
-        if let Some(token) = self.caller.token() {
-            let user = self.api.options.tokens.user(self.handle(), token, revision);
-            return user.map(Some).ok_or(EtcdError::InvalidAuthToken);
-        }
-        let name = self.caller.certificate_names.as_ref().and_then(|names| names.first());
-        Ok(name.map(|name| User { name: name.as_str().into(), revision }))
-    }
-
-    fn check(
-        &self,
-        user: Option<&User>,
-        check: impl FnOnce(&Authorizer<'_>) -> Verdict,
-    ) -> Verdict {
-        let identity = user.map(|user| Identity { name: &user.name, revision: user.revision });
-        self.handle()
-            .with_machine(|machine| check(&machine.authorizer(identity.unwrap_or_default())))
+        self.checks.still_may(self.parties(), check)
     }
 
     /// Proposes a request in the name of the user whom [`Call::authorize`] has identified, and
@@ -169,7 +139,7 @@ impl Call {
         let (length, mut retries) = (encoded.len(), 0);
         loop {
             let id = self.handle().next_id();
-            let user = self.user.as_ref().map(|user| (user.name.to_string(), user.revision));
+            let user = self.checks.user().map(|user| (user.name.to_string(), user.revision));
             let (username, auth_revision) = user.unwrap_or_default();
             let header = RequestHeader { id: id.0, username, auth_revision };
             prost::encoding::message::encode(HEADER_FIELD, &header, &mut encoded);
@@ -177,12 +147,12 @@ impl Call {
             let outcome = self.handle().propose_encoded(id, data.clone()).await;
             // An entry with one of these errors had no effect.
             if !matches!(outcome, Err(EtcdError::AuthOldRevision | EtcdError::UserEmpty))
-                || self.handle().auth_revision() == self.checked_at
+                || self.checks.is_current(self.parties())
                 || retries == RETRIES_MAX
             {
                 return outcome;
             }
-            self.refresh_user()?;
+            self.checks.refresh_user(Parties(&self.api, &self.caller))?;
             encoded = data[..length].to_vec();
             retries += 1;
         }
@@ -193,7 +163,7 @@ impl Call {
     fn encode(&self, fill: impl FnOnce(&mut InternalRaftRequest)) -> Vec<u8> {
         let mut request = InternalRaftRequest::default();
         fill(&mut request);
-        let name_bytes = self.user.as_ref().map_or(0, |user| user.name.len());
+        let name_bytes = self.checks.user().map_or(0, |user| user.name.len());
         let mut encoded = Vec::with_capacity(request.encoded_len() + HEADER_MAX_BYTES + name_bytes);
         request.encode_raw(&mut encoded);
         encoded

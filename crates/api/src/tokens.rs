@@ -6,10 +6,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jwt::{Claims, Keys};
 use node::Handle;
+use node::access::User;
 use types::EtcdError;
 use types::limits::CREDENTIALS_REMEMBERED_MAX;
-
-use crate::call::User;
 
 /// The tokens that a member issues and accepts, `--auth-token`.
 pub enum TokenIssuer {

@@ -44,6 +44,7 @@ mod timed_sink;
 
 pub use handle::{Handle, Status};
 pub use leases::LeaseTtl;
+pub use member::access;
 pub use member::counters::{self, Counters};
 pub use member::history::{OverlayHistory, ViewSource};
 pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt as _};
 use mvcc::watch::{Refusal, WatchSpec};
 use mvcc::{Event, EventKind};
+use node::access::{Delivery, WatchChecks};
 use node::{WatchCharge, WatchItem, WatchStream};
 use prost::Message as _;
 use proto::StoredKeyValue;
@@ -52,8 +53,7 @@ pub(crate) fn open(call: Call, requests: Requests) -> Replies {
         created: VecDeque::new(),
         fragmented: BTreeSet::new(),
         fragment_bytes: call.api.message_max_bytes(),
-        first_auth_revision: call.handle().auth_revision(),
-        revoked: BTreeSet::new(),
+        checks: WatchChecks::new(call.parties()),
         call,
     };
     tokio::spawn(session.run(requests, progress_interval));
@@ -114,11 +114,7 @@ struct Session {
     /// IDs of the watchers whose responses may be split into fragments.
     fragmented: BTreeSet<i64>,
     fragment_bytes: usize,
-    /// The auth revision when the stream was opened. As long as it is current, the checks at the
-    /// creation of the watchers cover all events.
-    first_auth_revision: Option<u64>,
-    /// IDs of the watchers that were cancelled for lack of permission, but still have queued items.
-    revoked: BTreeSet<i64>,
+    checks: WatchChecks,
 }
 
 impl Session {
@@ -209,23 +205,16 @@ impl Session {
     /// Returns the response for an item. If the user may no longer read one of its events, the
     /// watcher is cancelled instead, and its later items get no response.
     fn permitted_response(&mut self, item: WatchItem) -> Option<WatchResponse> {
-        if let WatchItem::Events { id, revision, ref events, .. } = item
-            && self.call.handle().auth_revision() != self.first_auth_revision
-            && let Err(error) = self
-                .call
-                .still_may(|may| events.iter().try_for_each(|event| may.read(&event.key, &[])))
-            && self.revoked.insert(id)
-        {
-            self.stream.cancel(id);
-            let cancel_reason = refusal_text(Refusal::Denied(error));
-            let canceled = self.response(WatchItem::Canceled { id, revision });
-            return Some(WatchResponse { cancel_reason, ..canceled });
+        match self.checks.delivery(&self.call.checks, self.call.parties(), &item) {
+            Delivery::Send => Some(self.response(item)),
+            Delivery::Skip => None,
+            Delivery::Revoke { id, revision, error } => {
+                self.stream.cancel(id);
+                let cancel_reason = refusal_text(Refusal::Denied(error));
+                let canceled = self.response(WatchItem::Canceled { id, revision });
+                Some(WatchResponse { cancel_reason, ..canceled })
+            }
         }
-        let is_last = matches!(item, WatchItem::Canceled { .. });
-        let response = self.response(item);
-        let id = &response.watch_id;
-        let is_revoked = if is_last { self.revoked.remove(id) } else { self.revoked.contains(id) };
-        (response.created || !is_revoked).then_some(response)
     }
 
     /// Passes the responses for these items to the connection all at once, so that one write can
