@@ -8,6 +8,7 @@ mod auth;
 mod calls;
 mod checklist_v2;
 mod checklist_v3;
+mod compatibility;
 mod etcdctl_choice;
 mod etcdctl_client;
 mod etcdctl_v3;
