@@ -10,6 +10,8 @@ mod bad_streams;
 mod compaction;
 mod connections;
 mod damage;
+#[cfg(feature = "real")]
+mod descriptors;
 mod discovery;
 #[cfg(feature = "real")]
 mod disk_full;
@@ -18,6 +20,8 @@ mod leader_lost;
 #[cfg(feature = "real")]
 mod listeners;
 mod malformed;
+#[cfg(feature = "real")]
+mod mount;
 mod odd_keys;
 mod operation;
 mod proxy;
@@ -28,6 +32,8 @@ mod startup;
 mod stop;
 mod storm;
 mod unread;
+#[cfg(feature = "real")]
+mod unwritable;
 mod v2_auth;
 mod v2_bodies;
 

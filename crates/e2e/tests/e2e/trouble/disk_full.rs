@@ -1,11 +1,10 @@
 //! Tests a data directory on a file system that becomes full. Mounting that file system needs root.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use e2e::{Cluster, Exit, Program, until};
 
+use super::mount::Mount;
 use super::{Acknowledged, Place, assert_no_panic};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -15,34 +14,6 @@ const SMALL: &str = "size=72m";
 const LARGE: &str = "size=400m";
 /// Size of each written value in bytes.
 const VALUE_BYTES: usize = 100_000;
-
-/// A mounted in-memory file system. It is unmounted when this value is dropped.
-struct Mount(PathBuf);
-
-impl Mount {
-    fn new(path: &Path, options: &str) -> Self {
-        std::fs::create_dir_all(path).expect("create mount point");
-        run(Command::new("mount").args(["-t", "tmpfs", "-o", options, "etch-e2e"]).arg(path));
-        Self(path.to_owned())
-    }
-
-    fn resize(&self, options: &str) {
-        run(Command::new("mount").args(["-o", &format!("remount,{options}")]).arg(&self.0));
-    }
-}
-
-impl Drop for Mount {
-    fn drop(&mut self) {
-        // A lazy unmount also works if a failed test has left a process that still uses the file
-        // system.
-        let _ = Command::new("umount").arg("-l").arg(&self.0).status();
-    }
-}
-
-fn run(command: &mut Command) {
-    let status = command.status().expect("start mount");
-    assert!(status.success(), "{command:?}: {status}");
-}
 
 #[test]
 fn a_full_disk_stops_the_member_and_loses_nothing() {
@@ -75,7 +46,7 @@ fn a_full_disk_stops_the_member_and_loses_nothing() {
     assert_no_panic(&log);
     assert!(matches!(exit, Exit::Code(0 | 1)), "{exit:?}\n{log}");
 
-    mount.resize(LARGE);
+    mount.remount(LARGE);
     let mut etcd = spec.start();
     acknowledged.assert_all_on(etcd.client());
     acknowledged.write_some(etcd.client(), "after", 5);
@@ -107,7 +78,7 @@ fn a_cluster_continues_when_the_disk_of_one_member_is_full() {
     assert_eq!(exit, Some(Exit::Code(1)), "after {number} writes");
     let resumed = until(PATIENCE, || acknowledged.write(server, "3-resumed", "yes").then_some(()));
     assert!(resumed.is_some(), "the others do not go on");
-    mount.resize(LARGE);
+    mount.remount(LARGE);
     cluster.member_mut(2).restart();
     acknowledged.write_some(server, "after", 5);
     for member in cluster.members() {

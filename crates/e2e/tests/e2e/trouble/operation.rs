@@ -1,10 +1,13 @@
 //! Tests what operators do with a cluster over the years, and what goes wrong meanwhile.
 
+#[cfg(feature = "real")]
+mod dns;
 mod finding;
 mod hashes;
 mod peer_tls;
 mod resize;
 mod settings;
+mod strangers;
 
 use e2e::etcd::START_PATIENCE as PATIENCE;
 use e2e::{Api, Cluster, Etcd, Etcdctl, Exit, Program, Spec, eventually, http};

@@ -81,6 +81,36 @@ fn members_with_bad_certificates_are_refused() {
 }
 
 #[test]
+fn a_member_with_a_revoked_certificate_is_refused() {
+    let (mut cluster, authority, directory) = start("peer-tls-revoked", &[Program::Ours; 2]);
+    let (serial, past) = (rcgen::SerialNumber::from_slice(&[7]), rcgen::date_time_ymd(2020, 1, 1));
+    let revoked = rcgen::RevokedCertParams {
+        serial_number: serial.clone(),
+        revocation_time: past,
+        reason_code: None,
+        invalidity_date: None,
+    };
+    let list = rcgen::CertificateRevocationListParams {
+        this_update: past,
+        next_update: rcgen::date_time_ymd(4000, 1, 1),
+        crl_number: serial.clone(),
+        issuing_distribution_point: None,
+        revoked_certs: vec![revoked],
+        key_identifier_method: rcgen::KeyIdMethod::Sha256,
+    };
+    let file = directory.join("revoked.crl");
+    std::fs::write(&file, list.signed_by(authority.issuer()).expect("sign").der()).expect("write");
+    let (first, second) = (cluster.specs()[0].clone(), cluster.specs()[1].clone());
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+    let _ = authority.issue("m1", &[host(&second), SOURCE], |it| it.serial_number = Some(serial));
+    *cluster.member_mut(0) = first.set("peer-crl-file", file.to_string_lossy()).spawn();
+    *cluster.member_mut(1) = second.spawn();
+    cluster.member(0).wait_log("certificate revoked", PATIENCE);
+    let _ = issue(&authority, &second);
+    assert_works(cluster.members());
+}
+
+#[test]
 fn the_authority_is_exchanged_while_members_run() {
     let (mut cluster, old, directory) = start("peer-tls-renewed", &[Program::Ours; 2]);
     std::fs::write(&old.ca, &old.pem[..100]).expect("write");

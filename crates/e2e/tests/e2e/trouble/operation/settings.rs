@@ -49,3 +49,44 @@ fn probes_are_answered_without_a_quorum() {
     assert_eq!(eventually("an answer", PATIENCE, || http::get(address, "/livez").ok()).status, 200);
     assert_eq!(http::get(address, "/health").expect("an answer").status, 503);
 }
+
+#[test]
+fn bad_files_are_refused_with_their_cause() {
+    let place = Place::new("bad-files");
+    let file = place.directory.join("etcd.conf");
+    // If a file were accepted, the member would listen only on its own address.
+    let host = place.addresses.claim();
+    let yaml = format!(
+        "listen-client-urls: http://{host}:2379\nadvertise-client-urls: http://{host}:2379\n\
+         listen-peer-urls: http://{host}:2380\n"
+    );
+    let variables = format!(
+        "ETCD_LISTEN_CLIENT_URLS=http://{host}:2379\nETCD_ADVERTISE_CLIENT_URLS=http://{host}:2379\n\
+         ETCD_LISTEN_PEER_URLS=http://{host}:2380\n"
+    );
+    for (good, bad, cause) in [
+        (&yaml, "election-timeout: 1s", "line 4: invalid value \"1s\" for election-timeout"),
+        (&yaml, "pre-vote: maybe", "expected true or false"),
+        (&yaml, "listen-metrics-urls: http://a", "host:port"),
+        (&yaml, "initial-cluster-state: old", "expected one of new, existing"),
+        (&yaml, "wal-dir:\n  data-dir: b", "line 5: wal-dir takes a value; check the indentation"),
+        (&yaml, "---\nname: b", "line 5: expected only one document"),
+        (&yaml, "heartbeat-interval: 500", "should be at least as 5 times"),
+        (&yaml, "feature-gates: Faster=true", "unrecognized feature gate: Faster"),
+        (&variables, "ETCD_NAME=\"a", "line 4: ETCD_NAME: the closing quote is missing"),
+        (&variables, "ETCD_NAME=“a”", "use straight quotes"),
+        (&variables, "ETCD_NAME=${HOST}", "variables are not expanded"),
+        (&variables, "ETCD_DATA_DIR", "line 4: expected NAME=value"),
+    ] {
+        std::fs::write(&file, format!("{good}{bad}\n")).expect("write");
+        for words in [["check-config"], ["--config-file"]] {
+            let mut command =
+                Spec::new(Program::Ours).current_dir(place.directory.path()).command();
+            command.args(words).arg(&file);
+            let done = e2e::etcdctl::run(command, "", PATIENCE);
+            assert!(done.stderr.replace("\\\"", "\"").contains(cause), "{cause}: {done:?}");
+            assert_eq!(done.exit, Exit::Code(1), "{bad}");
+        }
+    }
+    assert!(!place.directory.join("default.etcd").exists());
+}
