@@ -19,6 +19,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
 use config::datadir::{self, DataOwner};
+use config::flags::{self, Kind};
 use config::{Config, ConfigError, LogLevel, Note, NoteLevel, Outcome};
 use logging::{Format, Record, Sink};
 use serde_json::Value;
@@ -36,7 +37,7 @@ fn main() -> ExitCode {
     local_cluster::end_with_parent();
     let given = text_of(words.iter().skip(1)).and_then(|words| Ok((words, environment()?)));
     let is_log_chosen = given.as_ref().is_ok_and(|(words, env)| config::chooses_log(words, env));
-    let is_for_people = !is_log_chosen && std::io::stderr().is_terminal();
+    let is_for_people = !is_log_chosen && has_screen();
     let outcome = given.and_then(|(words, env)| config::parse(&words, &env, &default_route_host));
     match outcome {
         Ok(Outcome::Print { stdout, stderr }) => {
@@ -54,6 +55,13 @@ fn main() -> ExitCode {
             report_bad_settings(&error, format)
         }
     }
+}
+
+/// Whether a person reads standard error. A program that runs the server on a pseudo-terminal and
+/// parses its log names no type of terminal.
+fn has_screen() -> bool {
+    let kind = std::env::var_os("TERM").unwrap_or_default();
+    std::io::stderr().is_terminal() && !kind.is_empty() && kind != "dumb"
 }
 
 /// How the process must end.
@@ -100,7 +108,7 @@ fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note], format
         log(sink, level, line!(), note.message, &fields);
     }
     let settings = config.effective.iter().filter(|(_, value)| !value.is_empty());
-    let settings: Vec<_> = settings.map(|(name, value)| (*name, Value::from(&**value))).collect();
+    let settings: Vec<_> = settings.map(|(name, value)| (*name, typed(name, value))).collect();
     // The line would fill a terminal.
     let level = if matches!(format, Format::Readable) { LogLevel::Debug } else { LogLevel::Info };
     log(sink, level, line!(), "starting an etcd server", &settings);
@@ -125,6 +133,17 @@ fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note], format
             End::Code(ExitCode::FAILURE)
         }
     }
+}
+
+/// Returns the value of a flag as a JSON number or boolean if it is one, as etcd logs it.
+fn typed(name: &str, text: &str) -> Value {
+    let value = flags::find(name).and_then(|flag| match flag.kind {
+        Kind::Bool => flags::parse_bool(text).map(Value::from),
+        Kind::Unsigned | Kind::Unsigned32 => flags::parse_unsigned(text).map(Value::from),
+        Kind::Signed => flags::parse_signed(text).map(Value::from),
+        _ => None,
+    });
+    value.unwrap_or_else(|| Value::from(text))
 }
 
 /// Decides how the process ends, as in etcd: with the signal that stopped it, with code 0 after its

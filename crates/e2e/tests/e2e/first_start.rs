@@ -126,6 +126,15 @@ fn the_log_on_a_terminal_is_for_people() {
     let spec = Etcd::builder(Program::Ours).member("m", host, directory.path());
     let spec = spec.set("name", name).set("initial-cluster", "");
 
+    // Without a type, the terminal belongs to a program that parses the log.
+    for kind in ["", "dumb"] {
+        let log = on_terminal(spec.clone().env("TERM", kind).command());
+        assert_eq!(messages(&log)[0], "starting etcd");
+        assert!(log.contains(r#""snapshot-catchup-entries":5000"#), "{log}");
+        assert!(log.contains(r#""pre-vote":true"#), "{log}");
+    }
+
+    let spec = spec.env("TERM", "xterm");
     let log = on_terminal(spec.command());
     let lines: Vec<&str> = log.lines().collect();
     assert!(lines[0].contains("Z info  starting etcd etcd-version=3."), "{log}");
