@@ -82,8 +82,8 @@ impl Security {
             versions: Some((for_peers.min, for_peers.max)),
         };
         Ok(Self {
-            clients: clients.if_used(for_clients, notes)?,
-            peers: peers.if_used(for_peers, notes)?,
+            clients: clients.if_used(for_clients, &config.listen_metrics_urls, notes)?,
+            peers: peers.if_used(for_peers, &[], notes)?,
             to_peers,
             checks_peer_addresses: !reader.switch("peer-skip-client-san-verification")?,
             self_signed: made.into_iter().flatten().collect(),
@@ -150,10 +150,11 @@ impl Side {
         Ok(settings)
     }
 
-    /// Returns the settings if a listener needs them.
+    /// Returns the settings if a listener needs them. `metrics` are the listeners for metrics.
     fn if_used(
         &self,
         settings: ServerSettings,
+        metrics: &[EndpointUrl],
         notes: &mut Vec<Note>,
     ) -> Result<Option<ServerSettings>, ConfigError> {
         let Self { name, prefix, urls } = self;
@@ -162,6 +163,12 @@ impl Side {
         let Some(secure) = urls.iter().find(|url| url.scheme().is_tls()) else { return Ok(None) };
         match has {
             [true, true] => {}
+            [false, false] if metrics.contains(secure) => {
+                return Err(ConfigError::Verify(format!(
+                    "client TLS key/cert (--cert-file, --key-file) must be provided for metrics \
+                     secure url {secure}"
+                )));
+            }
             [false, false] => {
                 return Err(ConfigError::Verify(format!(
                     "TLS key/cert (--{prefix}cert-file, --{prefix}key-file) must be provided for \

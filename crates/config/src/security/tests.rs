@@ -71,3 +71,10 @@ fn listeners_without_tls_are_told_apart() {
     let (_, notes) = run(&[PLAIN, "--client-cert-auth"]).unwrap();
     assert!(notes[0].ends_with("ignoring client cert auth for this URL"), "{notes:?}");
 }
+
+#[test]
+fn a_listener_for_metrics_is_named_if_it_lacks_the_certificate() {
+    let expected = "client TLS key/cert (--cert-file, --key-file) must be provided for metrics \
+                    secure url https://127.0.0.1:3";
+    assert_eq!(run(&[PLAIN, "--listen-metrics-urls https://127.0.0.1:3"]), Err(expected.into()));
+}
