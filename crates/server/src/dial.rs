@@ -72,7 +72,7 @@ impl Connector for Dialer {
             let tls = self.tls.get_or_try_init(async || tls::client(&self.settings, Alpn::Http1));
             let secure = tls.await.map_err(io::Error::other)?.connect(host, stream).await;
             let secure = secure.map_err(|error| io::Error::other(tls::words(&error)))?;
-            Ok(Box::new(secure) as BoxedIo)
+            Ok(Box::new(tls::Worded(secure)) as BoxedIo)
         })
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct PeerTls {
 impl Handshake for PeerTls {
     fn accept(&self, io: BoxedIo, remote: Option<SocketAddr>) -> BoxFuture<'_, Option<BoxedIo>> {
         Box::pin(async move {
-            let accepted = handshake(&self.acceptor, io, remote, TIMEOUT).await?;
+            let accepted = handshake("peer", &self.acceptor, io, remote, TIMEOUT).await?;
             let (addresses, names) = accepted.client_hosts();
             if let Some(address) = remote.map(|remote| remote.ip().to_canonical())
                 && self.checks_addresses
@@ -32,10 +32,11 @@ impl Handshake for PeerTls {
                 && tokio::time::timeout(TIMEOUT, has_name(address, &names)).await != Ok(true)
             {
                 let error = format!(
-                    "tls: {address} does not match any of {addresses:?} and {names:?}; behind NAT, \
-                     use --peer-skip-client-san-verification"
+                    "{}; behind NAT, use --peer-skip-client-san-verification",
+                    mismatch(address, &addresses, &names)
                 );
                 log_rejected(
+                    "peer",
                     remote,
                     accepted.stream.get_ref().1.server_name().unwrap_or_default(),
                     &error,
@@ -45,6 +46,15 @@ impl Handshake for PeerTls {
             Some(Box::new(accepted.stream) as BoxedIo)
         })
     }
+}
+
+/// Says that a certificate does not cover the address of a peer, in the words of Go's etcd.
+fn mismatch(address: IpAddr, addresses: &[IpAddr], names: &[String]) -> String {
+    if !names.is_empty() {
+        return format!("tls: {address} does not match any of {addresses:?} and {names:?}");
+    }
+    let valid: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
+    format!("x509: certificate is valid for {}, not {address}", valid.join(", "))
 }
 
 /// Whether one of the names leads to the address, or the address to one of the names.

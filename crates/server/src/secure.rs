@@ -145,7 +145,7 @@ impl<F: Frontend> Connection<F> {
         S: Stream + 'static,
     {
         let shaken = tokio::select! {
-            shaken = handshake(&acceptor, stream, remote, self.handshake) => shaken,
+            shaken = handshake("client", &acceptor, stream, remote, self.handshake) => shaken,
             _ = self.stopped.wait_for(|stop| *stop) => return,
         };
         let Some(accepted) = shaken else { return };
@@ -158,8 +158,9 @@ impl<F: Frontend> Connection<F> {
     }
 }
 
-/// Performs a TLS handshake within `limit`. A failure is logged.
+/// Performs a TLS handshake within `limit`. A failure is logged with `side`, the kind of listener.
 pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
+    side: &str,
     acceptor: &Acceptor,
     stream: S,
     remote: Option<SocketAddr>,
@@ -168,13 +169,18 @@ pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     let mut name = String::new();
     match tokio::time::timeout(limit, acceptor.accept_naming(stream, &mut name)).await {
         Ok(Ok(accepted)) => return Some(accepted),
-        Ok(Err(error)) => log_rejected(remote, &name, &tls::words(&error)),
-        Err(_) => log_rejected(remote, &name, "tls: handshake timed out"),
+        Ok(Err(error)) => log_rejected(side, remote, &name, &tls::words(&error)),
+        Err(_) => log_rejected(side, remote, &name, "tls: handshake timed out"),
     }
     None
 }
 
-pub(crate) fn log_rejected(remote: Option<SocketAddr>, server_name: &str, error: &str) {
+pub(crate) fn log_rejected(side: &str, remote: Option<SocketAddr>, server_name: &str, error: &str) {
     let remote = remote.map_or_else(|| "@".to_owned(), |remote| remote.to_string());
-    tracing::warn!(remote_addr = remote, server_name, error, "rejected connection");
+    tracing::warn!(
+        remote_addr = remote,
+        server_name,
+        error,
+        "rejected connection on {side} endpoint"
+    );
 }

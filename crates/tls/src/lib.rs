@@ -17,6 +17,7 @@ mod self_signed;
 mod server;
 mod verify;
 mod watched;
+mod worded;
 mod words;
 
 pub use client::{Alpn, ClientSettings, Connector, client};
@@ -24,4 +25,5 @@ pub use error::TlsError;
 pub use self_signed::self_signed;
 pub use server::{Accepted, Acceptor, ServerSettings, server};
 pub use watched::{Watched, certificate_ends, reload_failures};
+pub use worded::Worded;
 pub use words::words;

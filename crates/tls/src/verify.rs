@@ -25,6 +25,10 @@ use crate::error::TlsError;
 use crate::files;
 use crate::watched::Watched;
 
+/// The error for a client whose name is not on the list. rustls answers it with the alert `bad
+/// certificate`, as Go does. For the name of a server, `webpki` has another variant.
+const NAME_NOT_ALLOWED: CertificateError = CertificateError::NotValidForName;
+
 /// Serial numbers of revoked certificates, without leading zeros. As in etcd, their issuer is
 /// ignored.
 pub(crate) type Revoked = std::collections::BTreeSet<Vec<u8>>;
@@ -95,7 +99,7 @@ impl ClientVerifier {
         if self.hosts.iter().any(|host| verify_server_name(&parsed, host).is_ok()) {
             return Ok(());
         }
-        Err(CertificateError::ApplicationVerificationFailure.into())
+        Err(NAME_NOT_ALLOWED.into())
     }
 }
 
@@ -123,7 +127,7 @@ impl ClientCertVerifier for ClientVerifier {
         self.check_host(end_entity)?;
         let name = common_name(&parse(end_entity)?.1);
         if !self.names.is_empty() && !name.is_some_and(|name| self.names.contains(&name)) {
-            return Err(CertificateError::ApplicationVerificationFailure.into());
+            return Err(NAME_NOT_ALLOWED.into());
         }
         Ok(ClientCertVerified::assertion())
     }

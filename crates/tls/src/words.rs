@@ -60,9 +60,7 @@ fn of_certificate(error: &CertificateError) -> String {
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             "x509: certificate specifies an incompatible key usage".to_owned()
         }
-        CertificateError::ApplicationVerificationFailure => {
-            "client certificate authentication failed".to_owned()
-        }
+        CertificateError::NotValidForName => "client certificate authentication failed".to_owned(),
         CertificateError::Revoked => "transport: certificate revoked".to_owned(),
         other => format!("x509: {other}"),
     }

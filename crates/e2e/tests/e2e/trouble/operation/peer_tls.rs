@@ -64,16 +64,22 @@ fn members_with_bad_certificates_are_refused() {
         (&|| issue(&foreign, &spec), "unknown authority"),
         (&|| authority.issue("m2", &hosts, |it| it.not_after = past), "has expired"),
         (&|| authority.issue("stranger", &hosts, |_| {}), "authentication failed"),
-        (&|| authority.issue("m2", &hosts[..1], |_| {}), "does not match any of"),
+        (&|| authority.issue("m2", &hosts[..1], |_| {}), ", not 127.0.0.1; behind NAT"),
     ];
     for (identity, reason) in cases {
         cluster.member_mut(2).kill9();
         *cluster.member_mut(2) = secure(spec.clone(), &identity(), &authority.ca).spawn();
-        let is_refusal =
-            |line: &str| ["rejected connection", SOURCE, reason].iter().all(|it| line.contains(it));
+        let is_refusal = |line: &str| {
+            ["rejected connection on peer endpoint", SOURCE, reason]
+                .iter()
+                .all(|it| line.contains(it))
+        };
         eventually(reason, PATIENCE, || {
             cluster.member(0).log().lines().any(is_refusal).then_some(())
         });
+        if reason == "authentication failed" {
+            cluster.member(2).wait_log("remote error: tls: bad certificate", PATIENCE);
+        }
     }
     // The last certificate is right for connections from the advertised address.
     restart_as(&mut cluster, 2, &spec.clone().set("feature-gates", "SetMemberLocalAddr=true"));
