@@ -127,7 +127,9 @@ impl Show for Added {
     fn simple(&self, _: bool) -> Vec<u8> {
         let cluster = self.0.header.unwrap_or_default().cluster_id;
         let member = self.0.member.as_ref().map_or(0, |member| member.id);
-        format!("Member {member:16x} added to cluster {cluster:16x}\n").into()
+        let is_learner = self.0.member.as_ref().is_some_and(|member| member.is_learner);
+        let role = if is_learner { " as learner" } else { "" };
+        format!("Member {member:16x} added{role} to cluster {cluster:16x}\n").into()
     }
 
     fn json(&self, _: bool) -> String {
