@@ -23,6 +23,6 @@ pub fn defragment(data_dir: &Path) -> Result<(), Stop> {
     let Sizes { before, after } = defrag::run(data_dir, &mut waiting)
         .map_err(|error| failed(format_args!("Failed to defragment etcd data[{dir}] ({error})")))?;
     let (before, after) = (human_size(before), human_size(after));
-    note(&format!("Finished defragmenting etcd data[{dir}]: {after} of {before} are left"));
+    note(&format!("finished defragmenting directory {dir}: {after} of {before} are left"));
     Ok(())
 }

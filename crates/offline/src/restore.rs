@@ -67,6 +67,11 @@ pub fn restore(call: &Call) -> Result<(), Stop> {
     let restored = restore::run(&options, &founders, &mut |done, whole| bar.show(done, whole));
     bar.end();
     note(&outcome(&options.data_dir, restored.map_err(failed)?));
+    // Those who restore several members compare these lines: all must have the same IDs.
+    for member in &founders.members {
+        let (id, name, urls) = (member.id, &member.name, member.peer_urls.join(","));
+        note(&format!("added member {id} ({name}={urls}) to cluster {}", founders.cluster_id));
+    }
     Ok(())
 }
 

@@ -46,7 +46,9 @@ fn watchers_notice_a_restore_unless_revisions_are_kept() {
             0 => format!("restored {name} at revision {revision}\n"),
             _ => format!("restored {name}: revision {revision} is now {raised}, and all before it"),
         };
-        assert!(done.stderr.starts_with(&said) && done.stderr.lines().count() == 1, "{done:?}");
+        assert!(done.stderr.starts_with(&said) && done.stderr.lines().count() == 2, "{done:?}");
+        let added = done.stderr.lines().last().and_then(|it| it.strip_prefix("added member "));
+        assert!(added.is_some_and(|it| it.contains(&format!("(m={peer})"))), "{done:?}");
         let restored = spec.clone().set("data-dir", site.directory.join(name).to_string_lossy());
         let mut restored = restored.start();
         assert_eq!(keys(&restored), (raised, count));
@@ -76,7 +78,7 @@ fn a_database_is_defragmented_while_its_member_is_stopped() {
     for tool in [Program::OurEtcdutl, Program::OurEtcdctl] {
         let done = site.run(tool, &["defrag", "--data-dir=m.etcd"]);
         assert_eq!(done.exit, Exit::Code(0), "{done:?}");
-        assert!(done.stderr.starts_with("Finished defragmenting etcd data[m.etcd]: "), "{done:?}");
+        assert!(done.stderr.starts_with("finished defragmenting directory m.etcd: "), "{done:?}");
     }
     assert!(bolt::check(&osdisk::OsDisk, &db).expect("a database").free_pages == 0);
     let after = site.run(Program::OurEtcdutl, &["hashkv", "m.etcd/member/snap/db"]).success();
