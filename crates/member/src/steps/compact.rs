@@ -131,7 +131,7 @@ impl Step for Compact {
                     self.shared.compaction_hashes.add(hash);
                 }
                 self.finished.send_replace(at);
-                tracing::info!(revision = at, "finished compaction");
+                tracing::info!(revision = at, "finished scheduled compaction");
                 self.scheduled.pop_front();
                 Stage::CommitStart
             }
