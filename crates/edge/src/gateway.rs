@@ -89,7 +89,8 @@ fn route(grpc: &Grpc, mut caller: Caller, parts: &Parts, path: &str) -> Result<E
         }
     }
     let (observers, trace) = (grpc.observers.clone(), grpc.observers.sample(&parts.headers));
-    Ok(Exchange { api: grpc.api.clone(), observers, trace, index, caller, deadline })
+    let calls = grpc.gateway_calls.clone();
+    Ok(Exchange { api: grpc.api.clone(), calls, observers, trace, index, caller, deadline })
 }
 
 /// Answers a POST. The HTTP status is that of the first response, so the headers wait for it.

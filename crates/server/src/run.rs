@@ -208,7 +208,8 @@ fn router_of(
     handle: &Handle,
     exporter: Option<&Exporter>,
 ) -> Router {
-    let grpc = Grpc::new(Api::new(handle.clone(), api_options), &grpc_options(config));
+    let grpc = Grpc::new(Api::new(handle.clone(), api_options), &grpc_options(config))
+        .with_gateway_calls_max(config.serving.max_concurrent_streams);
     let mut context = HttpContext::new(handle, true);
     context.v2_needs_v3_root = config.enable_v2.is_none();
     context.gateway_enabled = config.enable_grpc_gateway;

@@ -3,6 +3,10 @@
 
 use std::fmt::Display;
 
+/// Error text if the JSON gateway has too many open calls; gRPC code `RESOURCE_EXHAUSTED`.
+pub const TOO_MANY_GATEWAY_CALLS: &str =
+    "the gateway has as many open calls as --max-concurrent-streams allows";
+
 /// Error text if `RangeStream` was called with a sort order other than ascending keys; gRPC code
 /// `UNIMPLEMENTED`.
 pub const RANGE_STREAM_SORT: &str = "RangeStream does not support custom sort orders";

@@ -279,7 +279,7 @@ pub(super) static LISTED: &[Flag] = &[
         Kind::Unsigned32,
         "4294967295",
         Group::Clients,
-        "Maximum number of concurrent gRPC calls on one client connection.",
+        "Maximum number of concurrent calls on one gRPC connection, and in the whole JSON gateway.",
     ),
     shown(
         "grpc-keepalive-min-time",

@@ -143,6 +143,24 @@ fn websockets_carry_requests_responses_and_a_token() {
 }
 
 #[test]
+fn all_clients_share_the_limit_of_streams() {
+    let cluster =
+        calls::start("gateway-streams", &[Program::Ours], &[("max-concurrent-streams", "1")]);
+    let (server, body) = (cluster.member(0).client(), r#"{"create_request":{}}"#);
+    let status = |timeout| {
+        let headers = [("Grpc-Timeout", timeout)];
+        let reply = http::request(server, "POST", "/v3/maintenance/status", &headers, "");
+        reply.expect("a reply").status
+    };
+    let mut watch = begin(server, "watch", body.len());
+    watch.write_all(body.as_bytes()).expect("send");
+    BufReader::new(&watch).lines().next().expect("a line").expect("a status line");
+    assert_eq!(status("50m"), 429);
+    drop(watch);
+    assert_eq!([status("60S"), status("60S")], [200, 200]);
+}
+
+#[test]
 fn the_gateway_can_be_turned_off() {
     let cluster =
         calls::start("gateway-off", &[Program::Ours], &[("enable-grpc-gateway", "false")]);

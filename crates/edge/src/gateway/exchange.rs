@@ -3,14 +3,17 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use api::{Answer, Api, Caller, Error, METHODS, Message, Responses, Shape};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tonic::Code;
-use types::EtcdError;
+use types::error::GrpcCode;
+use types::{EtcdError, grpc_text};
 
 use super::json;
 use super::splitter::Splitter;
@@ -21,6 +24,8 @@ use crate::traces::Context;
 const INLINE_MAX_BYTES: usize = 64 * 1024;
 /// A request in JSON may be this many times as large as in protobuf. Base64 alone adds a third.
 const JSON_SIZE_FACTOR: usize = 2;
+/// How long a call waits while too many are open. Its client may have given up by then.
+const TURN_PATIENCE: Duration = Duration::from_secs(10);
 
 /// A stream of text. Nothing follows an error.
 pub(super) type Texts = BoxStream<'static, Result<Bytes, Error>>;
@@ -28,6 +33,8 @@ pub(super) type Texts = BoxStream<'static, Result<Bytes, Error>>;
 /// A call that has not started yet.
 pub(super) struct Exchange {
     pub(super) api: Arc<Api>,
+    /// One permit for each call that may be open.
+    pub(super) calls: Arc<Semaphore>,
     pub(super) observers: Arc<Observers>,
     pub(super) trace: Option<Box<Context>>,
     /// Index of the method in [`METHODS`].
@@ -45,7 +52,7 @@ impl Exchange {
     /// Starts the call. `chunks` may be cut anywhere; each item of the result is one response.
     pub(super) fn start(self, chunks: Texts) -> Texts {
         let splitter = Splitter::new(chunks, self.request_max_bytes());
-        let Self { api, observers, trace, index, caller, deadline } = self;
+        let Self { api, calls, observers, trace, index, caller, deadline } = self;
         let (method, limit) = (&METHODS[index], api.message_max_bytes());
         let (tally, size) = (Arc::clone(&observers.tally), Arc::new(AtomicU64::new(0)));
         let account = Account::open(observers, index, caller.address, trace, Arc::clone(&size));
@@ -64,17 +71,34 @@ impl Exchange {
         });
         let requests = requests.boxed();
         let responses = async move {
-            let answer = account.trail.follow(api.call(method, caller, deadline, requests)).await;
+            let turn = wait_for_turn(calls, deadline).await;
+            let answer = match turn {
+                Some(_) => account.trail.follow(api.call(method, caller, deadline, requests)).await,
+                None => {
+                    Err(Error::new(GrpcCode::ResourceExhausted, grpc_text::TOO_MANY_GATEWAY_CALLS))
+                }
+            };
             let (ready, more) = match answer {
                 Ok(Answer::One(message)) => (Ok(vec![message]), None),
                 Ok(Answer::Many(responses)) => (Ok(Vec::new()), Some(responses)),
                 Err(error) => (Err(status::before_3_6(error)), None),
             };
-            let sending = Sending { index, account, ready: ready.map(Vec::into_iter), more };
+            let ready = ready.map(Vec::into_iter);
+            let sending = Sending { index, account, ready, more, _turn: turn };
             stream::try_unfold(sending, Sending::next)
         };
         responses.flatten_stream().boxed()
     }
+}
+
+/// Waits until one more call may be open. Returns `None` if that takes too long.
+async fn wait_for_turn(
+    calls: Arc<Semaphore>,
+    deadline: Option<Instant>,
+) -> Option<OwnedSemaphorePermit> {
+    let latest = Instant::now() + TURN_PATIENCE;
+    let deadline = deadline.map_or(latest, |deadline| deadline.min(latest));
+    tokio::time::timeout_at(deadline, calls.acquire_owned()).await.ok()?.ok()
 }
 
 /// The responses that the client has not got yet.
@@ -83,6 +107,7 @@ struct Sending {
     account: Box<Account>,
     ready: Result<std::vec::IntoIter<Message>, Error>,
     more: Option<Responses>,
+    _turn: Option<OwnedSemaphorePermit>,
 }
 
 impl Sending {

@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use ::http::{HeaderValue, Request, Response, header};
 use api::{Api, Caller, METHODS};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::Status;
 use types::grpc_text;
@@ -50,6 +51,8 @@ pub struct GrpcOptions {
 pub struct Grpc {
     pub(crate) api: Arc<Api>,
     pub(crate) observers: Arc<Observers>,
+    /// One permit for each call that may be open in the JSON gateway.
+    pub(crate) gateway_calls: Arc<Semaphore>,
 }
 
 impl Grpc {
@@ -58,7 +61,16 @@ impl Grpc {
     pub fn new(api: Arc<Api>, options: &GrpcOptions) -> Self {
         let tally = Arc::new(Tally::new(options.extensive_metrics));
         let slow = options.warning_unary_request_duration;
-        Self { api, observers: Arc::new(Observers { tally, slow, tracer: None }) }
+        let gateway_calls = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
+        Self { api, observers: Arc::new(Observers { tally, slow, tracer: None }), gateway_calls }
+    }
+
+    /// Limits the open calls of the JSON gateway, `--max-concurrent-streams`. As in etcd, all its
+    /// clients together count as one gRPC connection.
+    #[must_use]
+    pub fn with_gateway_calls_max(self, calls: u32) -> Self {
+        let calls = usize::try_from(calls).unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS);
+        Self { gateway_calls: Arc::new(Semaphore::new(calls)), ..self }
     }
 
     /// Traces the calls over gRPC and through the JSON gateway, if there is a tracer.
