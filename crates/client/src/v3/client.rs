@@ -34,6 +34,13 @@ pub(super) enum Repeat {
     Unsent,
 }
 
+/// A method, and the way in which its answer arrives.
+pub(super) struct Method<A> {
+    pub(super) path: &'static str,
+    /// Adds a chunk to the answer. `None` if the answer is a single message.
+    pub(super) append: Option<fn(&mut A, A)>,
+}
+
 /// A client for all members of a cluster. Clones share connections and the auth token.
 #[derive(Clone)]
 pub struct Client {
@@ -138,7 +145,21 @@ impl Client {
     /// Sends a request to one member after the other until one answers, or until it must not be repeated.
     pub(super) async fn call<Q, A>(
         &self,
-        method: &'static str,
+        path: &'static str,
+        repeat: Repeat,
+        request: Q,
+    ) -> Result<A, Error>
+    where
+        Q: prost::Message + Clone + 'static,
+        A: prost::Message + Default + 'static,
+    {
+        self.call_method(&Method { path, append: None }, repeat, request).await
+    }
+
+    /// Like [`Self::call`], also for an answer in chunks. A repetition starts at the first chunk.
+    pub(super) async fn call_method<Q, A>(
+        &self,
+        method: &Method<A>,
         repeat: Repeat,
         request: Q,
     ) -> Result<A, Error>
@@ -161,7 +182,7 @@ impl Client {
 
     async fn call_until_answered<Q, A>(
         &self,
-        method: &'static str,
+        method: &Method<A>,
         repeat: Repeat,
         request: Q,
         deadline: Option<Instant>,
@@ -207,7 +228,7 @@ impl Client {
     async fn call_member<Q, A>(
         &self,
         member: &Member,
-        method: &'static str,
+        method: &Method<A>,
         request: Q,
         deadline: Option<Instant>,
     ) -> Result<A, Error>
@@ -220,13 +241,13 @@ impl Client {
             request.set_timeout(deadline.saturating_duration_since(Instant::now()));
         }
         self.sign(member, request.metadata_mut()).await?;
-        Ok(self.unary(member, method, request).await?)
+        Ok(self.exchange(member, method, request).await?)
     }
 
-    async fn unary<Q, A>(
+    async fn exchange<Q, A>(
         &self,
         member: &Member,
-        method: &'static str,
+        method: &Method<A>,
         request: Request<Q>,
     ) -> Result<A, Status>
     where
@@ -239,9 +260,17 @@ impl Client {
             return Err(Status::resource_exhausted(text));
         }
         let mut grpc = self.ready(member).await?;
-        let path = PathAndQuery::from_static(method);
+        let path = PathAndQuery::from_static(method.path);
         let codec = ProstCodec::<Q, A>::default();
-        Ok(grpc.unary(request, path, codec).await?.into_inner())
+        let Some(append) = method.append else {
+            return Ok(grpc.unary(request, path, codec).await?.into_inner());
+        };
+        let mut chunks = grpc.server_streaming(request, path, codec).await?.into_inner();
+        let mut answer = A::default();
+        while let Some(chunk) = chunks.message().await? {
+            append(&mut answer, chunk);
+        }
+        Ok(answer)
     }
 
     /// Returns the connection to a member as soon as it can take a request.
@@ -284,9 +313,9 @@ impl Client {
             return Ok(Some(token));
         }
         let request = AuthenticateRequest { name: name.clone(), password: password.clone() };
-        let method = "/etcdserverpb.Auth/Authenticate";
+        let method = &Method { path: "/etcdserverpb.Auth/Authenticate", append: None };
         let answer: Result<AuthenticateResponse, _> =
-            self.unary(member, method, Request::new(request)).await;
+            self.exchange(member, method, Request::new(request)).await;
         match answer {
             Ok(answer) => {
                 self.keep_token(Some(answer.token.clone()));

@@ -2,7 +2,7 @@
 //!
 //! Source:     api-v3.md 2.
 
-use super::client::{Client, Repeat};
+use super::client::{Client, Method, Repeat};
 use super::error::Error;
 use super::etcdserverpb::request_op::Request;
 use super::etcdserverpb::{
@@ -17,6 +17,16 @@ impl Client {
     /// Fails if the cluster refuses the request, or if no member answers in time.
     pub async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         self.call("/etcdserverpb.KV/Range", Repeat::Freely, request).await
+    }
+
+    /// Reads keys like [`Self::range`], but in chunks, so that the member needs little memory and
+    /// no message is large. Servers of etcd have this method since 3.7.
+    ///
+    /// # Errors
+    /// As for [`Self::range`]. Members refuse filters, and an explicit order other than that of keys.
+    pub async fn range_stream(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        let method = Method { path: "/etcdserverpb.KV/RangeStream", append: Some(Chunk::append) };
+        Ok(self.call_method(&method, Repeat::Freely, request).await?.range.unwrap_or_default())
     }
 
     /// Writes a key.
@@ -54,6 +64,22 @@ impl Client {
     /// Fails if the cluster refuses the request, or if no member answers in time.
     pub async fn compact(&self, request: CompactionRequest) -> Result<CompactionResponse, Error> {
         self.call("/etcdserverpb.KV/Compact", Repeat::Unsent, request).await
+    }
+}
+
+/// One response of `RangeStream`. Only the last one has the header, the count and `more`.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Chunk {
+    #[prost(message, optional, tag = "1")]
+    range: Option<RangeResponse>,
+}
+
+impl Chunk {
+    fn append(&mut self, next: Self) {
+        let Some(next) = next.range else { return };
+        let mut kvs = self.range.take().unwrap_or_default().kvs;
+        kvs.extend(next.kvs);
+        self.range = Some(RangeResponse { kvs, ..next });
     }
 }
 

@@ -54,6 +54,22 @@ fn objects_of_kubernetes_are_readable() {
 }
 
 #[test]
+fn a_streamed_range_is_printed_like_any_other() {
+    let (cluster, etcdctl) = start("stored-stream", Program::Ours);
+    with_client(&cluster, async |client| {
+        for number in 0..40 {
+            put(&client, &format!("k{number}"), b"value").await;
+        }
+    });
+    for more in ["--limit=0", "--limit=25", "--rev=1", "--keys-only", "--sort-by=CREATE"] {
+        let get = |way| etcdctl.run(&["get", "--prefix", "k", "-w", "json", more, way]).success();
+        assert_eq!(get("--stream"), get("--stream=false"), "{more}");
+    }
+    let sorted = etcdctl.run(&["get", "--prefix", "k", "--stream", "--order=DESCEND"]);
+    assert!(sorted.stderr.contains("does not support custom sort orders"), "{sorted:?}");
+}
+
+#[test]
 fn sizes_of_subtrees() {
     let (cluster, etcdctl) = start("stored-sizes", Program::Ours);
     with_client(&cluster, async |client| {

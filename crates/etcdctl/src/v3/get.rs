@@ -38,6 +38,7 @@ const FLAGS: &[Flag] = &[
     Flag::number(&["max-create-rev"], "leave out keys that were created after this revision"),
     Flag::number(&["min-mod-rev"], "leave out keys that were changed last before this revision"),
     Flag::number(&["max-mod-rev"], "leave out keys that were changed last after this revision"),
+    Flag::new(&["stream"], Kind::Switch, "fetch the keys in chunks, which suits large ranges"),
     stored::SEARCH,
 ];
 
@@ -63,9 +64,16 @@ fn run(call: &Call) -> Result<(), Stop> {
         if text.is_empty() && session.call.flags.is_given("search") {
             return Err(Stop::error(BAD_ARGUMENTS, "--search needs a text"));
         }
+        if !text.is_empty() && session.call.flags.is("stream") {
+            return Err(Stop::error(BAD_ARGUMENTS, "--search cannot be combined with --stream"));
+        }
         if text.is_empty() {
-            let answer = session.client.range(request).await.map_err(failed)?;
-            return show(&session, &answer);
+            let answer = if session.call.flags.is("stream") {
+                session.client.range_stream(request).await
+            } else {
+                session.client.range(request).await
+            };
+            return show(&session, &answer.map_err(failed)?);
         }
         let mut kept = Vec::new();
         let mut found = |kvs| {
@@ -123,6 +131,8 @@ pub(super) fn request(call: &Call) -> Result<RangeRequest, Stop> {
     // Sorting by anything but the key is ascending by default.
     let sort_order = match (sort_order, sort_target) {
         (SortOrder::None, SortTarget::Key) => SortOrder::None,
+        // `RangeStream` sorts in the same way, but refuses an explicit order.
+        (SortOrder::None, _) if flags.is("stream") => SortOrder::None,
         (SortOrder::None, _) => SortOrder::Ascend,
         // The store keeps keys in ascending order anyway, so the server does not have to sort.
         (SortOrder::Ascend, SortTarget::Key) => SortOrder::None,
