@@ -98,6 +98,13 @@ fn names_tls(settings: &tls::ClientSettings) -> bool {
 /// Returns the URL for an endpoint, which may have been given without a scheme.
 pub(super) fn url(name: &str, config: &Config) -> String {
     let has_scheme = name.contains("://");
+    // gRPC also writes sockets as `unix:path`.
+    if let Some((scheme @ ("unix" | "unixs"), path)) = name.trim().split_once(':')
+        && !has_scheme
+        && path.parse::<u16>().is_err()
+    {
+        return format!("{scheme}://{path}");
+    }
     let is_tls = !has_scheme && (config.is_tls_default || names_tls(&config.tls));
     if is_tls { format!("https://{}", name.trim()) } else { name.to_owned() }
 }
@@ -124,4 +131,21 @@ fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Membe
         tower::service_fn(move |_: Uri| tower::Service::call(&mut connector, uri.clone()));
     let channel = target.connect_with_connector_lazy(connect);
     Ok(Arc::new(Member { name: name.to_owned(), channel, failed_at: Mutex::new(None) }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sockets_may_be_written_without_slashes() {
+        for (name, expected) in [
+            ("unix:etcd.sock", "unix://etcd.sock"),
+            ("unixs:/run/etcd.sock", "unixs:///run/etcd.sock"),
+            ("unix://localhost:2379", "unix://localhost:2379"),
+            ("unix:2379", "unix:2379"),
+        ] {
+            assert_eq!(url(name, &Config::new(Vec::new())), expected);
+        }
+    }
 }
