@@ -17,7 +17,7 @@ use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
 use socket2::{SockRef, TcpKeepalive};
 use tls::{Alpn, ClientSettings};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::endpoint::Endpoint;
@@ -31,6 +31,11 @@ const CONNECT_REPLY_MAX_BYTES: usize = 8192;
 /// Keepalive time: how long a connection may be silent before the system checks whether the other end still exists. The
 /// value is the default of Go.
 const KEEPALIVE: Duration = Duration::from_secs(30);
+
+/// What an HTTP/2 client sends first.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// How long to wait for a server's first bytes after the preface. Some proxies send none before the client's settings.
+const GREETING_PATIENCE: Duration = Duration::from_secs(1);
 
 /// The settings for opening connections.
 pub(crate) struct Dialer {
@@ -150,15 +155,32 @@ impl Dialer {
         is_proxied: bool,
     ) -> Result<Stream, Failure> {
         if !is_tls {
-            return Ok(Stream { io: TokioIo::new(io), is_proxied });
+            return Ok(Stream { io: TokioIo::new(io), is_proxied, sent_ahead: 0 });
         }
         let connector = self.tls.connector().map_err(Failure::Tls)?;
         // A name from a DNS record may end with a dot, but names in certificates never do.
         let shaken = connector.connect(host.trim_end_matches('.'), io);
         let stream = self.in_time(shaken).await;
         let stream = stream.map_err(|error| Failure::Tls(tls::words(&error)))?;
-        Ok(Stream { io: TokioIo::new(Box::new(stream)), is_proxied })
+        if self.tls.alpn == Alpn::Http1 {
+            return Ok(Stream { io: TokioIo::new(Box::new(stream)), is_proxied, sent_ahead: 0 });
+        }
+        let stream = greet(stream).await.map_err(|error| Failure::Tls(tls::words(&error)))?;
+        Ok(Stream { io: TokioIo::new(Box::new(stream)), is_proxied, sent_ahead: PREFACE.len() })
     }
+}
+
+/// Sends the preface of HTTP/2 and waits for the server's first bytes. With TLS 1.3, a server refuses the client's
+/// certificate only after the client has finished its handshake. If a write were on its way by then, its outcome would
+/// be unknown, and no other member could be tried.
+async fn greet<S: Io>(stream: S) -> io::Result<BufReader<S>> {
+    let mut stream = BufReader::new(stream);
+    let sent = async { stream.write_all(PREFACE).await.and(stream.flush().await) }.await;
+    // The server's alert says more than the failed write that may precede it.
+    if let Ok(read) = tokio::time::timeout(GREETING_PATIENCE, stream.fill_buf()).await {
+        read?;
+    }
+    sent.map(|()| stream)
 }
 
 /// Disables Nagle's algorithm, because requests are small and wait for their answers. Enables keepalive, because a
@@ -200,6 +222,8 @@ pub(crate) struct Stream {
     io: TokioIo<Box<dyn Io>>,
     /// Whether requests must contain the full URL, because a proxy forwards them.
     is_proxied: bool,
+    /// How many of the next bytes to write were already sent by [`greet`].
+    sent_ahead: usize,
 }
 
 impl Connection for Stream {
@@ -224,6 +248,11 @@ impl Write for Stream {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        if self.sent_ahead > 0 {
+            let skipped = self.sent_ahead.min(bytes.len());
+            self.sent_ahead -= skipped;
+            return Poll::Ready(Ok(skipped));
+        }
         Pin::new(&mut self.io).poll_write(context, bytes)
     }
 

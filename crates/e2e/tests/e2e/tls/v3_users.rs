@@ -1,6 +1,6 @@
 //! Tests users of the v3 API who authenticate with certificates (item 34 of kubernetes.md 6).
 
-use e2e::http;
+use e2e::{Api, Etcdctl, Program, http};
 use tls::Alpn;
 
 use super::Place;
@@ -31,4 +31,16 @@ fn only_the_name_in_the_clients_own_certificate_is_its_user() {
     let tunnel = place.tunnel(place.secure(), Some(&ann), Alpn::Http1);
     let reply = http::request(tunnel.entry, "POST", "/v3/kv/range", &[], "").expect("a reply");
     assert!(reply.status == 400 && reply.body.starts_with("CommonName of client"), "{reply:?}");
+}
+
+#[test]
+fn a_write_goes_to_the_next_endpoint_if_one_refuses_the_certificate() {
+    let (strict, open) = (Place::new("tls-v3-strict"), Place::new("tls-v3-open"));
+    let spec = strict.server(&strict.identity());
+    let _strict = spec.set("trusted-ca-file", strict.authority.ca.to_string_lossy()).start();
+    let open = open.server(&open.identity()).start();
+    let endpoints = vec![format!("https://{}", strict.secure()), open.client_url()];
+    let ca = format!("--cacert={}", strict.authority.ca.display());
+    let put = Etcdctl::new(Program::OurEtcdctl, Api::V3, endpoints).run(&[&ca, "put", "k", "v"]);
+    assert_eq!(put.success(), "OK\n");
 }
