@@ -85,6 +85,9 @@ pub fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Flags, Mistake> {
 fn check(flag: &Flag, Setting { line, key, value }: &Setting) -> Result<(), Mistake> {
     let why = match (flag.check(value), flag.kind) {
         _ if value.contains(char::REPLACEMENT_CHARACTER) => "save the file as UTF-8".to_owned(),
+        _ if value.contains(|it: char| it.is_control() && !it.is_whitespace()) => {
+            "it has a control character; inside double quotes, write a backslash twice".to_owned()
+        }
         _ if value.starts_with(['“', '‘', '„']) => "use straight quotes".to_owned(),
         (Ok(()), _) => return Ok(()),
         (_, Kind::Bool) => "expected true or false".to_owned(),

@@ -54,7 +54,7 @@ fn what_only_files_have() {
 fn bad_files_name_line_and_cause() {
     let doubling = (0..40).map(|n| format!("a{}: &a{} [*a{n}, *a{n}], ", n + 1, n + 1));
     let doubling = format!("{{a: &a0 x, {}}}", doubling.collect::<String>());
-    let cases: [(&[u8], usize, &str); 15] = [
+    let cases: [(&[u8], usize, &str); 16] = [
         (b"name: a\nelection-timeout: 1s", 2, "election-timeout: expected a whole number"),
         (b"pre-vote: maybe", 1, "expected true or false"),
         (b"\nlisten-peer-urls: http://a", 2, "host:port"),
@@ -64,6 +64,7 @@ fn bad_files_name_line_and_cause() {
         (b"--name a", 1, "expected `key: value`"),
         (b"peer-transport-security:\n  cert-file:c", 2, "below peer-transport-security"),
         (b"name: a\n---\nname: b", 3, "only one document"),
+        (br#"{"name": "a\u0000"}"#, 1, "control character"),
         (b"data-dir: caf\xe9", 1, "UTF-8"),
         ("ETCD_NAME=“a”".as_bytes(), 1, "straight quotes"),
         (b"# note\nETCD_NAME=\"a", 2, "closing quote"),
