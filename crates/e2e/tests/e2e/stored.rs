@@ -70,6 +70,14 @@ fn a_streamed_range_is_printed_like_any_other() {
 }
 
 #[test]
+fn the_end_of_a_compaction_is_logged() {
+    let (cluster, etcdctl) = start("stored-compaction", Program::Ours);
+    let revision = with_client(&cluster, async |client| put(&client, "k", b"v").await);
+    let _ = etcdctl.run(&["compaction", &revision.to_string()]).success();
+    cluster.member(0).wait_log("finished scheduled compaction", PATIENCE);
+}
+
+#[test]
 fn sizes_of_subtrees() {
     let (cluster, etcdctl) = start("stored-sizes", Program::Ours);
     with_client(&cluster, async |client| {
