@@ -14,6 +14,10 @@ use std::time::{Duration, Instant};
 use planted::Bug;
 use sim::{Config, Shape, Tally, known_bugs, run};
 
+/// The system's allocator takes a sixth of the time of a run.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const USAGE: &str = "\
 usage: sim [--seeds N | --hours H | --seed S] [--from S] [--threads N] [--outside-only] [--trace]
            [--shape any|single|three|changing|pair|old-directory|damage|long] [--plant BUG]
