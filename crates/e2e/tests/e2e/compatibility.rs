@@ -21,7 +21,6 @@ const ABSENT: &[(&str, &str)] = &[
     ("/debug/requests", "traces of Go's gRPC library; use --enable-distributed-tracing"),
     ("/debug/events", "traces of Go's gRPC library; use --enable-distributed-tracing"),
     ("/config/local/log", "only etcd 3.4 has it; restart with another --log-level"),
-    ("etcdctl get --stream", "ask for pages with --limit and --from-key"),
     ("etcdctl options", "`etcdctl help` lists the global flags"),
     ("etcdutl --timeout", "`defrag` waits for a database that is in use, and says so"),
 ];

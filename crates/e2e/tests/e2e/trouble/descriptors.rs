@@ -1,7 +1,7 @@
 //! Tests a member that runs out of file descriptors. It needs the program `prlimit`.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 
 use e2e::etcd::START_PATIENCE as PATIENCE;
@@ -17,23 +17,25 @@ fn busy_with_files(place: &Place) -> Spec {
 }
 
 #[test]
-fn too_many_clients_leave_descriptors_for_files() {
+fn too_many_connections_leave_descriptors_for_files() {
     let place = Place::new("many-clients");
     let spec = busy_with_files(&place);
     let (wanted, mut command) = (spec.command(), Command::new("sh"));
     command.args(["-c", &format!("ulimit -n {DESCRIPTORS} && exec \"$@\""), "sh"]);
     command.arg(wanted.get_program()).args(wanted.get_args());
     let mut member = Process::spawn("etcd", command, &place.directory.join("m.log"));
-    let url = spec.setting("listen-client-urls").expect("a URL");
-    let server = url["http://".len()..].parse().expect("an address");
+    let [server, peers]: [SocketAddr; 2] = ["listen-client-urls", "listen-peer-urls"].map(|flag| {
+        spec.setting(flag).expect("a URL")["http://".len()..].parse().expect("an address")
+    });
     let mut acknowledged = Acknowledged::default();
     // A connection is refused until the member has closed enough idle ones.
     let mut write = |key: &str| {
         eventually(key, PATIENCE, || acknowledged.write(server, key, "v").then_some(()))
     };
     write("3-before");
+    let ports = [server, server, peers].repeat(DESCRIPTORS);
     let idle: Vec<_> =
-        (0..2 * DESCRIPTORS).map(|_| TcpStream::connect(server).expect("connect")).collect();
+        ports.iter().map(|port| TcpStream::connect(port).expect("connect")).collect();
     (0..30).for_each(|number| write(&format!("3-{number}")));
     drop(idle);
     acknowledged.assert_all_on(server);
