@@ -25,6 +25,8 @@ const KUBERNETES: &[(&[u32], &str)] = &[
     (&[31], "item_074_chunks_make_up_the_range"),
     (&[33], "defragmenting_shrinks_the_file_while_writes_go_on"),
     (&[34], "only_the_name_in_the_clients_own_certificate_is_its_user"),
+    (&[35, 36], "the_flags_of_kubeadm_work_under_their_old_and_new_names"),
+    (&[37], "the_file_of_rke2_is_accepted"),
     (&[39, 40], "leaders_move_learners_are_promoted_and_hashes_agree"),
     (&[44], "the_first_line_of_the_version_has_one_colon"),
     (&[45, 47], "requests_of_every_kind_survive_a_leader_killed_in_their_middle"),
@@ -35,7 +37,6 @@ const KUBERNETES: &[(&[u32], &str)] = &[
 ];
 /// Lines of kubernetes.md without an end-to-end test, and why.
 const KUBERNETES_UNTESTED: &[(&[u32], &str)] = &[
-    (&[35, 36, 37], "the server lacks some of these settings"),
     (&[43], "a range that is sorted by revision reads all of its keys"),
     (&[48, 49, 57], "the result depends on the speed of the machine"),
     (&[58], "the crate `edge` tests this with a simulated clock"),
