@@ -41,6 +41,9 @@ pub trait Context: Copy {
     fn identify(self, revision: u64) -> Result<Option<User>, EtcdError>;
 
     /// Reads the replicated state.
+    ///
+    /// # Errors
+    /// Those of `look`.
     fn with_machine(self, look: impl FnOnce(&Machine) -> Verdict) -> Verdict;
 
     /// Whether the member knows a leader.

@@ -38,7 +38,7 @@ fn run_script(cluster: &mut Cluster, program: Program) {
     );
     let command = shell.command(&line).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
     let mut script = command.expect("start the script");
-    let (mut input, output) = (script.stdin.take().unwrap(), script.stdout.take().unwrap());
+    let (mut input, output) = script.stdin.take().zip(script.stdout.take()).expect("pipes");
     let mut printed = String::new();
     for line in BufReader::new(output).lines().map(Result::unwrap) {
         if let Some(number) = line.strip_prefix("swap m") {
