@@ -16,8 +16,11 @@ const SEMICOLON: &str = "invalid semicolon separator in query";
 pub(crate) fn each(query: &[u8], mut take: impl FnMut(String, String)) -> Result<(), String> {
     let mut bad_escape = None;
     let mut semicolon = false;
-    for pair in query.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
-        if pair.contains(&b';') {
+    let mut start = 0;
+    let ends = memchr::memchr_iter(b'&', query).chain([query.len()]);
+    let pairs = ends.map(|end| &query[std::mem::replace(&mut start, end + 1)..end]);
+    for pair in pairs.filter(|pair| !pair.is_empty()) {
+        if memchr::memchr(b';', pair).is_some() {
             semicolon = true;
             continue;
         }

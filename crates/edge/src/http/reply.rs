@@ -11,10 +11,16 @@ pub(crate) type Reply = Response<Bytes>;
 const TEXT: &str = "text/plain; charset=utf-8";
 /// etcd's CORS headers for the default setting of `--cors`, which allows every origin.
 /// [`super::access`] changes the headers for other settings.
-pub(crate) const CORS: [(HeaderName, &str); 3] = [
-    (header::ACCESS_CONTROL_ALLOW_METHODS, "POST, GET, OPTIONS, PUT, DELETE"),
-    (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
-    (header::ACCESS_CONTROL_ALLOW_HEADERS, "accept, content-type, authorization"),
+pub(crate) const CORS: [(HeaderName, HeaderValue); 3] = [
+    (
+        header::ACCESS_CONTROL_ALLOW_METHODS,
+        HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE"),
+    ),
+    (header::ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*")),
+    (
+        header::ACCESS_CONTROL_ALLOW_HEADERS,
+        HeaderValue::from_static("accept, content-type, authorization"),
+    ),
 ];
 
 /// Number of headers for which a reply has room from the start. Replies to v2 requests have nine.
@@ -123,7 +129,7 @@ pub(crate) fn moved(method: &Method, location: &str) -> Reply {
 /// Adds the CORS headers, which every reply of etcd's handlers has.
 pub(crate) fn add_cors(headers: &mut HeaderMap) {
     for (name, value) in CORS {
-        set(headers, name, value);
+        headers.insert(name, value);
     }
 }
 
