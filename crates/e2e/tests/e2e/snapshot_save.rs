@@ -40,6 +40,7 @@ fn item_137_a_database_is_saved_completely_or_not_at_all() {
     let saved = run(vec![dead.clone(), etcd.client_url()], &["snapshot", "save", path]);
     assert_eq!(saved.stderr, format!("the snapshot is from {}\n", etcd.client_url()));
     let _ = saved.success();
+    let before = std::fs::read(&file).expect("the file");
     for (endpoints, arguments, code, expected) in [
         (vec![dead.clone()], &["snapshot", "save", path][..], 5, {
             let address = dead.trim_start_matches("http://");
@@ -55,5 +56,6 @@ fn item_137_a_database_is_saved_completely_or_not_at_all() {
         let refused = run(endpoints, arguments);
         assert_eq!((refused.exit, refused.stderr), (Exit::Code(code), expected), "{arguments:?}");
     }
-    assert!(!part.exists() && std::fs::metadata(&file).expect("the file").len() == metadata.len());
+    assert!(!part.exists());
+    assert!(std::fs::read(&file).expect("the file") == before, "a failed save changed the file");
 }
