@@ -7,10 +7,10 @@ use crate::clients::raise_descriptor_limit;
 /// If fewer file descriptors than this are available at the start, a warning is logged. Some
 /// hundred clients are common, and a member also needs descriptors for files and peers.
 const FEW: u64 = 512;
-/// Descriptors for files and for connections to peers. With the least share of the peer listeners,
-/// this is the 150 that etcd keeps from clients.
+/// Descriptors for files and for outgoing connections to peers. Together with [`FOR_PEERS_MIN`],
+/// these are the 150 that etcd keeps from clients.
 const FOR_FILES: usize = 86;
-/// The least share of the peer listeners. A peer needs about ten connections.
+/// Connections that the peer listeners may accept, however low the limit of open files is.
 const FOR_PEERS_MIN: usize = 64;
 
 /// Raises the limit of open files to the maximum that the system allows, and logs a warning if it
