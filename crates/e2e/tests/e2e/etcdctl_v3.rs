@@ -61,9 +61,33 @@ macro_rules! transcripts {
 transcripts!(alarms);
 transcripts!(auth, cluster, keys, leases, locks, maintenance, members, program, txn, watch);
 
+/// `first N` kills its command after N lines. Whatever the command prints or returns after them
+/// would race with the signal.
+#[test]
+fn no_command_races_with_its_end() {
+    let mut checked = 0;
+    for entry in std::fs::read_dir(folder()).expect("list the transcripts") {
+        let name = entry.expect("list the transcripts").file_name();
+        let Some(name) = name.to_str().and_then(|name| name.strip_suffix(".txt")) else { continue };
+        for step in read(name).steps {
+            let mut words = step.command.split(' ').skip_while(|word| *word != "first");
+            let Some(Ok(lines)) = words.nth(1).map(str::parse::<usize>) else { continue };
+            for Output { stdout, stderr, code } in [step.expected(true), step.expected(false)] {
+                let is_killed = stdout.lines().count() >= lines || stdout.contains("HELP");
+                assert!(!is_killed || (*code == 0 && stderr.is_empty()), "$ {}", step.command);
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked > 0);
+}
+
+fn folder() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/etcdctl_v3")
+}
+
 fn file(name: &str) -> PathBuf {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/etcdctl_v3");
-    folder.join(format!("{name}.txt"))
+    folder().join(format!("{name}.txt"))
 }
 
 fn read(name: &str) -> Transcript {

@@ -6,7 +6,8 @@ input() {
     exec 3<&0
 }
 
-# first N COMMAND...: runs a command until it has printed N lines, then stops it.
+# first N COMMAND...: runs a command until it has printed N lines, then stops it. A command that ends by itself must
+# print fewer, or it could be stopped before it has set its exit code.
 first() {
     count=$1
     shift
