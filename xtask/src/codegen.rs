@@ -9,6 +9,7 @@ use crate::workspace;
 
 const FILES: &[&str] = &[
     "auth.proto",
+    "browse.proto",
     "election.proto",
     "health.proto",
     "lease.proto",

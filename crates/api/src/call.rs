@@ -12,7 +12,8 @@ use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
 use types::{EtcdError, NodeId};
 
 use crate::dispatch::Api;
-use crate::reply;
+use crate::error::Error;
+use crate::{credentials, reply};
 
 /// Number of the field `header` in an `InternalRaftRequest`.
 const HEADER_FIELD: u32 = 100;
@@ -34,12 +35,33 @@ pub struct Caller {
     pub address: Option<SocketAddr>,
     /// Whether the call must fail while the member has no leader.
     pub needs_leader: bool,
+    /// Whether the client may see a store only as one of its users, and so not while auth is off.
+    pub needs_login: bool,
+    /// Who may use the v2 store on the client's listener.
+    pub v2: V2Access,
+}
+
+/// Who may use the v2 store while it has no auth of its own.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum V2Access {
+    /// Nobody, even if it has.
+    #[default]
+    Off,
+    /// While v3 auth is on, only users with its role `root`.
+    ForV3Root,
+    /// Everybody.
+    Open,
 }
 
 impl Caller {
     pub(crate) fn token(&self) -> Option<&[u8]> {
         let token = self.token.as_ref().or(self.authorization.as_ref())?;
         Some(token.strip_prefix(b"Bearer ").unwrap_or(token))
+    }
+
+    pub(crate) fn name_and_password(&self) -> Option<(String, Vec<u8>)> {
+        let (name, password) = credentials::parse(self.authorization.as_ref()?)?;
+        Some((String::from_utf8_lossy(&name).into_owned(), password))
     }
 }
 
@@ -109,6 +131,14 @@ impl Call {
     /// Returns the header of the response to a proposal.
     pub(crate) fn header_of(&self, done: &ProposeReply) -> ResponseHeader {
         reply::header(self.handle(), done.revision, done.term)
+    }
+
+    /// Refuses a client that needs a login while v3 auth is off.
+    pub(crate) fn require_login_if_needed(&self) -> Result<(), Error> {
+        if self.caller.needs_login && self.handle().auth_revision().is_none() {
+            return Err(Error::needs_login());
+        }
+        Ok(())
     }
 
     /// Identifies the user and checks a permission.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use node::Handle;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use types::{EtcdError, NodeId, limits};
 
@@ -16,6 +17,7 @@ use crate::messages::{Message, Responses};
 use crate::method::{Access, Handler, Method, OnLearner};
 use crate::passwords::{self, Passwords};
 use crate::root;
+use crate::services::browse::{SCANS_MAX, Samples};
 use crate::services::snapshot::SnapshotSlots;
 use crate::tokens::TokenIssuer;
 
@@ -48,6 +50,9 @@ pub struct Api {
     pub(crate) options: Options,
     pub(crate) passwords: Passwords,
     pub(crate) snapshots: Arc<SnapshotSlots>,
+    /// One permit for each scan of `etch.Browse` that may run.
+    pub(crate) scans: Arc<Semaphore>,
+    pub(crate) samples: Samples,
 }
 
 /// The answer to a call.
@@ -63,7 +68,8 @@ impl Api {
     #[must_use]
     pub fn new(handle: Handle, options: Options) -> Arc<Self> {
         let passwords = Passwords::new(options.bcrypt_cost);
-        Arc::new(Self { handle, options, passwords, snapshots: SnapshotSlots::new() })
+        let (snapshots, scans) = (SnapshotSlots::new(), Arc::new(Semaphore::new(SCANS_MAX)));
+        Arc::new(Self { handle, options, passwords, snapshots, scans, samples: Samples::default() })
     }
 
     /// The member whose services these are.
@@ -124,8 +130,11 @@ impl Api {
 }
 
 async fn check_access(call: &mut Call, access: Access) -> Result<()> {
+    if !matches!(access, Access::Anyone | Access::Store) {
+        call.require_login_if_needed()?;
+    }
     match access {
-        Access::Anyone | Access::Keys => Ok(()),
+        Access::Anyone | Access::Keys | Access::Store => Ok(()),
         Access::User => Ok(call.authorize(|may| may.login()).await?),
         Access::Root => Ok(call.authorize(|may| may.root()).await?),
         Access::RootOfBoth => Box::pin(root::require_both(call)).await,

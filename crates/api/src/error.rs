@@ -23,6 +23,10 @@ impl Error {
         Self { code, message: message.into() }
     }
 
+    pub(crate) fn needs_login() -> Self {
+        Self::new(GrpcCode::PermissionDenied, grpc_text::NEEDS_LOGIN)
+    }
+
     pub(crate) fn deadline_exceeded() -> Self {
         Self::new(GrpcCode::DeadlineExceeded, grpc_text::DEADLINE_EXCEEDED)
     }

@@ -1,7 +1,7 @@
 //! The services of the v3 API. Every call, over gRPC or as JSON, enters through [`Api::call`].
 //!
 //! Owns:       the table [`METHODS`]; the caches of verified passwords and JWTs; the slots for
-//!             snapshots.
+//!             snapshots and scans; the samples of the last hour.
 //! Uses:       `node::Handle` for all replicated state; `auth::Authorizer` for all permissions.
 //! Never:      HTTP or framing; runs bcrypt on a thread that serves clients.
 //! Invariants: a handler runs only after the checks in its row of the table; a write carries the
@@ -22,11 +22,13 @@ pub mod credentials;
 pub mod passwords;
 mod root;
 mod tokens;
+mod v2_users;
 
-pub use call::Caller;
+pub use call::{Caller, V2Access};
 pub use dispatch::{Answer, Api, Options};
 pub use error::Error;
 pub use messages::{Message, Responses, descriptors};
 pub use method::{Method, Shape};
+pub use services::browse::SAMPLE_INTERVAL;
 pub use table::METHODS;
 pub use tokens::{JwtIssuer, TokenIssuer};

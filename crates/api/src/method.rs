@@ -38,6 +38,8 @@ pub(crate) enum Access {
     Anyone,
     /// A user with permissions for the keys in the request, which the handler checks.
     Keys,
+    /// A user of the store, v2 or v3, that the request names, which the handler checks.
+    Store,
     /// Any user; the handler may require more.
     User,
     Root,
@@ -59,7 +61,7 @@ type Unary = for<'a> fn(&'a mut Call, Bytes) -> BoxFuture<'a, Result<Message>>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Handler {
     Unary(Unary),
-    /// A unary method that waits for other clients.
+    /// A unary method that waits for other clients or members, or scans, and so is never "slow".
     Waiting(Unary),
     ServerStream(fn(Call, Bytes) -> BoxFuture<'static, Result<Stream<Message>>>),
     BidiStream(fn(Call, Stream<Bytes>) -> Stream<Message>),

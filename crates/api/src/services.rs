@@ -1,5 +1,6 @@
 //! The handlers of all methods, one module for each service or large method.
 
+pub(crate) mod browse;
 pub(crate) mod cluster;
 pub(crate) mod election;
 pub(crate) mod health;

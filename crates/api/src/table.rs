@@ -118,6 +118,19 @@ pub static METHODS: &[Method] = methods! {
     "etch.Search" {
         Search               ServerStream Keys       Refused search::open             []
     }
+    "etch.Browse" {
+        Session              Unary        Anyone     Refused browse::session          ["etch/session"]
+        Children             Unary        Store      Refused browse::children         ["etch/children"]
+        Find                 Waiting      Store      Refused browse::find             ["etch/find"]
+        Summary              Waiting      Store      Refused browse::summary          ["etch/summary"]
+        History              Unary        Store      Refused browse::history          ["etch/history"]
+        Decode               Unary        Keys       Refused browse::decode           ["etch/decode"]
+        Permitted            Unary        Store      Refused browse::permitted        ["etch/permitted"]
+        Leases               Unary        User       Refused browse::leases           ["etch/leases"]
+        Locks                Unary        User       Refused browse::locks            ["etch/locks"]
+        Members              Waiting      User       Refused browse::members          ["etch/members"]
+        Samples              Unary        User       Refused browse::samples          ["etch/samples"]
+    }
     "grpc.health.v1.Health" {
         Check                Unary        Anyone     Refused health::check            []
         Watch                ServerStream Anyone     Refused health::watch            []

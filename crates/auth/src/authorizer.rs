@@ -108,13 +108,23 @@ impl<'a> Authorizer<'a> {
         self.root().or_else(|_| keys.try_for_each(|key| self.read(key, &[])))
     }
 
+    /// Returns the keys that the user may read and those that it may write, or `None` for all keys.
+    pub fn key_sets(&self) -> Result<Option<[&'a KeySet; 2]>, EtcdError> {
+        Ok(self.limited()?.map(|account| [&account.readable, &account.writable]))
+    }
+
     fn write(&self, key: &[u8], range_end: &[u8]) -> Verdict {
         self.keys(|account| &account.writable, key, range_end)
     }
 
     fn keys(&self, granted: fn(&Account) -> &KeySet, key: &[u8], range_end: &[u8]) -> Verdict {
+        permit_if(self.limited()?.is_none_or(|account| granted(account).covers(key, range_end)))
+    }
+
+    /// Returns the user's account, or `None` if the user may access all keys.
+    fn limited(&self) -> Result<Option<&'a Account>, EtcdError> {
         if !self.store.is_enabled {
-            return Ok(());
+            return Ok(None);
         }
         if self.identity.revision == 0 {
             return Err(EtcdError::UserEmpty);
@@ -123,7 +133,7 @@ impl<'a> Authorizer<'a> {
             return Err(EtcdError::AuthOldRevision);
         }
         let account = self.account.ok_or(EtcdError::PermissionDenied)?;
-        permit_if(account.has_role(ROOT) || granted(account).covers(key, range_end))
+        Ok((!account.has_role(ROOT)).then_some(account))
     }
 }
 

@@ -5,7 +5,7 @@ use proto::authpb::Permission;
 
 /// Sorted intervals of keys that neither overlap nor touch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct KeySet(Vec<(Bytes, End)>);
+pub struct KeySet(Vec<(Bytes, End)>);
 
 /// The exclusive end of an interval.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,7 +15,8 @@ enum End {
 }
 
 impl KeySet {
-    pub(crate) fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
+    /// Returns the keys that these permissions cover.
+    pub fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
         let mut intervals: Vec<(Bytes, End)> = permissions.filter_map(interval).collect();
         intervals.sort();
         let mut merged: Vec<(Bytes, End)> = Vec::new();
@@ -30,8 +31,17 @@ impl KeySet {
         Self(merged)
     }
 
+    /// Returns the first key of each interval, and the key behind it if it has an end.
+    pub fn intervals(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+        self.0.iter().map(|(start, end)| match end {
+            End::Before(end) => (&**start, Some(&**end)),
+            End::Open => (&**start, None),
+        })
+    }
+
     /// Whether the set contains `key` and all other keys of the range of a request.
-    pub(crate) fn covers(&self, key: &[u8], range_end: &[u8]) -> bool {
+    #[must_use]
+    pub fn covers(&self, key: &[u8], range_end: &[u8]) -> bool {
         let after = self.0.partition_point(|(start, _)| **start <= *key);
         match self.0[..after].last() {
             None => false,

@@ -17,5 +17,6 @@ mod tokens;
 
 pub use authorizer::{Authorizer, Identity};
 pub use change::Change;
+pub use key_set::KeySet;
 pub use store::{BUCKETS, ROOT, Store};
 pub use tokens::Tokens;

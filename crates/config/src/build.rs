@@ -209,6 +209,11 @@ impl Reader<'_> {
             gates,
             listen_client_http_urls: self.urls("listen-client-http-urls")?,
             listen_metrics_urls: self.urls("listen-metrics-urls")?,
+            console: crate::console::Console {
+                is_enabled: self.switch("enable-console")?,
+                listen_urls: self.urls("listen-console-urls")?,
+                writes: parse_bool(self.text("console-write")),
+            },
             reuses_ports: self.switch("socket-reuse-port")?,
             peer_timeouts: (timeout("raft-read-timeout")?, timeout("raft-write-timeout")?),
             has_own_peer_urls: self.is_given("initial-advertise-peer-urls"),
@@ -372,6 +377,10 @@ fn verify_urls(reader: &Reader<'_>, config: &Config) -> Result<(), ConfigError> 
     check_bound(&config.listen_client_urls)?;
     check_bound(&config.listen_client_http_urls)?;
     check_bound(&config.listen_metrics_urls)?;
+    check_bound(&config.console.listen_urls)?;
+    if !config.console.is_enabled && !config.console.listen_urls.is_empty() {
+        return verify("--listen-console-urls contradicts --enable-console=false".to_owned());
+    }
     let is_taken = |url: &&EndpointUrl| {
         config.listen_client_urls.iter().any(|it| it.address() == url.address())
     };

@@ -24,6 +24,7 @@ pub mod url;
 pub mod version;
 
 pub mod bootstrap;
+pub mod console;
 pub mod datadir;
 pub mod flags;
 pub mod load;

@@ -55,6 +55,7 @@ impl Security {
     ) -> Result<Self, ConfigError> {
         let mut urls = [&config.listen_client_urls[..], &config.listen_client_http_urls].concat();
         urls.extend(config.listen_metrics_urls.iter().filter(|it| it.scheme().is_tls()).cloned());
+        urls.extend(config.console.listen_urls.iter().filter(|it| it.scheme().is_tls()).cloned());
         let clients = Side { name: "client", prefix: "", urls };
         let peers = Side { name: "peer", prefix: "peer-", urls: config.listen_peer_urls.clone() };
         let made = [

@@ -91,6 +91,8 @@ pub struct Config {
     pub listen_client_http_urls: Vec<EndpointUrl>,
     /// `--listen-metrics-urls`; usually empty.
     pub listen_metrics_urls: Vec<EndpointUrl>,
+    /// The flags of the console.
+    pub console: crate::console::Console,
     /// `--socket-reuse-port`.
     pub reuses_ports: bool,
     /// `--raft-read-timeout` and `--raft-write-timeout`.

@@ -2,7 +2,7 @@
 //!
 //! Owns:       paths, headers and HTTP statuses of the gateway.
 //! Uses:       `api::Api`, which answers the calls; the generated descriptors for all JSON.
-//! Never:      knows a single message type; takes the name in a certificate as the user.
+//! Never:      knows a single message type.
 //! Invariants: each response of a stream is one line in an HTTP chunk of its own; a call that waits
 //!             ends when its client disconnects.
 //! Source:     api-v3.md 8; kubernetes.md 3.
@@ -41,11 +41,32 @@ pub(crate) fn method_path(path: &str) -> Option<&str> {
     path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))
 }
 
+/// Like [`respond`], but as etcd does below `/v3`: the name in a certificate is no user, and is
+/// refused while auth is on.
+pub(crate) async fn respond_without_names(
+    grpc: &Grpc,
+    access: &Access,
+    mut caller: Caller,
+    parts: Parts,
+    body: DrainedBody<RequestBody>,
+) -> Response<ReplyBody> {
+    let names = caller.certificate_names.take();
+    let has_name = names.is_some_and(|names| names.first().is_some_and(|name| !name.is_empty()));
+    if has_name
+        && grpc.api.handle().auth_revision().is_some()
+        && matches!(preflight(&parts), Preflight::Route(_))
+    {
+        let reply = reply::error(StatusCode::BAD_REQUEST, http_text::GATEWAY_COMMON_NAME);
+        return reply::finish(&parts.method, reply).map(ReplyBody::from);
+    }
+    respond(grpc, access, caller, parts, body).await
+}
+
 /// Answers a request whose path belongs to the gateway.
 pub(crate) async fn respond(
     grpc: &Grpc,
     access: &Access,
-    mut caller: Caller,
+    caller: Caller,
     parts: Parts,
     body: DrainedBody<RequestBody>,
 ) -> Response<ReplyBody> {
@@ -53,12 +74,7 @@ pub(crate) async fn respond(
         Preflight::Route(path) => path,
         Preflight::Done(reply) => return reply.map(ReplyBody::from),
     };
-    let names = caller.certificate_names.take();
-    let has_name = names.is_some_and(|names| names.first().is_some_and(|name| !name.is_empty()));
     let reply = match route(grpc, caller, &parts, &path) {
-        _ if has_name && grpc.api.handle().auth_revision().is_some() => {
-            reply::error(StatusCode::BAD_REQUEST, http_text::GATEWAY_COMMON_NAME)
-        }
         Ok(exchange) if websocket::is_requested(&parts) => {
             websocket::accept(exchange, access, &parts)
         }

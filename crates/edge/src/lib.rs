@@ -1,4 +1,5 @@
-//! Serves clients: gRPC, the JSON gateway, the v2 API and the small HTTP endpoints, all on one port.
+//! Serves clients: gRPC, the JSON gateway, the v2 API, the console and the small HTTP endpoints,
+//! all on one port.
 //!
 //! Owns:       decoding client requests, checking their form, and encoding the responses.
 //! Uses:       `api` for v3 calls; `node::Handle` for everything else that has state.
@@ -14,6 +15,7 @@ pub mod v2http;
 
 mod client_names;
 mod connection;
+mod console;
 mod gateway;
 mod http2;
 mod pings;
@@ -22,6 +24,7 @@ mod router;
 mod slow_request;
 mod socket;
 
+pub use self::console::ConsoleOptions;
 pub use client_names::ClientNames;
 pub use connection::{Limits, serve_connection};
 pub use request_body::RequestBody;

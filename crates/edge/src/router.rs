@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 
 use ::http::request::Parts;
 use ::http::{HeaderMap, Method, Request, Response, Version, header};
-use api::Caller;
+use api::{Caller, V2Access};
 use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use http_body::{Body, Frame};
@@ -17,6 +17,7 @@ use inbound::DrainedBody;
 use node::Handle;
 
 use crate::client_names::ClientNames;
+use crate::console::{self, ConsoleOptions, Route, Visitor};
 use crate::gateway;
 use crate::grpc::{Grpc, Outgoing};
 use crate::http::{self, HttpContext};
@@ -115,6 +116,11 @@ pub enum Scope {
     Http,
     /// Only metrics and health.
     Metrics,
+    /// Only the console.
+    Console,
+    /// Only the console, and only for the users of auth, because more clients reach this listener
+    /// than a client port.
+    ConsoleForUsers,
 }
 
 impl Scope {
@@ -122,10 +128,17 @@ impl Scope {
         matches!(self, Self::All | Self::Grpc)
     }
 
+    /// Whether the listener is one of `--listen-console-urls`.
+    #[must_use]
+    pub fn is_console(self) -> bool {
+        matches!(self, Self::Console | Self::ConsoleForUsers)
+    }
+
     fn has_path(self, path: &str) -> bool {
         match self {
             Self::All | Self::Http => true,
             Self::Grpc => false,
+            Self::Console | Self::ConsoleForUsers => path == "/" || console::has_path(path),
             Self::Metrics => {
                 matches!(path.split('/').nth(1), Some("metrics" | "health" | "livez" | "readyz"))
             }
@@ -181,6 +194,11 @@ impl Router {
         Self { security, ..self }
     }
 
+    /// Returns the task that samples the member's load for the console, until the member stops.
+    pub fn sampler(&self) -> impl Future<Output = ()> + use<> {
+        console::sample(Arc::clone(&self.grpc.api), self.grpc.tally())
+    }
+
     /// Answers one request. `held` is dropped when the response is ready.
     ///
     /// The future is boxed, and each kind of request has a box of its own size, because hyper and
@@ -209,7 +227,12 @@ impl Router {
             Security::Proved(names) if self.context.client_cert_auth => Some(Arc::clone(&names.0)),
             Security::Proved(_) | Security::Encrypted | Security::Plain => None,
         };
-        Caller { certificate_names, address: self.remote, ..Caller::default() }
+        let v2 = match (self.context.v2_enabled, self.context.v2_needs_v3_root) {
+            (false, _) => V2Access::Off,
+            (true, true) => V2Access::ForV3Root,
+            (true, false) => V2Access::Open,
+        };
+        Caller { certificate_names, address: self.remote, v2, ..Caller::default() }
     }
 
     /// Adds the client's address and certificate names to the request, for checking its
@@ -242,10 +265,38 @@ impl Router {
         {
             return refusal.map(ReplyBody::from);
         }
+        if let Some(options) = &self.context.console
+            && (console::has_path(parts.uri.path()) || self.scope.is_console())
+        {
+            let mut reply = Box::pin(self.answer_console(options, parts, body)).await;
+            console::confine(reply.headers_mut());
+            return reply;
+        }
+        if let Some(refusal) = self.context.access.foreign_write_refusal(&parts) {
+            return refusal.map(ReplyBody::from);
+        }
         let origin = parts.headers.get(header::ORIGIN).cloned();
         let mut reply = self.answer_http(parts, body).await;
         self.context.access.restrict(origin.as_ref(), reply.headers_mut());
         reply
+    }
+
+    async fn answer_console(
+        &self,
+        options: &ConsoleOptions,
+        mut parts: Parts,
+        body: DrainedBody<RequestBody>,
+    ) -> Response<ReplyBody> {
+        let connection = (self.scope, &self.security, self.remote);
+        let visitor = Visitor::of(&self.handle, (&self.context, options), connection, &parts);
+        match console::route(&visitor, &mut parts).await {
+            Route::Done(reply) => reply.map(ReplyBody::from),
+            Route::V2 => self.answer_http(parts, body).await,
+            Route::V3 => {
+                let caller = Caller { needs_login: visitor.needs_login, ..self.caller() };
+                gateway::respond(&self.grpc, &self.context.access, caller, parts, body).await
+            }
+        }
     }
 
     async fn answer_http(
@@ -274,8 +325,9 @@ impl Router {
         }
         if self.context.gateway_enabled && gateway::method_path(path).is_some() {
             let access = &self.context.access;
-            return Box::pin(gateway::respond(&self.grpc, access, self.caller(), parts, body))
-                .await;
+            let reply =
+                gateway::respond_without_names(&self.grpc, access, self.caller(), parts, body);
+            return Box::pin(reply).await;
         }
         drop(body);
         let reply = Box::pin(http::respond(&self.handle, &self.context, parts)).await;

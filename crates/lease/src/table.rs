@@ -137,7 +137,7 @@ impl Table {
     }
 
     /// Returns the leases with a higher ID than `id` in ascending order, or all for `None`.
-    pub(crate) fn after(&self, id: Option<LeaseId>) -> impl Iterator<Item = (LeaseId, &Lease)> {
+    pub fn after(&self, id: Option<LeaseId>) -> impl Iterator<Item = (LeaseId, &Lease)> {
         let from = id.map_or(Bound::Unbounded, Bound::Excluded);
         self.leases.range((from, Bound::Unbounded)).map(|(id, lease)| (*id, lease))
     }

@@ -41,7 +41,7 @@ pub mod waiters;
 pub mod access;
 pub mod profile;
 pub mod requests;
-mod v2_history;
+pub mod v2_history;
 mod v2_notice;
 pub mod v2_watch;
 mod waker;

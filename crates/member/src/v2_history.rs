@@ -7,12 +7,50 @@ use std::sync::Arc;
 
 use backend::{Overlay, Reader, View};
 use mvcc::HistoryFault;
-use types::Bucket;
+use types::{Bucket, limits};
 use v2store::event_rows::{self, row_key};
 use v2store::{EventHead, Searches};
 
 use crate::history::fault;
+use crate::shared::Shared;
 use crate::v2_notice::V2Notice;
+
+/// The changes of one key among some events.
+#[derive(Clone, Debug, Default)]
+pub struct V2Changes {
+    /// The index of each change and whether it has removed the key, newest first.
+    pub changes: Vec<(u64, bool)>,
+    /// The index of the oldest event that was looked at, if the history has older ones.
+    pub next: Option<u64>,
+}
+
+/// Searches one chunk of the events before the index `before` for the changes of a path.
+///
+/// # Errors
+/// The database cannot be read, or has a malformed row.
+pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes, HistoryFault> {
+    let (rows, next) = {
+        let published = shared.state.read();
+        let kept = published.machine.v2_events().bounds();
+        let end = before.clamp(kept.start, kept.end.max(kept.start));
+        let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS).max(kept.start);
+        let rows = EventRows::pin(&published.overlay, shared.state.view(), start..end);
+        (rows, (start > kept.start).then_some(start))
+    };
+    let mut changes = Vec::new();
+    rows.visit(|index, row| {
+        let head = EventHead::parse(row)?;
+        let is_below = || path.strip_prefix(head.path).is_some_and(|rest| rest.starts_with('/'));
+        if head.removes_directory && is_below() {
+            changes.push((index, true));
+        } else if head.path == path && !head.refresh {
+            changes.push((index, event_rows::decode(index, row)?.node.value.is_none()));
+        }
+        Some(())
+    })?;
+    changes.reverse();
+    Ok(V2Changes { changes, next })
+}
 
 /// The rows of some v2 events, as they were at one moment.
 pub(crate) struct EventRows {

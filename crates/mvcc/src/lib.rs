@@ -22,6 +22,7 @@ mod tree;
 mod compare;
 mod range;
 mod read_txn;
+mod scan;
 mod txn;
 
 mod check;
@@ -37,5 +38,6 @@ pub use history::{History, HistoryFault, LeaseView};
 pub use range::{CursorStep, RangeCursor, RangeReply};
 pub use read_txn::{ReadBranch, ReadTxn, is_read_only, is_serializable};
 pub use restore::{Restored, Restorer, Run};
+pub use scan::KeyChange;
 pub use store::Store;
 pub use txn::{DeleteReply, Event, EventKind, OpReply, Outcome, PutReply, TxnReply};

@@ -40,6 +40,7 @@ mod hash_peer;
 mod lease_peer;
 mod peer_api;
 mod pinned_body;
+mod status_peer;
 mod timed_sink;
 
 pub use handle::{Handle, Status};
@@ -55,6 +56,7 @@ pub use node::{Node, Start};
 pub use peer_api::version_json;
 pub use proposals::ProposeReply;
 pub use reads::{RangeChunk, RangeStream};
+pub use status_peer::{PeerFigures, PeerStatus};
 pub use stop::StopReason;
 pub use threads::before_abort;
 pub use trail::{Stages, Trail};

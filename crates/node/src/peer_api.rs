@@ -20,6 +20,7 @@ use crate::lease_peer;
 use crate::promotion;
 use crate::queues::Queues;
 use crate::removal::{Removal, Step};
+use crate::status_peer;
 use crate::timed_sink::TimedSink;
 
 /// The functions of this member that its peers can call.
@@ -110,6 +111,7 @@ impl PeerApi for NodeApi {
                 "/leases" => lease_peer::renew(handle, &request.body).await,
                 "/leases/internal" => lease_peer::time_to_live(handle, &request.body).await,
                 "/downgrade/enabled" => cluster_peer::downgrade_enabled(handle).await,
+                status_peer::PATH => status_peer::answer(handle),
                 path => match path.strip_prefix(promotion::PATH) {
                     Some(id) => cluster_peer::promote(handle, id).await,
                     None => hash_peer::answer(handle, request).await?,

@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use member::Shared;
 use member::history::OverlayHistory;
+use member::v2_history::{self, V2Changes};
 use mvcc::kv::Pair;
 use mvcc::{
     CursorStep, HashReply, HistoryFault, RangeCursor, RangeReply, ReadBranch, ReadTxn, TxnReply,
@@ -173,6 +174,28 @@ impl Handle {
         let found = self.with_machine(|machine| machine.v2().get(path, recursive, sorted));
         self.inner().shared.counters.v2.read(recursive, found.is_ok());
         found
+    }
+
+    /// Searches one chunk of the v2 history before the index `before` for the changes of a path.
+    ///
+    /// # Errors
+    /// `Stopped`.
+    pub async fn v2_changes(&self, path: String, before: u64) -> Result<V2Changes, EtcdError> {
+        self.blocking(move |inner, _| {
+            settle(inner, v2_history::changes_of(&inner.shared, &path, before).map(Ok))
+        })
+        .await
+    }
+
+    /// Runs a read that takes too long for a thread that serves clients. It must end by itself.
+    ///
+    /// # Errors
+    /// `Stopped`.
+    pub async fn run_long_read<R: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> R + Send + 'static,
+    ) -> Result<R, EtcdError> {
+        self.blocking(|_, _| Ok(read())).await
     }
 
     /// Returns the number of reads in progress that protect a revision from compaction.

@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use config::Config;
+use config::{Config, EndpointUrl};
 use disk::Disk;
-use edge::Limits;
 use edge::grpc::GrpcOptions;
+use edge::{ConsoleOptions, Limits};
 use node::{CompactionBudget, HistoryLimits, Options, Paths, Policies, Timing, Tuning};
 use osdisk::OsDisk;
 
@@ -103,4 +103,11 @@ fn seed() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let nanos = u64::try_from(now.as_nanos() & u128::from(u64::MAX)).unwrap_or(0);
     nanos ^ (u64::from(std::process::id()) << 32)
+}
+
+pub(crate) fn console_options(config: &Config) -> ConsoleOptions {
+    let urls = config.advertise_client_urls.iter().chain(&config.console.listen_urls);
+    let listed = config.serving.hosts.iter().flatten().map(String::as_str);
+    let names = urls.map(EndpointUrl::host).chain(listed).map(str::to_ascii_lowercase);
+    ConsoleOptions { writes: config.console.writes, host_names: names.collect() }
 }

@@ -59,8 +59,14 @@ pub(crate) fn for_clients(config: &Config) -> Result<Vec<ClientPort>, StartError
         ("client", &config.listen_client_urls, main),
         ("client-http", &config.listen_client_http_urls, Scope::Http),
         ("metrics", &config.listen_metrics_urls, Scope::Metrics),
+        ("console", &config.console.listen_urls, Scope::Console),
     ] {
         for (url, protocol) in protocols(urls, acceptor.as_ref()) {
+            let is_wider = |it: &EndpointUrl| {
+                it.address() == url.address() && !config.is_as_open_as_clients(it)
+            };
+            let needs_users = scope == Scope::Console && urls.iter().any(is_wider);
+            let scope = if needs_users { Scope::ConsoleForUsers } else { scope };
             ports.push(ClientPort { bound: bind(url, config.reuses_ports)?, protocol, scope });
         }
         if !urls.is_empty() {

@@ -68,8 +68,10 @@ pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exi
     let (stop, stopped) = watch::channel(false);
     let mut accepting = JoinSet::new();
     for ClientPort { bound, protocol, scope } in ports {
-        if scope == edge::Scope::Metrics {
-            tracing::warn!("a v2 proxy does not serve --listen-metrics-urls");
+        if scope == edge::Scope::Metrics || scope.is_console() {
+            tracing::warn!(
+                "a v2 proxy does not serve --listen-metrics-urls or --listen-console-urls"
+            );
             continue;
         }
         let listener = Listener::new(bound)

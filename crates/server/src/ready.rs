@@ -38,6 +38,12 @@ fn log_ready(config: &Config) {
             );
         }
     }
+    let urls = [&config.console.listen_urls, &config.listen_client_http_urls];
+    let urls = urls.into_iter().flatten().chain(&config.advertise_client_urls);
+    if let Some(url) = urls.take(1).find(|url| config.console.is_enabled && !url.scheme().is_unix())
+    {
+        tracing::info!("the console is at {url}/console");
+    }
 }
 
 /// Ends the log of the start with a line that can be copied into a shell. The leader of a new

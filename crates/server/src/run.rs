@@ -23,7 +23,7 @@ use crate::bootstrap::{self, Attempt};
 use crate::clients::Clients;
 use crate::dial::Dialer;
 use crate::error::StartError;
-use crate::member_options::{grpc_options, limits_of, options_of, tuning_of};
+use crate::member_options::{console_options, grpc_options, limits_of, options_of, tuning_of};
 use crate::ports::{self, ClientPort};
 use crate::{
     address, api_options, descriptors, discovery, proxy_mode, ready, renewal, repair, shutdown,
@@ -190,6 +190,9 @@ async fn serve_clients(
     }
     let v2_enabled = v2_default.decide(handle);
     ports.into_iter().try_for_each(|port| open(port, v2_enabled))?;
+    if config.console.is_enabled {
+        tokio::spawn(router.sampler());
+    }
     ready::announce(config, handle);
     let exit = tokio::select! {
         signal = &mut signal => {
@@ -213,6 +216,7 @@ fn router_of(
     let mut context = HttpContext::new(handle, true);
     context.v2_needs_v3_root = config.enable_v2.is_none();
     context.gateway_enabled = config.enable_grpc_gateway;
+    context.console = config.console.is_enabled.then(|| console_options(config));
     context.access =
         Access { hosts: config.serving.hosts.clone(), origins: config.serving.origins.clone() };
     context.client_cert_auth =

@@ -159,8 +159,8 @@ pub trait PeerApi: Send + Sync + 'static {
     fn receive_snapshot(&self) -> Arc<dyn SnapshotSink>;
 
     /// Answers requests for `/members/hashkv`, `/members/promote/...`, `/leases`,
-    /// `/leases/internal` and `/downgrade/enabled`. The transport has already checked the HTTP
-    /// method. `None` results in status 404.
+    /// `/leases/internal`, `/downgrade/enabled` and `/etch/status`. The transport has already
+    /// checked the HTTP method. `None` results in status 404.
     fn extra(&self, request: PeerRequest) -> BoxFuture<'_, Option<PeerReply>> {
         let _unused = request;
         Box::pin(std::future::ready(None))

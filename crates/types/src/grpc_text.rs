@@ -104,3 +104,8 @@ pub const BAD_STREAM_MESSAGE: &str =
 /// Error text if a snapshot is refused because of v2 auth; gRPC code `PERMISSION_DENIED`.
 pub const SNAPSHOT_NEEDS_V2_ROOT: &str = "etcdserver: permission denied: v2 auth is on, and the \
     database holds the v2 keys; name a user with role root, as etch's etcdctl does with --user";
+/// A call for v2 keys on a listener that does not serve the v2 API.
+pub const V2_IS_OFF: &str = "etch: the v2 API is off; see --enable-v2";
+/// A call through the console, at an address at which it shows no store whose auth is off.
+pub const NEEDS_LOGIN: &str = "etch: at this address the console needs auth; enable auth, open it \
+    by the IP address of a client port, or add the host name to --host-whitelist";

@@ -24,6 +24,7 @@ pub mod stats;
 pub mod time;
 pub mod watch;
 
+mod flat;
 mod missed;
 mod node;
 mod operations;
@@ -32,6 +33,7 @@ mod store;
 pub use event::{Action, Event, NodeView};
 pub use event_log::{EventLog, HistoryLimits, SavedHistory};
 pub use event_rows::EventHead;
+pub use flat::FlatKeys;
 pub use history::History;
 pub use missed::Shape;
 pub use rows::{RowChange, RowError};

@@ -23,6 +23,7 @@ use crate::kv::{DELETE, PUT, RANGE, TXN, each_operation};
 const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
 const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
 const SEARCH: &str = "/etch.Search/Search";
+const BROWSE: &str = "/etch.Browse/";
 const LOCK: &str = "/v3lockpb.Lock/Lock";
 const UNLOCK: &str = "/v3lockpb.Lock/Unlock";
 const CAMPAIGN: &str = "/v3electionpb.Election/Campaign";
@@ -60,6 +61,9 @@ impl Namespace {
             PROCLAIM => edit(&bytes, |it: &mut ProclaimRequest| self.add_to_leader(&mut it.leader)),
             RESIGN => edit(&bytes, |it: &mut ResignRequest| self.add_to_leader(&mut it.leader)),
             LEADER | OBSERVE => edit(&bytes, |it: &mut LeaderRequest| self.add(&mut it.name)),
+            _ if path.starts_with(BROWSE) => Err(Status::unimplemented(
+                "etch: a proxy with a namespace does not serve etch.Browse",
+            )),
             _ => Ok(bytes),
         }
     }
@@ -169,4 +173,17 @@ impl Namespace {
 struct RangeChunk {
     #[prost(message, optional, tag = "1")]
     range: Option<RangeResponse>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn browsing_does_not_get_past_a_namespace() {
+        let passes = |prefix: &str| {
+            Namespace::new(prefix.into()).request("/etch.Browse/Find", Bytes::new()).is_ok()
+        };
+        assert!(passes("") && !passes("app/"));
+    }
 }

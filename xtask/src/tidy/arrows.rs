@@ -39,6 +39,7 @@ const LAYERS: &[(&str, Kind)] = &[
     ("v2store", Kind::Core),
     ("v2auth", Kind::Core),
     ("auth", Kind::Core),
+    ("browse", Kind::Core),
     ("apply", Kind::Core),
     ("duties", Kind::Core),
     ("bolt", Kind::Format),
@@ -59,6 +60,7 @@ const LAYERS: &[(&str, Kind)] = &[
     ("v3proxy", Kind::Shell),
     ("jwt", Kind::Shell),
     ("api", Kind::Shell),
+    ("console", Kind::Shell),
     ("edge", Kind::Shell),
     ("server", Kind::Shell),
     ("etcd", Kind::Program),
@@ -91,6 +93,8 @@ const CORE_EXTRA: &[(&str, &[&str])] = &[
     ("apply", &["prost"]),
     // `auth`: rows are protobuf; entries have a hash in Base64 or, from etcd 3.4, a clear password.
     ("auth", &["prost", "base64", "bcrypt"]),
+    // `browse`: searches are regular expressions.
+    ("browse", &["regex"]),
 ];
 /// Types and methods that the clippy.toml of every core crate has to forbid.
 const CORE_BANS: &[&str] = &[

@@ -96,6 +96,13 @@ pub(super) static LISTED: &[Flag] = &[
         "Further URLs for /metrics, /health, /livez and /readyz.",
     ),
     shown(
+        "listen-console-urls",
+        Kind::Urls,
+        "",
+        Group::Member,
+        "Further URLs for the web console; they serve nothing else.",
+    ),
+    shown(
         "socket-reuse-port",
         Kind::Bool,
         "false",
@@ -322,6 +329,21 @@ pub(super) static LISTED: &[Flag] = &[
         "0s",
         Group::Clients,
         "Interval of progress notifications for idle watches (0 means 10m; at least 100ms).",
+    ),
+    shown(
+        "enable-console",
+        Kind::Bool,
+        "true",
+        Group::Clients,
+        "Serve the web console at /console.",
+    ),
+    shown(
+        "console-write",
+        Kind::Bool,
+        "",
+        Group::Clients,
+        "Allow changes through the console. Default: for users of auth, and without auth for \
+        browsers on this machine.",
     ),
     shown(
         "enable-v2",

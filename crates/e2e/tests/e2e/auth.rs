@@ -16,6 +16,8 @@ use crate::calls::{self, Caller, PATIENCE};
 fn sample(method: &Method) -> (&'static str, &'static str) {
     let request = match method.name {
         "Range" | "RangeStream" | "Put" | "DeleteRange" | "Unlock" => r#"{"key":`k`}"#,
+        "History" | "Decode" => r#"{"key":`k`}"#,
+        "Find" => r#"{"with_values":true}"#,
         "Search" => r#"{"key":`k`,"text":`k`}"#,
         "Txn" => r#"{"success":[{"request_put":{"key":`k`}}]}"#,
         "Watch" => r#"{"create_request":{"key":`k`}}"#,
@@ -29,7 +31,7 @@ fn sample(method: &Method) -> (&'static str, &'static str) {
 
 /// The methods that need a login. A new method counts as one until it is listed here.
 fn guarded() -> impl Iterator<Item = &'static Method> {
-    let open = ["Authenticate", "AuthStatus"];
+    let open = ["Authenticate", "AuthStatus", "Session"];
     METHODS.iter().filter(move |it| !it.service.starts_with("grpc.") && !open.contains(&it.name))
 }
 
@@ -55,7 +57,9 @@ fn item_131_every_method_needs_a_login_and_most_need_more() {
                 "{name}"
             );
             let is_for_all = method.name.starts_with("Lease")
-                || ["Status", "Alarm", "MemberList"].contains(&method.name);
+                || ["Status", "Alarm", "MemberList", "Members", "Samples"].contains(&method.name)
+                // These leave out what the user may not read.
+                || ["Children", "Find", "Summary", "Locks"].contains(&method.name);
             let is_denied = refusal(&ann.call(name, request)) == Some("permission denied");
             assert_eq!(is_denied, !is_for_all, "{name}");
         }

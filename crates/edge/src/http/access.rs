@@ -33,6 +33,15 @@ impl Access {
         Some(reply::error(StatusCode::MISDIRECTED_REQUEST, &text))
     }
 
+    /// Returns the error reply if a page of an origin that is not in `origins` tries to write. CORS
+    /// alone only hides the response from such a page.
+    pub(crate) fn foreign_write_refusal(&self, parts: &Parts) -> Option<Reply> {
+        let origins = self.origins.as_ref().filter(|_| !parts.method.is_safe())?;
+        let origin = parts.headers.get(header::ORIGIN)?.to_str().unwrap_or_default();
+        (!origins.contains(origin) && is_from_other_origin(parts))
+            .then(|| reply::error(StatusCode::FORBIDDEN, "the origin is not listed in --cors"))
+    }
+
     /// Replaces the `*` in the CORS headers with the origin of the request, or removes the CORS
     /// headers if the origin is not allowed.
     pub(crate) fn restrict(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
@@ -51,11 +60,26 @@ impl Access {
     }
 }
 
+/// Whether a browser sends this request for a page of another origin. Other clients have neither of
+/// the two headers that tell.
+pub(crate) fn is_from_other_origin(parts: &Parts) -> bool {
+    if let Some(site) = parts.headers.get("sec-fetch-site") {
+        return site != "same-origin" && site != "none";
+    }
+    parts.headers.get(header::ORIGIN).is_some_and(|origin| {
+        let host = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
+        host.is_none_or(|(_, host)| !host.eq_ignore_ascii_case(authority_of(parts)))
+    })
+}
+
 /// Returns the host that a request names, without the port.
-fn host_of(parts: &Parts) -> &str {
+pub(crate) fn host_of(parts: &Parts) -> &str {
+    without_port(authority_of(parts))
+}
+
+fn authority_of(parts: &Parts) -> &str {
     let named = parts.headers.get(header::HOST).and_then(|value| value.to_str().ok());
-    let host = named.or_else(|| parts.uri.authority().map(|authority| authority.as_str()));
-    without_port(host.unwrap_or_default())
+    named.or_else(|| parts.uri.authority().map(|authority| authority.as_str())).unwrap_or_default()
 }
 
 /// Removes the port from a host as Go's `net.SplitHostPort` does; a host without a port stays

@@ -27,6 +27,7 @@ use ::http::{Method, Response, StatusCode, Version, header};
 use bytes::Bytes;
 use node::Handle;
 
+use crate::console::ConsoleOptions;
 use crate::grpc::Tally;
 use crate::v2http::Auth;
 
@@ -34,6 +35,7 @@ use self::member::Member;
 use self::reply::Reply;
 
 pub use self::access::Access;
+pub(crate) use self::access::{host_of, is_from_other_origin};
 pub use self::metrics::{Families, Metrics};
 
 /// The configuration and the shared state of the HTTP endpoints.
@@ -45,6 +47,8 @@ pub struct HttpContext {
     pub v2_needs_v3_root: bool,
     /// Whether `/v3` is served, `--enable-grpc-gateway`.
     pub gateway_enabled: bool,
+    /// The settings of the console, if it is served.
+    pub console: Option<ConsoleOptions>,
     /// The version that `/version` reports, `major.minor.patch`.
     pub server_version: String,
     /// Counters shared by all requests.
@@ -72,6 +76,7 @@ impl HttpContext {
             v2_enabled,
             v2_needs_v3_root: v2_enabled,
             gateway_enabled: true,
+            console: Some(ConsoleOptions::default()),
             server_version,
             metrics: Arc::new(Metrics::new()),
             access: Access::default(),

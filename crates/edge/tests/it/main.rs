@@ -11,6 +11,8 @@ mod raw;
 #[cfg(test)]
 mod calls;
 #[cfg(test)]
+mod console;
+#[cfg(test)]
 mod frames;
 #[cfg(test)]
 mod kv;

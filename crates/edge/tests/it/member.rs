@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use edge::grpc::{Grpc, GrpcOptions};
 use edge::http::HttpContext;
-use edge::{Limits, Router, serve_connection};
+use edge::{ConsoleOptions, Limits, Router, serve_connection};
 use hyper_util::rt::TokioIo;
 use inbound::ConnectionSlot;
 use node::boot::{self, Founding};
@@ -31,12 +31,13 @@ pub(crate) struct Setup {
     pub(crate) api: api::Options,
     pub(crate) grpc: GrpcOptions,
     pub(crate) limits: Limits,
+    pub(crate) console: ConsoleOptions,
 }
 
 /// A running member.
 pub(crate) struct Member {
     pub(crate) node: Node,
-    router: Router,
+    pub(crate) router: Router,
     limits: Limits,
     stop: watch::Sender<bool>,
 }
@@ -74,7 +75,7 @@ impl Setup {
             warning_unary_request_duration: Duration::from_secs(60),
         };
         let api = api::Options { bcrypt_cost: 4, ..api::Options::default() };
-        Self { options, api, grpc, limits: Limits::default() }
+        Self { options, api, grpc, limits: Limits::default(), console: ConsoleOptions::default() }
     }
 
     /// Starts the member and waits until it accepts requests.
@@ -84,7 +85,8 @@ impl Setup {
         handle.advance_ticks(self.options.timing.election_ticks);
         handle.published().await;
         let grpc = Grpc::new(api::Api::new(handle.clone(), self.api), &self.grpc);
-        let context = HttpContext::new(&handle, true);
+        let context =
+            HttpContext { console: Some(self.console), ..HttpContext::new(&handle, true) };
         let router = Router::new(handle, grpc, context);
         Member { node, router, limits: self.limits, stop: watch::Sender::new(false) }
     }
@@ -134,8 +136,12 @@ impl Setup {
 impl Member {
     /// Opens an in-memory connection and returns the client's end.
     pub(crate) fn connect(&self) -> DuplexStream {
+        self.connect_to(self.router.for_client(Some(CLIENT)))
+    }
+
+    /// Like [`Member::connect`], with the router of a certain listener and client.
+    pub(crate) fn connect_to(&self, router: Router) -> DuplexStream {
         let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
-        let router = self.router.for_client(Some(CLIENT));
         let (limits, stop) = (self.limits, self.stop.subscribe());
         tokio::spawn(serve_connection(theirs, router, limits, ConnectionSlot::unlimited(), stop));
         ours

@@ -28,7 +28,7 @@ pub(crate) async fn answer(transport: Transport, request: Request<Incoming>) -> 
         "/raft/snapshot" => snapshot::receive(transport, request).await,
         "/members" => members(&transport, request.method()),
         "/version" => version(&transport, request.method()),
-        "/members/hashkv" | "/downgrade/enabled" => {
+        "/members/hashkv" | "/downgrade/enabled" | "/etch/status" => {
             extra(&transport, request, &Method::GET, Some("GET")).await
         }
         "/leases" | "/leases/internal" => extra(&transport, request, &Method::POST, None).await,

@@ -1,0 +1,39 @@
+/** The tests drive the system's Chromium against real members; see README.md. */
+
+import { existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { defineConfig } from "@playwright/test";
+import type { Options } from "./tests/harness/fixtures";
+
+const onPath = (process.env.PATH ?? "").split(delimiter).map((folder) => join(folder, "chromium"));
+
+export default defineConfig<object, Options>({
+  workers: 2,
+  forbidOnly: true,
+  reporter: "list",
+  timeout: 120_000,
+  expect: { timeout: 30_000 },
+  use: {
+    viewport: { width: 1280, height: 760 },
+    actionTimeout: 30_000,
+    launchOptions: {
+      executablePath: process.env.CHROMIUM ?? onPath.find(existsSync),
+      // Names below `.test` stand for other sites; no other name is looked up.
+      args: [
+        "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE localhost",
+      ],
+    },
+  },
+  projects: [
+    { name: "unit", testDir: "tests/unit" },
+    { name: "en", testDir: "tests/browser", use: { language: "en", locale: "en-US" } },
+    {
+      name: "zh",
+      testDir: "tests/browser",
+      testIgnore: "other-sites.spec.ts",
+      use: { language: "zh", locale: "zh-CN", colorScheme: "dark" },
+    },
+    { name: "screenshots", testDir: "tests/tools", testMatch: "screenshots.ts" },
+    { name: "measure", testDir: "tests/tools", testMatch: "measure.ts", timeout: 900_000 },
+  ],
+});

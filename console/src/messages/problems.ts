@@ -1,0 +1,127 @@
+/** What went wrong, and what to do about it. */
+
+export const problems = {
+  offline: [
+    "The member does not answer. What you have typed is kept. A change that was on its way may have been made; trying again is safe.",
+    "成员没有响应。已输入的内容会保留。正在提交的修改可能已经生效；可以放心重试。",
+  ],
+  wrongPassword: [
+    "The name or the password is wrong. Check both and try again.",
+    "用户名或密码错误。请检查后重试。",
+  ],
+  sessionEnded: [
+    "Your session has ended. Sign in again; what you have typed is kept.",
+    "会话已过期。请重新登录；已输入的内容会保留。",
+  ],
+  denied: [
+    "Your roles do not allow this. Ask an administrator for the permission.",
+    "你的角色不允许此操作。请向管理员申请权限。",
+  ],
+  noSpace: [
+    "The database is full. Free space under Cluster, then try again.",
+    "数据库已满。请在“集群”中释放空间后重试。",
+  ],
+  stillFull: [
+    "The history is gone, but the keys alone fill the quota. Delete keys or raise --quota-backend-bytes, then try again.",
+    "历史已清除，但现有的键仍然占满配额。请删除部分键或调大 --quota-backend-bytes 后重试。",
+  ],
+  tooLarge: [
+    "This is larger than the member accepts. Make it smaller, or raise --max-request-bytes.",
+    "内容超过了成员允许的大小。请减小内容，或调大 --max-request-bytes。",
+  ],
+  compacted: [
+    "This revision has been compacted. Choose a newer one.",
+    "该修订版本已被压缩。请选择更新的版本。",
+  ],
+  unavailable: [
+    "The cluster has not answered in time. Check its members under Cluster, then try again.",
+    "集群未能及时响应。请在“集群”中检查成员后重试。",
+  ],
+  learner: [
+    "This member is a learner. Open the console of a voting member.",
+    "本成员是学习者。请打开有投票权成员的控制台。",
+  ],
+  leaseGone: [
+    "A lease has ended meanwhile, and its keys are gone. Check the new preview.",
+    "某个租约刚刚结束，其键已被删除。请查看新的预览。",
+  ],
+  badPattern: [
+    "This is no valid pattern. Correct it, or switch off “Regular expression”. {reason}",
+    "搜索模式无效。请修改，或关闭“正则表达式”。{reason}",
+  ],
+  refused: ["The request has failed: {reason}", "请求失败：{reason}"],
+  badJson: [
+    "This is not valid JSON; correct it first. {reason}",
+    "这不是有效的 JSON，请先修正。{reason}",
+  ],
+  badYaml: [
+    "This is not valid YAML; correct it first. {reason}",
+    "这不是有效的 YAML，请先修正。{reason}",
+  ],
+  badHex: [
+    "Line {line} is not hex. Write each byte as two digits from 0 to f.",
+    "第 {line} 行不是十六进制。请将每个字节写成两位 0 到 f 的数字。",
+  ],
+  badEscape: [
+    "In line {line}, \\u lacks its four hex digits. For a backslash, write two.",
+    "第 {line} 行的 \\u 缺少四位十六进制数字。如需反斜杠，请写两个。",
+  ],
+  badBase64: [
+    "The value of {key} is not Base64; correct it first.",
+    "{key} 的值不是 Base64，请先修正。",
+  ],
+  badEncoding: [
+    "The file is neither UTF-8 nor UTF-16. Save it as UTF-8.",
+    "文件既不是 UTF-8 也不是 UTF-16。请另存为 UTF-8。",
+  ],
+  noObject: [
+    "The file must hold names with values, not a list or a single value. Check the format.",
+    "文件内容应为名称和值，而不是列表或单个值。请检查格式。",
+  ],
+  repeatedKey: [
+    "The key {key} occurs twice. Remove one of them.",
+    "键 {key} 出现了两次。请删除其中一个。",
+  ],
+  binaryInProperties: [
+    "The value of {key} is not text, which properties cannot hold. Choose JSON or YAML.",
+    "{key} 的值不是文本，properties 格式无法保存。请选择 JSON 或 YAML。",
+  ],
+  tooMuch: [
+    "The console handles up to {keys} keys and {mib} MiB at once. Take a smaller part, or use etcdctl.",
+    "控制台一次最多处理 {keys} 个键和 {mib} MiB。请缩小范围，或使用 etcdctl。",
+  ],
+  emptyKey: ["A key cannot be empty. Give it a name.", "键不能为空。请输入名称。"],
+  ontoItself: [
+    "{key} would be both source and destination. Choose another destination.",
+    "{key} 既是来源又是目标。请选择其他目标。",
+  ],
+  badV2Key: [
+    "{key} cannot be a v2 key. Use UTF-8, begin with a slash, and avoid empty parts, “.” and “..”.",
+    "{key} 不能作为 v2 的键。请使用 UTF-8，以斜杠开头，且不要包含空段、“.”和“..”。",
+  ],
+  badV2Value: [
+    "v2 stores only text, and no value for a directory. Change the value of {key}, or use v3.",
+    "v2 只能保存文本，且目录不能有值。请修改 {key} 的值，或改用 v3。",
+  ],
+  kubernetesProtected: [
+    "Keys below /registry/ belong to Kubernetes and are read-only. To change them anyway, open one and allow it there.",
+    "/registry/ 下的键属于 Kubernetes，默认只读。如确需修改，请打开其中一个键并允许修改。",
+  ],
+  changedMeanwhile: [
+    "Somebody has changed these keys since the preview; {done} of {all} steps were made before that showed. Check the new preview.",
+    "预览之后有人修改了这些键；发现时已完成 {all} 步中的 {done} 步。请查看新的预览。",
+  ],
+  changedAgain: [
+    "Somebody has changed this key meanwhile. Look at the newest change, then try again.",
+    "有人刚刚修改了此键。请查看最新的修改后重试。",
+  ],
+  watchOvertaken: [
+    "Some changes were compacted before they could be shown. The watch continues with new ones.",
+    "部分变更在显示之前已被压缩。监听将从新的变更继续。",
+  ],
+  badAddress: [
+    "Enter an address that begins with http:// or https://, and let this page open windows.",
+    "请输入以 http:// 或 https:// 开头的地址，并允许本页面打开新窗口。",
+  ],
+  nameTaken: ["{name} exists already. Choose another name.", "{name} 已存在。请换一个名称。"],
+} as const;

@@ -1,0 +1,50 @@
+/** Texts for users, roles and permissions. */
+
+export const users = {
+  roles: ["Roles", "角色"],
+  role: ["Role", "角色"],
+  actions: ["Actions", "操作"],
+  loadingUsers: ["Loading users and roles…", "正在加载用户和角色…"],
+  addUser: ["Add user", "添加用户"],
+  addRole: ["Add role", "添加角色"],
+  changePassword: ["Change password", "修改密码"],
+  grantRole: ["Grant role", "授予角色"],
+  revokeRole: ["Revoke {role}", "撤销 {role}"],
+  addPermission: ["Add permission", "添加权限"],
+  removePermission: ["Remove {permission}", "移除 {permission}"],
+  remove: ["Remove", "移除"],
+  removeWarning: [
+    "Clients that rely on this lose their access at once.",
+    "依赖此权限的客户端将立即失去访问权限。",
+  ],
+  permissions: ["Permissions", "权限"],
+  access: ["Access", "访问权限"],
+  READ: ["read", "读"],
+  WRITE: ["write", "写"],
+  READWRITE: ["read and write", "读写"],
+  isPrefix: ["All keys that begin with this", "以此开头的所有键"],
+  deleteUser: [
+    "Delete the user {name}? Its clients are locked out at once.",
+    "要删除用户 {name} 吗？其客户端将立即无法访问。",
+  ],
+  deleteRole: [
+    "Delete the role {name}? Its users lose its permissions at once.",
+    "要删除角色 {name} 吗？其用户将立即失去相应权限。",
+  ],
+  authOff: [
+    "Auth is off: everybody who reaches this store may do everything. To turn it on, first add the user root with the role root.",
+    "认证未启用：任何能访问此存储的人都可以执行所有操作。如需启用，请先添加拥有 root 角色的 root 用户。",
+  ],
+  enableAuth: ["Turn on auth", "启用认证"],
+  enableAuthWarning: [
+    "Clients without a user lose their access at once.",
+    "没有用户身份的客户端将立即失去访问权限。",
+  ],
+  yourPermissions: ["Your permissions", "你的权限"],
+  mayQuestion: ["May a user read or write a key?", "某个用户能否读写某个键？"],
+  check: ["Check", "检查"],
+  mayRead: ["{user} may read it, through {roles}.", "{user} 可以读取，权限来自 {roles}。"],
+  mayNotRead: ["{user} may not read it.", "{user} 不能读取。"],
+  mayWrite: ["{user} may write it, through {roles}.", "{user} 可以写入，权限来自 {roles}。"],
+  mayNotWrite: ["{user} may not write it.", "{user} 不能写入。"],
+} as const;

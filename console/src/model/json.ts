@@ -1,0 +1,70 @@
+/** Reads and formats JSON by its tokens, because `JSON.parse` would round large numbers. */
+
+import { Refusal } from "./refusal";
+
+/** Deeper levels are indented no further, or the text could grow with the square of its length. */
+const DEPTH_MAX = 32;
+
+function tokens(json: string): string[] {
+  const found: string[] = [];
+  const next = /[{}[\],:"]|[^{}[\],:"\s]+/g;
+  for (let token = next.exec(json); token; token = next.exec(json)) {
+    if (token[0] === '"') {
+      let end = next.lastIndex;
+      while (end < json.length && json[end] !== '"') end += json[end] === "\\" ? 2 : 1;
+      next.lastIndex = end + 1;
+    }
+    found.push(json.slice(token.index, next.lastIndex));
+  }
+  return found;
+}
+
+/** Throws a refusal that says where the text is no JSON. */
+export function checkJson(text: string): void {
+  try {
+    JSON.parse(text);
+  } catch (error) {
+    throw new Refusal("badJson", { reason: (error as Error).message });
+  }
+}
+
+export function isJson(text: string): boolean {
+  try {
+    return typeof JSON.parse(text) === "object";
+  } catch {
+    return false;
+  }
+}
+
+/** Parses JSON with its numbers as text, and refuses a name that one object has twice. */
+export function readJson(text: string): unknown {
+  checkJson(text);
+  const names: Set<string>[] = [];
+  const quoted = tokens(text).map((token, at, all) => {
+    if (token === "{") names.push(new Set());
+    if (token === "}") names.pop();
+    if (all[at + 1] === ":") {
+      const key = JSON.parse(token) as string;
+      if (names.at(-1)?.has(key)) throw new Refusal("repeatedKey", { key });
+      names.at(-1)?.add(key);
+    }
+    return /^[-\d]/.test(token) ? `"${token}"` : token;
+  });
+  return JSON.parse(quoted.join(""));
+}
+
+export const compact = (json: string): string => tokens(json).join("");
+
+export function indent(json: string): string {
+  let depth = 0;
+  const line = () => `\n${"  ".repeat(Math.min(depth, DEPTH_MAX))}`;
+  const opens = (token?: string) => token === "{" || token === "[";
+  const closes = (token?: string) => token === "}" || token === "]";
+  const spaced = tokens(json).map((token, at, all) => {
+    depth += Number(opens(token)) - Number(closes(token));
+    if (opens(token)) return closes(all[at + 1]) ? token : token + line();
+    if (closes(token)) return opens(all[at - 1]) ? token : line() + token;
+    return token === "," ? token + line() : token === ":" ? ": " : token;
+  });
+  return spaced.join("");
+}

@@ -1,0 +1,157 @@
+/** Sends requests to this member, with the credentials that the user has given. */
+
+import { fromText, toBase64 } from "../model/bytes";
+import { Refusal } from "../model/refusal";
+
+export interface Login {
+  name: string;
+  password: string;
+}
+
+/** An answer with an error. `code` is gRPC's, or v2's `errorCode`. */
+export class ServerError extends Error {
+  readonly code: number;
+
+  constructor(message: string, code: number) {
+    super(message);
+    this.code = code;
+  }
+}
+
+interface ErrorBody {
+  message?: string;
+  cause?: string;
+  code?: number;
+  errorCode?: number;
+  error?: string | ErrorBody;
+}
+
+const TOKEN = "etch-token";
+/** A member answers or gives up within some seconds, unless it is frozen or cut off. */
+const PATIENCE_MS = 30_000;
+const STALE_LOGIN = /invalid auth token|user name is empty|revision of auth store is old/;
+
+/** The token outlives a reload of this tab. Passwords are kept in memory only. */
+export const credentials = {
+  v3: null as Login | null,
+  v2: null as Login | null,
+  /** While v2 has no users of its own, it may ask for those of v3. */
+  sendsTokenToV2: false,
+  get token(): string {
+    return sessionStorage.getItem(TOKEN) ?? "";
+  },
+  set token(token: string) {
+    sessionStorage.setItem(TOKEN, token);
+  },
+};
+
+export const isStaleLogin = (error: unknown): boolean =>
+  error instanceof ServerError && STALE_LOGIN.test(error.message);
+
+export async function authenticate(login: Login): Promise<void> {
+  const response = await send("v3/auth/authenticate", {
+    method: "POST",
+    body: JSON.stringify(login),
+  });
+  credentials.token = (await json<{ token: string }>(response)).token;
+  credentials.v3 = login;
+}
+
+/** Gets a new token, if the password is still known and right. */
+export async function renewToken(): Promise<boolean> {
+  if (!credentials.v3) return false;
+  try {
+    await authenticate(credentials.v3);
+    return true;
+  } catch (error) {
+    if (!isRefusedLogin(error)) throw error;
+    credentials.v3 = null;
+    return false;
+  }
+}
+
+export const isRefusedLogin = (error: unknown): boolean =>
+  error instanceof ServerError && /authentication (failed|is not enabled)/.test(error.message);
+
+/** Calls a method of the v3 API. Without a signal of its own, the call has a time limit. */
+export async function call<T>(method: string, request: object = {}, signal?: AbortSignal) {
+  return json<T>(await post(method, JSON.stringify(request), signal));
+}
+
+/** Calls a streaming method, and yields the responses that have arrived together. */
+export async function* stream<T>(method: string, requests: object[], signal: AbortSignal) {
+  const response = await post(method, requests.map((it) => JSON.stringify(it)).join("\n"), signal);
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  while (reader) {
+    const { value } = await reader.read().catch(offline);
+    if (value === undefined) return;
+    const lines = value.split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop() ?? "";
+    const answers = lines.map((line) => JSON.parse(line) as ErrorBody & { result: T });
+    const failed = answers.find((answer) => answer.error);
+    if (failed) throw errorOf(failed);
+    yield answers.map((answer) => answer.result);
+  }
+}
+
+/** Sends a request to the v2 API, or to another path that takes its credentials. */
+export async function request<T>(path: string, init: RequestInit = {}): Promise<T> {
+  return withFreshToken(async () => {
+    const token = credentials.sendsTokenToV2 ? credentials.token : "";
+    const headers = { ...init.headers, ...(token && { authorization: token }), ...v2Password() };
+    return json<T>(await send(path, { ...init, headers }));
+  });
+}
+
+function post(method: string, body: string, signal?: AbortSignal): Promise<Response> {
+  return withFreshToken(() => {
+    const { token } = credentials;
+    const headers = { ...(token && { "grpc-metadata-token": token }), ...v2Password() };
+    return send(`v3/${method}`, { method: "POST", body, headers, signal });
+  });
+}
+
+/** A request that was refused for its token had no effect, so it may be sent again. */
+async function withFreshToken<T>(attempt: () => Promise<T>): Promise<T> {
+  try {
+    return await attempt();
+  } catch (error) {
+    if (isStaleLogin(error) && (await renewToken())) return attempt();
+    throw error;
+  }
+}
+
+function v2Password(): Record<string, string> {
+  const { v2 } = credentials;
+  return v2 ? { authorization: `Basic ${toBase64(fromText(`${v2.name}:${v2.password}`))}` } : {};
+}
+
+async function send(path: string, init: RequestInit): Promise<Response> {
+  const signal = init.signal ?? AbortSignal.timeout(PATIENCE_MS);
+  const response = await fetch(`api/${path}`, { ...init, signal, redirect: "error" }).catch(
+    offline,
+  );
+  if (response.ok) return response;
+  const text = await response.text().catch(offline);
+  throw errorOf(text.startsWith("{") ? JSON.parse(text) : { message: text || response.statusText });
+}
+
+async function json<T>(response: Response): Promise<T> {
+  return JSON.parse((await response.text().catch(offline)) || "{}") as T;
+}
+
+function errorOf(body: ErrorBody): ServerError {
+  const {
+    message = "",
+    cause,
+    code,
+    errorCode,
+  } = typeof body.error === "object" ? body.error : body;
+  return new ServerError(cause ? `${message} (${cause})` : message, errorCode ?? code ?? 0);
+}
+
+function offline(): never {
+  throw new Refusal("offline");
+}

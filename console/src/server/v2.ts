@@ -1,0 +1,124 @@
+/** The v2 store, through the v2 API. As in the pages, the key of a directory ends with a slash. */
+
+import { type Bytes, fromText, show, toText, toUrl } from "../model/bytes";
+import { Refusal } from "../model/refusal";
+import { parentOf } from "../model/spans";
+import { find, type Item, summary } from "./browse";
+import { request, ServerError } from "./http";
+import type { Change, Step, Store } from "./store";
+
+interface EventJson {
+  action?: string;
+  node?: { key: string; value?: string; dir?: boolean; ttl?: number; modifiedIndex: number };
+}
+
+/** Browsers open six connections to a host, and the page needs one for other things. */
+const PARALLEL = 4;
+/** The codes for: not found, compare failed, is a directory, exists, directory not empty. */
+const CHANGED_MEANWHILE = [100, 101, 102, 105, 108];
+const HISTORY_CLEARED = 401;
+
+export const v2: Store = {
+  name: "v2",
+  root: "/" as Bytes,
+
+  async get(key, revision) {
+    if (revision) {
+      const { node } = await request<EventJson>(`${pathOf(key)}?wait=true&waitIndex=${revision}`);
+      if (node?.value === undefined) return null;
+      return { key, value: fromText(node.value), revision, lease: "", ttl: 0, isFolder: false };
+    }
+    return first(key, true);
+  },
+
+  async lookUp(keys, signal) {
+    const found: (Item | null)[] = [];
+    for (let at = 0; at < keys.length; at += PARALLEL) {
+      signal.throwIfAborted();
+      const some = keys.slice(at, at + PARALLEL);
+      some.forEach(pathOf);
+      found.push(...(await Promise.all(some.map((key) => first(key, false)))));
+    }
+    return found;
+  },
+
+  groups(steps) {
+    // The steps for a directory must keep their place among those for its content.
+    const isForFile = (step: Step) => step.every((it) => "key" in it && !it.key.endsWith("/"));
+    const groups: Step[][] = [];
+    for (const step of steps) {
+      const last = groups.at(-1);
+      if (last && last.length < PARALLEL && [...last, step].every(isForFile)) last.push(step);
+      else groups.push([step]);
+    }
+    return groups;
+  },
+
+  async write(group) {
+    const make = async (step: Step) => {
+      try {
+        for (const change of step) await write(change);
+        return true;
+      } catch (error) {
+        if (error instanceof ServerError && CHANGED_MEANWHILE.includes(error.code)) return false;
+        throw error;
+      }
+    };
+    return (await Promise.all(group.map(make))).filter(Boolean).length;
+  },
+
+  watcher(prefix) {
+    const folder = parentOf({ key: prefix, isFolder: false }) || this.root;
+    let next = 0;
+    return async function* (signal) {
+      next ||= (await summary("v2", "\xff" as Bytes)).revision + 1;
+      yield [];
+      for (;;) {
+        const path = `v2/keys${toUrl(folder)}?wait=true&recursive=true&waitIndex=${next}`;
+        const { node, action = "" } = await request<EventJson>(path, { signal }).catch((error) => {
+          throw error?.code === HISTORY_CLEARED ? new Refusal("watchOvertaken") : error;
+        });
+        if (!node) throw new Refusal("offline");
+        next = node.modifiedIndex + 1;
+        const key = fromText(node.dir ? `${node.key}/` : node.key);
+        const isDelete = /delete|expire/i.test(action);
+        const value = isDelete ? null : fromText(node.value ?? "");
+        if (key.startsWith(prefix) || prefix.startsWith(key))
+          yield [{ key, value, revision: next - 1 }];
+      }
+    };
+  },
+};
+
+/** Reads one node. The v2 API would send all children if it is a directory. */
+async function first(key: Bytes, with_values: boolean): Promise<Item | null> {
+  const [entry] = (await find("v2", key, key, { limit: 1, with_values })).entries;
+  return entry?.key === key ? entry : null;
+}
+
+/** Refuses a key that the browser or the server would turn into another one. */
+function pathOf(key: Bytes): string {
+  if (!key.startsWith("/") || /\/\/|\/\.\.?(\/|$)/.test(key) || toText(key) === null) {
+    throw new Refusal("badV2Key", { key: show(key) });
+  }
+  return `v2/keys${toUrl(key)}`;
+}
+
+async function write(change: Change): Promise<void> {
+  if (change.kind === "deleteSpan") throw new Error("v2 cannot delete a span");
+  const isDirectory = change.key.endsWith("/");
+  const path = pathOf(change.key);
+  if (change.kind === "delete") {
+    const condition = isDirectory ? "dir=true" : `prevIndex=${change.revision}`;
+    await request(`${path}?${condition}`, { method: "DELETE" });
+    return;
+  }
+  const value = toText(change.value);
+  if (value === null || (isDirectory && value))
+    throw new Refusal("badV2Value", { key: show(change.key) });
+  const body = new URLSearchParams(isDirectory ? { dir: "true" } : { value });
+  if (change.revision) body.set("prevIndex", String(change.revision));
+  else body.set("prevExist", "false");
+  if (change.ttl) body.set("ttl", String(change.ttl));
+  await request(`${path}?noValueOnSuccess=true`, { method: "PUT", body });
+}

@@ -1,0 +1,51 @@
+/** The state of the page that a link holds: `#/VIEW?name=value&…`, with bytes as values. */
+
+import { computed, signal } from "@preact/signals";
+import { type Bytes, fromUrl, NO_BYTES, toUrl } from "../model/bytes";
+import type { Store } from "../server/store";
+import { v2 } from "../server/v2";
+import { v3 } from "../server/v3";
+
+export const VIEWS = ["keys", "watch", "leases", "locks", "users", "cluster", "metrics"] as const;
+export type View = (typeof VIEWS)[number];
+/** An empty value removes its parameter. */
+export type Parameters = Record<string, string>;
+
+const hash = signal(location.hash);
+addEventListener("hashchange", () => {
+  hash.value = location.hash;
+});
+
+const parameters = computed<Parameters>(() => {
+  const pairs = (hash.value.split("?")[1] ?? "").split("&").map((pair) => pair.split("="));
+  return Object.fromEntries(pairs.map(([name, value]) => [name, fromUrl(value ?? "")]));
+});
+
+export const view = computed<View>(
+  () => VIEWS.find((name) => hash.value.split("?")[0] === `#/${name}`) ?? "keys",
+);
+
+export const parameter = (name: string): Bytes => (parameters.value[name] ?? NO_BYTES) as Bytes;
+
+/** Whether the view exists for both stores. */
+export const hasTwoStores = computed(() => ["keys", "watch", "users"].includes(view.value));
+
+export const store = computed<Store>(() =>
+  hasTwoStores.value && parameter("store") === "v2" ? v2 : v3,
+);
+
+/** Returns a link to a view of the same store. */
+export function linkTo(target: View, given: Parameters = {}): string {
+  const all = Object.entries({ store: store.value === v2 ? "v2" : "", ...given });
+  const query = all.flatMap(([name, value]) => (value ? [`${name}=${toUrl(value as Bytes)}`] : []));
+  return `#/${target}${query.length > 0 ? "?" : ""}${query.join("&")}`;
+}
+
+/** Returns a link to what is shown now, with some parameters changed. */
+export const linkWith = (changed: Parameters): string =>
+  linkTo(view.value, { ...parameters.value, ...changed });
+
+export function go(link: string): void {
+  location.hash = link;
+  hash.value = location.hash;
+}

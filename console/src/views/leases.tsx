@@ -1,0 +1,116 @@
+/** The view Leases: a page of them, or one with all of its keys. */
+
+import { durationText, t } from "../messages";
+import { type Bytes, showShort } from "../model/bytes";
+import { only } from "../model/spans";
+import { lease, leaseHex, leases, revoke } from "../server/leases";
+import { mayWrite, rightsIn } from "../server/session";
+import { Countdown, Facts, Table } from "../ui/controls";
+import { FormButton } from "../ui/dialog";
+import { useLoad } from "../ui/hooks";
+import { linkTo, parameter } from "../ui/route";
+import { Await } from "../ui/status";
+import { VirtualList } from "../ui/virtual-list";
+
+const REFRESH_MS = 2000;
+
+export function Leases() {
+  const id = parameter("id");
+  return /^-?\d+$/.test(id) ? <OneLease id={id} /> : <LeasePage after={parameter("after")} />;
+}
+
+export function LeaseLink({ id }: { id: string }) {
+  return (
+    <a class="name" href={linkTo("leases", { id })}>
+      {leaseHex(id)}
+    </a>
+  );
+}
+
+const keyLink = (key: Bytes) => (
+  <a key={key} class="name" href={linkTo("keys", { key })}>
+    {showShort(key)}
+  </a>
+);
+
+function LeasePage({ after }: { after: string }) {
+  const loaded = useLoad(() => leases(after), [after], REFRESH_MS);
+  return (
+    <div class="page">
+      <Await loaded={loaded} busy="loadingLeases">
+        {({ leases, next }) => (
+          <>
+            {leases.length === 0 ? (
+              <p>{t("noLeases")}</p>
+            ) : (
+              <Table
+                label={t("leases")}
+                columns={[t("lease"), t("expiresIn"), t("granted"), t("keys")]}
+              >
+                {leases.map(({ id, endsAt, grantedSeconds, keys, keyCount }) => (
+                  <tr key={id}>
+                    <td>
+                      <LeaseLink id={id} />
+                    </td>
+                    <td>
+                      <Countdown endsAt={endsAt} />
+                    </td>
+                    <td>{durationText(grantedSeconds)}</td>
+                    <td>
+                      <div class="row">
+                        {keys.map(keyLink)}
+                        {keyCount > keys.length && t("andMore", { count: keyCount - keys.length })}
+                      </div>
+                    </td>
+                  </tr>
+                ))}
+              </Table>
+            )}
+            <div class="row">
+              {after && <a href={linkTo("leases")}>{t("firstPage")}</a>}
+              {next && <a href={linkTo("leases", { after: next })}>{t("nextPage")}</a>}
+            </div>
+          </>
+        )}
+      </Await>
+    </div>
+  );
+}
+
+function OneLease({ id }: { id: string }) {
+  const loaded = useLoad(() => lease(id), [id], REFRESH_MS);
+  return (
+    <div class="page fills">
+      <h2 class="key">
+        {t("lease")} {leaseHex(id)}
+      </h2>
+      <Await loaded={loaded} busy="loadingLeases">
+        {(found) =>
+          found ? (
+            <>
+              <div class="row apart">
+                <Facts
+                  facts={[
+                    [t("expiresIn"), <Countdown key="left" endsAt={found.endsAt} />],
+                    [t("granted"), durationText(found.grantedSeconds)],
+                    [t("keys"), t("keyCount", { count: found.keyCount })],
+                  ]}
+                />
+                {rightsIn("v3").writes && found.keys.every((key) => mayWrite("v3", only(key))) && (
+                  <FormButton title={t("revoke")} isDangerous onSubmit={() => revoke(id)}>
+                    <p>{t("revokeWarning", { count: found.keyCount })}</p>
+                  </FormButton>
+                )}
+              </div>
+              <VirtualList label={t("keys")} items={found.keys}>
+                {keyLink}
+              </VirtualList>
+            </>
+          ) : (
+            <p role="status">{t("leaseEnded")}</p>
+          )
+        }
+      </Await>
+    </div>
+  );
+}

@@ -1,0 +1,57 @@
+/** The view Locks: who holds each lock or leads each election, and who waits. */
+
+import { t } from "../messages";
+import { showShort } from "../model/bytes";
+import { locks } from "../server/leases";
+import { ParameterField, Table } from "../ui/controls";
+import { useLoad } from "../ui/hooks";
+import { parameter } from "../ui/route";
+import { Await } from "../ui/status";
+import { LeaseLink } from "./leases";
+
+export function Locks() {
+  const prefix = parameter("prefix");
+  const loaded = useLoad(() => locks(prefix), [prefix], 2000);
+  const columns = [t("name"), t("place"), t("lease"), t("sinceRevision"), t("value")];
+  return (
+    <div class="page">
+      <div class="row">
+        <ParameterField label={t("prefix")} name="prefix" />
+      </div>
+      <Await loaded={loaded} busy="loadingLocks">
+        {({ locks, isCut }) => (
+          <>
+            {isCut && <p class="notice warn">{t("locksCut")}</p>}
+            {locks.length === 0 ? (
+              <p>{t("noLocks")}</p>
+            ) : (
+              <Table label={t("locks")} columns={columns}>
+                {locks.flatMap(({ name, contenders }) =>
+                  contenders.map(({ lease, revision, value }, place) => (
+                    <tr key={`${name}/${lease}`}>
+                      {place === 0 && (
+                        <th scope="row" class="name" rowSpan={contenders.length}>
+                          {showShort(name)}
+                        </th>
+                      )}
+                      <td>
+                        <span class={place ? "tag" : "tag created"}>
+                          {t(place ? "waits" : "holds", { place })}
+                        </span>
+                      </td>
+                      <td>
+                        <LeaseLink id={lease} />
+                      </td>
+                      <td>{revision}</td>
+                      <td class="name">{showShort(value)}</td>
+                    </tr>
+                  )),
+                )}
+              </Table>
+            )}
+          </>
+        )}
+      </Await>
+    </div>
+  );
+}

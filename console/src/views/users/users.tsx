@@ -1,0 +1,108 @@
+/** The view Users: the user's own permissions, or for root all users and roles. */
+
+import { useState } from "preact/hooks";
+import { t } from "../../messages";
+import { parse } from "../../model/bytes";
+import { ACCOUNTS, type Grant, permitted } from "../../server/accounts";
+import { mayManage, refreshSession, rightsIn } from "../../server/session";
+import { Field } from "../../ui/controls";
+import { FormButton } from "../../ui/dialog";
+import { useAction, useLoad } from "../../ui/hooks";
+import { store } from "../../ui/route";
+import { Await, Busy, Problem } from "../../ui/status";
+import { grantText, RoleTable, UserTable } from "./tables";
+
+export function Users() {
+  const { name } = store.value;
+  const { isRoot, user, readable, writable } = rightsIn(name);
+  const own: Grant[] = [
+    ...readable.map((span) => ({ span, access: "READ" as const })),
+    ...writable.map((span) => ({ span, access: "WRITE" as const })),
+  ];
+  return (
+    <div class="page">
+      {isRoot ? (
+        <Accounts />
+      ) : (
+        <>
+          <h2>{t("yourPermissions")}</h2>
+          <ul class="row">
+            {own.map(grantText).map((text) => (
+              <li key={text} class="tag">
+                {text}
+              </li>
+            ))}
+          </ul>
+        </>
+      )}
+      {(isRoot || user) && <Question user={user} isRoot={isRoot} />}
+    </div>
+  );
+}
+
+function Accounts() {
+  const { name } = store.value;
+  const loaded = useLoad(() => ACCOUNTS[name].list(), []);
+  return (
+    <Await loaded={loaded} busy="loadingUsers">
+      {({ users, roles }) => (
+        <>
+          {!rightsIn(name).isAuthOn && (
+            <div class="notice warn">
+              <span>{t("authOff")}</span>
+              {mayManage(name) && users.some((user) => user.name === "root") && (
+                <FormButton
+                  title={t("enableAuth")}
+                  isDangerous
+                  onSubmit={() => ACCOUNTS[name].enable().then(refreshSession)}
+                >
+                  <p>{t("enableAuthWarning")}</p>
+                </FormButton>
+              )}
+            </div>
+          )}
+          <UserTable users={users} roles={roles} />
+          <RoleTable roles={roles} />
+        </>
+      )}
+    </Await>
+  );
+}
+
+/** "May X read Y?", answered by the server's own rules. */
+function Question({ user, isRoot }: { user: string; isRoot: boolean }) {
+  const action = useAction();
+  const [answer, setAnswer] = useState<{
+    user: string;
+    reading: string[];
+    writing: string[];
+  } | null>(null);
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    const data = new FormData(event.target as HTMLFormElement);
+    const [user, key] = [String(data.get("user")), parse(String(data.get("key")))];
+    setAnswer(null);
+    action.run(async () => setAnswer({ user, ...(await permitted(store.value.name, user, key)) }));
+  };
+  const sentence = (
+    roles: string[],
+    yes: "mayRead" | "mayWrite",
+    no: "mayNotRead" | "mayNotWrite",
+  ) => t(roles.length > 0 ? yes : no, { user: answer?.user ?? "", roles: roles.join(", ") });
+  return (
+    <>
+      <h2>{t("mayQuestion")}</h2>
+      <form class="row bottom" onSubmit={submit} onInput={() => setAnswer(null)}>
+        <Field label={t("userName")} name="user" defaultValue={user} readOnly={!isRoot} required />
+        <Field label={t("key")} name="key" required />
+        <button type="submit">{t("check")}</button>
+      </form>
+      <Problem error={action.error} />
+      {action.isRunning && <Busy text={t("working")} />}
+      <p role="status">
+        {answer &&
+          `${sentence(answer.reading, "mayRead", "mayNotRead")} ${sentence(answer.writing, "mayWrite", "mayNotWrite")}`}
+      </p>
+    </>
+  );
+}

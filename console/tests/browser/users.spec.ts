@@ -1,0 +1,108 @@
+/** Signing in, and users, roles and permissions. */
+
+import { expect } from "@playwright/test";
+import { passwordOf } from "../harness/cluster";
+import { STORES, test } from "../harness/fixtures";
+
+for (const store of STORES) {
+  test(`${store}: users and roles are managed, and asked about`, async ({ ui, cluster, home }) => {
+    const [user, role] = [`user-${home.slice(1, -1)}`, `role-${home.slice(1, -1)}`];
+    const row = (name: string) =>
+      ui.page
+        .getByRole("row")
+        .filter({ has: ui.page.getByRole("rowheader", { name, exact: true }) });
+    const ask = async (key: string) => {
+      await ui.field("userName").fill(user);
+      await ui.enter("key", key);
+    };
+    await ui.open(cluster, `users?store=${store}`);
+    await ui.click("addRole");
+    await ui.field("name", ui.dialog).fill(role);
+    await ui.confirm("addRole");
+    await ui.click("addPermission", row(role));
+    await ui.field("key", ui.dialog).fill(home);
+    await ui.confirm("addPermission");
+    await ui.click("addUser");
+    await ui.field("userName", ui.dialog).fill("root");
+    await ui.field("password", ui.dialog).fill("first");
+    await ui.click("addUser", ui.dialog);
+    await ui.sees("nameTaken", { name: "root" });
+    await ui.field("userName", ui.dialog).fill(user);
+    await ui.confirm("addUser");
+    await ui.click("grantRole", row(user));
+    await ui.field("role", ui.dialog).selectOption(role);
+    await ui.confirm("grantRole");
+    await ui.click("changePassword", row(user));
+    await ui.field("password", ui.dialog).fill(passwordOf(user));
+    await ui.confirm("changePassword");
+
+    await ask(`${home}k`);
+    await ui.sees("mayRead", { user, roles: role });
+    await ui.sees("mayNotWrite", { user });
+    await ui.audit();
+    await ask(`${home.slice(0, -1)}2/k`);
+    await ui.sees("mayNotRead", { user });
+
+    await ui.click("signOut");
+    await ui.signIn(user);
+    await ui.go(`users?store=${store}`);
+    const permission = `${home}* · ${ui.t("READ")}`;
+    await expect(ui.page.getByRole("listitem")).toHaveText([permission]);
+    await ui.click("signOut");
+    await ui.signIn("root");
+
+    await row(role)
+      .getByRole("button", { name: ui.t("removePermission", { permission }) })
+      .click();
+    await ui.confirm("remove");
+    await expect(row(role)).not.toContainText(home);
+    await row(user)
+      .getByRole("button", { name: ui.t("revokeRole", { role }) })
+      .click();
+    await ui.confirm("remove");
+    await expect(row(user)).not.toContainText(role);
+    for (const name of [user, role]) {
+      await ui.click("delete", row(name));
+      await ui.confirm("delete");
+      await expect(row(name)).toHaveCount(0);
+    }
+  });
+}
+
+test("a wrong password is refused, and an expired session keeps what was typed", async ({
+  ui,
+  cluster,
+  home,
+}) => {
+  const user = `user${home.slice(1, -1)}`;
+  await cluster.addUser(user, { [home]: "READWRITE" });
+  await ui.open(cluster, `keys?key=${home}k`, "");
+  await ui.field("userName").fill(user);
+  await ui.enter("password", "wrong");
+  await ui.sees("wrongPassword");
+  await ui.audit();
+  await ui.signIn(user);
+  await ui.type("typed before");
+  await cluster.call("auth/user/changepw", { name: user, password: "changed" });
+  await ui.signIn(user, "changed");
+  await ui.type(" and after");
+  await ui.save();
+  expect(await cluster.content(home)).toEqual({ k: "typed before and after" });
+});
+
+test("auth is turned on in the console, and v2 then takes the root of v3", async ({
+  ui,
+  startCluster,
+}) => {
+  const cluster = await startCluster(1);
+  await cluster.put({ "/k": "old world" }, "v2");
+  await cluster.call("auth/user/add", { name: "root", password: passwordOf("root") });
+  await cluster.call("auth/user/grant", { user: "root", role: "root" });
+  await ui.open(cluster, "users", "");
+  await ui.click("enableAuth");
+  await ui.click("enableAuth", ui.dialog);
+  await ui.signIn("root");
+  await ui.go("keys?store=v2&key=/k");
+  await ui.type("!");
+  await ui.save();
+});

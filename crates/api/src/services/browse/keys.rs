@@ -1,0 +1,185 @@
+//! The methods `Children`, `Find` and `Summary`.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use browse::{Entry, Page, PageSize, Pattern, PatternOptions, Row, Source, Span, View};
+use bytes::Bytes;
+use node::Handle;
+use proto::etch as pb;
+use types::EtcdError;
+use types::error::GrpcCode;
+
+use super::rights::Rights;
+use super::{catch_up, number};
+use crate::call::Call;
+use crate::error::{Error, Result};
+
+/// Number of searches and sums that run at once, so that they leave threads for the ranges of
+/// applications. Others wait for their turn, for up to [`TURN_PATIENCE`].
+pub(crate) const SCANS_MAX: usize = 2;
+const TURN_PATIENCE: Duration = Duration::from_secs(15);
+const ENTRIES_DEFAULT: usize = 200;
+const ENTRIES_MAX: usize = 1000;
+/// How long a scan runs before it returns what it has.
+const BUDGET_DEFAULT: Duration = Duration::from_secs(1);
+const BUDGET_MAX: Duration = Duration::from_secs(5);
+/// How long a page of children waits for the sizes of its folders.
+const TOTALS_BUDGET: Duration = Duration::from_millis(15);
+
+/// How far a scan may go. The next page of a list must not wait for somebody's search.
+#[derive(Clone, Copy)]
+enum Length {
+    OnePage,
+    AllKeys,
+}
+
+/// A store of this member. Each step holds the lock on it.
+struct Locked {
+    handle: Handle,
+    is_v2: bool,
+    shows_hidden: bool,
+}
+
+impl Source for Locked {
+    fn scan(&self, span: &Span, keys_max: usize, visit: impl FnMut(Row<'_>)) -> Option<Vec<u8>> {
+        self.handle.with_machine(|machine| {
+            if self.is_v2 {
+                machine.v2().flat_keys(self.shows_hidden).scan(span, keys_max, visit)
+            } else {
+                machine.store().scan(span, keys_max, visit)
+            }
+        })
+    }
+
+    fn count(&self, span: &Span) -> Option<u64> {
+        (!self.is_v2).then(|| self.handle.with_machine(|machine| machine.store().count(span)))?
+    }
+}
+
+pub(crate) async fn children(call: &mut Call, request: pb::ChildrenRequest) -> Result<pb::Page> {
+    let size = page_size(request.limit, false);
+    scan(call, request.v2, Length::OnePage, move |view| {
+        let mut page = view.children(&request.prefix, &request.from, size, &lasts(BUDGET_DEFAULT));
+        view.add_totals(&mut page, &lasts(TOTALS_BUDGET));
+        message(page, size)
+    })
+    .await
+}
+
+pub(crate) async fn find(call: &mut Call, request: pb::FindRequest) -> Result<pb::Page> {
+    let pb::FindRequest { is_regex, ignores_case, searches_values, .. } = request;
+    let size = page_size(request.limit, request.with_values);
+    let budget = u64::try_from(request.budget_ms).ok().filter(|ms| *ms > 0);
+    let budget = budget.map_or(BUDGET_DEFAULT, Duration::from_millis).min(BUDGET_MAX);
+    let length = if request.pattern.is_empty() { Length::OnePage } else { Length::AllKeys };
+    scan(call, request.v2, length, move |view| {
+        let options = PatternOptions { is_regex, ignores_case, searches_values };
+        let pattern =
+            (!request.pattern.is_empty()).then(|| Pattern::new(&request.pattern, options));
+        let pattern = pattern
+            .transpose()
+            .map_err(|error| Error::new(GrpcCode::InvalidArgument, format!("etch: {error}")))?;
+        let span = Span::below(&request.prefix).starting_at(&request.from);
+        Ok(message(view.find(&span, pattern.as_ref(), size, &lasts(budget)), size))
+    })
+    .await?
+}
+
+pub(crate) async fn summary(
+    call: &mut Call,
+    request: pb::SummaryRequest,
+) -> Result<pb::SummaryResponse> {
+    scan(call, request.v2, Length::AllKeys, move |view| {
+        let revision = view.source.handle.with_machine(|machine| {
+            if request.v2 {
+                number(machine.v2().index())
+            } else {
+                machine.store().current_revision()
+            }
+        });
+        let span = Span::below(&request.prefix).starting_at(&request.from);
+        let (totals, next) = view.totals(&span, &lasts(BUDGET_DEFAULT));
+        let next = next.unwrap_or_default().into();
+        pb::SummaryResponse {
+            keys: number(totals.keys),
+            bytes: number(totals.bytes),
+            next,
+            revision,
+        }
+    })
+    .await
+}
+
+/// Runs `read` on a thread for long reads, with the part of a store that the client may see.
+async fn scan<R: Send + 'static>(
+    call: &mut Call,
+    is_v2: bool,
+    length: Length,
+    read: impl FnOnce(&View<'_, Locked>) -> R + Send + 'static,
+) -> Result<R> {
+    catch_up(call).await?;
+    let rights = Rights::of(call, is_v2).await?;
+    let turn = match length {
+        Length::OnePage => None,
+        Length::AllKeys => {
+            let turn = Arc::clone(&call.api.scans).acquire_owned();
+            let turn = tokio::time::timeout(TURN_PATIENCE, turn).await;
+            Some(turn.map_err(|_| EtcdError::RequestTooManyRequests)?)
+        }
+    };
+    let source = Locked { handle: call.handle().clone(), is_v2, shows_hidden: rights.shows_hidden };
+    let readable = rights.readable.clone();
+    let work = move || {
+        let _turn = turn;
+        read(&View { source: &source, readable: &readable })
+    };
+    let result = call.handle().run_long_read(work).await?;
+    rights.confirm(call, is_v2).await?;
+    Ok(result)
+}
+
+/// Returns a function that says yes for this long.
+fn lasts(budget: Duration) -> impl Fn() -> bool {
+    let began = Instant::now();
+    move || began.elapsed() < budget
+}
+
+fn page_size(limit: i64, with_values: bool) -> PageSize {
+    let limit = usize::try_from(limit).ok().filter(|limit| *limit > 0);
+    PageSize { entries: limit.unwrap_or(ENTRIES_DEFAULT).min(ENTRIES_MAX), with_values }
+}
+
+fn message(page: Page, size: PageSize) -> pb::Page {
+    let now = number(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos());
+    let entry = |entry| match entry {
+        Entry::Folder { prefix, totals, is_partial } => pb::PageEntry {
+            key: prefix.into(),
+            is_folder: true,
+            keys: number(totals.keys),
+            bytes: number(totals.bytes),
+            is_partial,
+            ..pb::PageEntry::default()
+        },
+        Entry::Row { row, found } => {
+            let row = row.fields();
+            let excerpt = found.map(|found| browse::excerpt(row.value, found.start));
+            pb::PageEntry {
+                key: Bytes::copy_from_slice(row.key),
+                is_folder: row.is_directory,
+                bytes: number(row.value.len()),
+                mod_revision: row.mod_revision,
+                lease: row.lease,
+                ttl: row.expiration.map_or(0, |at| v2store::time::ttl_seconds(at, now).max(1)),
+                value: Bytes::copy_from_slice(if size.with_values { row.value } else { &[] }),
+                excerpt: Bytes::copy_from_slice(excerpt.unwrap_or_default()),
+                ..pb::PageEntry::default()
+            }
+        }
+    };
+    pb::Page {
+        next: page.next.unwrap_or_default().into(),
+        searched: number(page.searched),
+        entries: page.entries.into_iter().map(entry).collect(),
+    }
+}

@@ -1,0 +1,209 @@
+//! What a client may read and write in either store.
+
+use auth::KeySet;
+use browse::Span;
+use bytes::Bytes;
+use proto::authpb::Permission;
+use proto::authpb::permission::Type;
+use proto::etch as pb;
+use types::error::GrpcCode;
+use types::{EtcdError, NodeId, grpc_text};
+use v2auth::{GUEST, KeyAccess, Permissions, Role};
+
+use super::{catch_up, number};
+use crate::call::{Call, V2Access};
+use crate::error::{Error, Result};
+use crate::v2_users;
+
+/// The rights of a client in one store.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Rights {
+    /// Empty without auth, and for a v2 guest.
+    user: String,
+    is_root: bool,
+    pub(super) readable: Vec<Span>,
+    writable: Vec<Span>,
+    /// Whether v2 nodes that begin with `_` are listed. They are for those who could take a
+    /// snapshot, and so find them anyway.
+    pub(super) shows_hidden: bool,
+}
+
+impl Rights {
+    /// Identifies the client, and refuses one that may not look at the store.
+    pub(super) async fn of(call: &mut Call, is_v2: bool) -> Result<Self> {
+        if is_v2 { Self::in_v2(call).await } else { Self::in_v3(call).await }
+    }
+
+    /// Refuses the result of a read during which the client's rights have changed.
+    pub(super) async fn confirm(&self, call: &mut Call, is_v2: bool) -> Result<()> {
+        if Self::of(call, is_v2).await? != *self {
+            return Err(EtcdError::AuthOldRevision.into());
+        }
+        Ok(())
+    }
+
+    pub(super) fn may_read(&self, key: &[u8]) -> bool {
+        let after = self.readable.partition_point(|span| *span.from <= *key);
+        self.readable[..after].last().is_some_and(|span| span.contains(key))
+    }
+
+    async fn in_v3(call: &mut Call) -> Result<Self> {
+        call.require_login_if_needed()?;
+        call.authorize(|may| may.key_sets().map(drop)).await?;
+        let mut rights = Self::unlimited(false);
+        call.still_may(|may| {
+            if let Some([readable, writable]) = may.key_sets()? {
+                (rights.readable, rights.writable) = (spans(readable), spans(writable));
+                rights.is_root = false;
+            }
+            Ok(())
+        })?;
+        rights.user = call.checks.user().map(|user| user.name.to_string()).unwrap_or_default();
+        Ok(rights)
+    }
+
+    async fn in_v2(call: &mut Call) -> Result<Self> {
+        if call.caller.v2 == V2Access::Off {
+            return Err(Error::new(GrpcCode::FailedPrecondition, grpc_text::V2_IS_OFF));
+        }
+        if !call.handle().is_v2_auth_on() {
+            let has_v3_auth = call.handle().auth_revision().is_some();
+            if has_v3_auth && call.caller.v2 == V2Access::ForV3Root {
+                call.api.require_root(call.caller.clone()).await?;
+                return Ok(Self::unlimited(true));
+            }
+            if call.caller.needs_login {
+                return Err(Error::needs_login());
+            }
+            return Ok(Self::unlimited(call.still_may(|may| may.root()).is_ok()));
+        }
+        let user = v2_users::identify(call).await?;
+        if user.is_none() && (call.caller.needs_login || call.caller.authorization.is_some()) {
+            return Err(EtcdError::AuthFailed.into());
+        }
+        let name = user.as_ref().map(|user| user.name.clone()).unwrap_or_default();
+        if user.as_ref().is_some_and(v2auth::User::is_root) {
+            return Ok(Self { user: name, ..Self::unlimited(true) });
+        }
+        let names = user.as_ref().map_or(vec![GUEST], |user| user.roles().collect());
+        let roles: Vec<Role> =
+            names.into_iter().filter_map(|name| v2_users::role(call.handle(), name)).collect();
+        let granted = |list: fn(&Permissions) -> &v2auth::List| {
+            let patterns = roles.iter().flat_map(|role| list(&role.permissions).iter().flatten());
+            let permissions: Vec<Permission> = patterns.map(|it| v2_permission(it)).collect();
+            spans(&KeySet::of(permissions.iter()))
+        };
+        let (readable, writable) = (granted(|it| &it.read), granted(|it| &it.write));
+        Ok(Self { user: name, is_root: false, readable, writable, shows_hidden: false })
+    }
+
+    fn unlimited(shows_hidden: bool) -> Self {
+        let (readable, writable) = (vec![Span::below(b"")], vec![Span::below(b"")]);
+        Self { user: String::new(), is_root: true, readable, writable, shows_hidden }
+    }
+}
+
+fn spans(keys: &KeySet) -> Vec<Span> {
+    let span = |(from, until): (&[u8], Option<&[u8]>)| Span {
+        from: from.to_vec(),
+        until: until.map(<[u8]>::to_vec),
+    };
+    keys.intervals().map(span).collect()
+}
+
+/// Converts a pattern of a v2 role to the range of the same keys.
+fn v2_permission(pattern: &str) -> Permission {
+    let (key, range_end) = match pattern.strip_suffix('*') {
+        None => (pattern.into(), Vec::new()),
+        Some(prefix) => {
+            let span = Span::below(if prefix.is_empty() { b"/" } else { prefix.as_bytes() });
+            (span.from, span.until.unwrap_or_default())
+        }
+    };
+    Permission { key: key.into(), range_end: range_end.into(), ..Permission::default() }
+}
+
+pub(crate) async fn session(call: &mut Call, _: pb::SessionRequest) -> Result<pb::SessionResponse> {
+    let v3 = Some(store_session(call, false).await?);
+    let has_v2 = call.caller.v2 != V2Access::Off;
+    let v2 = if has_v2 { Some(store_session(call, true).await?) } else { None };
+    let handle = call.handle();
+    let is_admitted = v3.iter().chain(&v2).any(|store| store.is_admitted);
+    let name = handle.with_machine(|machine| {
+        Some(machine.membership().members.get(&handle.local())?.name.clone())
+    });
+    Ok(pb::SessionResponse {
+        v3,
+        v2,
+        member_name: name.filter(|_| is_admitted).unwrap_or_default(),
+        has_leader: handle.leader() != NodeId(0),
+        max_txn_ops: number(call.api.options.max_txn_ops),
+        max_request_bytes: number(handle.options().max_request_bytes),
+    })
+}
+
+async fn store_session(call: &mut Call, is_v2: bool) -> Result<pb::StoreSession> {
+    let handle = call.handle();
+    let is_auth_on = if is_v2 { handle.is_v2_auth_on() } else { handle.auth_revision().is_some() };
+    let rights = match Rights::of(call, is_v2).await {
+        Ok(rights) => rights,
+        // The credentials may be good, so the client must not be told to replace them.
+        Err(error) if matches!(error.code, GrpcCode::Unavailable | GrpcCode::ResourceExhausted) => {
+            return Err(error);
+        }
+        Err(_) => return Ok(pb::StoreSession { is_auth_on, ..pb::StoreSession::default() }),
+    };
+    let messages = |spans: Vec<Span>| {
+        let message = |Span { from, until }| pb::KeySpan {
+            from: Bytes::from(from),
+            until: until.unwrap_or_default().into(),
+        };
+        spans.into_iter().map(message).collect()
+    };
+    Ok(pb::StoreSession {
+        is_auth_on,
+        is_admitted: true,
+        user: rights.user,
+        is_root: rights.is_root,
+        readable: messages(rights.readable),
+        writable: messages(rights.writable),
+    })
+}
+
+pub(crate) async fn permitted(
+    call: &mut Call,
+    request: pb::PermittedRequest,
+) -> Result<pb::PermittedResponse> {
+    catch_up(call).await?;
+    let rights = Rights::of(call, request.v2).await?;
+    if !rights.is_root && rights.user != request.user {
+        return Err(EtcdError::PermissionDenied.into());
+    }
+    let roles = if request.v2 { v2_roles } else { v3_roles };
+    let (reading_roles, writing_roles) =
+        (roles(call, &request, false)?, roles(call, &request, true)?);
+    Ok(pb::PermittedResponse { reading_roles, writing_roles })
+}
+
+/// Returns the user's roles that permit reading, or writing, the key.
+fn v3_roles(call: &Call, request: &pb::PermittedRequest, writes: bool) -> Result<Vec<String>> {
+    let other = i32::from(if writes { Type::Read } else { Type::Write });
+    call.handle().with_machine(|machine| {
+        let permits = |role: &&String| {
+            let granted = machine.auth().permissions(role).unwrap_or_default();
+            let granted = KeySet::of(granted.iter().filter(|it| it.perm_type != other));
+            *role == auth::ROOT || granted.covers(&request.key, &[])
+        };
+        Ok(machine.auth().user(&request.user)?.roles.iter().filter(permits).cloned().collect())
+    })
+}
+
+/// Like [`v3_roles`].
+fn v2_roles(call: &Call, request: &pb::PermittedRequest, writes: bool) -> Result<Vec<String>> {
+    let user = v2_users::user(call.handle(), &request.user).ok_or(EtcdError::UserNotFound)?;
+    let key = &String::from_utf8_lossy(&request.key);
+    let access = KeyAccess { key, writes, recursive: false };
+    let permits =
+        |name: &&str| v2_users::role(call.handle(), name).is_some_and(|it| it.allows(access));
+    Ok(user.roles().filter(permits).map(str::to_owned).collect())
+}

@@ -1,0 +1,163 @@
+//! Pages of a folder's children, and of the keys that match a pattern.
+
+use std::ops::Range;
+
+use crate::pattern::Pattern;
+use crate::source::{Row, Source};
+use crate::span::Span;
+use crate::view::{STEP_KEYS, Totals, View};
+
+/// A page ends with the entry that makes it this large.
+const PAGE_BYTES: usize = 1 << 20;
+/// Number of keys in one step of listing a folder. It is small, because the rest of a step is
+/// dropped when it lies in a subfolder.
+const CHILDREN_STEP_KEYS: usize = 32;
+
+/// How much a page may hold.
+#[derive(Clone, Copy, Debug)]
+pub struct PageSize {
+    /// Greatest number of entries; above 0.
+    pub entries: usize,
+    /// Whether values are sent, and so count towards the page's size in bytes.
+    pub with_values: bool,
+}
+
+/// Some entries, in the order of their keys.
+#[derive(Clone, Debug, Default)]
+pub struct Page {
+    /// The entries.
+    pub entries: Vec<Entry>,
+    /// The key at which the next page begins, if there may be one.
+    pub next: Option<Vec<u8>>,
+    /// Number of keys that were compared with the pattern.
+    pub searched: u64,
+    bytes: usize,
+}
+
+/// One line of a page.
+#[derive(Clone, Debug)]
+pub enum Entry {
+    /// A key, or a v2 directory in a page of [`View::find`].
+    Row {
+        /// The row.
+        row: Row<'static>,
+        /// The place of the match in the value, if the key itself does not match.
+        found: Option<Range<usize>>,
+    },
+    /// All keys with a prefix that ends with a slash.
+    Folder {
+        /// The prefix.
+        prefix: Vec<u8>,
+        /// The sums of the keys.
+        totals: Totals,
+        /// Whether the time was too short to add up all keys.
+        is_partial: bool,
+    },
+}
+
+impl Page {
+    fn push(&mut self, entry: Entry, size: PageSize) {
+        self.bytes += match &entry {
+            Entry::Folder { prefix, .. } => prefix.len(),
+            Entry::Row { row, .. } => {
+                let fields = row.fields();
+                fields.key.len() + if size.with_values { fields.value.len() } else { 0 }
+            }
+        };
+        self.entries.push(entry);
+    }
+
+    fn is_full(&self, size: PageSize) -> bool {
+        self.entries.len() >= size.entries || self.bytes >= PAGE_BYTES
+    }
+}
+
+impl<S: Source> View<'_, S> {
+    /// Lists the keys and folders directly below `prefix`, beginning at the key `from`, until the
+    /// page is full or `has_time` says no. The totals are left to [`View::add_totals`].
+    pub fn children(
+        &self,
+        prefix: &[u8],
+        from: &[u8],
+        size: PageSize,
+        has_time: &dyn Fn() -> bool,
+    ) -> Page {
+        let (mut page, mut rest) = (Page::default(), Span::below(prefix).starting_at(from));
+        loop {
+            let mut rows = Vec::new();
+            let next = self.scan(&rest, CHILDREN_STEP_KEYS, |row| rows.push(row.keep()));
+            for row in rows {
+                let fields = row.fields();
+                if !rest.contains(fields.key) || (fields.is_directory && fields.key == prefix) {
+                    continue;
+                }
+                if page.is_full(size) {
+                    return Page { next: Some(fields.key.to_vec()), ..page };
+                }
+                let slash = fields.key[prefix.len()..].iter().position(|byte| *byte == b'/');
+                let entry = match slash.map(|at| fields.key[..=prefix.len() + at].to_vec()) {
+                    None => Entry::Row { row, found: None },
+                    Some(prefix) => {
+                        rest.from = Span::below(&prefix).until.expect("a byte follows the slash");
+                        Entry::Folder { prefix, totals: Totals::default(), is_partial: true }
+                    }
+                };
+                page.push(entry, size);
+            }
+            let Some(next) = next else { return page };
+            rest = rest.starting_at(&next);
+            if !has_time() {
+                return Page { next: Some(rest.from), ..page };
+            }
+        }
+    }
+
+    /// Adds up the folders of a page, from the top, for as long as `has_time` says yes.
+    pub fn add_totals(&self, page: &mut Page, has_time: &dyn Fn() -> bool) {
+        for entry in &mut page.entries {
+            let Entry::Folder { prefix, totals, is_partial } = entry else { continue };
+            let span = Span::below(prefix);
+            if has_time() {
+                let (counted, next) = self.totals(&span, has_time);
+                (*totals, *is_partial) = (counted, next.is_some());
+            }
+            if *is_partial {
+                totals.keys = self.count(&span).unwrap_or(totals.keys);
+            }
+        }
+    }
+
+    /// Lists the rows of a span that match a pattern, or all rows without one, until the page is
+    /// full or `has_time` says no.
+    pub fn find(
+        &self,
+        span: &Span,
+        pattern: Option<&Pattern>,
+        size: PageSize,
+        has_time: &dyn Fn() -> bool,
+    ) -> Page {
+        /// The time is checked after this many bytes, or one value, have been searched.
+        const CHECK_BYTES: usize = 64 * 1024;
+        let (mut page, mut rest, mut bytes) = (Page::default(), span.clone(), 0);
+        let mut rows = Vec::new();
+        loop {
+            let next = self.scan(&rest, STEP_KEYS, |row| rows.push(row.keep()));
+            for row in rows.drain(..) {
+                let fields = row.fields();
+                if page.is_full(size) || (bytes >= CHECK_BYTES && !has_time()) {
+                    return Page { next: Some(fields.key.to_vec()), ..page };
+                }
+                bytes = if bytes >= CHECK_BYTES { 0 } else { bytes };
+                bytes += fields.key.len() + fields.value.len();
+                page.searched += u64::from(!fields.is_directory);
+                if let Some(found) = pattern.map_or(Some(None), |pattern| pattern.find(&fields)) {
+                    page.push(Entry::Row { row, found }, size);
+                }
+            }
+            match next {
+                Some(next) if has_time() => rest.from = next,
+                next => return Page { next, ..page },
+            }
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! What a search looks for.
+
+use std::ops::Range;
+
+use regex::bytes::{Regex, RegexBuilder};
+
+use crate::source::Fields;
+
+/// Greatest length of a pattern.
+const TEXT_MAX_BYTES: usize = 1024;
+/// Greatest size of a compiled pattern, and of its cache. Matching takes at worst a time
+/// proportional to this size times that of the value.
+const COMPILED_MAX_BYTES: usize = 1 << 20;
+/// An excerpt begins up to this many bytes before the match.
+const EXCERPT_LEAD_BYTES: usize = 24;
+const EXCERPT_MAX_BYTES: usize = 120;
+
+/// A text or regular expression, ready for matching.
+#[derive(Clone, Debug)]
+pub struct Pattern {
+    regex: Regex,
+    searches_values: bool,
+}
+
+/// How a pattern is meant.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PatternOptions {
+    /// Whether it is a regular expression.
+    pub is_regex: bool,
+    /// Whether upper and lower case are the same.
+    pub ignores_case: bool,
+    /// Whether a match in the value counts too.
+    pub searches_values: bool,
+}
+
+/// Why a pattern is refused.
+#[derive(Debug, thiserror::Error)]
+pub enum BadPattern {
+    /// It has too many bytes.
+    #[error("the pattern is longer than {TEXT_MAX_BYTES} bytes")]
+    TooLong,
+    /// It is no regular expression, or too large once it is compiled.
+    #[error(transparent)]
+    Regex(#[from] regex::Error),
+}
+
+impl Pattern {
+    /// Compiles a pattern.
+    ///
+    /// # Errors
+    /// [`BadPattern`].
+    pub fn new(text: &str, options: PatternOptions) -> Result<Self, BadPattern> {
+        if text.len() > TEXT_MAX_BYTES {
+            return Err(BadPattern::TooLong);
+        }
+        let source = if options.is_regex { text.to_owned() } else { regex::escape(text) };
+        let regex = RegexBuilder::new(&source)
+            .case_insensitive(options.ignores_case)
+            .size_limit(COMPILED_MAX_BYTES)
+            .dfa_size_limit(COMPILED_MAX_BYTES)
+            .build()?;
+        Ok(Self { regex, searches_values: options.searches_values })
+    }
+
+    /// Returns `Some` if a row matches: with `None` for its key, or with a place in its value.
+    pub(crate) fn find(&self, row: &Fields<'_>) -> Option<Option<Range<usize>>> {
+        if self.regex.is_match(row.key) {
+            return Some(None);
+        }
+        let found = self.searches_values.then(|| self.regex.find(row.value))??;
+        Some(Some(found.range()))
+    }
+}
+
+/// Returns up to 120 bytes of a value that begin shortly before the position `at`. A character of
+/// UTF-8 is not cut in two.
+#[must_use]
+pub fn excerpt(value: &[u8], at: usize) -> &[u8] {
+    let boundary = |place: usize| {
+        let continues = |at: &usize| value.get(*at).is_some_and(|byte| byte & 0xc0 == 0x80);
+        (place.saturating_sub(3)..=place).rfind(|at| !continues(at)).unwrap_or(place)
+    };
+    let start = boundary(at.saturating_sub(EXCERPT_LEAD_BYTES).min(value.len()));
+    &value[start..boundary(value.len().min(start + EXCERPT_MAX_BYTES))]
+}

@@ -1,0 +1,116 @@
+//! Both stores, seen as ordered lists of rows.
+
+use std::borrow::Cow;
+
+use mvcc::kv::{KvView, Pair};
+use v2store::NodeView;
+
+use crate::span::Span;
+
+/// A store that is read in short steps, between which it may change.
+pub trait Source {
+    /// Passes the rows at the beginning of a span to `visit`, and looks at no more than `keys_max`
+    /// keys, deleted ones included. Returns the key at which to continue, if any.
+    fn scan(&self, span: &Span, keys_max: usize, visit: impl FnMut(Row<'_>)) -> Option<Vec<u8>>;
+
+    /// Returns the number of keys in a span, if the store knows it without visiting them.
+    fn count(&self, span: &Span) -> Option<u64>;
+}
+
+/// A key with its value, or a v2 directory.
+#[derive(Clone, Debug)]
+pub enum Row<'a> {
+    /// A stored pair.
+    V3(Cow<'a, Pair>),
+    /// A node as [`v2store::FlatKeys`] shows it.
+    V2(NodeView),
+}
+
+/// The content of a [`Row`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Fields<'a> {
+    /// The key; that of a directory ends with a slash.
+    pub key: &'a [u8],
+    /// The value.
+    pub value: &'a [u8],
+    /// Whether the row is a v2 directory.
+    pub is_directory: bool,
+    /// The revision or v2 index of the last change.
+    pub mod_revision: i64,
+    /// The lease of a v3 key, or 0.
+    pub lease: i64,
+    /// When a v2 node expires, in unix nanoseconds.
+    pub expiration: Option<i64>,
+}
+
+impl Row<'_> {
+    /// Returns the content of this row.
+    #[must_use]
+    pub fn fields(&self) -> Fields<'_> {
+        match self {
+            Self::V3(pair) => {
+                let KvView { key, value, mod_revision, lease, .. } =
+                    KvView::parse(pair).unwrap_or_default();
+                Fields { key, value, mod_revision, lease, ..Fields::default() }
+            }
+            Self::V2(node) => Fields {
+                key: node.key.as_bytes(),
+                value: node.value.as_deref().unwrap_or_default().as_bytes(),
+                is_directory: node.dir,
+                mod_revision: node.modified_index.cast_signed(),
+                lease: 0,
+                expiration: node.expiration,
+            },
+        }
+    }
+
+    /// Returns a row that outlives the scan. It shares its value with the store.
+    pub(crate) fn keep(self) -> Row<'static> {
+        match self {
+            Self::V3(pair) => Row::V3(Cow::Owned(pair.into_owned())),
+            Self::V2(node) => Row::V2(node),
+        }
+    }
+}
+
+impl Source for mvcc::Store {
+    fn scan(
+        &self,
+        span: &Span,
+        keys_max: usize,
+        mut visit: impl FnMut(Row<'_>),
+    ) -> Option<Vec<u8>> {
+        let visit = |pair| visit(Row::V3(Cow::Borrowed(pair)));
+        self.scan_latest(&span.from, span.until.as_deref(), keys_max, visit)
+    }
+
+    fn count(&self, span: &Span) -> Option<u64> {
+        Some(self.count_between(&span.from, span.until.as_deref()) as u64)
+    }
+}
+
+impl Source for v2store::FlatKeys<'_> {
+    fn scan(
+        &self,
+        span: &Span,
+        keys_max: usize,
+        mut visit: impl FnMut(Row<'_>),
+    ) -> Option<Vec<u8>> {
+        let (mut left, mut next) = (keys_max, None);
+        self.visit_from(&span.from, &mut |node| {
+            let key = node.key.as_bytes();
+            if span.ends_before(key) || left == 0 {
+                next = span.contains(key).then(|| key.to_vec());
+                return None;
+            }
+            left -= 1;
+            visit(Row::V2(node));
+            Some(())
+        });
+        next
+    }
+
+    fn count(&self, _: &Span) -> Option<u64> {
+        None
+    }
+}

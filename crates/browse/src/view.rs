@@ -1,0 +1,67 @@
+//! The part of a store that one user may read.
+
+use crate::source::{Row, Source};
+use crate::span::Span;
+
+/// Number of keys in one step of a long scan. Writes wait for a step, about 0.1 ms.
+pub(crate) const STEP_KEYS: usize = 1024;
+
+/// A store without the keys that its user may not read.
+#[derive(Debug)]
+pub struct View<'a, S> {
+    /// The whole store.
+    pub source: &'a S,
+    /// What the user may read: ascending spans that do not overlap.
+    pub readable: &'a [Span],
+}
+
+/// The sums of some keys.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Number of keys, without v2 directories.
+    pub keys: u64,
+    /// Size of these keys and their values.
+    pub bytes: u64,
+}
+
+impl<S: Source> View<'_, S> {
+    /// Adds up the keys of a span, until it ends or `has_time` says no. Also returns the key at
+    /// which to continue, if any.
+    pub fn totals(&self, span: &Span, has_time: &dyn Fn() -> bool) -> (Totals, Option<Vec<u8>>) {
+        let (mut totals, mut rest) = (Totals::default(), span.clone());
+        loop {
+            let next = self.scan(&rest, STEP_KEYS, |row| {
+                let fields = row.fields();
+                if !fields.is_directory {
+                    totals.keys += 1;
+                    totals.bytes += (fields.key.len() + fields.value.len()) as u64;
+                }
+            });
+            match next {
+                Some(next) if has_time() => rest.from = next,
+                next => return (totals, next),
+            }
+        }
+    }
+
+    /// Like [`Source::scan`].
+    pub(crate) fn scan(
+        &self,
+        span: &Span,
+        keys_max: usize,
+        visit: impl FnMut(Row<'_>),
+    ) -> Option<Vec<u8>> {
+        let mut parts = self.parts(span);
+        self.source.scan(&parts.next()?, keys_max, visit).or_else(|| Some(parts.next()?.from))
+    }
+
+    /// Like [`Source::count`].
+    pub(crate) fn count(&self, span: &Span) -> Option<u64> {
+        self.parts(span).map(|part| self.source.count(&part)).sum()
+    }
+
+    fn parts(&self, span: &Span) -> impl Iterator<Item = Span> {
+        let first = self.readable.partition_point(|readable| readable.ends_before(&span.from));
+        self.readable[first..].iter().map_while(|readable| readable.overlap(span))
+    }
+}

@@ -1,0 +1,81 @@
+//! The settings of the console.
+
+use std::net::IpAddr;
+
+use crate::settings::Config;
+use crate::url::EndpointUrl;
+
+/// `--enable-console`, and the flags that go with it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Console {
+    /// `--enable-console`.
+    pub is_enabled: bool,
+    /// `--listen-console-urls`; usually empty.
+    pub listen_urls: Vec<EndpointUrl>,
+    /// `--console-write`; `None` when not given.
+    pub writes: Option<bool>,
+}
+
+impl Config {
+    /// Whether everybody who can connect to this URL of the console could also connect to a client
+    /// port. Only then is the console open there without auth.
+    #[must_use]
+    pub fn is_as_open_as_clients(&self, console: &EndpointUrl) -> bool {
+        let needs_certificates =
+            self.security.clients.as_ref().is_some_and(|tls| tls.asks_for_certificates());
+        let admits_all = |client: &EndpointUrl| {
+            !(needs_certificates && client.scheme().is_tls()) || console.scheme().is_tls()
+        };
+        let mut clients = self.listen_client_urls.iter().chain(&self.listen_client_http_urls);
+        clients.any(|client| admits_all(client) && is_reached_from(client, console))
+    }
+}
+
+/// Whether all who reach the address of `console` also reach that of `client`.
+fn is_reached_from(client: &EndpointUrl, console: &EndpointUrl) -> bool {
+    let address = |url: &EndpointUrl| url.host().parse::<IpAddr>().ok();
+    let is_loopback = |url: &EndpointUrl| {
+        url.host() == "localhost" || address(url).is_some_and(|it| it.is_loopback())
+    };
+    // The permissions of two socket files may differ, whereas all processes reach a TCP port.
+    !client.scheme().is_unix()
+        && (console.scheme().is_unix()
+            || is_loopback(console)
+            || client.host() == console.host()
+            || address(client).is_some_and(|it| it.is_unspecified()))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::load::{Outcome, parse};
+
+    #[test]
+    fn a_console_listener_is_open_only_where_a_client_port_is() {
+        let certificates = "--trusted-ca-file=ca";
+        for (client, console, flag, is_open) in [
+            ("http://127.0.0.1:1", "http://localhost:2", "", true),
+            ("http://127.0.0.1:1", "http://0.0.0.0:2", "", false),
+            ("http://10.0.0.1:1", "http://10.0.0.1:2", "", true),
+            ("http://10.0.0.1:1", "http://10.0.1.1:2", "", false),
+            ("http://0.0.0.0:1", "http://10.0.1.1:2", "", true),
+            ("unix://socket:1", "http://127.0.0.1:2", "", false),
+            ("https://0.0.0.0:1", "http://127.0.0.1:2", "", true),
+            ("https://0.0.0.0:1", "http://127.0.0.1:2", certificates, false),
+            ("https://0.0.0.0:1", "https://0.0.0.0:2", certificates, true),
+        ] {
+            let line = format!(
+                "--listen-client-urls={client} --advertise-client-urls={client} \
+                 --listen-console-urls={console} --cert-file=c --key-file=k {flag}"
+            );
+            let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+            let Ok(Outcome::Run { config, .. }) = parse(&arguments, &[], &|| None) else {
+                panic!("not a start: {line}");
+            };
+            assert_eq!(
+                config.is_as_open_as_clients(&config.console.listen_urls[0]),
+                is_open,
+                "{line}"
+            );
+        }
+    }
+}

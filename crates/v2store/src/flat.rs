@@ -1,0 +1,84 @@
+//! The tree of keys as one list in byte order, in which the key of a directory ends with a slash.
+
+use std::ops::Bound;
+
+use crate::node::{Children, Node};
+use crate::{NodeView, Store, path};
+
+/// The keys of a store as a list. Their paths lack the namespace, and the root is not among them.
+#[derive(Clone, Copy, Debug)]
+pub struct FlatKeys<'a> {
+    store: &'a Store,
+    shows_hidden: bool,
+}
+
+/// Receives one node, and returns `None` to end the visit.
+type Visit<'a> = dyn FnMut(NodeView) -> Option<()> + 'a;
+
+impl Store {
+    /// Returns the keys as a list, with or without the nodes that listings hide.
+    #[must_use]
+    pub fn flat_keys(&self, shows_hidden: bool) -> FlatKeys<'_> {
+        FlatKeys { store: self, shows_hidden }
+    }
+}
+
+impl FlatKeys<'_> {
+    /// Passes the nodes whose key is not before `from` to `visit`, until that returns `None`.
+    pub fn visit_from(&self, from: &[u8], visit: &mut Visit<'_>) {
+        if let Some(children) = self.store.root.find(path::KEYS).ok().and_then(Node::children) {
+            self.visit_children("/", children, from, visit);
+        }
+    }
+
+    fn visit_children(
+        &self,
+        parent: &str,
+        children: &Children,
+        from: &[u8],
+        visit: &mut Visit<'_>,
+    ) -> Option<()> {
+        let rest = match from.strip_prefix(parent.as_bytes()) {
+            Some(rest) => rest.split(|byte| *byte == b'/').next().unwrap_or_default(),
+            None if from < parent.as_bytes() => &[],
+            None => return Some(()),
+        };
+        let first = rest.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+        // The directory `a` comes before `a-b` by name, but behind it as `a/`. So a directory
+        // waits here until a later key shows up, and one may be due whose name is before `first`.
+        let shorter = first.char_indices().filter(|(_, letter)| *letter < '/');
+        let earlier = shorter.filter_map(|(at, _)| children.get_key_value(&first[..at]));
+        let later = children.range::<str, _>((Bound::Included(first), Bound::Unbounded));
+        let mut waiting: Vec<(String, &Node)> = Vec::new();
+        for (name, node) in earlier.chain(later) {
+            if !self.shows_hidden && path::is_hidden(name) {
+                continue;
+            }
+            let key = format!("{parent}{name}");
+            while let Some((directory, node)) = waiting.pop_if(|(directory, _)| *directory < key) {
+                self.visit_node(&directory, node, from, visit)?;
+            }
+            if node.is_directory() {
+                waiting.push((key + "/", node));
+            } else {
+                self.visit_node(&key, node, from, visit)?;
+            }
+        }
+        waiting.iter().rev().try_for_each(|(key, node)| self.visit_node(key, node, from, visit))
+    }
+
+    fn visit_node(&self, key: &str, node: &Node, from: &[u8], visit: &mut Visit<'_>) -> Option<()> {
+        if from <= key.as_bytes() {
+            visit(NodeView {
+                key: key.into(),
+                value: (!node.is_directory()).then(|| node.shared_value()),
+                dir: node.is_directory(),
+                expiration: node.expiration,
+                modified_index: node.modified_index,
+                created_index: node.created_index,
+                ..NodeView::default()
+            })?;
+        }
+        node.children().map_or(Some(()), |children| self.visit_children(key, children, from, visit))
+    }
+}
