@@ -21,8 +21,8 @@ use crate::table::{Lease, Table};
 pub const RETRY_MS: u64 = 3_000;
 /// A new leader with at least this many leases spreads their deadlines over time.
 const SPREAD_FROM_LEASES: usize = 1_000;
-/// Number of leases that expire per second after a new leader has spread the deadlines. More can be
-/// revoked per second, which leaves room for leases that expire as usual.
+/// Number of leases that expire per second after a new leader has spread the deadlines. As in etcd, this
+/// gives their holders time to find the new leader.
 const SPREAD_PER_SECOND: u64 = 750;
 
 /// The result of a renewal.
@@ -205,7 +205,7 @@ fn initial_seconds(lease: &Lease) -> i64 {
 }
 
 /// Computes for each lease the delay in milliseconds that keeps the number of leases expiring in
-/// one second below the revoke limit. The formula is etcd's, but in milliseconds.
+/// one second below [`SPREAD_PER_SECOND`]. The formula is etcd's, but in milliseconds.
 fn spread(table: &Table) -> BTreeMap<LeaseId, u64> {
     let mut delays = BTreeMap::new();
     if table.iter().len() < SPREAD_FROM_LEASES {

@@ -16,5 +16,5 @@ mod table;
 
 pub use checkpoints::Checkpoints;
 pub use deadlines::{Deadlines, RETRY_MS, Renewal};
-pub use revokes::{CHECK_INTERVAL_MS, IN_FLIGHT_MAX, QUEUED_MAX, Revokes};
+pub use revokes::{CHECK_INTERVAL_MS, IN_FLIGHT_MAX, Revokes};
 pub use table::{Lease, TTL_MAX_SECONDS, Table};

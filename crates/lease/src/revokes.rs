@@ -1,10 +1,10 @@
-//! Selects which expired leases to revoke next, a few at a time.
+//! Selects which expired leases to revoke next, one batch at a time.
 //!
 //! Owns:       the queue of expired leases, and the leases whose revoke is in progress.
 //! Uses:       [`Deadlines`].
 //! Never:      proposes a revoke to raft; the caller does that, and calls [`Revokes::finished`]
 //!             when the revoke is done.
-//! Invariants: at most [`QUEUED_MAX`] leases are queued and at most [`IN_FLIGHT_MAX`] revokes are
+//! Invariants: at most `QUEUED_MAX` leases are queued and at most [`IN_FLIGHT_MAX`] revokes are
 //!             in progress. A lease is returned only if it is still expired.
 //! Source:     api-v3.md 4.5.
 
@@ -16,17 +16,20 @@ use crate::deadlines::Deadlines;
 
 /// Interval between two checks of the deadlines, in milliseconds.
 pub const CHECK_INTERVAL_MS: u64 = 500;
-/// Size of the queue of expired leases. Together with [`CHECK_INTERVAL_MS`] this limits revokes to
-/// 1,000 per second, which leaves room for other requests. Further leases stay in [`Deadlines`].
-pub const QUEUED_MAX: usize = 500;
-/// Maximum number of revokes that are proposed but not applied yet.
-pub const IN_FLIGHT_MAX: usize = 16;
+/// Size of the queue of expired leases. Further leases stay in [`Deadlines`] until the queue is
+/// empty.
+const QUEUED_MAX: usize = 500;
+/// Maximum number of revokes that are proposed but not applied yet. They share their syncs, and a
+/// client's write waits behind no more than these.
+pub const IN_FLIGHT_MAX: usize = 256;
 
 /// The expired leases that the leader has to revoke, and the revokes in progress.
 #[derive(Clone, Debug, Default)]
 pub struct Revokes {
     queued: VecDeque<LeaseId>,
     in_flight: BTreeSet<LeaseId>,
+    /// Whether the last check may have left expired leases behind for lack of room.
+    has_more: bool,
 }
 
 impl Revokes {
@@ -39,7 +42,9 @@ impl Revokes {
     /// Fills the queue with expired leases. Must be called every [`CHECK_INTERVAL_MS`].
     pub fn check(&mut self, now_ms: u64, deadlines: &mut Deadlines) {
         let waiting: BTreeSet<LeaseId> = self.queued.iter().copied().collect();
-        let due = deadlines.due(now_ms, QUEUED_MAX.saturating_sub(waiting.len()));
+        let room = QUEUED_MAX.saturating_sub(waiting.len());
+        let due = deadlines.due(now_ms, room);
+        self.has_more = due.len() == room;
         let is_new = |id: &LeaseId| !waiting.contains(id) && !self.in_flight.contains(id);
         self.queued.extend(due.into_iter().filter(is_new));
     }
@@ -47,8 +52,11 @@ impl Revokes {
     /// Returns the next lease to revoke, unless too many revokes are in progress. Leases that are
     /// no longer expired are skipped: they may have been revoked and granted again, or got a new
     /// deadline in a new term.
-    pub fn next(&mut self, now_ms: u64, deadlines: &Deadlines) -> Option<LeaseId> {
+    pub fn next(&mut self, now_ms: u64, deadlines: &mut Deadlines) -> Option<LeaseId> {
         while self.in_flight.len() < IN_FLIGHT_MAX {
+            if self.queued.is_empty() && self.has_more {
+                self.check(now_ms, deadlines);
+            }
             let id = self.queued.pop_front()?;
             if deadlines.has_expired(now_ms, id) && self.in_flight.insert(id) {
                 return Some(id);

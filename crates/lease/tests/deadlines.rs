@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use lease::{Deadlines, IN_FLIGHT_MAX, QUEUED_MAX, RETRY_MS, Renewal, Revokes, Table};
+use lease::{Deadlines, IN_FLIGHT_MAX, RETRY_MS, Renewal, Revokes, Table};
 use proptest::prelude::*;
 use types::LeaseId;
 
@@ -149,7 +149,7 @@ fn deadlines_are_spread_from_a_thousand_leases_on() {
 }
 
 #[test]
-fn revokes_are_limited_and_finally_complete() {
+fn revokes_follow_each_other_in_bounded_batches() {
     let count = 20_000;
     let mut deadlines = Deadlines::new();
     deadlines.promote(0, &Table::new(), EXTEND_MS);
@@ -158,22 +158,16 @@ fn revokes_are_limited_and_finally_complete() {
     }
     let mut revokes = Revokes::new();
     let mut revoked = Vec::new();
-    for round in 0..count.div_ceil(QUEUED_MAX) as u64 {
-        let now_ms = 2_000 + round * 500;
-        revokes.check(now_ms, &mut deadlines);
-        while let Some(first) = revokes.next(now_ms, &deadlines) {
-            let mut flying = vec![first];
-            while let Some(further) = revokes.next(now_ms, &deadlines) {
-                flying.push(further);
-            }
-            assert!(flying.len() <= IN_FLIGHT_MAX);
-            for lease in flying {
-                deadlines.revoked(lease);
-                revokes.finished(lease);
-                revoked.push(lease);
-            }
+    // One check is enough: each batch follows as soon as the one before it is applied.
+    revokes.check(2_000, &mut deadlines);
+    while revoked.len() < count {
+        let batch: Vec<_> = std::iter::from_fn(|| revokes.next(2_000, &mut deadlines)).collect();
+        assert_eq!(batch.len(), IN_FLIGHT_MAX.min(count - revoked.len()));
+        for lease in batch {
+            deadlines.revoked(lease);
+            revokes.finished(lease);
+            revoked.push(lease);
         }
-        assert_eq!(revoked.len(), usize::try_from(round + 1).expect("a small number") * QUEUED_MAX);
     }
     revoked.dedup();
     assert_eq!(revoked.len(), count);
@@ -185,12 +179,12 @@ fn a_revoke_in_progress_is_not_proposed_again() {
     let mut deadlines = leading(0, &[(2, 0)]);
     let mut revokes = Revokes::new();
     revokes.check(3_000, &mut deadlines);
-    assert_eq!(revokes.next(3_000, &deadlines), Some(id(1)));
+    assert_eq!(revokes.next(3_000, &mut deadlines), Some(id(1)));
     revokes.check(9_000, &mut deadlines);
-    assert_eq!(revokes.next(9_000, &deadlines), None);
+    assert_eq!(revokes.next(9_000, &mut deadlines), None);
     revokes.finished(id(1));
     revokes.check(9_000 + RETRY_MS, &mut deadlines);
-    assert_eq!(revokes.next(9_000 + RETRY_MS, &deadlines), Some(id(1)));
+    assert_eq!(revokes.next(9_000 + RETRY_MS, &mut deadlines), Some(id(1)));
 }
 
 #[test]
@@ -202,15 +196,15 @@ fn a_lease_with_a_new_deadline_is_not_revoked() {
     deadlines.revoked(id(1));
     deadlines.revoked(id(2));
     deadlines.granted(3_000, id(2), 60);
-    assert_eq!(revokes.next(3_000, &deadlines), Some(id(3)));
-    assert_eq!(revokes.next(3_000, &deadlines), None);
+    assert_eq!(revokes.next(3_000, &mut deadlines), Some(id(3)));
+    assert_eq!(revokes.next(3_000, &mut deadlines), None);
 
     revokes.finished(id(3));
     let mut deadlines = leading(0, &leases);
     revokes.check(3_000, &mut deadlines);
     deadlines.demote();
     deadlines.promote(3_000, &table(&leases), EXTEND_MS);
-    assert_eq!(revokes.next(3_000, &deadlines), None);
+    assert_eq!(revokes.next(3_000, &mut deadlines), None);
 }
 
 /// A simple model of the deadlines: a list that is searched each time.

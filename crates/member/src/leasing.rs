@@ -155,7 +155,7 @@ impl Leasing {
     /// it.
     pub(crate) fn next_revoke(&self) -> Option<(Term, LeaseId)> {
         let state = &mut *self.enter();
-        let id = state.revokes.next(self.stopwatch.now_ms(), &state.deadlines)?;
+        let id = state.revokes.next(self.stopwatch.now_ms(), &mut state.deadlines)?;
         state.revoking.insert(id);
         Some((state.term, id))
     }

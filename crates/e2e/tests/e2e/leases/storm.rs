@@ -15,8 +15,7 @@ const GRANTERS: usize = 8;
 /// Minimum time from the first grant until all leases expire. All leases must be granted well
 /// before that.
 const UNTIL_EXPIRY: Duration = Duration::from_secs(40);
-/// Maximum time until all expired leases are revoked. A leader revokes at most a thousand leases
-/// per second, and half as many on a busy machine.
+/// Maximum time until all expired leases are revoked, on a busy machine.
 const REVOKE_PATIENCE: Duration = Duration::from_secs(60);
 /// Maximum time for other requests while the leases are revoked.
 const PUT_PATIENCE: Duration = Duration::from_secs(5);
