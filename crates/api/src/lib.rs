@@ -27,7 +27,7 @@ mod v2_users;
 pub use call::{Caller, V2Access};
 pub use dispatch::{Answer, Api, Options};
 pub use error::Error;
-pub use messages::{Message, Responses, descriptors};
+pub use messages::{Chunks, Message, Responses, descriptors};
 pub use method::{Method, Shape};
 pub use services::browse::SAMPLE_INTERVAL;
 pub use table::METHODS;
