@@ -67,7 +67,8 @@ export function mount(host: HTMLElement, side: Side, left?: Side, takeLabel = ""
       if (text !== view.state.sliceDoc()) {
         view.dispatch({
           changes: { from: 0, to: view.state.doc.length, insert: text },
-          annotations: Transaction.remote.of(true),
+          // Undoing somebody else's change would overwrite it without a conflict.
+          annotations: [Transaction.remote.of(true), Transaction.addToHistory.of(false)],
         });
       }
     },

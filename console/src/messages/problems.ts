@@ -22,8 +22,8 @@ export const problems = {
     "数据库已满。请在“集群”中释放空间后重试。",
   ],
   stillFull: [
-    "The history is gone, but the keys alone fill the quota. Delete keys or raise --quota-backend-bytes, then try again.",
-    "历史已清除，但现有的键仍然占满配额。请删除部分键或调大 --quota-backend-bytes 后重试。",
+    "The history is gone, but the keys alone take over 90 % of the quota. Delete keys or raise --quota-backend-bytes, then try again.",
+    "历史已清除，但现有的键仍然占用超过 90% 的配额。请删除部分键或调大 --quota-backend-bytes 后重试。",
   ],
   tooLarge: [
     "This is larger than the member accepts. Make it smaller, or raise --max-request-bytes.",
@@ -94,6 +94,14 @@ export const problems = {
   ontoItself: [
     "{key} would be both source and destination. Choose another destination.",
     "{key} 既是来源又是目标。请选择其他目标。",
+  ],
+  intoItself: [
+    "The folder “{key}” cannot be moved into itself. Choose a destination outside of it.",
+    "不能将文件夹“{key}”移动到其自身内部。请选择该文件夹之外的目标。",
+  ],
+  hiddenNodes: [
+    "{key} stays, because it holds hidden nodes. Ask an administrator to remove them.",
+    "{key} 中含有隐藏节点，因此被保留。请联系管理员删除这些节点。",
   ],
   badV2Key: [
     "{key} cannot be a v2 key. Use UTF-8, begin with a slash, and avoid empty parts, “.” and “..”.",

@@ -73,10 +73,13 @@ export async function freeSpace(signal: AbortSignal): Promise<void> {
     if (!(error instanceof ServerError && /compacted/.test(error.message))) throw error;
   });
   await defragment(signal);
-  const { members, local } = await cluster();
-  const { used_bytes = 0, quota_bytes = -1 } = members.find(({ id }) => id === local) ?? {};
-  if (Number(quota_bytes) > 0 && Number(used_bytes) >= Number(quota_bytes))
-    throw new Refusal("stillFull");
+  // The other members compact a moment later. Until then, a write would raise their alarm again.
+  const isFull = ({ used_bytes = "0", quota_bytes = "0" }: Member) =>
+    Number(quota_bytes) > 0 && Number(used_bytes) > 0.9 * Number(quota_bytes);
+  for (let tries = 1; (await cluster()).members.some(isFull); tries++) {
+    if (tries === 20) throw new Refusal("stillFull");
+    await new Promise((resolve) => setTimeout(resolve, 500));
+  }
   await disarm("NOSPACE");
 }
 

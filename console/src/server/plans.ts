@@ -95,7 +95,7 @@ export async function planDelete(
   return plan;
 }
 
-/** Plans an import, a copy or a move. A key keeps its source's lease, or else the one it has. */
+/** Plans an import, a copy or a move. A moved key takes its lease along; others keep theirs. */
 export async function planWrites(
   store: Store,
   writes: Write[],
@@ -114,7 +114,7 @@ export async function planWrites(
   const [emptied, staying]: [Item[], Bytes[]] = [[], []];
   writes.forEach(({ key, value, source }, at) => {
     const old = existing[at];
-    const isSkipped = old && (old.isFolder || !options.replaces);
+    const isSkipped = old && (old.isFolder || old.key !== key || !options.replaces);
     const effect = isSkipped ? "skipped" : old ? "replaced" : "created";
     plan.lines.push(source ? { key: source.key, to: key, effect } : { key, effect });
     if (source?.isFolder && options.moves) emptied.push(source);
@@ -122,7 +122,7 @@ export async function planWrites(
       if (source && !source.isFolder) staying.push(source.key);
       return;
     }
-    const { lease = "", ttl = 0 } = source ?? old ?? {};
+    const { lease = "", ttl = 0 } = (options.moves ? source : old) ?? {};
     const step: Step = [{ kind: "put", key, value, revision: old?.revision ?? 0, lease, ttl }];
     if (source && options.moves && !source.isFolder) step.push(deletionOf(source));
     plan.steps.push(step);

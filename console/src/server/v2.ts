@@ -1,6 +1,6 @@
 /** The v2 store, through the v2 API. As in the pages, the key of a directory ends with a slash. */
 
-import { type Bytes, fromText, show, toText, toUrl } from "../model/bytes";
+import { type Bytes, fromText, NO_BYTES, show, toText, toUrl } from "../model/bytes";
 import { Refusal } from "../model/refusal";
 import { parentOf } from "../model/spans";
 import { find, type Item, summary } from "./browse";
@@ -14,8 +14,10 @@ interface EventJson {
 
 /** Browsers open six connections to a host, and the page needs one for other things. */
 const PARALLEL = 4;
-/** The codes for: not found, compare failed, is a directory, exists, directory not empty. */
-const CHANGED_MEANWHILE = [100, 101, 102, 105, 108];
+const NOT_FOUND = 100;
+const NOT_EMPTY = 108;
+/** The other codes say: compare failed, is a directory, exists. */
+const CHANGED_MEANWHILE = [NOT_FOUND, NOT_EMPTY, 101, 102, 105];
 const HISTORY_CLEARED = 401;
 
 export const v2: Store = {
@@ -37,7 +39,7 @@ export const v2: Store = {
       signal.throwIfAborted();
       const some = keys.slice(at, at + PARALLEL);
       some.forEach(pathOf);
-      found.push(...(await Promise.all(some.map((key) => first(key, false)))));
+      found.push(...(await Promise.all(some.map(occupant))));
     }
     return found;
   },
@@ -90,10 +92,26 @@ export const v2: Store = {
   },
 };
 
+/** Returns the file or directory that has a key's name, which is the same without a last slash. */
+async function occupant(key: Bytes): Promise<Item | null> {
+  if (key === "/") return { key, isFolder: true, value: NO_BYTES, revision: 0, lease: "", ttl: 0 };
+  const other = (key.endsWith("/") ? key.slice(0, -1) : `${key}/`) as Bytes;
+  return (await first(key, false)) ?? first(other, false);
+}
+
 /** Reads one node. The v2 API would send all children if it is a directory. */
 async function first(key: Bytes, with_values: boolean): Promise<Item | null> {
   const [entry] = (await find("v2", key, key, { limit: 1, with_values })).entries;
-  return entry?.key === key ? entry : null;
+  if (entry?.key === key) return entry;
+  // Pages leave out hidden nodes, which a user may still read by their names.
+  if (!key.includes("/_") || key.endsWith("/")) return null;
+  const { node } = await request<EventJson>(pathOf(key)).catch((error): EventJson => {
+    if (error?.code === NOT_FOUND) return {};
+    throw error;
+  });
+  if (node?.value === undefined) return null;
+  const [value, ttl] = [fromText(node.value), node.ttl ?? 0];
+  return { key, isFolder: false, value, revision: node.modifiedIndex, lease: "", ttl };
 }
 
 /** Refuses a key that the browser or the server would turn into another one. */
@@ -110,7 +128,12 @@ async function write(change: Change): Promise<void> {
   const path = pathOf(change.key);
   if (change.kind === "delete") {
     const condition = isDirectory ? "dir=true" : `prevIndex=${change.revision}`;
-    await request(`${path}?${condition}`, { method: "DELETE" });
+    await request(`${path}?${condition}`, { method: "DELETE" }).catch(async (error) => {
+      const seemsEmpty =
+        error?.code === NOT_EMPTY &&
+        (await find("v2", change.key, NO_BYTES, { limit: 2 })).entries.length < 2;
+      throw seemsEmpty ? new Refusal("hiddenNodes", { key: show(change.key) }) : error;
+    });
     return;
   }
   const value = toText(change.value);

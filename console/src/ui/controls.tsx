@@ -1,7 +1,7 @@
 /** Form controls with their labels, and other small parts of several views. */
 
 import type { ComponentChildren, JSX } from "preact";
-import { useEffect, useId, useState } from "preact/hooks";
+import { useEffect, useId, useLayoutEffect, useState } from "preact/hooks";
 import { durationText } from "../messages";
 import { type Bytes, parse, show } from "../model/bytes";
 import { go, linkWith, parameter } from "./route";
@@ -29,7 +29,7 @@ export function Field({ label, hint, ...input }: { label: string; hint?: string 
 export function ParameterField({ label, name }: { label: string; name: string }) {
   const stored = show(parameter(name));
   const [typed, setTyped] = useState(stored);
-  useEffect(() => setTyped(stored), [stored]);
+  useLayoutEffect(() => setTyped(stored), [stored]);
   return (
     <Field
       label={label}

@@ -48,6 +48,8 @@ for (const store of STORES) {
     expect(await cluster.content(`${home}test2/`, store)).toEqual({ a: "other", "b/c": "2" });
 
     await ui.click("move");
+    await ui.enter("destination", `${home}test/inner`);
+    await ui.sees("intoItself", { key: `${home}test/` });
     await ui.field("replaceExisting").check();
     await ui.enter("destination", `${home}test2/`);
     await ui.sees("willChange", { count: 2 });
@@ -94,6 +96,43 @@ test("a move of more keys than a transaction holds keeps their leases", async ({
   await ui.confirm("move");
   expect(await cluster.content(home)).toEqual(below("new/", before));
   expect(await cluster.pair(`${home}new/7`)).toMatchObject({ lease });
+
+  await ui.go(`keys?key=${home}new/7`);
+  await expect(ui.editor()).toHaveText("leased");
+  await ui.click("copy");
+  await ui.enter("destination", `${home}backup`);
+  await ui.confirm("copy");
+  expect(await cluster.pair(`${home}backup`)).not.toHaveProperty("lease");
+});
+
+test("v2: the root, a directory in the way, and hidden nodes", async ({ ui, cluster, home }) => {
+  const name = `moved-${home.slice(1, -1)}`;
+  await cluster.put(
+    below(home, { [`up/${name}`]: "1", file: "2", "dir/k": "3", "dir/_hidden": "4" }),
+    "v2",
+  );
+  await cluster.addUser(name, { "/": "READWRITE" });
+  await ui.open(cluster, `keys?store=v2&folder=${home}up/`, name);
+  await ui.click("move");
+  await ui.enter("destination", "/");
+  await ui.confirm("move");
+  expect(await cluster.v2("GET", `keys/${name}`)).toMatchObject({ node: { value: "1" } });
+
+  await ui.go(`keys?store=v2&key=${home}file`);
+  await expect(ui.editor()).toHaveText("2");
+  await ui.click("move");
+  await ui.field("replaceExisting").check();
+  await ui.enter("destination", `${home}dir`);
+  await ui.sees("skipped");
+  await ui.click("cancel");
+
+  await ui.go(`keys?store=v2&key=${home}dir/_hidden`);
+  await expect(ui.editor()).toHaveText("4");
+  await ui.go(`keys?store=v2&folder=${home}dir/`);
+  await ui.sees("keyCount", { count: 1 });
+  await ui.click("delete");
+  await ui.click("delete", ui.dialog);
+  await ui.sees("hiddenNodes", { key: `${home}dir/` });
 });
 
 test("pasted text that is wrong is explained and kept", async ({ ui, cluster, home }) => {

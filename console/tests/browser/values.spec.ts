@@ -53,6 +53,40 @@ test("editing keeps the lease, the bytes and trailing blanks", async ({ ui, clus
   expect(await ui.download("download")).toEqual(Buffer.from([0x0f, 0xff, 0, 1]));
 });
 
+test("typing goes on after a save, before the key has been loaded again", async ({
+  ui,
+  cluster,
+  home,
+}) => {
+  await cluster.put({ [`${home}k`]: "a" });
+  await ui.open(cluster, `keys?key=${home}k`);
+  await ui.type("b");
+  // Only the first read after the write is answered, which is that of the save itself.
+  let reads = 0;
+  await ui.page.route("**/kv/range", (route) => (++reads === 1 ? route.continue() : undefined));
+  await ui.save();
+  await ui.type("c");
+  await expect(ui.editor()).toHaveText("abc");
+});
+
+test("undo does not take back somebody else's change, and a deleted key looks deleted", async ({
+  ui,
+  cluster,
+  home,
+}) => {
+  await ui.open(cluster, `keys?key=${home}k`);
+  await ui.type("mine");
+  await ui.save();
+  await cluster.put({ [`${home}k`]: "theirs" });
+  await ui.click("refresh");
+  await expect(ui.editor()).toHaveText("theirs");
+  for (const key of ["Control+z", "Control+z"]) await ui.editor().press(key);
+  await expect(ui.editor()).toHaveText("theirs");
+  await ui.click("delete");
+  await ui.confirm("delete");
+  await ui.sees("absent");
+});
+
 test("editing a v2 key keeps its time to live", async ({ ui, cluster, home }) => {
   await cluster.v2("PUT", `keys${home}k`, { value: "a+b &", ttl: 3000 });
   await ui.open(cluster, `keys?store=v2&key=${home}k`);

@@ -3,13 +3,17 @@
 use std::ops::Range;
 
 use regex::bytes::{Regex, RegexBuilder};
+use regex_syntax::ParserBuilder;
+use regex_syntax::hir::{Hir, HirKind};
 
 use crate::source::Fields;
 
 /// Greatest length of a pattern.
 const TEXT_MAX_BYTES: usize = 1024;
-/// Greatest size of a compiled pattern, and of its cache. Matching takes at worst a time
-/// proportional to this size times that of the value.
+/// Greatest number of characters and classes in a regular expression whose counted repetitions are
+/// written out. Matching cannot be interrupted, and at worst takes this many steps for each byte.
+const POSITIONS_MAX: usize = 256;
+/// Greatest size of a compiled pattern, and of its cache.
 const COMPILED_MAX_BYTES: usize = 1 << 20;
 /// An excerpt begins up to this many bytes before the match.
 const EXCERPT_LEAD_BYTES: usize = 24;
@@ -39,6 +43,9 @@ pub enum BadPattern {
     /// It has too many bytes.
     #[error("the pattern is longer than {TEXT_MAX_BYTES} bytes")]
     TooLong,
+    /// It repeats too much.
+    #[error("the pattern has over {POSITIONS_MAX} characters with its repetitions written out")]
+    TooComplex,
     /// It is no regular expression, or too large once it is compiled.
     #[error(transparent)]
     Regex(#[from] regex::Error),
@@ -52,6 +59,10 @@ impl Pattern {
     pub fn new(text: &str, options: PatternOptions) -> Result<Self, BadPattern> {
         if text.len() > TEXT_MAX_BYTES {
             return Err(BadPattern::TooLong);
+        }
+        let parsed = || ParserBuilder::new().utf8(false).build().parse(text).ok();
+        if options.is_regex && parsed().is_some_and(|tree| positions(&tree) > POSITIONS_MAX) {
+            return Err(BadPattern::TooComplex);
         }
         let source = if options.is_regex { text.to_owned() } else { regex::escape(text) };
         let regex = RegexBuilder::new(&source)
@@ -69,6 +80,16 @@ impl Pattern {
         }
         let found = self.searches_values.then(|| self.regex.find(row.value))??;
         Some(Some(found.range()))
+    }
+}
+
+/// Counts the places at which a match can be under way. The parser limits the depth of the tree.
+fn positions(tree: &Hir) -> usize {
+    let inner = tree.kind().subs().iter().map(positions).fold(0, usize::saturating_add);
+    match tree.kind() {
+        HirKind::Literal(literal) => literal.0.len(),
+        HirKind::Repetition(it) => inner.saturating_mul(it.max.unwrap_or(it.min).max(1) as usize),
+        _ => inner.max(1),
     }
 }
 

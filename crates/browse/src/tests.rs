@@ -185,7 +185,8 @@ fn patterns_mean_what_their_options_say() {
         assert_eq!(Pattern::new(text, options).unwrap().find(&row), expected, "{text}");
     }
     let regex = PatternOptions { is_regex: true, ..PatternOptions::default() };
-    for refused in ["(", "(a{1000}){1000}", &"a".repeat(1025)] {
+    assert!(Pattern::new(r"^[0-9a-f]{64}\w+.{0,100}$", regex).is_ok());
+    for refused in ["(", "a[ab]{256}", "((a|bc){10}){10,}", &"a".repeat(1025)] {
         assert!(Pattern::new(refused, regex).is_err(), "{refused}");
     }
 }

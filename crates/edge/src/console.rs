@@ -14,6 +14,7 @@ mod sampler;
 use ::http::request::Parts;
 use ::http::{HeaderMap, HeaderName, Method, StatusCode, Uri, header};
 
+use crate::http::path;
 use crate::http::reply::{self, CORS, Reply};
 
 pub use guard::ConsoleOptions;
@@ -62,6 +63,10 @@ pub(crate) async fn route(visitor: &Visitor, parts: &mut Parts) -> Route {
     let refuse = |text| Route::Done(reply::message(StatusCode::FORBIDDEN, text));
     if crate::http::is_from_other_origin(parts) {
         return refuse("etch: the console takes no requests from other sites");
+    }
+    // The APIs would redirect such a path to one without the prefix.
+    if path::decode(inner).is_none_or(|decoded| path::clean(&decoded) != decoded) {
+        return Route::Done(reply::not_found());
     }
     let (route, is_permitted) = if let Some(method) = inner.strip_prefix("/v3/") {
         let is_read = method.starts_with("etch/") || V3_READS.contains(&method);

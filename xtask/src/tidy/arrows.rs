@@ -94,7 +94,7 @@ const CORE_EXTRA: &[(&str, &[&str])] = &[
     // `auth`: rows are protobuf; entries have a hash in Base64 or, from etcd 3.4, a clear password.
     ("auth", &["prost", "base64", "bcrypt"]),
     // `browse`: searches are regular expressions.
-    ("browse", &["regex"]),
+    ("browse", &["regex", "regex-syntax"]),
 ];
 /// Types and methods that the clippy.toml of every core crate has to forbid.
 const CORE_BANS: &[&str] = &[

@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import { t } from "../../messages";
 import { join, parse, show, slice } from "../../model/bytes";
+import { Refusal } from "../../model/refusal";
 import { asFolder, commonParent, type Target } from "../../model/spans";
 import { collect, planDelete, planWrites } from "../../server/plans";
 import { Check, Field } from "../../ui/controls";
@@ -27,6 +28,8 @@ export function TransferDialog({
   const plan = async (signal: AbortSignal) => {
     const isFolder = !single || (single.isFolder && source === asFolder(source));
     const start = isFolder ? asFolder(parse(destination)) : parse(destination);
+    const holder = moves && targets.find((it) => it.isFolder && start.startsWith(it.key));
+    if (holder) throw new Refusal("intoItself", { key: show(holder.key) });
     const writes = (await collect(store.value, targets, signal)).map((item) => ({
       key: join(start, slice(item.key, source.length)),
       value: item.value,

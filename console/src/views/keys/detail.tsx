@@ -101,7 +101,7 @@ export function KeyDetail({ name }: { name: Bytes }) {
           showsHistory ? (
             <History name={name} stored={stored} />
           ) : (
-            <ValueEditor name={name} stored={stored} />
+            <ValueEditor name={name} loaded={stored} />
           )
         }
       </Await>

@@ -58,12 +58,21 @@ export async function replace(
   return run(store, [[{ kind: "put", key, value, revision, lease, ttl }]]);
 }
 
-/** Saves a draft. After somebody else's change it merges instead, and returns false. */
-export async function save(store: Store, key: Bytes, draft: Draft): Promise<boolean> {
+/**
+ * Saves a draft. After somebody else's change it merges instead, and returns false. `onStored`
+ * gets what the key holds afterwards, before the draft goes away.
+ */
+export async function save(
+  store: Store,
+  key: Bytes,
+  draft: Draft,
+  onStored: (item: Item | null) => void,
+): Promise<boolean> {
   await check(draft.text, draft.format);
   const value = bytesOf(draft);
   const isWritten = await replace(store, key, draft.base, value);
   const stored = await store.get(key);
+  onStored(stored);
   // The user may have typed on meanwhile.
   const latest = draftOf(store, key) ?? draft;
   // An earlier attempt may have written the value, although its answer was lost.

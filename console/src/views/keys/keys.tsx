@@ -1,6 +1,6 @@
 /** The view Keys: the list on the left, a key or folder on the right. */
 
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type MessageName, t } from "../../messages";
 import { type Bytes, fromText, parse, show, toText } from "../../model/bytes";
 import { Refusal } from "../../model/refusal";
@@ -28,7 +28,7 @@ export function Keys() {
   const key = parameter("key") || parameter("folder");
   const shown = key ? { key, isFolder: !parameter("key") } : null;
 
-  useEffect(() => setSelection(new Map()), [listing]);
+  useLayoutEffect(() => setSelection(new Map()), [listing]);
   useEffect(() => generation.subscribe((now) => listing.refresh(now)), [listing]);
   useEffect(() => {
     for (const folder of shown ? foldersAbove(parentOf(shown)) : []) {
@@ -103,7 +103,7 @@ export function Keys() {
 
 function Toolbar({ pattern, folder }: { pattern: string; folder: Bytes }) {
   const search = useRef<HTMLInputElement>(null);
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (search.current) search.current.value = pattern;
   }, [pattern]);
   const submit = (changed = {}) =>

@@ -1,6 +1,6 @@
 /** Shows and edits the value of a key. */
 
-import { useMemo, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Editor } from "../../editor/editor";
 import { t } from "../../messages";
 import { type Bytes, fromArray, NO_BYTES, toArray } from "../../model/bytes";
@@ -22,7 +22,11 @@ import { store } from "../../ui/route";
 import { Await, Busy, Problem } from "../../ui/status";
 import { bytesOf, type Draft, draftOf, newDraft, save, setDraft } from "./drafts";
 
-export function ValueEditor({ name, stored }: { name: Bytes; stored: Item | null }) {
+export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null }) {
+  // After a save, the editor must not fall back to the old value until the key is loaded again.
+  const [newer, setNewer] = useState<{ item: Item | null; than: Item | null }>();
+  const stored = newer && newer.than === loaded ? newer.item : loaded;
+  useLayoutEffect(() => setNewer(undefined), [loaded]);
   const draft = draftOf(store.value, name);
   const value = draft?.original ?? stored?.value ?? NO_BYTES;
   const possible = useMemo(() => formatsOf(name, value), [value]);
@@ -55,7 +59,8 @@ export function ValueEditor({ name, stored }: { name: Bytes; stored: Item | null
   const onSave = () => {
     if (!current || !isWritable || (stored && !draft)) return;
     choose(current.format);
-    action.run(async () => setSaved(await save(store.value, name, current)));
+    const onStored = (item: Item | null) => setNewer({ item, than: loaded });
+    action.run(async () => setSaved(await save(store.value, name, current, onStored)));
   };
   const onFormat = (next: Format) =>
     action.run(async () => {
@@ -126,7 +131,7 @@ export function ValueEditor({ name, stored }: { name: Bytes; stored: Item | null
           <Busy text={t("saving")} />
         ) : (
           <small role="status">
-            {draft ? t("unsaved") : isSaved ? t("saved") : !stored && t("absent")}
+            {draft ? t("unsaved") : !stored ? t("absent") : isSaved && t("saved")}
           </small>
         )}
       </div>

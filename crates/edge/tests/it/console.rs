@@ -192,6 +192,7 @@ async fn every_response_confines_the_page_and_has_no_cors_header() {
         ("OPTIONS", "/console/api/v3/kv/put", 200),
         ("GET", "/console/api/v2/keys/k", 200),
         ("GET", "/console/api/v2/members", 404),
+        ("POST", "/console/api/v3/etch/%2e%2e/kv/put", 404),
     ] {
         let (status, headers, _) = client.send(method, path, "").await;
         assert_eq!(status, expected, "{path}");
