@@ -15,6 +15,7 @@
 
 mod auth;
 mod both_apis;
+mod bursts;
 mod child;
 mod cleanup;
 mod client;
@@ -127,6 +128,10 @@ enum Stage {
     Auth(Load),
     /// Writes while the server compacts revisions or saves a snapshot.
     Stalls { works: Vec<Work> },
+    /// Writes while a client lists all keys.
+    List,
+    /// Many leases that end together.
+    Expiry,
     /// Writes after the leader was killed. This is repeated several times.
     Failover,
 }
@@ -140,6 +145,8 @@ impl Stage {
             Self::Auth(load) => format!("{} with auth", load.load),
             Self::BothApis => "v2 beside v3".to_owned(),
             Self::Stalls { .. } => "disturbed writes".to_owned(),
+            Self::List => "list of all keys".to_owned(),
+            Self::Expiry => "expiry of leases".to_owned(),
             Self::Failover => "failover".to_owned(),
         }
     }
@@ -159,6 +166,8 @@ impl Stage {
             Self::Auth(load) => done(auth::measure(run, *load)),
             Self::BothApis => done(both_apis::measure(run)),
             Self::Stalls { works } => stalls::measure(run, works, &mut done)?,
+            Self::List => done(bursts::list(run)),
+            Self::Expiry => done(bursts::expiry(run)),
             Self::Failover => done(failover::measure(run)),
         }
         outcome
@@ -202,6 +211,8 @@ fn add(stages: &mut Vec<Stage>, work: Work) {
         Work::Auth(load) => Stage::Auth(load),
         Work::BothApis => Stage::BothApis,
         Work::Compaction | Work::Snapshot => Stage::Stalls { works: vec![work] },
+        Work::List => Stage::List,
+        Work::Expiry => Stage::Expiry,
         Work::Failover => Stage::Failover,
     };
     for stage in stages.iter_mut() {

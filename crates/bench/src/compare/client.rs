@@ -8,15 +8,19 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use prost::Message as _;
 use proto::etcdserverpb::kv_client::KvClient;
+use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
-    CompactionRequest, PutRequest, RangeRequest, RequestOp, SnapshotRequest, StatusRequest,
-    StatusResponse, TxnRequest,
+    CompactionRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp, SnapshotRequest,
+    StatusRequest, StatusResponse, TxnRequest,
 };
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
+use tower::ServiceExt as _;
 
 /// Maximum time to wait for a response. It is longer than the server's own time-out for a request.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -64,6 +68,48 @@ impl Client {
         let success = keys.into_iter().map(put).collect();
         let request = TxnRequest { success, ..TxnRequest::default() };
         within(PATIENCE, self.kv().txn(request)).await.map(drop)
+    }
+
+    /// Grants a lease for the whole seconds of `ttl`, and puts a key with it.
+    pub(super) async fn put_leased(&self, number: u32, ttl: Duration) -> Result<(), Status> {
+        let request = LeaseGrantRequest { ttl: ttl.as_secs().cast_signed(), id: 0 };
+        let mut leases = LeaseClient::new(self.channel.clone());
+        let lease = within(PATIENCE, leases.lease_grant(request)).await?.into_inner().id;
+        let key = format!("leased/{number}").into();
+        within(PATIENCE, self.kv().put(PutRequest { key, lease, ..PutRequest::default() })).await?;
+        Ok(())
+    }
+
+    /// Returns the number of keys that [`Client::put_leased`] has put and that still exist.
+    pub(super) async fn count_leased(&self) -> Result<i64, Status> {
+        let (key, range_end) = ("leased/".into(), "leased0".into());
+        let request = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
+        Ok(within(PATIENCE, self.kv().range(request)).await?.into_inner().count)
+    }
+
+    /// Reads all keys with one request. The response is dropped as it arrives, because decoding it
+    /// would take the processor from the load generator.
+    pub(super) async fn list_all(&self) -> anyhow::Result<()> {
+        let all = Bytes::from_static(&[0]);
+        let range = RangeRequest { key: all.clone(), range_end: all, ..RangeRequest::default() };
+        let mut framed = vec![0];
+        framed.extend(u32::try_from(range.encoded_len())?.to_be_bytes());
+        range.encode(&mut framed)?;
+        let request = http::Request::post("/etcdserverpb.KV/Range")
+            .header("content-type", "application/grpc")
+            .header("te", "trailers")
+            .body(tonic::body::Body::new(Full::new(Bytes::from(framed))))?;
+        let mut body = self.channel.clone().oneshot(request).await?.into_body();
+        while let Some(frame) = body.frame().await {
+            if frame?
+                .trailers_ref()
+                .and_then(|it| it.get("grpc-status"))
+                .is_some_and(|it| it == "0")
+            {
+                return Ok(());
+            }
+        }
+        anyhow::bail!("the list of all keys has failed")
     }
 
     /// Compacts up to this revision. Returns when the old revisions have been deleted from the

@@ -35,6 +35,8 @@ pub(super) enum Figure {
     Syncs,
     /// Time from the start of the process to the first linearizable response, in s.
     StartS,
+    /// Time from the last deadline of many leases until all are revoked, in s.
+    LateS,
     /// Time from the kill of the leader to the first acknowledged write, in ms.
     GapMs,
     /// Time from the kill of the leader until each surviving member has acknowledged a write, in
@@ -68,6 +70,7 @@ impl Figure {
             Self::WrittenBytes => "written B/req",
             Self::Syncs => "fsync/write",
             Self::StartS => "start s",
+            Self::LateS => "late s",
             Self::GapMs => "gap ms",
             Self::GapAllMs => "gap all ms",
             Self::OldOverFresh => "old/fresh",

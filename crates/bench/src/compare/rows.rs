@@ -49,6 +49,10 @@ pub(super) enum Work {
     Compaction,
     /// Puts while a snapshot is saved.
     Snapshot,
+    /// Puts while a client lists all keys.
+    List,
+    /// Many leases that end together.
+    Expiry,
     /// Writes after the leader was killed.
     Failover,
 }
@@ -210,6 +214,22 @@ static BARS: &[Row] = &[
 
 /// Rows without a required result, for further loads of the v3 API.
 static LOADS: &[Row] = &[
+    Row {
+        name: "stall-list",
+        title: "p99.9 of a write while one request lists {keys} keys, 500 put/s",
+        measure: Figure::P999Ms,
+        bar: None,
+        goal: "p99.9 <= 20 ms",
+        work: Work::List,
+    },
+    Row {
+        name: "expiry",
+        title: "50,000 leases end within one second, 3 members, 500 put/s: all are gone after",
+        measure: Figure::LateS,
+        bar: None,
+        goal: "2 s",
+        work: Work::Expiry,
+    },
     plain("put-lease", "put 256 B with a lease, 100 x 10", load("put-lease", 100, 10)),
     plain("txn", "compare-and-put of 256 B, 100 x 10", load("txn", 100, 10)),
     plain("delete", "delete, 100 x 10", load("delete", 100, 10)),

@@ -9,7 +9,7 @@ use super::verdict::{Verdict, ratio_text};
 
 /// The figures in the additional columns of the results table, in the order of the columns. A
 /// column without any value is omitted.
-const DETAILS: [Figure; 16] = [
+const DETAILS: [Figure; 17] = [
     Figure::ServerCpuUs,
     Figure::RequestsPerSecond,
     Figure::ClientCpuUs,
@@ -24,6 +24,7 @@ const DETAILS: [Figure; 16] = [
     Figure::RssFileMib,
     Figure::RssMib,
     Figure::StartS,
+    Figure::LateS,
     Figure::GapMs,
     Figure::GapAllMs,
 ];
