@@ -18,8 +18,9 @@ use super::rows::Work;
 use super::run::{Measured, Run};
 use super::server::{Cluster, Settings};
 
-/// Length of the window in which writes are measured. The burst begins [`LEAD`] after its start.
-const WINDOW: Duration = Duration::from_secs(8);
+/// Length of the windows in which writes are measured. The burst begins [`LEAD`] after the start.
+const LIST_WINDOW: Duration = Duration::from_secs(20);
+const EXPIRY_WINDOW: Duration = Duration::from_secs(8);
 const LEAD: Duration = Duration::from_secs(1);
 const LEASES: u32 = 50_000;
 /// Number of leases that are granted at a time.
@@ -40,7 +41,7 @@ pub(super) fn list(run: &Run) -> Result<Measured> {
         generator::fill(run, cluster, run.scale.keys)?;
     }
     let samples = in_rounds(run, "list", |place| {
-        let mut load = Steady::start(run, &clusters[place], WINDOW)?;
+        let mut load = Steady::start(run, &clusters[place], LIST_WINDOW)?;
         std::thread::sleep(run.scale.warm_up() + LEAD);
         let endpoint = clusters[place].endpoints().remove(0);
         run.runtime.block_on(async { anyhow::Ok(Client::new(&endpoint)?.list_all().await?) })?;
@@ -85,7 +86,7 @@ fn expire(run: &Run, cluster: &Cluster) -> Result<Sample> {
     granted.into_iter().collect::<Result<(), _>>().context("grant leases")?;
     let load_from = last - Duration::from_secs(1) - LEAD - run.scale.warm_up();
     std::thread::sleep(load_from.checked_duration_since(Instant::now()).context("slow grants")?);
-    let load = Steady::start(run, cluster, WINDOW)?;
+    let load = Steady::start(run, cluster, EXPIRY_WINDOW)?;
     while run.runtime.block_on(client.count_leased())? > 0 {
         ensure!(last.elapsed() < EXPIRY_PATIENCE, "the leases do not end");
         std::thread::sleep(COUNT_PAUSE);

@@ -216,8 +216,8 @@ static BARS: &[Row] = &[
 static LOADS: &[Row] = &[
     Row {
         name: "stall-list",
-        title: "p99.9 of a write while one request lists {keys} keys, 500 put/s",
-        measure: Figure::P999Ms,
+        title: "longest write stall while one request lists {keys} keys, 500 put/s",
+        measure: Figure::MaxMs,
         bar: None,
         goal: "p99.9 <= 20 ms",
         work: Work::List,
