@@ -1,22 +1,25 @@
-//! Writes the table of the files in `generated/`, whose names the bundler chooses.
+//! Compresses the files in `generated/`, whose names the bundler chooses, and writes their table.
 
+use std::io::Read as _;
 use std::path::PathBuf;
 use std::{env, fs, io};
 
+use flate2::Compression;
+use flate2::read::GzEncoder;
+
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=generated");
-    let mut names = Vec::new();
+    let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
+    let mut rows = Vec::new();
     for entry in fs::read_dir("generated")? {
-        names.push(entry?.file_name().to_string_lossy().into_owned());
+        let entry = entry?;
+        let (name, bytes) = (entry.file_name().display().to_string(), fs::read(entry.path())?);
+        let mut gzip = Vec::new();
+        GzEncoder::new(&*bytes, Compression::best()).read_to_end(&mut gzip)?;
+        fs::write(out.join(format!("{name}.gz")), gzip)?;
+        let tag = format!("W/\"{:x}-{:08x}\"", bytes.len(), crc32c::crc32c(&bytes));
+        rows.push(format!("file!({name:?}, {tag:?})"));
     }
-    names.sort();
-    let row = |name: &String| {
-        let path = format!("/generated/{name}");
-        format!(
-            "File::new({name:?}, include_bytes!(concat!(env!(\"CARGO_MANIFEST_DIR\"), {path:?}))),"
-        )
-    };
-    let rows: String = names.iter().map(row).collect();
-    let table = format!("static FILES: [File; {}] = [{rows}];", names.len());
-    fs::write(PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default()).join("files.rs"), table)
+    rows.sort();
+    fs::write(out.join("files.rs"), format!("&[{}]", rows.join(",")))
 }

@@ -28,7 +28,7 @@ test("a million keys", async ({ ui, startCluster }) => {
     const status = readFileSync(`/proc/${member.process?.pid}/status`, "utf8");
     return (Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1]) * 1024) / 1e6;
   };
-  await expect.poll(() => member.uptimeMs).toBeGreaterThan(15_000);
+  await expect.poll(() => member.uptimeMs).toBeGreaterThan(28_000);
   const idle = megabytes("VmRSS");
   writeFileSync(`/proc/${member.process?.pid}/clear_refs`, "5");
 
@@ -43,7 +43,9 @@ test("a million keys", async ({ ui, startCluster }) => {
       times.toSorted((a, b) => a - b)[ROUNDS >> 1],
       Math.max(...times),
     ];
-    console.log(`${name}: median ${median.toFixed(0)} ms, worst ${worst.toFixed(0)} ms`);
+    console.log(
+      `${name}: median ${median.toFixed(0)} ms, worst ${worst.toFixed(0)} ms; ${(megabytes("VmHWM") - idle).toFixed(1)} MB`,
+    );
     expect.soft(median, name).toBeLessThan(goalMs);
   };
   const timed = (work: (round: number) => Promise<unknown>) => async (round: number) => {
@@ -65,20 +67,19 @@ test("a million keys", async ({ ui, startCluster }) => {
   };
 
   await ui.page.addInitScript(() => {
-    new MutationObserver((_, observer) => {
-      if (document.querySelectorAll("[role=treeitem] .name").length < 10) return;
-      observer.disconnect();
-      requestAnimationFrame(() => Object.assign(window, { firstViewMs: performance.now() }));
-    }).observe(document, { childList: true, subtree: true });
+    const firstViewMs = new Promise((resolve) => {
+      new MutationObserver((_, observer) => {
+        if (document.querySelectorAll("[role=treeitem] .name").length < 10) return;
+        observer.disconnect();
+        requestAnimationFrame(() => resolve(performance.now()));
+      }).observe(document, { childList: true, subtree: true });
+    });
+    Object.assign(window, { firstViewMs });
   });
   await report("first view, in the browser", 200, async () => {
     await ui.page.goto("about:blank");
     await ui.page.goto(`${cluster.url}/console/`);
-    const ms = Number(
-      await (
-        await ui.page.waitForFunction("window.firstViewMs", null, { polling: 500 })
-      ).jsonValue(),
-    );
+    const ms = Number(await ui.page.evaluate(() => Reflect.get(window, "firstViewMs")));
     await expect(ui.page.getByText(ui.t("counting"))).toHaveCount(0);
     return ms;
   });

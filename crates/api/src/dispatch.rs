@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use node::Handle;
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use types::{EtcdError, NodeId, limits};
 
@@ -17,7 +16,7 @@ use crate::messages::{Message, Responses};
 use crate::method::{Access, Handler, Method, OnLearner};
 use crate::passwords::{self, Passwords};
 use crate::root;
-use crate::services::browse::{SCANS_MAX, Samples};
+use crate::services::browse::Browsing;
 use crate::services::snapshot::SnapshotSlots;
 use crate::tokens::TokenIssuer;
 
@@ -50,9 +49,7 @@ pub struct Api {
     pub(crate) options: Options,
     pub(crate) passwords: Passwords,
     pub(crate) snapshots: Arc<SnapshotSlots>,
-    /// One permit for each scan of `etch.Browse` that may run.
-    pub(crate) scans: Arc<Semaphore>,
-    pub(crate) samples: Samples,
+    pub(crate) browsing: Browsing,
 }
 
 /// The answer to a call.
@@ -68,8 +65,8 @@ impl Api {
     #[must_use]
     pub fn new(handle: Handle, options: Options) -> Arc<Self> {
         let passwords = Passwords::new(options.bcrypt_cost);
-        let (snapshots, scans) = (SnapshotSlots::new(), Arc::new(Semaphore::new(SCANS_MAX)));
-        Arc::new(Self { handle, options, passwords, snapshots, scans, samples: Samples::default() })
+        let (snapshots, browsing) = (SnapshotSlots::new(), Browsing::default());
+        Arc::new(Self { handle, options, passwords, snapshots, browsing })
     }
 
     /// The member whose services these are.

@@ -1,7 +1,7 @@
 //! The services of the v3 API. Every call, over gRPC or as JSON, enters through [`Api::call`].
 //!
 //! Owns:       the table [`METHODS`]; the caches of verified passwords and JWTs; the slots for
-//!             snapshots and scans; the samples of the last hour.
+//!             snapshots; the threads and samples of `etch.Browse`.
 //! Uses:       `node::Handle` for all replicated state; `auth::Authorizer` for all permissions.
 //! Never:      HTTP or framing; runs bcrypt on a thread that serves clients.
 //! Invariants: a handler runs only after the checks in its row of the table; a write carries the

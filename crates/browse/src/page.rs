@@ -139,7 +139,7 @@ impl<S: Source> View<'_, S> {
         /// The time is checked after this many bytes, or one value, have been searched.
         const CHECK_BYTES: usize = 64 * 1024;
         let (mut page, mut rest, mut bytes) = (Page::default(), span.clone(), 0);
-        let mut rows = Vec::new();
+        let mut rows = Vec::with_capacity(STEP_KEYS);
         loop {
             let next = self.scan(&rest, STEP_KEYS, |row| rows.push(row.keep()));
             for row in rows.drain(..) {

@@ -23,7 +23,7 @@ pub enum Row<'a> {
     /// A stored pair.
     V3(Cow<'a, Pair>),
     /// A node as [`v2store::FlatKeys`] shows it.
-    V2(NodeView),
+    V2(Box<NodeView>),
 }
 
 /// The content of a [`Row`].
@@ -104,7 +104,7 @@ impl Source for v2store::FlatKeys<'_> {
                 return None;
             }
             left -= 1;
-            visit(Row::V2(node));
+            visit(Row::V2(Box::new(node)));
             Some(())
         });
         next

@@ -55,10 +55,10 @@ pub(crate) fn has_path(path: &str) -> bool {
 }
 
 /// Answers a request for a file, or checks one for an API and takes the prefix off its path.
-pub(crate) async fn route(visitor: &Visitor, parts: &mut Parts) -> Route {
+pub(crate) fn route(visitor: &Visitor, parts: &mut Parts) -> Route {
     let path = parts.uri.path();
     let Some(inner) = path.strip_prefix(API).filter(|inner| inner.starts_with('/')) else {
-        return Route::Done(reply::finish(&parts.method, files::answer(parts).await));
+        return Route::Done(reply::finish(&parts.method, files::answer(parts)));
     };
     let refuse = |text| Route::Done(reply::message(StatusCode::FORBIDDEN, text));
     if crate::http::is_from_other_origin(parts) {

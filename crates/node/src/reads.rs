@@ -187,17 +187,6 @@ impl Handle {
         .await
     }
 
-    /// Runs a read that takes too long for a thread that serves clients. It must end by itself.
-    ///
-    /// # Errors
-    /// `Stopped`.
-    pub async fn run_long_read<R: Send + 'static>(
-        &self,
-        read: impl FnOnce() -> R + Send + 'static,
-    ) -> Result<R, EtcdError> {
-        self.blocking(|_, _| Ok(read())).await
-    }
-
     /// Returns the number of reads in progress that protect a revision from compaction.
     #[must_use]
     pub fn open_reads(&self) -> usize {

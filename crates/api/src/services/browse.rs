@@ -1,6 +1,6 @@
 //! The service `etch.Browse`: the reads on which the console is built.
 //!
-//! Owns:       the samples of the last hour; the limit for scans that run at once.
+//! Owns:       the samples of the last hour; two threads for reads.
 //! Uses:       `browse` for pages of keys, `kubernetes` for objects, `node::Handle`.
 //! Never:      writes; shows or counts a key that the user may not read.
 //! Invariants: each response has a bounded size, and each scan a bounded time.
@@ -12,19 +12,30 @@ mod members;
 mod rights;
 mod samples;
 mod values;
+mod worker;
 
-pub(crate) use keys::{SCANS_MAX, children, find, summary};
+pub(crate) use keys::{children, find, summary};
 pub(crate) use leases::{leases, locks};
 pub(crate) use members::members;
 pub(crate) use rights::{permitted, session};
 pub use samples::SAMPLE_INTERVAL;
-pub(crate) use samples::{Samples, samples};
+pub(crate) use samples::samples;
 pub(crate) use values::{decode, history};
 
 use types::NodeId;
 
 use crate::call::Call;
 use crate::error::Result;
+
+/// The state of this service.
+#[derive(Debug, Default)]
+pub(crate) struct Browsing {
+    /// For reads that end with their page or value.
+    pages: worker::Worker,
+    /// For searches and sums.
+    scans: worker::Worker,
+    samples: samples::Samples,
+}
 
 /// Waits for all acknowledged writes. Without a leader it does not: an operator who repairs a
 /// cluster needs to see what this member has.

@@ -2,11 +2,11 @@
 
 use ::console::File;
 use ::http::request::Parts;
-use ::http::{HeaderValue, Method, StatusCode, header};
+use ::http::{Method, StatusCode, header};
 
 use crate::http::reply::{self, Reply};
 
-pub(super) async fn answer(parts: &Parts) -> Reply {
+pub(super) fn answer(parts: &Parts) -> Reply {
     if parts.method != Method::GET && parts.method != Method::HEAD {
         return reply::method_not_allowed(Some("GET, HEAD"));
     }
@@ -19,18 +19,15 @@ pub(super) async fn answer(parts: &Parts) -> Reply {
         let values = parts.headers.get_all(name).into_iter().filter_map(|it| it.to_str().ok());
         values.flat_map(|list| list.split(',')).map(str::trim)
     };
-    let tag = file.entity_tag();
     let mut reply = reply::with_type(StatusCode::OK, file.media_type(), file.bytes);
-    if listed(header::IF_NONE_MATCH).any(|known| known == tag) {
+    if listed(header::IF_NONE_MATCH).any(|known| known == file.entity_tag) {
         reply = reply::empty(StatusCode::NOT_MODIFIED);
-    } else if listed(header::ACCEPT_ENCODING).any(|coding| coding == "gzip")
-        && let Ok(packed) = tokio::task::spawn_blocking(|| file.gzip()).await
-    {
-        *reply.body_mut() = packed.into();
+    } else if listed(header::ACCEPT_ENCODING).any(|coding| coding == "gzip") {
+        *reply.body_mut() = file.gzip.into();
         reply::set(reply.headers_mut(), header::CONTENT_ENCODING, "gzip");
     }
     let headers = reply.headers_mut();
-    headers.insert(header::ETAG, HeaderValue::try_from(tag).expect("a tag is a header value"));
+    reply::set(headers, header::ETAG, file.entity_tag);
     reply::set(headers, header::VARY, "Accept-Encoding");
     // The names stay the same from release to release, so browsers must ask each time.
     reply::set(headers, header::CACHE_CONTROL, "no-cache");

@@ -1,13 +1,11 @@
 //! The methods `Children`, `Find` and `Summary`.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use browse::{Entry, Page, PageSize, Pattern, PatternOptions, Row, Source, Span, View};
 use bytes::Bytes;
 use node::Handle;
 use proto::etch as pb;
-use types::EtcdError;
 use types::error::GrpcCode;
 
 use super::rights::Rights;
@@ -15,10 +13,6 @@ use super::{catch_up, number};
 use crate::call::Call;
 use crate::error::{Error, Result};
 
-/// Number of searches and sums that run at once, so that they leave threads for the ranges of
-/// applications. Others wait for their turn, for up to [`TURN_PATIENCE`].
-pub(crate) const SCANS_MAX: usize = 2;
-const TURN_PATIENCE: Duration = Duration::from_secs(15);
 const ENTRIES_DEFAULT: usize = 200;
 const ENTRIES_MAX: usize = 1000;
 /// How long a scan runs before it returns what it has.
@@ -111,7 +105,7 @@ pub(crate) async fn summary(
     .await
 }
 
-/// Runs `read` on a thread for long reads, with the part of a store that the client may see.
+/// Runs `read` on a worker, with the part of a store that the client may see.
 async fn scan<R: Send + 'static>(
     call: &mut Call,
     is_v2: bool,
@@ -120,21 +114,13 @@ async fn scan<R: Send + 'static>(
 ) -> Result<R> {
     catch_up(call).await?;
     let rights = Rights::of(call, is_v2).await?;
-    let turn = match length {
-        Length::OnePage => None,
-        Length::AllKeys => {
-            let turn = Arc::clone(&call.api.scans).acquire_owned();
-            let turn = tokio::time::timeout(TURN_PATIENCE, turn).await;
-            Some(turn.map_err(|_| EtcdError::RequestTooManyRequests)?)
-        }
-    };
     let source = Locked { handle: call.handle().clone(), is_v2, shows_hidden: rights.shows_hidden };
     let readable = rights.readable.clone();
-    let work = move || {
-        let _turn = turn;
-        read(&View { source: &source, readable: &readable })
+    let worker = match length {
+        Length::OnePage => &call.api.browsing.pages,
+        Length::AllKeys => &call.api.browsing.scans,
     };
-    let result = call.handle().run_long_read(work).await?;
+    let result = worker.run(move || read(&View { source: &source, readable: &readable })).await?;
     rights.confirm(call, is_v2).await?;
     Ok(result)
 }

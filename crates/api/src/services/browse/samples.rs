@@ -16,7 +16,7 @@ const SAMPLES_MAX: usize = 1800;
 
 /// Samples in the order of their times.
 #[derive(Debug, Default)]
-pub(crate) struct Samples(Mutex<VecDeque<pb::Sample>>);
+pub(super) struct Samples(Mutex<VecDeque<pb::Sample>>);
 
 impl Samples {
     fn push(&self, sample: pb::Sample) {
@@ -43,7 +43,7 @@ impl Samples {
 impl Api {
     /// Keeps a sample of this member's load for an hour.
     pub fn record(&self, sample: pb::Sample) {
-        self.samples.push(sample);
+        self.browsing.samples.push(sample);
     }
 }
 
@@ -51,7 +51,7 @@ pub(crate) async fn samples(
     call: &mut Call,
     request: pb::SamplesRequest,
 ) -> Result<pb::SamplesResponse> {
-    Ok(pb::SamplesResponse { samples: call.api.samples.after(request.after_ms) })
+    Ok(pb::SamplesResponse { samples: call.api.browsing.samples.after(request.after_ms) })
 }
 
 #[cfg(test)]

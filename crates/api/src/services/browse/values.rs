@@ -91,5 +91,5 @@ pub(crate) async fn decode(
         }
         response
     };
-    Ok(call.handle().run_long_read(work).await?)
+    Ok(call.api.browsing.pages.run(work).await?)
 }

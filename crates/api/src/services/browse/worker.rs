@@ -1,0 +1,72 @@
+//! A thread that does one read after the other.
+//!
+//! Browsing does not use the threads for long reads, so that it never delays an application's
+//! range. It also keeps to the same threads, because each one that it touches takes some megabytes
+//! from the allocator.
+
+use std::sync::OnceLock;
+use std::sync::mpsc::{SyncSender, sync_channel};
+
+use tokio::sync::oneshot;
+use types::EtcdError;
+
+/// Number of reads that may wait; further ones are refused.
+const WAITING_MAX: usize = 32;
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// The thread starts with the first read, and ends when this value is dropped.
+#[derive(Debug, Default)]
+pub(super) struct Worker(OnceLock<SyncSender<Job>>);
+
+impl Worker {
+    /// Runs a read that ends by itself, unless the caller has gone away before its turn.
+    pub(super) async fn run<R: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> R + Send + 'static,
+    ) -> Result<R, EtcdError> {
+        let (reply, result) = oneshot::channel();
+        let job = move || drop((!reply.is_closed()).then(|| reply.send(read())));
+        self.queue()?.try_send(Box::new(job)).map_err(|_| EtcdError::RequestTooManyRequests)?;
+        result.await.map_err(|_| EtcdError::Stopped)
+    }
+
+    fn queue(&self) -> Result<&SyncSender<Job>, EtcdError> {
+        if let Some(queue) = self.0.get() {
+            return Ok(queue);
+        }
+        // If two callers get here at once, the thread of the later one ends with its queue.
+        let (queue, jobs) = sync_channel::<Job>(WAITING_MAX);
+        let thread = std::thread::Builder::new().name("browse".to_owned());
+        let started = thread.spawn(move || jobs.into_iter().for_each(|job| job()));
+        started.map_err(|_| EtcdError::RequestTooManyRequests)?;
+        Ok(self.0.get_or_init(|| queue))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_full_queue_refuses_and_abandoned_reads_are_skipped() {
+        let worker = Worker::default();
+        let ((began, has_begun), (release, is_released)) = (channel(), channel::<()>());
+        let mut first = Box::pin(worker.run(move || began.send(()).map(|()| is_released.recv())));
+        assert!((&mut first).now_or_never().is_none());
+        has_begun.recv().unwrap();
+        let (ran, have_run) = channel();
+        for ran in vec![ran; WAITING_MAX - 1] {
+            assert!(worker.run(move || ran.send(())).now_or_never().is_none());
+        }
+        let mut last = Box::pin(worker.run(|| 7));
+        assert!((&mut last).now_or_never().is_none());
+        assert_eq!(worker.run(|| ()).await, Err(EtcdError::RequestTooManyRequests));
+        drop(release);
+        assert_eq!((last.await, have_run.iter().count()), (Ok(7), 0));
+    }
+}
