@@ -49,7 +49,6 @@ export const general = {
   ],
   cancel: ["Cancel", "取消"],
   close: ["Close", "关闭"],
-  add: ["Add", "添加"],
   delete: ["Delete", "删除"],
   tryAgain: ["Try again", "重试"],
   working: ["Waiting for the cluster…", "正在等待集群…"],

@@ -31,8 +31,6 @@ export interface Session {
   v3: Rights;
   /** `null` if the v2 API is off. */
   v2: Rights | null;
-  /** Whether a store without auth is closed at this address. */
-  needsLogin: boolean;
   memberName: string;
   hasLeader: boolean;
   maxTxnOps: number;
@@ -136,8 +134,7 @@ function inTurn(work: () => Promise<void>): Promise<void> {
 
 async function load(): Promise<void> {
   const ask = () => call<SessionJson>("etch/session");
-  const askAccess = () =>
-    request<{ writes_v3: boolean; writes_v2: boolean; needs_login: boolean }>("access");
+  const askAccess = () => request<{ writes_v3: boolean; writes_v2: boolean }>("access");
   let [found, access] = await Promise.all([ask(), askAccess()]);
   if (found.v3.is_auth_on && !found.v3.is_admitted && (await renewToken())) found = await ask();
   if (!found.v3.user) credentials.token = "";
@@ -149,7 +146,6 @@ async function load(): Promise<void> {
   const next: Session = {
     v3: rightsOf(found.v3, access.writes_v3),
     v2: found.v2 ? rightsOf(found.v2, access.writes_v2) : null,
-    needsLogin: access.needs_login,
     memberName: found.member_name ?? "",
     hasLeader: found.has_leader ?? false,
     maxTxnOps: Number(found.max_txn_ops ?? 0),

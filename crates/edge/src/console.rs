@@ -77,10 +77,8 @@ pub(crate) fn route(visitor: &Visitor, parts: &mut Parts) -> Route {
         }
         (Route::V2, parts.method == Method::GET || visitor.writes_v2)
     } else if inner == "/access" {
-        let Visitor { writes_v3, writes_v2, needs_login, .. } = visitor;
-        let json = serde_json::json!({
-            "writes_v3": writes_v3, "writes_v2": writes_v2, "needs_login": needs_login,
-        });
+        let Visitor { writes_v3, writes_v2, .. } = visitor;
+        let json = serde_json::json!({ "writes_v3": writes_v3, "writes_v2": writes_v2 });
         return Route::Done(reply::json(StatusCode::OK, json.to_string()));
     } else {
         return Route::Done(reply::not_found());
