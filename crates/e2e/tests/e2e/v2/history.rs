@@ -123,11 +123,15 @@ impl<'a> Follower<'a> {
                 self.take(&event);
                 event = self.poll();
             }
+            let mut is_live = false;
             while !is_over(&self.told)
                 && let Ok(Some(event)) = stream.next()
             {
-                self.take(&event);
-                streamed += 1;
+                // A stream begins where its member is, which may be before what another one has told.
+                if self.told.binary_search(&modified_index(&event)).is_err() || is_live {
+                    self.take(&event);
+                    (streamed, is_live) = (streamed + 1, true);
+                }
             }
         }
         streamed
