@@ -122,7 +122,7 @@ test("100,000 children are paged, and a search continues where its budget ends",
   await expect(ui.row("many/")).toContainText(`${ui.t("keyCount", { count: 100_000 })} · 1.24 MiB`);
   await expect(ui.row("000000")).toBeVisible();
   await ui.page.getByRole("tree").press("End");
-  await expect(ui.row("000201")).toBeAttached();
+  await expect.poll(async () => Number(await ui.names.last().innerText())).toBeGreaterThan(200);
   expect(await ui.names.count()).toBeLessThan(60);
 
   await ui.page.route(

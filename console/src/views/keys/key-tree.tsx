@@ -40,7 +40,9 @@ export function KeyTree(props: {
         listing.completeTotals(entry, () =>
           visibleNow.current.some((it) => it.row.entry === entry),
         );
-      else if (!list.isPaused && !list.error) listing.loadMore(list);
+      // This runs after the paint, when the page that the row waits for may have come.
+      else if (row.position === list.entries.length && !list.isPaused && !list.error)
+        listing.loadMore(list);
     }
   });
 
