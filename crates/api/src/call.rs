@@ -35,7 +35,7 @@ pub struct Caller {
     pub address: Option<SocketAddr>,
     /// Whether the call must fail while the member has no leader.
     pub needs_leader: bool,
-    /// Whether the client may see a store only as one of its users, and so not while auth is off.
+    /// Whether a store is closed to this client while that store's auth is off.
     pub needs_login: bool,
     /// Who may use the v2 store on the client's listener.
     pub v2: V2Access,
@@ -44,7 +44,7 @@ pub struct Caller {
 /// Who may use the v2 store while it has no auth of its own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum V2Access {
-    /// Nobody, even if it has.
+    /// Nobody: the v2 API is off, which also shuts out the users of v2 auth.
     #[default]
     Off,
     /// While v3 auth is on, only users with its role `root`.

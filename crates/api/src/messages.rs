@@ -83,7 +83,7 @@ impl Message {
             self.encode(&mut whole);
             return Box::new(iter::once(whole));
         };
-        // Messages that follow each other are one message with the fields of all.
+        // In protobuf, concatenated messages decode as one message with the fields of all.
         let RangeResponse { header, kvs, more, count } = range;
         let head = RangeResponse { header, ..RangeResponse::default() };
         let tail = RangeResponse { more, count, ..RangeResponse::default() };

@@ -61,7 +61,7 @@ type Unary = for<'a> fn(&'a mut Call, Bytes) -> BoxFuture<'a, Result<Message>>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Handler {
     Unary(Unary),
-    /// A unary method that waits for other clients or members, or scans, and so is never "slow".
+    /// A unary method that may take long by design, and so is not logged as a slow request.
     Waiting(Unary),
     ServerStream(fn(Call, Bytes) -> BoxFuture<'static, Result<Stream<Message>>>),
     BidiStream(fn(Call, Stream<Bytes>) -> Stream<Message>),

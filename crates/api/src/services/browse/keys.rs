@@ -125,7 +125,7 @@ async fn scan<R: Send + 'static>(
     Ok(result)
 }
 
-/// Returns a function that says yes for this long.
+/// Returns a function that tells whether `budget`, counted from now, has time left.
 fn lasts(budget: Duration) -> impl Fn() -> bool {
     let began = Instant::now();
     move || began.elapsed() < budget

@@ -16,8 +16,7 @@ use crate::error::Result;
 const LEASES_MAX: usize = 50;
 const KEYS_PER_LEASE_MAX: usize = 5;
 const CONTENDERS_MAX: usize = 5000;
-/// The lock on the store is released after the lease with which this many keys and leases have been
-/// looked at.
+/// Number of leases and keys after which a scan releases the lock on the store, between two leases.
 const STEP_KEYS: usize = 1024;
 
 pub(crate) async fn leases(

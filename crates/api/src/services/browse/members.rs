@@ -1,6 +1,7 @@
 //! The method `Members`.
 
 use futures_util::future::join_all;
+use node::PeerStatus;
 use proto::etch as pb;
 
 use crate::call::Call;
@@ -8,13 +9,13 @@ use crate::error::Result;
 
 pub(crate) async fn members(call: &mut Call, _: pb::MembersRequest) -> Result<pb::MembersResponse> {
     let handle = call.handle();
-    // Read before the others are asked, so that the time of asking does not count as their lag.
     let own = handle.status();
     let (members, compacted_revision) = handle.with_machine(|machine| {
         (machine.membership().members.clone(), machine.store().compacted_revision())
     });
     let answers = join_all(members.values().map(|member| handle.status_of(member))).await;
-    let state = |(member, answer): (membership::Member, Option<node::PeerStatus>)| {
+    let lags = lags(own.commit.0, &answers);
+    let state = |((member, answer), lag): ((membership::Member, Option<PeerStatus>), u64)| {
         let answer = answer.unwrap_or_default();
         let figures = answer.figures.unwrap_or_default();
         // An alarm for no member, or for one that has been removed, concerns all of them.
@@ -28,18 +29,44 @@ pub(crate) async fn members(call: &mut Call, _: pb::MembersRequest) -> Result<pb
             is_learner: member.is_learner,
             version: answer.version,
             has_figures: answer.figures.is_some(),
-            lag: answer.figures.map_or(0, |figures| own.commit.0.saturating_sub(figures.applied)),
+            lag,
             database_bytes: figures.database_bytes,
             used_bytes: figures.used_bytes,
             quota_bytes: figures.quota_bytes,
         }
     };
     Ok(pb::MembersResponse {
-        members: members.values().cloned().zip(answers).map(state).collect(),
+        members: members.values().cloned().zip(answers).zip(lags).map(state).collect(),
         local: own.member_id.0,
         leader: own.leader.0,
         revision: own.revision,
         compacted_revision,
         cluster_version: own.cluster_version.map(|it| it.to_string()).unwrap_or_default(),
     })
+}
+
+/// Returns how many committed entries each member has yet to apply, or 0 if that is unknown. This
+/// member may be the one that is behind, so what any other has applied counts as committed too.
+fn lags(own_commit: u64, answers: &[Option<PeerStatus>]) -> Vec<u64> {
+    let applied = || answers.iter().map(|answer| Some(answer.as_ref()?.figures?.applied));
+    let commit = applied().flatten().fold(own_commit, u64::max);
+    applied().map(|applied| commit - applied.unwrap_or(commit)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use node::PeerFigures;
+
+    use super::*;
+
+    #[test]
+    fn a_member_that_is_behind_sees_its_own_lag() {
+        let at = |applied| {
+            let figures = Some(PeerFigures { applied, ..PeerFigures::default() });
+            Some(PeerStatus { figures, ..PeerStatus::default() })
+        };
+        let answers = [at(40), at(100), None, Some(PeerStatus::default())];
+        assert_eq!(lags(40, &answers), [60, 0, 0, 0]);
+        assert_eq!(lags(103, &answers), [63, 3, 0, 0]);
+    }
 }

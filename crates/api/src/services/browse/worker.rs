@@ -1,8 +1,8 @@
 //! A thread that does one read after the other.
 //!
-//! Browsing does not use the threads for long reads, so that it never delays an application's
-//! range. It also keeps to the same threads, because each one that it touches takes some megabytes
-//! from the allocator.
+//! Scans of keys run here and not on the member's threads for long reads, which stay free for the
+//! ranges of applications. Always using the same thread also saves memory: the allocator reserves
+//! some megabytes for each thread that allocates.
 
 use std::sync::OnceLock;
 use std::sync::mpsc::{SyncSender, sync_channel};
