@@ -43,6 +43,6 @@ export const writeYaml = (content: object): string =>
     aliasDuplicateObjects: false,
   });
 
-/** The library loses the blanks of a value that has nothing else, if it writes it as a block. */
+/** The library loses spaces when it writes a value of only white space as a block scalar. */
 const hasBlankValue = (content: object): boolean =>
   Object.values(content).some((value) => typeof value === "string" && /^\s+$/.test(value));

@@ -92,7 +92,7 @@ export const v2: Store = {
   },
 };
 
-/** Returns the file or directory that has a key's name, which is the same without a last slash. */
+/** Returns the node in a key's place: the file `/a` and the directory `/a/` exclude each other. */
 async function occupant(key: Bytes): Promise<Item | null> {
   if (key === "/") return { key, isFolder: true, value: NO_BYTES, revision: 0, lease: "", ttl: 0 };
   const other = (key.endsWith("/") ? key.slice(0, -1) : `${key}/`) as Bytes;

@@ -74,7 +74,7 @@ export function useAction(): Action {
   return { ...state, run };
 }
 
-/** Lets the frame learn at once that a login has ended. */
+/** Returns the error, and refreshes the session at once if it says that the login has ended. */
 export function noticed(error: unknown): unknown {
   if (isStaleLogin(error)) void refreshSession();
   return error;

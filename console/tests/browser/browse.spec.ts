@@ -122,7 +122,7 @@ test("100,000 children are paged, and a search continues where its budget ends",
   await expect(ui.row("many/")).toContainText(`${ui.t("keyCount", { count: 100_000 })} · 1.24 MiB`);
   await expect(ui.row("000000")).toBeVisible();
   await ui.page.getByRole("tree").press("End");
-  await expect.poll(async () => Number(await ui.names.last().innerText())).toBeGreaterThan(200);
+  await expect(ui.row("000201")).toBeAttached();
   expect(await ui.names.count()).toBeLessThan(60);
 
   await ui.page.route(
@@ -142,6 +142,42 @@ test("100,000 children are paged, and a search continues where its budget ends",
   expect(
     await cluster.call("kv/range", { key: base64("\0"), range_end: base64("\0") }),
   ).not.toHaveProperty("count");
+});
+
+test("a page that comes before the next paint is not followed by another one", async ({
+  ui,
+  cluster,
+  home,
+}) => {
+  await cluster.putMany(500, (at) => [`${home}${String(at).padStart(3, "0")}`, ""]);
+  await ui.open(cluster, `keys?prefix=${home}none`);
+  await ui.sees("noKeys");
+  // Effects run after a paint, or after a time-out if none comes.
+  await ui.page.evaluate(() => Object.assign(window, { requestAnimationFrame: () => 0 }));
+  await ui.go(`keys?prefix=${home}`);
+  await ui.row("003").click();
+  await expect(ui.details.getByRole("heading")).toHaveText(`${home}003`);
+  await expect(ui.editor()).toBeAttached();
+  await expect(ui.page.getByRole("tree").locator("> div")).toHaveCSS("height", `${201 * 32}px`);
+});
+
+test("a folder whose size cannot be fetched says so, and is tried again", async ({
+  ui,
+  cluster,
+  home,
+}) => {
+  await cluster.put(below(home, { "a/k": "v", b: "" }));
+  await ui.page.route("**/etch/children", async (route) => {
+    const page = await (await route.fetch()).json();
+    Object.assign(page.entries[0], { is_partial: true, bytes: "0" });
+    await route.fulfill({ json: page });
+  });
+  await ui.page.route("**/etch/summary", (route) => route.abort());
+  await ui.open(cluster, `keys?prefix=${home}`);
+  await expect(ui.row("a/")).toContainText("–");
+  await ui.page.unroute("**/etch/summary");
+  await ui.row(ui.t("tryAgain")).click();
+  await expect(ui.row("a/")).toContainText(`${home.length + "a/kv".length} B`);
 });
 
 test("the keyboard alone finds, edits and deletes a key", async ({ ui, cluster, home }) => {

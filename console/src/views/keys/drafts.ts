@@ -59,8 +59,8 @@ export async function replace(
 }
 
 /**
- * Saves a draft. After somebody else's change it merges instead, and returns false. `onStored`
- * gets what the key holds afterwards, before the draft goes away.
+ * Saves a draft. If somebody else has changed the key, merges their value into the draft instead and
+ * returns false. `onStored` is called with the stored item before the draft is removed or changed.
  */
 export async function save(
   store: Store,

@@ -37,10 +37,10 @@ export function KeyTree(props: {
     for (const { row } of visible) {
       const { entry, list } = row;
       if (entry)
-        listing.completeTotals(entry, () =>
+        listing.completeTotals(list, entry, () =>
           visibleNow.current.some((it) => it.row.entry === entry),
         );
-      // This runs after the paint, when the page that the row waits for may have come.
+      // Effects run late, so the page may have arrived since this row was the end of the list.
       else if (row.position === list.entries.length && !list.isPaused && !list.error)
         listing.loadMore(list);
     }
@@ -150,7 +150,7 @@ export function KeyTree(props: {
 function EntryLine({ entry, row, isTree }: { entry: Entry; row: Row; isTree: boolean }) {
   const parent = parentOf({ key: row.list.prefix, isFolder: false });
   const name = showShort(isTree ? slice(entry.key, parent.length) : entry.key);
-  const size = entry.isPartial ? t("counting") : sizeText(entry.bytes);
+  const size = entry.isPartial ? (row.list.error ? "–" : t("counting")) : sizeText(entry.bytes);
   const count = entry.isFolder && isTree ? `${t("keyCount", { count: entry.keys })} · ` : "";
   return (
     <>

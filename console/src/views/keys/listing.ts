@@ -90,19 +90,24 @@ export class Listing {
   }
 
   /** Fetches the size of a folder for which its page had no time, one folder after the other. */
-  completeTotals(entry: Entry, isStillShown: () => boolean): void {
-    if (!entry.isPartial || this.counting.has(entry)) return;
+  completeTotals(list: List, entry: Entry, isStillShown: () => boolean): void {
+    if (list.error || !entry.isPartial || this.counting.has(entry)) return;
     this.counting.add(entry);
     this.counted = this.counted.then(async () => {
-      const totals = isStillShown() && (await summary(this.store, entry.key).catch(() => null));
-      this.counting.delete(entry);
-      if (!totals) return;
-      Object.assign(entry, { keys: totals.keys, bytes: totals.bytes, isPartial: false });
+      try {
+        if (list.error || !isStillShown()) return;
+        const { keys, bytes } = await summary(this.store, entry.key);
+        Object.assign(entry, { keys, bytes, isPartial: false });
+      } catch (error) {
+        list.error = noticed(error);
+      } finally {
+        this.counting.delete(entry);
+      }
       this.version.value++;
     });
   }
 
-  /** Adds pages to the state `from` until it has `wanted` entries, and puts that into `list`. */
+  /** Continues from `from` for one page, or until there are `wanted` entries; then updates `list`. */
   private async read(list: List, from: List, wanted: number): Promise<void> {
     const reading = {};
     let result: List = { ...from, reading: null, error: undefined };

@@ -22,7 +22,7 @@ export function PlanDialog(
   props: Ends & {
     title: string;
     plan: (signal: AbortSignal) => Promise<Plan>;
-    /** A change of these makes the preview void. */
+    /** The preview is discarded when one of these changes. */
     inputs: unknown[];
     deletes?: boolean;
     children?: ComponentChildren;
