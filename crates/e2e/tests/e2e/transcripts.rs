@@ -179,8 +179,7 @@ impl<'a> Session<'a> {
             }
             Action::End(name, text) => {
                 let (started, running) = self.running.remove(name).expect("it was started");
-                running.wait_output(text);
-                normal::normalise(&started, running.end(), &self.picked)
+                normal::normalise(&started, running.end_after(text), &self.picked)
             }
             Action::Wait(name) => {
                 let (started, running) = self.running.remove(name).expect("it was started");

@@ -70,8 +70,16 @@ impl Running {
         Finished { exit: Exit::from(exit), stdout, stderr }
     }
 
-    /// Stops the command and returns its output.
-    pub(super) fn end(mut self) -> Finished {
+    /// Waits until `text` ends in the last line of the output, stops the command and returns its
+    /// output. A text that more lines follow does not count: the command could be stopped between
+    /// them, and its output would differ from run to run.
+    pub(super) fn end_after(mut self, text: &str) -> Finished {
+        let arrived = until(PATIENCE, || {
+            let output = read(&self.stdout);
+            let (_, rest) = output.strip_suffix('\n')?.rsplit_once(text)?;
+            (!rest.contains('\n')).then_some(())
+        });
+        assert!(arrived.is_some(), "{text:?} does not end the output {:?}", read(&self.stdout));
         self.kill();
         self.wait_end(|| ())
     }

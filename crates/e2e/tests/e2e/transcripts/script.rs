@@ -10,7 +10,7 @@
 //! its name:
 //! - `% until name text` waits until its output contains the text.
 //! - `% say name words` writes a line to its standard input.
-//! - `% end name text` waits for the text and stops the command.
+//! - `% end name text` waits until the text ends in the last line of its output, and stops it.
 //! - `% wait name` waits until it ends by itself. `% wait name v2 set key value` repeats the given
 //!   command until then.
 //!
@@ -43,8 +43,8 @@ pub(super) enum Action {
     Until(String, String),
     /// Writes a line to the standard input of the background command with this name.
     Say(String, String),
-    /// Waits until the background command with this name has printed a text, and then stops the
-    /// command.
+    /// Waits until the background command with this name has printed a text that ends in its last
+    /// line, and then stops the command.
     End(String, String),
     /// Waits until the background command with this name ends. If the step also contains a normal
     /// command, that command is repeated until then.
