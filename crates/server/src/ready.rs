@@ -11,14 +11,25 @@ use std::time::Duration;
 use config::Config;
 use node::Handle;
 
-/// How long a starting server waits until the version of a new cluster is known, before it logs its
-/// last line about the start.
+/// How long a starting server waits until the version of a new cluster is known.
 const VERSION_PATIENCE: Duration = Duration::from_secs(1);
-const VERSION_PAUSE: Duration = Duration::from_millis(20);
+const VERSION_PAUSE: Duration = Duration::from_millis(2);
+/// The cluster version can be read slightly earlier than it is logged.
+const LAST_LINE_PAUSE: Duration = Duration::from_millis(20);
 
-pub(crate) fn announce(config: &Config, handle: &Handle) {
+/// Waits a moment for the version of a new cluster. Setting it takes an index of the v2 store, which
+/// would otherwise fall between the first writes of clients.
+pub(crate) async fn wait_for_cluster_version(handle: &Handle) {
+    let deadline = tokio::time::Instant::now() + VERSION_PATIENCE;
+    let is_missing = || handle.with_machine(|machine| machine.cluster_version().is_none());
+    while is_missing() && tokio::time::Instant::now() < deadline {
+        tokio::time::sleep(VERSION_PAUSE).await;
+    }
+}
+
+pub(crate) fn announce(config: &Config) {
     log_ready(config);
-    tokio::spawn(log_endpoints(handle.clone(), config::url::join(&config.advertise_client_urls)));
+    tokio::spawn(log_endpoints(config::url::join(&config.advertise_client_urls)));
     notify_ready();
 }
 
@@ -46,18 +57,9 @@ fn log_ready(config: &Config) {
     }
 }
 
-/// Ends the log of the start with a line that can be copied into a shell. The leader of a new
-/// cluster logs the cluster version at about the same time, so this function waits a moment for
-/// that log line.
-async fn log_endpoints(handle: Handle, endpoints: String) {
-    let deadline = tokio::time::Instant::now() + VERSION_PATIENCE;
-    let mut has_version = false;
-    while !has_version && tokio::time::Instant::now() < deadline {
-        // The cluster version can be read slightly earlier than it is logged. So there is a pause
-        // even after it was found.
-        has_version = handle.with_machine(|machine| machine.cluster_version().is_some());
-        tokio::time::sleep(VERSION_PAUSE).await;
-    }
+/// Ends the log of the start with a line that can be copied into a shell.
+async fn log_endpoints(endpoints: String) {
+    tokio::time::sleep(LAST_LINE_PAUSE).await;
     tracing::info!("clients can connect: etcdctl --endpoints={endpoints}");
 }
 

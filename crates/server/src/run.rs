@@ -193,7 +193,7 @@ async fn serve_clients(
     if config.console.is_enabled {
         tokio::spawn(router.sampler());
     }
-    ready::announce(config, handle);
+    ready::announce(config);
     let exit = tokio::select! {
         signal = &mut signal => {
             tracing::info!(signal = %signal, "received signal; shutting down");
@@ -241,6 +241,7 @@ fn router_of(
 /// Waits until the member has published itself and is checked. Returns false if it stops instead.
 async fn become_ready(config: &Config, handle: &Handle) -> bool {
     handle.published().await;
+    ready::wait_for_cluster_version(handle).await;
     let (status, threshold) = (handle.status(), config.storage.defragment_from_bytes);
     let free = status.db_size.saturating_sub(status.db_size_in_use);
     if free < threshold {

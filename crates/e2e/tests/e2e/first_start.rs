@@ -40,6 +40,17 @@ fn a_start_begins_with_the_version_and_ends_with_the_endpoint() {
 }
 
 #[test]
+fn a_new_cluster_has_its_version_before_it_serves_clients() {
+    let (addresses, directory) = (Addresses::new(), TempDir::new("first-version"));
+    let spec = Etcd::builder(Program::Ours).member("m", addresses.claim(), directory.path());
+    let etcd = spec.spawn();
+    // The request waits in the listen queue, so it is the first that the member serves.
+    let ask = || e2e::http::get(etcd.client(), "/version").ok();
+    let reply = eventually("the first answer", PATIENCE, ask);
+    assert!(reply.body.contains(r#""etcdcluster":"3."#), "{}", reply.body);
+}
+
+#[test]
 fn the_first_member_says_that_it_waits_for_the_others() {
     let cluster = Cluster::describe("first-of-three", &[Program::Ours; 3], |_, spec| spec);
     let mut members = vec![cluster.specs()[0].spawn()];

@@ -166,11 +166,10 @@ fn single(label: &str) -> (Etcd, TempDir) {
 #[test]
 fn stopping_the_server_cuts_the_body() {
     let (mut member, _directory) = single("v2-stop");
-    put(member.client(), "past", "value=v");
+    let index = put(member.client(), "past", "value=v");
     let targets = ["/k?wait=true", "/k?wait=true&stream=true"];
     let open = |target: &str| Poll::open(member.client(), target).expect("a watch");
     let mut polls: Vec<Poll> = targets.iter().map(|target| open(target)).collect();
-    let index = index_of(member.client());
     let mut silent = open(&format!("/past?wait=true&stream=true&waitIndex={index}"));
     assert_eq!(silent.index(), index);
     polls.push(silent);
