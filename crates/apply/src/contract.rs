@@ -48,11 +48,11 @@ pub trait Source {
 
     /// Returns all rows of the bucket `key`, split into one or several consecutive runs as
     /// [`crate::read_run`] returns them. An implementation can read several runs in parallel
-    /// threads.
+    /// threads. The values that all runs keep in memory may take `bytes_max`.
     ///
     /// # Errors
     /// The database cannot be read, or a row is malformed.
-    fn key_runs(&self) -> Result<Vec<mvcc::Run>, Fault>;
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, Fault>;
 }
 
 /// Settings of the state machine; they do not change while the process runs.
@@ -73,6 +73,8 @@ pub struct Settings {
     /// Limits for the v2 history of this member. Members may have different limits, because the
     /// history is not part of the replicated state.
     pub v2_history: HistoryLimits,
+    /// Limits of the key-value store, which may differ between members.
+    pub store: mvcc::Limits,
     /// The highest cluster version that this server supports. The member stops at a higher one.
     pub server_version: ClusterVersion,
 }

@@ -8,11 +8,11 @@
 //! Source:     peer-protocol.md 15.3, 15.5 to 15.9; api-v3.md 9.3.
 
 use bytes::Bytes;
-use mvcc::{History, Outcome};
+use mvcc::{History, Metered, Outcome};
 use proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
 };
-use types::{EtcdError, LeaseId};
+use types::{EtcdError, LeaseId, limits};
 
 use crate::alarms::{put_cost, txn_cost};
 use crate::contract::{Applied, Fault, Local, Response};
@@ -30,27 +30,41 @@ impl Machine {
         if let Err(error) = self.alarms.check_corrupt() {
             return Ok(Err(error));
         }
-        Ok(self.kv.range(request, history)?.map(Response::Range))
+        let history = Metered::new(history, limits::REPLY_READ_BYTES_MAX);
+        let reply = self.kv.range(request, &history)?;
+        Ok(history.check().and(reply).map(Response::Range))
     }
 
-    pub(crate) fn put_entry(&mut self, request: &PutRequest, applied: &mut Applied) -> V3Result {
+    pub(crate) fn put_entry(
+        &mut self,
+        request: &PutRequest,
+        history: &dyn History,
+        applied: &mut Applied,
+    ) -> Result<V3Result, Fault> {
         let cost = put_cost(request);
-        self.alarms.check_write(|| cost)?;
+        if let Err(error) = self.alarms.check_write(|| cost) {
+            return Ok(Err(error));
+        }
         let over_quota = self.is_over_quota(cost);
         let leases = &self.leases;
-        let outcome = self.kv.put(request, &|id: LeaseId| leases.exists(id))?;
-        let reply = self.add_results(outcome, applied);
-        within_quota(over_quota, Response::Put(reply), applied)
+        let outcome = self.kv.put(request, &|id: LeaseId| leases.exists(id), history)?;
+        Ok(outcome.and_then(|outcome| {
+            let reply = self.add_results(outcome, applied)?;
+            within_quota(over_quota, Response::Put(reply), applied)
+        }))
     }
 
     pub(crate) fn delete_entry(
         &mut self,
         request: &DeleteRangeRequest,
+        history: &dyn History,
         applied: &mut Applied,
-    ) -> V3Result {
-        self.alarms.check_corrupt()?;
-        let outcome = self.kv.delete_range(request);
-        Ok(Response::DeleteRange(self.add_results(outcome, applied)))
+    ) -> Result<V3Result, Fault> {
+        if let Err(error) = self.alarms.check_corrupt() {
+            return Ok(Err(error));
+        }
+        let outcome = self.kv.delete_range(request, history)?;
+        Ok(self.add_results(outcome, applied).map(Response::DeleteRange))
     }
 
     pub(crate) fn txn_entry(
@@ -67,7 +81,7 @@ impl Machine {
         let leases = &self.leases;
         let outcome = self.kv.txn(request, &|id: LeaseId| leases.exists(id), history)?;
         Ok(outcome.and_then(|outcome| {
-            let reply = self.add_results(outcome, applied);
+            let reply = self.add_results(outcome, applied)?;
             within_quota(over_quota, Response::Txn(reply), applied)
         }))
     }
@@ -85,8 +99,12 @@ impl Machine {
     }
 
     /// Adds the changes made by a write to `applied`, and returns the reply to the write.
-    pub(crate) fn add_results<R>(&mut self, outcome: Outcome<R>, applied: &mut Applied) -> R {
-        let Outcome { reply, ops, events, attach } = outcome;
+    pub(crate) fn add_results<R>(
+        &mut self,
+        outcome: Outcome<R>,
+        applied: &mut Applied,
+    ) -> Result<R, EtcdError> {
+        let Outcome { reply, ops, events, attach, is_reply_too_large } = outcome;
         for (key, old, new) in attach {
             self.leases.detach(old, &key);
             // Only the bytes of the key are copied. A slice would keep the whole key-value pair in
@@ -95,7 +113,7 @@ impl Machine {
         }
         append(&mut applied.ops, ops);
         append(&mut applied.events, events);
-        reply
+        if is_reply_too_large { Err(EtcdError::ResponseTooLarge) } else { Ok(reply) }
     }
 
     /// Deletes the keys attached to a revoked lease. All of them are deleted in the same revision.

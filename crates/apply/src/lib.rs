@@ -27,6 +27,7 @@ mod leases;
 mod restore;
 mod state_hash;
 mod system;
+mod unfinished_delete;
 mod users;
 
 pub use alarms::{Alarms, lease_cost, put_cost, txn_cost};

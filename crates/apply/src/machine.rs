@@ -57,7 +57,8 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Applies the next committed entry, which must not be a configuration change.
+    /// Applies the next committed entry, which must not be a configuration change, and which
+    /// [`Machine::can_apply`] must allow.
     ///
     /// # Errors
     /// This member cannot continue: the entry has the wrong index or is malformed, or the database
@@ -341,8 +342,8 @@ impl Machine {
             // The database already has the changes of all other replayed requests.
             _ if stage == Stage::Replay => Ok(Response::Empty),
             Request::Range(range) => self.range_entry(range, history)?,
-            Request::Put(put) => self.put_entry(put, applied),
-            Request::DeleteRange(delete) => self.delete_entry(delete, applied),
+            Request::Put(put) => self.put_entry(put, history, applied)?,
+            Request::DeleteRange(delete) => self.delete_entry(delete, history, applied)?,
             Request::Txn(txn) => self.txn_entry(txn, history, applied)?,
             Request::Compaction(compaction) => self.compaction_entry(compaction, applied),
             Request::LeaseGrant(grant) => self.grant_entry(grant, applied),

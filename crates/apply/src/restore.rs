@@ -144,10 +144,11 @@ fn restore_kv(
     let finished = read_compaction(source, FINISHED_COMPACT)?;
     let scheduled = read_compaction(source, SCHEDULED_COMPACT)?;
     let mut restorer = Restorer::new(finished, scheduled);
-    for run in source.key_runs()? {
+    for run in source.key_runs(settings.store.bulk_bytes())? {
         restorer.add(run)?;
     }
-    let mvcc::Restored { store, attachments } = restorer.finish()?;
+    let mvcc::Restored { mut store, attachments } = restorer.finish()?;
+    store.set_limits(settings.store);
     restored.resume_compaction = store.pending_compaction();
     let mut leases = restore_leases(source, settings)?;
     for (lease, key) in attachments {
@@ -159,12 +160,17 @@ fn restore_kv(
 }
 
 /// Reads the rows of the bucket `key` from key `from` on. If `below` is given, only rows with
-/// smaller keys are read.
+/// smaller keys are read. The values that stay in memory may take `bytes_max`.
 ///
 /// # Errors
 /// The database cannot be read, or a row is malformed or out of order.
-pub fn read_run(source: &dyn Source, from: &[u8], below: Option<&[u8]>) -> Result<Run, Fault> {
-    let mut run = Run::default();
+pub fn read_run(
+    source: &dyn Source,
+    from: &[u8],
+    below: Option<&[u8]>,
+    bytes_max: usize,
+) -> Result<Run, Fault> {
+    let mut run = Run::new(bytes_max);
     let mut outcome = Ok(());
     let add = |run: &mut Run, key: &[u8], value: &[u8]| -> Result<(), Fault> {
         let (revision, tombstone) =

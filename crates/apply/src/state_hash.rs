@@ -36,7 +36,7 @@ impl Hasher {
 
 impl Machine {
     /// Returns a hash of all replicated state after the last entry in the database. The result has
-    /// no meaning while the log is replayed.
+    /// no meaning while the log is replayed or a delete is unfinished.
     #[must_use]
     pub fn state_hash(&self) -> u64 {
         let mut hasher = Hasher(Hasher::OFFSET);

@@ -8,6 +8,7 @@ mod cluster_entries;
 mod go_logs;
 mod kv_rules;
 mod lease_rules;
+mod limits;
 mod malformed;
 mod members;
 mod restarts;

@@ -99,11 +99,11 @@ impl Rows {
         Ok(rows)
     }
 
-    /// Builds the key space as the server keeps it in memory.
+    /// Builds the key space without keeping values in memory.
     pub(crate) fn store(&self) -> Result<Store, BackupError> {
         let finished = self.compacted(FINISHED_COMPACT)?;
         let mut restorer = Restorer::new(finished, self.compacted(SCHEDULED_COMPACT)?);
-        restorer.add(apply::read_run(self, b"", None)?).map_err(Fault::from)?;
+        restorer.add(apply::read_run(self, b"", None, 0)?).map_err(Fault::from)?;
         Ok(restorer.finish().map_err(Fault::from)?.store)
     }
 }
@@ -138,8 +138,8 @@ impl apply::Source for Rows {
         self.0.scan(bucket.name(), from, visit).map_err(unreadable)
     }
 
-    fn key_runs(&self) -> Result<Vec<Run>, Fault> {
-        Ok(vec![apply::read_run(self, b"", None)?])
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, Fault> {
+        Ok(vec![apply::read_run(self, b"", None, bytes_max)?])
     }
 }
 

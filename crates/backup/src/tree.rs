@@ -12,9 +12,9 @@ use std::ops::ControlFlow;
 use apply::{Fault, Frozen, Machine, Settings, SnapshotBase};
 use bytes::Bytes;
 use membership::{ClusterVersion, Member, Membership};
-use mvcc::{History, HistoryFault};
+use mvcc::HistoryFault;
 use proto::raftpb::{ConfState, EntryType};
-use types::{Bucket, ClusterId, LogIndex, NodeId, RevKey, Term};
+use types::{Bucket, ClusterId, LogIndex, NodeId, Term};
 use v2store::HistoryLimits;
 
 use crate::BackupError;
@@ -99,7 +99,7 @@ pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
         Machine::restore(&Position { index, term }, settings(local, cluster_id), base(past)?)?;
     for entry in &past.entries {
         let _ = match entry.entry_type {
-            EntryType::Normal => machine.apply(entry, &Nothing)?,
+            EntryType::Normal => machine.apply(entry, &mvcc::NoHistory)?,
             EntryType::ConfChange | EntryType::ConfChangeV2 => {
                 let decision = machine.check_conf_change(entry)?;
                 // The raft configuration in the log does not matter, because the backup gets its
@@ -117,6 +117,7 @@ pub(crate) fn settings(local: NodeId, cluster_id: ClusterId) -> Settings {
         cluster_id,
         max_learners: usize::MAX,
         quota_bytes: 0,
+        store: mvcc::Limits::NONE,
         election_timeout_ms: ELECTION_TIMEOUT_MS,
         v2_history: HistoryLimits::UNLIMITED,
         server_version: ClusterVersion::new(ANY_VERSION, 0),
@@ -155,7 +156,7 @@ impl apply::Source for Position {
         Ok(())
     }
 
-    fn key_runs(&self) -> Result<Vec<mvcc::Run>, Fault> {
+    fn key_runs(&self, _: usize) -> Result<Vec<mvcc::Run>, Fault> {
         Ok(Vec::new())
     }
 }
@@ -190,24 +191,7 @@ impl apply::Source for V2Rows<'_> {
         Ok(())
     }
 
-    fn key_runs(&self) -> Result<Vec<mvcc::Run>, Fault> {
+    fn key_runs(&self, _: usize) -> Result<Vec<mvcc::Run>, Fault> {
         Ok(Vec::new())
-    }
-}
-
-/// An empty history of v3 keys. No replayed entry reads it.
-struct Nothing;
-
-impl History for Nothing {
-    fn value(&self, _revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
-        Ok(None)
-    }
-
-    fn scan(
-        &self,
-        _from: RevKey,
-        _visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
-        Ok(())
     }
 }

@@ -128,8 +128,10 @@ enum Stage {
     Auth(Load),
     /// Writes while the server compacts revisions or saves a snapshot.
     Stalls { works: Vec<Work> },
-    /// Writes while a client lists all keys.
-    List,
+    /// Writes while this many clients list all keys.
+    List(usize),
+    /// Writes while a client deletes many keys.
+    Delete,
     /// Many leases that end together.
     Expiry,
     /// Writes after the leader was killed. This is repeated several times.
@@ -145,7 +147,8 @@ impl Stage {
             Self::Auth(load) => format!("{} with auth", load.load),
             Self::BothApis => "v2 beside v3".to_owned(),
             Self::Stalls { .. } => "disturbed writes".to_owned(),
-            Self::List => "list of all keys".to_owned(),
+            Self::List(clients) => format!("list of all keys by {clients}"),
+            Self::Delete => "delete of many keys".to_owned(),
             Self::Expiry => "expiry of leases".to_owned(),
             Self::Failover => "failover".to_owned(),
         }
@@ -166,7 +169,8 @@ impl Stage {
             Self::Auth(load) => done(auth::measure(run, *load)),
             Self::BothApis => done(both_apis::measure(run)),
             Self::Stalls { works } => stalls::measure(run, works, &mut done)?,
-            Self::List => done(bursts::list(run)),
+            Self::List(clients) => done(bursts::list(run, *clients)),
+            Self::Delete => done(bursts::delete(run)),
             Self::Expiry => done(bursts::expiry(run)),
             Self::Failover => done(failover::measure(run)),
         }
@@ -211,7 +215,8 @@ fn add(stages: &mut Vec<Stage>, work: Work) {
         Work::Auth(load) => Stage::Auth(load),
         Work::BothApis => Stage::BothApis,
         Work::Compaction | Work::Snapshot => Stage::Stalls { works: vec![work] },
-        Work::List => Stage::List,
+        Work::List(clients) => Stage::List(clients),
+        Work::Delete => Stage::Delete,
         Work::Expiry => Stage::Expiry,
         Work::Failover => Stage::Failover,
     };

@@ -139,10 +139,13 @@ impl<S: Source> View<'_, S> {
         /// The time is checked after this many bytes, or one value, have been searched.
         const CHECK_BYTES: usize = 64 * 1024;
         let (mut page, mut rest, mut bytes) = (Page::default(), span.clone(), 0);
+        let needs_values = size.with_values || pattern.is_some_and(|it| it.searches_values);
         let mut rows = Vec::with_capacity(STEP_KEYS);
         loop {
             let next = self.scan(&rest, STEP_KEYS, |row| rows.push(row.keep()));
             for row in rows.drain(..) {
+                let row = if needs_values { row.with_value(self.source) } else { Some(row) };
+                let Some(row) = row else { continue };
                 let fields = row.fields();
                 if page.is_full(size) || (bytes >= CHECK_BYTES && !has_time()) {
                     return Page { next: Some(fields.key.to_vec()), ..page };

@@ -23,7 +23,7 @@ const EXCERPT_MAX_BYTES: usize = 120;
 #[derive(Clone, Debug)]
 pub struct Pattern {
     regex: Regex,
-    searches_values: bool,
+    pub(crate) searches_values: bool,
 }
 
 /// How a pattern is meant.

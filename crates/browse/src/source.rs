@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use mvcc::Latest;
 use mvcc::kv::{KvView, Pair};
 use v2store::NodeView;
 
@@ -15,13 +16,21 @@ pub trait Source {
 
     /// Returns the number of keys in a span, if the store knows it without visiting them.
     fn count(&self, span: &Span) -> Option<u64>;
+
+    /// Reads a pair whose value is not in memory; `None` if it is gone. The default is for stores
+    /// that keep all values.
+    fn load(&self, _: &Latest) -> Option<Pair> {
+        None
+    }
 }
 
 /// A key with its value, or a v2 directory.
 #[derive(Clone, Debug)]
 pub enum Row<'a> {
-    /// A stored pair.
-    V3(Cow<'a, Pair>),
+    /// A pair of the index, which may lack its value.
+    V3(Cow<'a, Latest>),
+    /// A pair that was read from the database.
+    Loaded(Pair),
     /// A node as [`v2store::FlatKeys`] shows it.
     V2(Box<NodeView>),
 }
@@ -31,8 +40,10 @@ pub enum Row<'a> {
 pub struct Fields<'a> {
     /// The key; that of a directory ends with a slash.
     pub key: &'a [u8],
-    /// The value.
+    /// The value, if it is in memory.
     pub value: &'a [u8],
+    /// The length of the value in any case.
+    pub value_len: usize,
     /// Whether the row is a v2 directory.
     pub is_directory: bool,
     /// The revision or v2 index of the last change.
@@ -47,15 +58,18 @@ impl Row<'_> {
     /// Returns the content of this row.
     #[must_use]
     pub fn fields(&self) -> Fields<'_> {
+        fn of_pair(view: KvView<'_>, missing_bytes: Option<usize>) -> Fields<'_> {
+            let KvView { key, value, mod_revision, lease, .. } = view;
+            let value_len = missing_bytes.unwrap_or(value.len());
+            Fields { key, value, value_len, mod_revision, lease, ..Fields::default() }
+        }
         match self {
-            Self::V3(pair) => {
-                let KvView { key, value, mod_revision, lease, .. } =
-                    KvView::parse(pair).unwrap_or_default();
-                Fields { key, value, mod_revision, lease, ..Fields::default() }
-            }
+            Self::V3(pair) => of_pair(pair.view(), pair.missing_bytes()),
+            Self::Loaded(pair) => of_pair(KvView::parse(pair).unwrap_or_default(), None),
             Self::V2(node) => Fields {
                 key: node.key.as_bytes(),
                 value: node.value.as_deref().unwrap_or_default().as_bytes(),
+                value_len: node.value.as_deref().map_or(0, str::len),
                 is_directory: node.dir,
                 mod_revision: node.modified_index.cast_signed(),
                 lease: 0,
@@ -68,7 +82,16 @@ impl Row<'_> {
     pub(crate) fn keep(self) -> Row<'static> {
         match self {
             Self::V3(pair) => Row::V3(Cow::Owned(pair.into_owned())),
+            Self::Loaded(pair) => Row::Loaded(pair),
             Self::V2(node) => Row::V2(node),
+        }
+    }
+
+    /// Returns this row with its value, unless it is gone.
+    pub(crate) fn with_value(self, source: &impl Source) -> Option<Self> {
+        match &self {
+            Self::V3(pair) if pair.whole().is_none() => source.load(pair).map(Self::Loaded),
+            _ => Some(self),
         }
     }
 }

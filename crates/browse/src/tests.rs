@@ -94,7 +94,7 @@ fn v3_store(keys: &[Vec<u8>]) -> (mvcc::Store, Model) {
         let value = number.to_string().into_bytes();
         let (request_key, stored) = (Bytes::from(key.clone()), Bytes::from(value.clone()));
         let put = PutRequest { key: request_key, value: stored, ..PutRequest::default() };
-        drop(store.put(&put, &|_| false).unwrap());
+        drop(store.put(&put, &|_| false, &mvcc::NoHistory).unwrap().unwrap());
         model.insert(key.clone(), Some(value));
     }
     (store, model)

@@ -20,6 +20,8 @@ pub struct Storage {
     pub batch_rows: Option<usize>,
     /// `--bootstrap-defrag-threshold-megabytes`, in bytes; 0 turns it off.
     pub defragment_from_bytes: u64,
+    /// `--value-memory-bytes`; 0 asks for a share of the machine's memory.
+    pub value_memory_bytes: u64,
     /// `--self-repair`; always off with `--force-new-cluster`, which gives the other members up.
     pub self_repair: bool,
     /// `--scrub-interval`.
@@ -48,6 +50,7 @@ impl Storage {
                 .map(|it| it.max(Duration::from_millis(1))),
             batch_rows: usize::try_from(rows).ok().filter(|rows| *rows > 0),
             defragment_from_bytes: megabytes.saturating_mul(1 << 20),
+            value_memory_bytes: reader.unsigned("value-memory-bytes")?,
             self_repair: reader.switch("self-repair")? && !reader.switch("force-new-cluster")?,
             scrub_interval: interval("scrub-interval")?,
             scrub_bytes_per_second: reader.unsigned_or_default("scrub-bytes-per-second")?,

@@ -134,7 +134,8 @@ impl Target for LocalMember {
     async fn look(&self, keys: &[Bytes]) -> Result<Vec<Option<Present>>, TargetError> {
         self.handle().with_machine(|machine| {
             let store = machine.store();
-            let look = |key: &Bytes| store.latest(key).and_then(|pair| Present::stored(pair));
+            // A tool's member keeps all values in memory.
+            let look = |key: &Bytes| Present::stored(store.latest(key)?.whole()?);
             Ok(keys.iter().map(look).collect())
         })
     }

@@ -473,6 +473,7 @@ fn settings_of(options: &Options, metadata: Metadata) -> Settings {
         quota_bytes: options.quota_bytes,
         election_timeout_ms: election_timeout_ms(options),
         v2_history: options.v2_history,
+        store: options.store,
         server_version: ClusterVersion::NEWEST,
     }
 }

@@ -64,17 +64,18 @@ impl apply::Source for ViewSource<'_> {
         self.view.scan(bucket, from, visit).map_err(|error| fault(&error))
     }
 
-    fn key_runs(&self) -> Result<Vec<mvcc::Run>, apply::Fault> {
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, apply::Fault> {
         if self.threads <= 1 {
-            return Ok(vec![apply::read_run(self, b"", None)?]);
+            return Ok(vec![apply::read_run(self, b"", None, bytes_max)?]);
         }
         let cuts = self.view.split(Bucket::Key, self.threads).map_err(|error| fault(&error))?;
         let starts = std::iter::once(Bytes::new()).chain(cuts.iter().cloned());
         let ends = cuts.iter().map(Some).chain([None]);
+        let share = bytes_max / (cuts.len() + 1);
         std::thread::scope(|scope| {
             let read = |(from, below): (Bytes, Option<&'_ Bytes>)| {
                 let below = below.cloned();
-                scope.spawn(move || apply::read_run(self, &from, below.as_deref()))
+                scope.spawn(move || apply::read_run(self, &from, below.as_deref(), share))
             };
             let reading: Vec<_> = starts.zip(ends).map(read).collect();
             let runs = reading.into_iter().map(std::thread::ScopedJoinHandle::join);
@@ -132,7 +133,7 @@ mod tests {
         engine.commit(&overlay.begin_flush().to_batch()).unwrap();
         let view = engine.view();
         let restored = |threads| {
-            let runs = ViewSource { view: view.as_ref(), threads }.key_runs().unwrap();
+            let runs = ViewSource { view: view.as_ref(), threads }.key_runs(usize::MAX).unwrap();
             let count = runs.len();
             let mut restorer = Restorer::new(None, None);
             runs.into_iter().for_each(|run| restorer.add(run).unwrap());

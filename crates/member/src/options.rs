@@ -118,6 +118,8 @@ pub struct Options {
     pub quota_bytes: i64,
     /// `--v2-history-events` and `--v2-history-bytes`.
     pub v2_history: v2store::HistoryLimits,
+    /// `--value-memory-bytes`, and the size of the steps of a large delete.
+    pub store: mvcc::Limits,
     /// `--max-request-bytes`.
     pub max_request_bytes: u64,
     /// `--warning-apply-duration`.
@@ -164,6 +166,7 @@ impl Options {
             max_snapshots: 0,
             quota_bytes: 0,
             v2_history: v2store::HistoryLimits::UNLIMITED,
+            store: mvcc::Limits::NONE,
             // A value of the v2 API may be as large as a form body, and is proposed in a single
             // request.
             max_request_bytes: limits::V2_FORM_MAX_BYTES as u64 + limits::REQUEST_SIZE_MAX_BYTES,

@@ -71,6 +71,8 @@ pub(crate) struct Waiting {
     pub(crate) skip_to: Option<i64>,
     pub(crate) revisions: VecDeque<(i64, Vec<Event>)>,
     bytes: usize,
+    /// How many of the revisions came through [`WatchHub::add_held`].
+    held: usize,
 }
 
 /// Connects the apply thread with the watch streams of all clients.
@@ -135,7 +137,7 @@ impl WatchHub {
     /// `Publish` must run. Without streams the events are dropped.
     pub(crate) fn add(&self, revision: i64, events: Vec<Event>) -> bool {
         let mut waiting = self.lock_waiting();
-        if self.streams.load(Ordering::Acquire) == 0 {
+        if !self.has_streams() {
             waiting.skip(revision);
             return false;
         }
@@ -143,8 +145,26 @@ impl WatchHub {
         true
     }
 
-    /// Records that a received snapshot has moved the key-value store to this revision. Watchers
-    /// must read the events before it from history.
+    /// Like [`Self::add`] for revisions that apply has held back, within limits of its own. They do
+    /// not count towards the limits here.
+    pub(crate) fn add_held(&self, revisions: Vec<(i64, Vec<Event>)>) {
+        let mut waiting = self.lock_waiting();
+        match revisions.last() {
+            Some((last, _)) if !self.has_streams() || waiting.held > 0 => waiting.skip(*last),
+            _ => {
+                waiting.held = revisions.len();
+                waiting.revisions.extend(revisions);
+            }
+        }
+    }
+
+    /// Whether any client has a watch stream.
+    pub(crate) fn has_streams(&self) -> bool {
+        self.streams.load(Ordering::Acquire) > 0
+    }
+
+    /// Records that the key-value store has reached this revision without passing on all events, as
+    /// with a received snapshot. Watchers must read the events up to it from history.
     pub(crate) fn skip_to(&self, revision: i64) {
         self.lock_waiting().skip(revision);
     }
@@ -191,7 +211,7 @@ impl WatchHub {
 impl Waiting {
     fn push(&mut self, revision: i64, events: Vec<Event>, revisions_max: usize) {
         let bytes: usize = events.iter().map(queue::event_bytes).sum();
-        let is_full = self.revisions.len() >= revisions_max
+        let is_full = self.revisions.len() >= revisions_max + self.held
             || self.bytes + bytes > limits::WATCH_PUBLISH_BYTES;
         if is_full && !self.revisions.is_empty() {
             self.skip(revision);
@@ -203,7 +223,7 @@ impl Waiting {
 
     fn skip(&mut self, revision: i64) {
         self.revisions.clear();
-        self.bytes = 0;
+        (self.bytes, self.held) = (0, 0);
         self.skip_to = Some(revision);
     }
 }

@@ -45,6 +45,7 @@ pub(crate) fn settings() -> Settings {
         cluster_id: CLUSTER,
         max_learners: 1,
         quota_bytes: QUOTA_BYTES,
+        store: mvcc::Limits::NONE,
         election_timeout_ms: 1_000,
         v2_history: v2store::HistoryLimits { events: 100_000, bytes: 1 << 28 },
         server_version: ClusterVersion::new(3, 5),

@@ -1,7 +1,7 @@
 //! Evaluates the conditions ("compares") of a transaction against the store before the transaction.
 //!
 //! Owns:       nothing.
-//! Uses:       `store`, `kv`.
+//! Uses:       `store`, `kv`; `History` for values that are not in memory.
 //! Never:      writes.
 //! Invariants: the result depends only on the pairs at one revision.
 //! Source:     api-v3.md 2.5.
@@ -12,39 +12,59 @@ use proto::etcdserverpb::Compare;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use types::KeyRange;
 
-use crate::history::HistoryFault;
+use crate::history::{History, HistoryFault};
 use crate::key_entry::KeyEntry;
 use crate::kv::{KvView, Pair};
+use crate::latest::Latest;
 use crate::store::Store;
 
 impl Store {
     /// Whether every compare is true for every key of its range.
-    pub(crate) fn compares_hold(&self, compares: &[Compare]) -> Result<bool, HistoryFault> {
+    pub(crate) fn compares_hold(
+        &self,
+        compares: &[Compare],
+        history: &dyn History,
+    ) -> Result<bool, HistoryFault> {
         for compare in compares {
-            if !self.compare_holds(compare)? {
+            if !self.compare_holds(compare, history)? {
                 return Ok(false);
             }
         }
         Ok(true)
     }
 
-    fn compare_holds(&self, compare: &Compare) -> Result<bool, HistoryFault> {
+    fn compare_holds(
+        &self,
+        compare: &Compare,
+        history: &dyn History,
+    ) -> Result<bool, HistoryFault> {
         let range = KeyRange::from_request(compare.key.clone(), compare.range_end.clone());
-        let latest = self.entries(&range, None).filter_map(KeyEntry::latest);
-        holds_for_all(compare, latest)
+        let verdict = |latest: &Latest| {
+            if compare.target == CompareTarget::Value as i32 {
+                holds_for(compare, &latest.load_locked(history)?)
+            } else {
+                Ok(holds(compare, &latest.view()))
+            }
+        };
+        holds_for_all(compare, self.entries(&range, None).filter_map(KeyEntry::latest).map(verdict))
     }
 }
 
-/// Whether a compare is true for all pairs of its range.
-pub(crate) fn holds_for_all<'a>(
+/// Whether a compare is true for a stored pair.
+pub(crate) fn holds_for(compare: &Compare, pair: &Pair) -> Result<bool, HistoryFault> {
+    let view = KvView::parse(pair).map_err(|error| HistoryFault(error.to_string()))?;
+    Ok(holds(compare, &view))
+}
+
+/// Whether a compare is true for its range, given the verdicts for all pairs in that range.
+pub(crate) fn holds_for_all(
     compare: &Compare,
-    pairs: impl Iterator<Item = &'a Pair>,
+    verdicts: impl Iterator<Item = Result<bool, HistoryFault>>,
 ) -> Result<bool, HistoryFault> {
     let mut absent = true;
-    for pair in pairs {
+    for verdict in verdicts {
         absent = false;
-        let view = KvView::parse(pair).map_err(|error| HistoryFault(error.to_string()))?;
-        if !holds(compare, &view) {
+        if !verdict? {
             return Ok(false);
         }
     }

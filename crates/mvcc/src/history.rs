@@ -2,14 +2,15 @@
 //!
 //! Owns:       nothing.
 //! Uses:       `types`.
-//! Never:      has state; the callers of this crate implement both traits.
+//! Never:      reads anything itself; the callers of this crate implement both traits.
 //! Invariants: a fault never becomes a result that a client sees.
 //! Source:     ARCHITECTURE.md (rules that hold everywhere).
 
+use std::cell::Cell;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use types::{LeaseId, RevKey};
+use types::{EtcdError, LeaseId, RevKey};
 
 /// The stored rows of the `key` bucket, by revision.
 pub trait History {
@@ -48,5 +49,63 @@ pub trait LeaseView {
 impl<F: Fn(LeaseId) -> bool> LeaseView for F {
     fn exists(&self, id: LeaseId) -> bool {
         self(id)
+    }
+}
+
+/// A history without rows, for callers that read no old revision and keep all values in memory.
+pub struct NoHistory;
+
+impl History for NoHistory {
+    fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+        Ok(None)
+    }
+
+    fn scan(
+        &self,
+        _: RevKey,
+        _: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+    ) -> Result<(), HistoryFault> {
+        Ok(())
+    }
+}
+
+/// Limits how much one request reads from the database for its reply. Past the limit, all rows are
+/// empty, and the reply must be replaced by the error of [`Metered::check`].
+pub struct Metered<'a> {
+    history: &'a dyn History,
+    /// `None` once the limit is exceeded.
+    bytes_left: Cell<Option<usize>>,
+}
+
+impl<'a> Metered<'a> {
+    /// Allows `bytes_max` bytes to be read from `history`.
+    pub fn new(history: &'a dyn History, bytes_max: usize) -> Self {
+        Self { history, bytes_left: Cell::new(Some(bytes_max)) }
+    }
+
+    /// Tells whether all rows that were asked for have been read.
+    ///
+    /// # Errors
+    ///
+    /// If they have not.
+    pub fn check(&self) -> Result<(), EtcdError> {
+        self.bytes_left.get().map(drop).ok_or(EtcdError::ResponseTooLarge)
+    }
+}
+
+impl History for Metered<'_> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+        let Some(left) = self.bytes_left.get() else { return Ok(Some(Bytes::new())) };
+        let row = self.history.value(revision)?;
+        self.bytes_left.set(left.checked_sub(row.as_ref().map_or(0, Bytes::len)));
+        Ok(row)
+    }
+
+    fn scan(
+        &self,
+        from: RevKey,
+        visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+    ) -> Result<(), HistoryFault> {
+        self.history.scan(from, visit)
     }
 }

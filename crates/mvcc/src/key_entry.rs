@@ -9,7 +9,7 @@
 //! contains the same information as etcd's list of generations.
 //!
 //! Owns:       the revisions of one key.
-//! Uses:       `changes`, `kv`, `types`.
+//! Uses:       `changes`, `kv`, `latest`, `types`.
 //! Never:      keeps values of older revisions; keeps a larger buffer in memory by pointing into
 //!             it.
 //! Invariants: there is at least one change, and changes ascend. `latest` exists exactly if the
@@ -21,7 +21,8 @@ use planted::Bug;
 use types::RevKey;
 
 use crate::changes::{Change, Changes};
-use crate::kv::{KvView, Pair, leading_key};
+use crate::kv::KvView;
+use crate::latest::Latest;
 use crate::tree;
 
 /// The create revision and the version of a key at one of its revisions.
@@ -41,7 +42,7 @@ impl Origin {
 pub(crate) enum KeyEntry {
     /// A key whose only change is a put with sub revision zero, and whose stored pair begins with
     /// the key.
-    Single(Pair),
+    Single(Latest),
     Chain(Box<Chain>),
 }
 
@@ -53,14 +54,14 @@ pub(crate) struct Chain {
     /// tombstone, because its row does not contain them.
     first: Origin,
     changes: Changes,
-    latest: Option<Pair>,
+    latest: Option<Latest>,
 }
 
 impl tree::Entry for KeyEntry {
     #[inline]
     fn key(&self) -> &[u8] {
         match self {
-            Self::Single(pair) => leading_key(pair).unwrap_or_default(),
+            Self::Single(pair) => pair.leading_key().unwrap_or_default(),
             Self::Chain(chain) => chain.key(),
         }
     }
@@ -73,10 +74,10 @@ impl tree::Entry for KeyEntry {
 
 impl KeyEntry {
     /// Creates an entry whose only change is a put; `latest` is the stored key-value pair.
-    pub(crate) fn with_put(key: &[u8], revision: RevKey, latest: Pair) -> Self {
-        let view = KvView::parse(&latest).unwrap_or_default();
+    pub(crate) fn with_put(key: &[u8], revision: RevKey, latest: Latest) -> Self {
+        let view = latest.view();
         let change = Change::new(revision, false);
-        if leading_key(&latest) == Some(key) && says_all(&view, key, change) {
+        if latest.leading_key() == Some(key) && says_all(&view, key, change) {
             return Self::Single(latest);
         }
         // If the stored pair is malformed, its revisions and its version count as zero. Like etcd,
@@ -99,7 +100,7 @@ impl KeyEntry {
     }
 
     #[inline]
-    pub(crate) fn latest(&self) -> Option<&Pair> {
+    pub(crate) fn latest(&self) -> Option<&Latest> {
         match self {
             Self::Single(pair) => Some(pair),
             Self::Chain(chain) => chain.latest.as_ref(),
@@ -143,13 +144,13 @@ impl KeyEntry {
 
     /// The stored key-value pair at `position`, if that is the last change. The index has no older
     /// pairs.
-    pub(crate) fn latest_at(&self, position: usize) -> Option<&Pair> {
+    pub(crate) fn latest_at(&self, position: usize) -> Option<&Latest> {
         self.latest().filter(|_| position + 1 == self.len())
     }
 
     /// The create revision and the version of the put at `position`.
     pub(crate) fn origin(&self, position: usize) -> Origin {
-        if let Some(view) = self.latest_at(position).and_then(|bytes| KvView::parse(bytes).ok()) {
+        if let Some(view) = self.latest_at(position).map(Latest::view) {
             return Origin::of(&view);
         }
         match self {
@@ -159,7 +160,7 @@ impl KeyEntry {
     }
 
     /// Appends a put; `latest` is its stored key-value pair.
-    pub(crate) fn put(&mut self, revision: RevKey, latest: Pair) {
+    pub(crate) fn put(&mut self, revision: RevKey, latest: Latest) {
         let change = Change::new(revision, false);
         match self {
             Self::Single(pair) => {
@@ -184,9 +185,28 @@ impl KeyEntry {
         }
     }
 
+    /// Replaces the latest pair with its stub, and returns how many bytes that saves.
+    pub(crate) fn drop_value(&mut self) -> usize {
+        let revision = self.last().revision();
+        let latest = match self {
+            Self::Single(pair) => pair,
+            Self::Chain(chain) => match &mut chain.latest {
+                Some(pair) => pair,
+                None => return 0,
+            },
+        };
+        let stub = latest.whole().and_then(|pair| Latest::stub(pair, revision));
+        stub.map_or(0, |stub| std::mem::replace(latest, stub).bytes() - latest.bytes())
+    }
+
+    /// The memory that the latest pair takes.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.latest().map_or(0, Latest::bytes)
+    }
+
     /// Undoes the last change. `latest` is the key-value pair that this change had replaced.
     /// Returns `false` and does nothing if the entry has only one change.
-    pub(crate) fn undo(&mut self, latest: Option<Pair>) -> bool {
+    pub(crate) fn undo(&mut self, latest: Option<Latest>) -> bool {
         let Self::Chain(chain) = self else { return false };
         if !chain.changes.pop_last() {
             return false;
@@ -264,14 +284,14 @@ fn says_all(view: &KvView<'_>, key: &[u8], only: Change) -> bool {
 }
 
 /// The change of an entry that consists of a single pair.
-fn only_change(pair: &Pair) -> Change {
-    let main = KvView::parse(pair).map_or(0, |view| view.mod_revision);
+fn only_change(pair: &Latest) -> Change {
+    let main = pair.view().mod_revision;
     Change::new(RevKey::new(main, 0), false)
 }
 
 impl Chain {
-    fn of(pair: &Pair) -> Self {
-        let view = KvView::parse(pair).unwrap_or_default();
+    fn of(pair: &Latest) -> Self {
+        let view = pair.view();
         let change = Change::new(RevKey::new(view.mod_revision, 0), false);
         let (first, changes) = (Origin::of(&view), Changes::one(change));
         Self { key: None, first, changes, latest: Some(pair.clone()) }
@@ -280,24 +300,24 @@ impl Chain {
     fn key(&self) -> &[u8] {
         match (&self.key, &self.latest) {
             (Some(key), _) => key,
-            (None, Some(pair)) => leading_key(pair).unwrap_or_default(),
+            (None, Some(pair)) => pair.leading_key().unwrap_or_default(),
             (None, None) => &[],
         }
     }
 
     /// The latest pair, if it contains all information about the key.
-    fn single(&self) -> Option<&Pair> {
+    fn single(&self) -> Option<&Latest> {
         let pair = self.latest.as_ref()?;
         let only = (self.key.is_none() && self.changes.len() == 1).then(|| self.changes.last())?;
-        let view = KvView::parse(pair).ok()?;
-        let key = leading_key(pair)?;
+        let view = pair.view();
+        let key = pair.leading_key()?;
         (self.first == Origin::of(&view) && says_all(&view, key, only)).then_some(pair)
     }
 
-    fn push(&mut self, change: Change, latest: Option<Pair>) {
+    fn push(&mut self, change: Change, latest: Option<Latest>) {
         self.changes.push(change);
         if let (None, Some(pair)) = (&self.key, &latest)
-            && leading_key(pair) == Some(self.key())
+            && pair.leading_key() == Some(self.key())
         {
             self.latest = latest;
             return;
@@ -306,8 +326,8 @@ impl Chain {
         self.set_latest(&key, latest);
     }
 
-    fn set_latest(&mut self, key: &[u8], latest: Option<Pair>) {
-        let begins_with_key = latest.as_ref().is_some_and(|pair| leading_key(pair) == Some(key));
+    fn set_latest(&mut self, key: &[u8], latest: Option<Latest>) {
+        let begins_with_key = latest.as_ref().is_some_and(|pair| pair.leading_key() == Some(key));
         self.key = (!begins_with_key).then(|| Box::from(key));
         self.latest = latest;
     }
@@ -368,7 +388,7 @@ impl KeyEntry {
         assert!(last.main <= current_revision, "key {key:?} changed at {last:?} in the future");
         let Self::Chain(chain) = self else {
             let pair = self.latest().expect("a single entry has a pair");
-            let view = KvView::parse(pair).expect("a single entry has a well-formed pair");
+            let view = pair.view();
             assert_eq!(view.key, key, "key of the only pair");
             return;
         };
@@ -385,10 +405,10 @@ impl KeyEntry {
         }
         // A restore that raises the revision (`--bump-revision`) adds a row with an empty value
         // (disk-formats.md 7).
-        let Some(latest) = chain.latest.as_ref().filter(|latest| !latest.is_empty()) else {
+        let Some(latest) = chain.latest.as_ref().filter(|latest| latest.bytes() > 0) else {
             return;
         };
-        let view = KvView::parse(latest).expect("only well-formed pairs enter the index");
+        let view = latest.view();
         assert_eq!(view.key, key, "key of the latest pair");
         assert_eq!(view.mod_revision, last.main, "mod revision of key {key:?}");
         let counted = chain.counted_origin(self.len() - 1);

@@ -87,13 +87,18 @@ impl<'a> KvView<'a> {
 
     fn encode_to_vec(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.encoded_len());
-        put_bytes(&mut out, 1, self.key);
-        put_number(&mut out, 2, self.create_revision);
-        put_number(&mut out, 3, self.mod_revision);
-        put_number(&mut out, 4, self.version);
-        put_bytes(&mut out, 5, self.value);
-        put_number(&mut out, 6, self.lease);
+        self.append_to(&mut out);
         out
+    }
+
+    #[inline]
+    pub(crate) fn append_to(&self, out: &mut Vec<u8>) {
+        put_bytes(out, 1, self.key);
+        put_number(out, 2, self.create_revision);
+        put_number(out, 3, self.mod_revision);
+        put_number(out, 4, self.version);
+        put_bytes(out, 5, self.value);
+        put_number(out, 6, self.lease);
     }
 
     fn encoded_len(&self) -> usize {

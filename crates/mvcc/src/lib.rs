@@ -3,11 +3,11 @@
 //! Owns:       the key index (each key with its revisions and its latest pair) and the store's
 //!             revisions.
 //! Uses:       `types`, the request messages of `proto`, `prost`'s varints, `crc32c`.
-//! Never:      uses I/O, clocks, randomness or threads. Values of old revisions are read through
-//!             [`History`], and leases through [`LeaseView`]. Changes to leases are returned to the
-//!             caller.
-//! Invariants: [`Store::check_invariants`]. A revision is in the index exactly if its row is in the
-//!             `key` bucket. A failed request changes nothing.
+//! Never:      uses I/O, clocks, randomness or threads. Values that are not in memory are read
+//!             through [`History`], and leases through [`LeaseView`]. Changes to leases are returned
+//!             to the caller.
+//! Invariants: [`Store::check_invariants`]. A revision is in the index exactly if its row is in
+//!             the `key` bucket. A failed request changes nothing.
 //! Source:     api-v3.md 2, peer-protocol.md 15 and 16, disk-formats.md 7.
 
 mod history;
@@ -16,14 +16,18 @@ pub mod lock_queue;
 
 mod changes;
 mod key_entry;
+mod latest;
+mod limits;
 mod store;
 mod tree;
 
 mod compare;
+mod deletion;
 mod range;
 mod read_txn;
 mod scan;
 mod txn;
+mod writer;
 
 mod check;
 mod compact;
@@ -34,7 +38,9 @@ pub mod watch;
 
 pub use check::{check_delete, check_put, check_range, check_txn};
 pub use hash::{HashPlan, HashReply};
-pub use history::{History, HistoryFault, LeaseView};
+pub use history::{History, HistoryFault, LeaseView, Metered, NoHistory};
+pub use latest::Latest;
+pub use limits::Limits;
 pub use range::{CursorStep, RangeCursor, RangeReply};
 pub use read_txn::{ReadBranch, ReadTxn, is_read_only, is_serializable};
 pub use restore::{Restored, Restorer, Run};

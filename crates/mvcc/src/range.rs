@@ -1,7 +1,7 @@
 //! Ranges: a cursor that reads a fixed revision in steps, and the reply with its results.
 //!
 //! Owns:       the progress of one range.
-//! Uses:       `store`, `key_entry`, `kv`; `History` for values of older revisions.
+//! Uses:       `store`, `key_entry`, `kv`; `History` for values that are not in memory.
 //! Never:      decodes key-value pairs that are only copied to the reply.
 //! Invariants: all results are from one revision, whatever the number of steps. If a compaction has
 //!             begun to delete that revision, the next step returns an error, never an incomplete
@@ -17,6 +17,7 @@ use types::{EtcdError, KeyRange, RevKey};
 use crate::history::{History, HistoryFault};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair};
+use crate::latest::Latest;
 use crate::store::Store;
 
 /// The reply to a range request.
@@ -210,7 +211,7 @@ impl RangeCursor {
         self.read_revision
     }
 
-    /// Whether [`RangeCursor::into_reply`] must read values of old revisions.
+    /// Whether [`RangeCursor::into_reply`] must read values from the database.
     #[must_use]
     pub fn needs_history(&self) -> bool {
         self.items.iter().any(|item| matches!(item.source, Source::Stored(_)))
@@ -243,10 +244,13 @@ impl RangeCursor {
         // While a transaction makes its changes, the index is already one revision ahead of
         // `current_revision` of the store.
         let is_newest = self.read_revision >= store.current_revision.max(self.header_revision);
+        let sees_delete = store.unfinished_delete().is_some_and(|at| at <= self.read_revision);
         let mut last = None;
         let mut visited = 0;
         for entry in entries.by_ref().take(keys_max) {
-            if is_newest {
+            if sees_delete && store.is_being_deleted(entry.key()) {
+                // The key only lacks its tombstone.
+            } else if is_newest {
                 self.visit_newest(entry);
             } else if let Some(position) = entry.visible_at(self.read_revision) {
                 self.visit(entry, position);
@@ -337,7 +341,7 @@ impl RangeCursor {
         }
     }
 
-    /// Reads the values of old revisions and builds the reply.
+    /// Reads the values that are not in memory and builds the reply.
     ///
     /// # Errors
     ///
@@ -357,12 +361,12 @@ impl RangeCursor {
     /// Visits a key at the current revision, where only the latest pair matters.
     #[inline]
     fn visit_newest(&mut self, entry: &KeyEntry) {
-        let Some(pair) = entry.latest() else { return };
+        let Some(latest) = entry.latest() else { return };
         let takes_all = self.shape == Shape::Full
             && matches!(self.order, Order::Natural)
             && !self.filters.any()
             && !self.only_counts();
-        if takes_all {
+        if takes_all && let Some(pair) = latest.whole() {
             self.count.add_one();
             self.items.push(Item { source: Source::Ready(pair.clone()), rank: 0 });
         } else {
@@ -382,7 +386,7 @@ impl RangeCursor {
         if !self.filters.pass(revision.main, origin.create_revision) {
             return;
         }
-        let source = match (self.shape, entry.latest_at(position)) {
+        let source = match (self.shape, entry.latest_at(position).and_then(Latest::whole)) {
             (Shape::Keys, _) => Source::Ready(index_pair(entry.key(), revision, origin)),
             (_, Some(pair)) => Source::Ready(pair.clone()),
             (_, None) => Source::Stored(revision),

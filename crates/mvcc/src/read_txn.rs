@@ -17,7 +17,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest};
 use types::EtcdError;
 
-use crate::compare::holds_for_all;
+use crate::compare::{holds_for, holds_for_all};
 use crate::history::{History, HistoryFault};
 use crate::range::{CursorStep, RangeCursor};
 use crate::store::Store;
@@ -118,7 +118,7 @@ impl ReadTxn {
         self.cursors.step(store, keys_max)
     }
 
-    /// Whether [`ReadTxn::decide`] must read values of old revisions.
+    /// Whether [`ReadTxn::decide`] must read values from the database.
     #[must_use]
     pub fn needs_history(&self) -> bool {
         self.cursors.need_history()
@@ -138,7 +138,11 @@ impl ReadTxn {
         let mut succeeded = true;
         for (compare, cursor) in self.compares.iter().zip(self.cursors.all) {
             match cursor.into_reply(history)? {
-                Ok(reply) if holds_for_all(compare, reply.kvs.iter())? => {}
+                Ok(reply)
+                    if holds_for_all(
+                        compare,
+                        reply.kvs.iter().map(|pair| holds_for(compare, pair)),
+                    )? => {}
                 Ok(_) => {
                     succeeded = false;
                     break;
@@ -174,13 +178,13 @@ impl ReadBranch {
         self.cursors.step(store, keys_max)
     }
 
-    /// Whether [`ReadBranch::into_reply`] must read values of old revisions.
+    /// Whether [`ReadBranch::into_reply`] must read values from the database.
     #[must_use]
     pub fn needs_history(&self) -> bool {
         self.cursors.need_history()
     }
 
-    /// Reads the values of old revisions and builds the reply.
+    /// Reads the values that are not in memory and builds the reply.
     ///
     /// # Errors
     ///

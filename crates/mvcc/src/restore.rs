@@ -22,6 +22,7 @@ use crate::changes::Change;
 use crate::history::HistoryFault;
 use crate::key_entry::KeyEntry;
 use crate::kv::{KvView, Pair};
+use crate::latest::Latest;
 use crate::store::{NEVER_COMPACTED, Store};
 use crate::tree::Tree;
 
@@ -48,7 +49,7 @@ pub struct Restorer {
 }
 
 /// Consecutive rows of the `key` bucket, which are being sorted by key.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Run {
     bounds: Option<(RevKey, RevKey)>,
     /// Chunks that are already sorted by key, followed by unsorted entries.
@@ -59,6 +60,11 @@ pub struct Run {
     /// The length of the common prefix when `head` of the items was last set.
     skipped: usize,
     names_leases: bool,
+    /// The memory that the pairs of `items` take, and its limit.
+    held_bytes: usize,
+    held_bytes_max: usize,
+    /// The number of items at the front whose values were dropped.
+    without_values: usize,
 }
 
 /// An index entry to sort. `head` contains the first bytes of its key after the common prefix of
@@ -81,7 +87,7 @@ impl Store {
         finished_compact: Option<i64>,
         scheduled_compact: Option<i64>,
     ) -> Result<Restored, HistoryFault> {
-        let mut run = Run::default();
+        let mut run = Run::new(usize::MAX);
         for (revision, tombstone, row) in rows {
             run.push(revision, tombstone, &row)?;
         }
@@ -135,9 +141,10 @@ impl Restorer {
         }
         let names_leases = self.runs.iter().any(|run| run.names_leases);
         let items = merge_runs(self.runs);
-        store.index = Tree::from_sorted(items.into_iter().map(|item| item.entry));
+        let entries = items.into_iter().map(|item| item.entry);
+        store.index = Tree::from_sorted(entries.inspect(|it| store.held_bytes += it.held_bytes()));
         let attached = |entry: &KeyEntry| {
-            let lease = KvView::parse(entry.latest()?).ok()?.lease;
+            let lease = entry.latest()?.view().lease;
             (lease != 0).then(|| (LeaseId(lease), Bytes::copy_from_slice(entry.key())))
         };
         let attachments = match names_leases {
@@ -149,6 +156,23 @@ impl Restorer {
 }
 
 impl Run {
+    /// Begins a run whose pairs may take `bytes_max` of memory. Beyond that, the oldest values are
+    /// left to the database.
+    #[must_use]
+    pub fn new(bytes_max: usize) -> Self {
+        Self {
+            bounds: None,
+            items: Vec::new(),
+            sorted: 0,
+            prefix: None,
+            skipped: 0,
+            names_leases: false,
+            held_bytes: 0,
+            held_bytes_max: bytes_max,
+            without_values: 0,
+        }
+    }
+
     /// Adds the next row: its revision, whether it is a tombstone, and its value.
     ///
     /// # Errors
@@ -177,9 +201,16 @@ impl Run {
         }
         let entry = match tombstone {
             true => KeyEntry::with_tombstone(view.key, revision),
-            false => KeyEntry::with_put(view.key, revision, Pair::from(row)),
+            false => KeyEntry::with_put(view.key, revision, Latest::new(Pair::from(row))),
         };
+        self.held_bytes += entry.held_bytes();
         self.items.push(Item { head: 0, entry });
+        while self.held_bytes > self.held_bytes_max
+            && let Some(oldest) = self.items.get_mut(self.without_values)
+        {
+            self.held_bytes -= oldest.entry.drop_value();
+            self.without_values += 1;
+        }
         if self.items.len() - self.sorted >= CHUNK_ROWS {
             self.sort_chunk();
         }
@@ -202,7 +233,13 @@ impl Run {
             self.skipped = prefix_len;
         }
         cut_heads(&mut chunk, prefix_len);
-        self.items.extend(merge(chunk));
+        let held_bytes =
+            |items: &[Item]| items.iter().map(|it| it.entry.held_bytes()).sum::<usize>();
+        self.held_bytes -= held_bytes(&chunk);
+        let chunk = merge(chunk);
+        self.held_bytes += held_bytes(&chunk);
+        self.without_values = self.without_values.min(self.sorted);
+        self.items.extend(chunk);
         self.sorted = self.items.len();
     }
 }

@@ -2,7 +2,8 @@
 
 use std::ops::Bound;
 
-use crate::kv::Pair;
+use crate::key_entry::KeyEntry;
+use crate::latest::Latest;
 use crate::store::Store;
 
 /// One change of a key that can still be read.
@@ -22,19 +23,19 @@ impl Store {
         from: &[u8],
         until: Option<&'a [u8]>,
         keys_max: usize,
-        visit: impl FnMut(&'a Pair),
+        visit: impl FnMut(&'a Latest),
     ) -> Option<Vec<u8>> {
         let until = until.map_or(Bound::Unbounded, Bound::Excluded);
         let mut entries = self.index.range(Bound::Included(from), until);
-        entries.by_ref().take(keys_max).filter_map(|entry| entry.latest()).for_each(visit);
+        let is_left =
+            |entry: &&KeyEntry| self.deletion.is_none() || !self.is_being_deleted(entry.key());
+        entries
+            .by_ref()
+            .take(keys_max)
+            .filter(is_left)
+            .filter_map(KeyEntry::latest)
+            .for_each(visit);
         entries.next().map(|entry| entry.key().to_vec())
-    }
-
-    /// The number of keys from `from` to before `until` that have a value now.
-    #[must_use]
-    pub fn count_between(&self, from: &[u8], until: Option<&[u8]>) -> usize {
-        let until = until.map_or(Bound::Unbounded, Bound::Excluded);
-        self.index.count(Bound::Included(from), until).live
     }
 
     /// Returns up to `changes_max` changes of a key before a revision, newest first. Of the changes
@@ -45,8 +46,11 @@ impl Store {
         let Some(newest) = entry.newest_at(before.saturating_sub(1)) else { return Vec::new() };
         let oldest = entry.newest_at(self.compacted_revision).unwrap_or(0);
         let changes = (oldest..=newest).rev().map(|position| entry.change(position));
-        changes
-            .map(|change| KeyChange { revision: change.main, is_delete: change.is_tombstone() })
+        let changes = changes.map(|change| (change.main, change.is_tombstone()));
+        let is_doomed = entry.latest().is_some() && self.is_being_deleted(key);
+        let unfinished = self.unfinished_delete().filter(|at| is_doomed && *at < before);
+        (unfinished.map(|at| (at, true)).into_iter().chain(changes))
+            .map(|(revision, is_delete)| KeyChange { revision, is_delete })
             .filter(|change| !change.is_delete || change.revision >= self.compacted_revision)
             .take(changes_max)
             .collect()

@@ -10,8 +10,10 @@ use std::ops::Bound;
 
 use types::KeyRange;
 
+use crate::deletion::Deletion;
 use crate::key_entry::KeyEntry;
-use crate::kv::Pair;
+use crate::latest::Latest;
+use crate::limits::Limits;
 use crate::tree::Tree;
 
 /// The revision of an empty store.
@@ -31,6 +33,9 @@ pub struct Store {
     /// this or a later revision still exists. Reads in several steps use this to detect that rows
     /// of their revision may be missing.
     pub(crate) trimmed_revision: i64,
+    pub(crate) limits: Limits,
+    pub(crate) held_bytes: usize,
+    pub(crate) deletion: Option<Deletion>,
 }
 
 /// Two stores are equal if their data is equal. The progress of compactions is not compared.
@@ -59,7 +64,21 @@ impl Store {
             compacted_revision: NEVER_COMPACTED,
             finished_compaction: NEVER_COMPACTED,
             trimmed_revision: NEVER_COMPACTED,
+            limits: Limits::NONE,
+            held_bytes: 0,
+            deletion: None,
         }
+    }
+
+    /// Sets the limits for all later writes.
+    pub fn set_limits(&mut self, limits: Limits) {
+        self.limits = limits;
+    }
+
+    /// The memory that the latest pairs take, which [`Limits::memory_bytes`] is compared with.
+    #[must_use]
+    pub fn held_bytes(&self) -> usize {
+        self.held_bytes
     }
 
     /// The main revision of the last change.
@@ -83,24 +102,24 @@ impl Store {
     /// The number of keys with a value at the current revision.
     #[must_use]
     pub fn key_count(&self) -> usize {
-        self.index.count(Bound::Unbounded, Bound::Unbounded).live
+        self.count_between(&[], None)
     }
 
-    /// The latest stored `KeyValue` of a key.
+    /// The latest pair of a key.
     #[must_use]
-    pub fn latest(&self, key: &[u8]) -> Option<&Pair> {
-        self.index.get(key)?.latest()
+    pub fn latest(&self, key: &[u8]) -> Option<&Latest> {
+        self.index.get(key)?.latest().filter(|_| !self.is_being_deleted(key))
     }
 
     /// CRC-32C over the current revision, the compacted revision and all live pairs. It is equal on
-    /// members that applied the same entries, whatever the progress of their compactions.
+    /// members that applied the same entries, whatever the progress of their compactions, unless
+    /// a delete is unfinished.
     #[must_use]
     pub fn digest(&self) -> u32 {
         let mut digest = crc32c::crc32c(&self.current_revision.to_be_bytes());
         digest = crc32c::crc32c_append(digest, &self.compacted_revision.to_be_bytes());
         for pair in self.index.iter().filter_map(KeyEntry::latest) {
-            digest = crc32c::crc32c_append(digest, &(pair.len() as u64).to_be_bytes());
-            digest = crc32c::crc32c_append(digest, pair);
+            digest = crc32c::crc32c_append(digest, &pair.checksum().to_be_bytes());
         }
         digest
     }
@@ -131,6 +150,7 @@ impl Store {
             self.compacted_revision
         );
         self.index.check_invariants();
+        assert_eq!(self.held_bytes, self.index.iter().map(KeyEntry::held_bytes).sum());
         for entry in self.index.iter() {
             entry.check_invariants(self.current_revision);
         }
@@ -153,9 +173,10 @@ impl Store {
 
     /// The number of keys in a range that have a value at the current revision.
     pub(crate) fn count_live(&self, range: &KeyRange) -> usize {
-        match (range, bounds(range)) {
-            (_, Some((lower, upper))) => self.index.count(lower, upper).live,
-            (range, None) => usize::from(self.latest(range.start()).is_some()),
+        match range {
+            KeyRange::One(key) => usize::from(self.latest(key).is_some()),
+            KeyRange::Interval(start, end) => self.count_between(start, Some(end)),
+            KeyRange::From(start) => self.count_between(start, None),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Decides which watcher receives which event, for new events and for those in history.
 //!
 //! ```text
-//!              start is not published yet          a stream has no room, or revisions were skipped
+//!              start is not published yet          no room, skipped revisions, or a value on disk
 //!   create ──┬──────────────────────────▶ synced ──────────────────────────────────────┐
 //!            │                              ▲   next is behind what is published        ▼
 //!            └──────────────────────────────┴─────────────────────────────────────── behind
@@ -221,10 +221,10 @@ impl Watchers {
         }
         let mut told = self.matches(&events);
         told.sort_unstable();
+        self.published = revision;
         for group in told.chunk_by(|(one, _), (other, _)| one == other) {
             self.deliver(group, revision, &events, sink);
         }
-        self.published = revision;
         self.remember(revision, events);
     }
 
@@ -272,8 +272,9 @@ impl Watchers {
 
     /// Delivers events of the newest revisions, which are in memory, to watchers that are behind.
     /// One call delivers about as much as fits into one response: the chunk ends with the revision
-    /// that takes it over `bytes_max`. Returns `false` if the next watcher needs older revisions,
-    /// or if no watcher is waiting. `compacted` is the compacted revision of the store; previous
+    /// that takes it over `bytes_max`. Returns `false` if the next watchers need older revisions
+    /// or values, or if no watcher is waiting.
+    /// `compacted` is the compacted revision of the store; previous
     /// pairs from before that revision are omitted.
     pub fn catch_up_recent(
         &mut self,
@@ -301,6 +302,10 @@ impl Watchers {
         let is_all = first + revisions.len() == self.recent.len();
         let last = revisions.last().map_or(self.published, |(revision, _)| *revision);
         let through = if is_all { self.published } else { last };
+        let mut events = revisions.iter().flat_map(|(_, events)| events.iter());
+        if self.wants_previous() && events.any(|event| event.lacks_prev) {
+            return false;
+        }
         self.serve(&EventSpan { from, through, revisions: &revisions, has_previous: true }, sink);
         true
     }
@@ -395,7 +400,11 @@ impl Watchers {
         if wanted.is_empty() {
             return;
         }
-        if sink.events(key, watcher.spec.prev_kv, revision, &wanted) {
+        if watcher.spec.prev_kv && wanted.iter().any(|event| event.lacks_prev) {
+            self.detach(key);
+            self.watchers.entry(key).and_modify(|watcher| watcher.next = revision);
+            self.add_to_index(key);
+        } else if sink.events(key, watcher.spec.prev_kv, revision, &wanted) {
             watcher.is_quiet = false;
         } else if !Bug::StarvedStream.is_on() {
             // The watcher must get this revision from history later, because the revision counts as
@@ -647,7 +656,7 @@ impl Stream {
 
 /// Copies of the events without their previous pairs.
 fn without_previous(events: &[Event]) -> Arc<[Event]> {
-    events.iter().map(|event| Event { prev: None, ..event.clone() }).collect()
+    events.iter().map(|event| Event { prev: None, lacks_prev: false, ..event.clone() }).collect()
 }
 
 fn event_bytes(event: &Event) -> usize {

@@ -52,6 +52,7 @@ pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};
 pub use member::{CompactionBudget, Leadership, Options, Paths, Policies, Timing, Tuning, boot};
 pub use member::{WatchCharge, WatchFigures, WatchItem, WatchStream};
 pub use membership::Release;
+pub use mvcc::Limits as StoreLimits;
 pub use node::{Node, Start};
 pub use peer_api::version_json;
 pub use proposals::ProposeReply;

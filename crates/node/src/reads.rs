@@ -10,14 +10,15 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use member::Shared;
 use member::history::OverlayHistory;
 use member::v2_history::{self, V2Changes};
 use mvcc::kv::Pair;
 use mvcc::{
-    CursorStep, HashReply, HistoryFault, RangeCursor, RangeReply, ReadBranch, ReadTxn, TxnReply,
+    CursorStep, HashReply, History, HistoryFault, Latest, Metered, RangeCursor, RangeReply,
+    ReadBranch, ReadTxn, TxnReply,
 };
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 use tokio::time::timeout_at;
@@ -33,6 +34,9 @@ use crate::trail::Wait;
 /// compares may read this many keys, and its ranges may read as many again. Most transactions
 /// finish within these limits; the others continue without holding the lock.
 const READ_TXN_STEP_KEYS: usize = limits::RANGE_CHUNK_KEYS / 2;
+
+/// How often a hash looks whether a large delete has written all its rows.
+const DELETE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How far a read-only transaction got while it first held the lock on the replicated state.
 enum Begun {
@@ -111,7 +115,7 @@ impl Handle {
                 let _open = open;
                 let shared = &inner.shared;
                 step_to_end(shared, wanted, |store, keys| cursor.step(store, keys))?;
-                settle(inner, cursor.into_reply(&shared.state))
+                metered(inner, |history| cursor.into_reply(history))
             })
             .await?;
         Ok((reply, revision))
@@ -158,12 +162,26 @@ impl Handle {
                 Begun::Ranges(branch) => branch,
                 Begun::Compares(mut txn) => {
                     step_to_end(shared, wanted, |store, keys| txn.step(store, keys))?;
-                    settle(inner, txn.decide(&shared.state))?
+                    metered(inner, |history| txn.decide(history))?
                 }
             };
             finish_branch(inner, wanted, branch)
         })
         .await
+    }
+
+    /// Reads the whole pair for an entry of the index, or a newer pair of its key. May block on the
+    /// disk. Returns `None` if the key is gone or the member stops.
+    #[must_use]
+    pub fn load_pair(&self, latest: &Latest) -> Option<Pair> {
+        let (state, mut latest) = (&self.inner().shared.state, latest.clone());
+        for _ in 0..2 {
+            if let Some(pair) = self.settle(latest.load(state).map(Ok)).ok()? {
+                return Some(pair);
+            }
+            latest = state.read().machine.store().latest(latest.view().key)?.clone();
+        }
+        None
     }
 
     /// Returns a node of this member's v2 tree.
@@ -207,13 +225,20 @@ impl Handle {
     /// # Errors
     /// `Compacted` when the revision was compacted, `FutureRev` when it does not exist yet.
     pub async fn hash_kv(&self, revision: i64) -> Result<(HashReply, i64), EtcdError> {
-        self.blocking(move |inner, _| {
-            let (overlay, view, prepared, current) = {
+        self.blocking(move |inner, wanted| {
+            let (overlay, view, prepared, current) = loop {
                 let published = inner.shared.state.read();
                 let store = published.machine.store();
+                if store.unfinished_delete().is_some() {
+                    drop(published);
+                    check_wanted(wanted)?;
+                    inner.router.stop.reason().map_or(Ok(()), |_| Err(EtcdError::Stopped))?;
+                    std::thread::sleep(DELETE_POLL_INTERVAL);
+                    continue;
+                }
                 let prepared = store.hash_plan(revision)?;
                 let current = store.current_revision();
-                (published.overlay.clone(), inner.shared.state.view(), prepared, current)
+                break (published.overlay.clone(), inner.shared.state.view(), prepared, current);
             };
             let history = OverlayHistory { overlay: &overlay, view: &view };
             let began = Instant::now();
@@ -293,7 +318,7 @@ fn finish_branch(
 ) -> Result<TxnReply, EtcdError> {
     let shared = &inner.shared;
     step_to_end(shared, wanted, |store, keys| branch.step(store, keys))?;
-    settle(inner, branch.into_reply(&shared.state))
+    metered(inner, |history| branch.into_reply(history))
 }
 
 fn step_to_end(
@@ -313,6 +338,16 @@ fn step_to_end(
 /// Returns an error when the client has disconnected, so that the read stops.
 fn check_wanted(wanted: &AtomicBool) -> Result<(), EtcdError> {
     if wanted.load(Ordering::Relaxed) { Ok(()) } else { Err(EtcdError::Canceled) }
+}
+
+/// Runs a read that may take a limited number of bytes from the database.
+fn metered<T>(
+    inner: &Inner,
+    read: impl FnOnce(&dyn History) -> Result<Result<T, EtcdError>, HistoryFault>,
+) -> Result<T, EtcdError> {
+    let history = Metered::new(&inner.shared.state, limits::REPLY_READ_BYTES_MAX);
+    let reply = settle(inner, read(&history));
+    history.check().and(reply)
 }
 
 /// Converts the result of a read. If the database could not be read, that is a fault of this

@@ -18,6 +18,7 @@ mod discovery;
 mod error;
 mod listeners;
 mod member_options;
+mod memory;
 mod peer_tls;
 mod port_user;
 mod ports;

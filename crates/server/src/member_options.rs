@@ -8,8 +8,12 @@ use config::{Config, EndpointUrl};
 use disk::Disk;
 use edge::grpc::GrpcOptions;
 use edge::{ConsoleOptions, Limits};
-use node::{CompactionBudget, HistoryLimits, Options, Paths, Policies, Timing, Tuning};
+use node::{
+    CompactionBudget, HistoryLimits, Options, Paths, Policies, StoreLimits, Timing, Tuning,
+};
 use osdisk::OsDisk;
+
+use crate::memory;
 
 /// Limit for the threads that restore the state at a start.
 const START_THREADS_MAX: usize = 8;
@@ -35,6 +39,10 @@ pub(crate) fn options_of(config: &Config) -> Options {
         v2_history: HistoryLimits {
             events: config.v2_history_events,
             bytes: config.v2_history_bytes,
+        },
+        store: StoreLimits {
+            memory_bytes: memory::for_values(config.storage.value_memory_bytes),
+            delete_at_once_keys: types::limits::DELETE_AT_ONCE_KEYS,
         },
         max_request_bytes: config.max_request_bytes,
         warning_apply_duration: config.serving.warning_apply_duration,

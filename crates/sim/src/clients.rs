@@ -14,6 +14,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use types::{EtcdError, NodeId, RequestId};
 
+use crate::Shape;
 use crate::Violation;
 use crate::members::EPOCH_US;
 use crate::oracle::Floor;
@@ -63,9 +64,16 @@ pub(crate) struct Clients {
     auth_setup: usize,
     /// Writes without an answer, which the next client repeats.
     retries: Vec<Request>,
+    /// The least number of digits in a value.
+    value_digits: usize,
 }
 
 impl Clients {
+    pub(crate) fn new(shape: Shape) -> Self {
+        // A short value always stays in memory.
+        Self { value_digits: if shape == Shape::Tight { 20 } else { 0 }, ..Self::default() }
+    }
+
     pub(crate) fn next_request(&mut self) -> RequestId {
         self.last_request += 1;
         RequestId(self.last_request)
@@ -110,7 +118,8 @@ impl Clients {
     /// Chooses the next request of a client at random.
     fn draw(&mut self, rng: &mut StdRng, id: RequestId, now_us: u64) -> Request {
         let key = rng.random_range(0..KEYS);
-        let value = format!("v{}", id.0);
+        let width = self.value_digits;
+        let value = format!("v{:0width$}", id.0);
         let at = (self.revision - rng.random_range(-2..30)).max(1);
         let expiration = ((EPOCH_US + now_us + 700_000) * 1_000).cast_signed();
         let expected = |v2| self.seen.get(&(v2, key)).cloned().unwrap_or_else(|| "no".to_owned());

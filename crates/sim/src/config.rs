@@ -37,11 +37,13 @@ pub enum Shape {
     Damage,
     /// Three members with the default timing, for an hour, with few requests and faults.
     Long,
+    /// Like `Any`, but most members read values from the database and delete in steps.
+    Tight,
 }
 
 impl Shape {
     /// All kinds of clusters with their names.
-    pub const ALL: [(&'static str, Self); 8] = [
+    pub const ALL: [(&'static str, Self); 9] = [
         ("any", Self::Any),
         ("single", Self::Single),
         ("three", Self::Three),
@@ -50,6 +52,7 @@ impl Shape {
         ("old-directory", Self::OldDirectory),
         ("damage", Self::Damage),
         ("long", Self::Long),
+        ("tight", Self::Tight),
     ];
 }
 
@@ -149,14 +152,14 @@ impl Config {
     pub fn new(seed: u64, shape: Shape) -> Self {
         let rng = &mut StdRng::seed_from_u64(seed ^ 0x51b0_u64.rotate_left(40));
         let members = match shape {
-            Shape::Any => [1, 3, 3, 3, 5][rng.random_range(0..5)],
+            Shape::Any | Shape::Tight => [1, 3, 3, 3, 5][rng.random_range(0..5)],
             Shape::Single => 1,
             Shape::Three | Shape::Changing | Shape::Long => 3,
             Shape::Pair => 2,
             Shape::OldDirectory | Shape::Damage => [3, 3, 3, 5][rng.random_range(0..4)],
         };
         let membership = match shape {
-            Shape::Any | Shape::OldDirectory | Shape::Damage => rng.random_bool(0.5),
+            Shape::Any | Shape::Tight | Shape::OldDirectory | Shape::Damage => rng.random_bool(0.5),
             Shape::Single | Shape::Three | Shape::Long => false,
             Shape::Changing | Shape::Pair => true,
         };

@@ -20,11 +20,13 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "\
 usage: sim [--seeds N | --hours H | --seed S] [--from S] [--threads N] [--outside-only] [--trace]
-           [--shape any|single|three|changing|pair|old-directory|damage|long] [--plant BUG]
+           [--shape any|single|three|changing|pair|old-directory|damage|long|tight] [--plant BUG]
 docs/reliability.md lists the bugs. They need a build with debug assertions.";
 
 /// Without `--shape`, one in so many runs of `--hours` is a long one.
 const LONG_RUN_EVERY: u64 = 32;
+/// Likewise for clusters with tight limits.
+const TIGHT_RUN_EVERY: u64 = 4;
 
 struct Arguments {
     from: u64,
@@ -46,7 +48,11 @@ fn main() -> ExitCode {
     let next_config = || {
         let number = started.fetch_add(1, Ordering::Relaxed);
         let is_long = arguments.time_limit < Duration::MAX && number % LONG_RUN_EVERY == 0;
-        let mixed = if is_long { Shape::Long } else { Shape::Any };
+        let mixed = match number % TIGHT_RUN_EVERY {
+            _ if is_long => Shape::Long,
+            1 if arguments.time_limit < Duration::MAX => Shape::Tight,
+            _ => Shape::Any,
+        };
         (number < arguments.seeds && began.elapsed() < arguments.time_limit).then(|| Config {
             plant: arguments.plant,
             outside_only: arguments.outside_only,

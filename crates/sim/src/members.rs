@@ -20,6 +20,7 @@ use wal::snap::SnapStore;
 use wal::{Replay, Wal, WalSnapshot};
 
 use crate::Config;
+use crate::Shape;
 use crate::host::SimHost;
 use crate::process::Process;
 use crate::schedule::ProcessRun;
@@ -124,6 +125,14 @@ impl Member {
             // Members may have different limits for the v2 history. The latest 1000 events are
             // always kept, whatever the limit in bytes is.
             v2_history: v2store::HistoryLimits { events: 1000 + self.id.0 % 7, bytes: 1 },
+            // The limits differ between members, and must not change any result.
+            store: match config.shape {
+                Shape::Tight => mvcc::Limits {
+                    memory_bytes: [0, 300, usize::MAX][(self.id.0 % 3) as usize],
+                    delete_at_once_keys: usize::from(self.id.0.is_multiple_of(4)),
+                },
+                _ => mvcc::Limits::NONE,
+            },
             max_request_bytes: types::limits::REQUEST_SIZE_MAX_BYTES,
             warning_apply_duration: Duration::from_secs(60),
             compaction: member::CompactionBudget {

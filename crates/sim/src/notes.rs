@@ -28,7 +28,7 @@ pub(crate) struct AppliedNote {
     pub(crate) revision: i64,
     pub(crate) request: RequestId,
     pub(crate) reply: Option<Answer>,
-    /// Hash of the replicated state after the entry. `None` while the log is replayed.
+    /// Hash of the replicated state after the entry. `None` during a replay or a large delete.
     pub(crate) state_hash: Option<u64>,
     pub(crate) voters: Vec<u64>,
 }
@@ -38,7 +38,7 @@ pub(crate) struct AppliedNote {
 pub(crate) struct StateNote {
     pub(crate) index: u64,
     pub(crate) revision: i64,
-    /// `None` while the log is replayed.
+    /// `None` during a replay or a large delete.
     pub(crate) hash: Option<u64>,
 }
 
@@ -47,7 +47,8 @@ impl StateNote {
         Self {
             index: machine.consistent_index().0,
             revision: machine.store().current_revision(),
-            hash: (!machine.is_replaying()).then(|| machine.state_hash()),
+            hash: (!machine.is_replaying() && machine.store().unfinished_delete().is_none())
+                .then(|| machine.state_hash()),
         }
     }
 }

@@ -183,7 +183,7 @@ impl Service {
         write_image(disk.as_ref(), path, &image).map_err(fault)?;
         let view = &BoltEngine::open(disk.as_ref(), path, true).map_err(fault)?.view();
         let mut restorer = mvcc::Restorer::new(None, None);
-        for run in (ViewSource { view: view.as_ref(), threads: 1 }).key_runs().map_err(fault)? {
+        for run in (ViewSource { view: view.as_ref(), threads: 1 }).key_runs(0).map_err(fault)? {
             restorer.add(run).map_err(fault)?;
         }
         let store = restorer.finish().map_err(fault)?.store;

@@ -100,7 +100,7 @@ impl World {
             network: Network::new(config.network),
             members: BTreeMap::new(),
             oracles: Oracles::new(config.outside_only),
-            clients: Clients::default(),
+            clients: Clients::new(config.shape),
             watch_clients: WatchClients::new(config.seed),
             lock_clients: LockClients::default(),
             v2_watch_clients: V2WatchClients::new(config.seed),

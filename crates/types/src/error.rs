@@ -96,6 +96,7 @@ error_table! {
     TooManyLearners = FailedPrecondition, "etcdserver: too many learner members in cluster";
     ClusterIDMismatch = FailedPrecondition, "etcdserver: cluster ID mismatch";
     RequestTooLarge = InvalidArgument, "etcdserver: request is too large";
+    ResponseTooLarge = ResourceExhausted, "etcdserver: response is too large, ask for fewer keys";
     RequestTooManyRequests = Unknown, "etcdserver: too many requests";
     RootUserNotExist = FailedPrecondition, "etcdserver: root user does not exist";
     RootRoleNotExist = FailedPrecondition, "etcdserver: root user does not have root role";

@@ -72,6 +72,11 @@ pub const SNAPSHOT_STREAMS_MAX: usize = 8;
 pub const SNAPSHOT_STALL_SECONDS: u64 = 60;
 /// Maximum number of keys that a long range request reads before it releases the lock on the state.
 pub const RANGE_CHUNK_KEYS: usize = 1000;
+/// Bytes that one request may read from the database for its reply; Go etcd sends no longer message.
+/// Beyond it, the client gets `response is too large`.
+pub const REPLY_READ_BYTES_MAX: usize = i32::MAX as usize;
+/// A plain delete of more keys is carried out in steps of this many, between which others write.
+pub const DELETE_AT_ONCE_KEYS: usize = 1000;
 /// Number of threads per processor core for long reads; if all are busy, further reads wait. With
 /// more threads, the raft thread could get too little processor time, and the member could lose its
 /// leadership.

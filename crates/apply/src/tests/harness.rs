@@ -24,6 +24,7 @@ pub(super) fn settings() -> Settings {
         cluster_id: CLUSTER,
         max_learners: 1,
         quota_bytes: 0,
+        store: mvcc::Limits::NONE,
         election_timeout_ms: 1_000,
         v2_history: v2store::HistoryLimits { events: 100_000, bytes: 1 << 28 },
         server_version: ClusterVersion::new(3, 5),
@@ -77,8 +78,8 @@ impl Source for Rows {
         Ok(())
     }
 
-    fn key_runs(&self) -> Result<Vec<mvcc::Run>, Fault> {
-        Ok(vec![crate::read_run(self, b"", None)?])
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, Fault> {
+        Ok(vec![crate::read_run(self, b"", None, bytes_max)?])
     }
 }
 

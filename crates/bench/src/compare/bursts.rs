@@ -1,4 +1,5 @@
-//! Measures what one burst of work costs: a list of all keys, and many leases that end together.
+//! Measures what one burst of work costs: lists or a delete of all keys, and many leases that end
+//! together.
 //!
 //! Owns:       a fresh cluster for each compared server and each burst.
 //! Invariants: the list must end within the measured window, and all leases must be granted before
@@ -17,9 +18,12 @@ use super::results::Sample;
 use super::rows::Work;
 use super::run::{Measured, Run};
 use super::server::{Cluster, Settings};
+use super::stalls;
 
 /// Length of the windows in which writes are measured. The burst begins [`LEAD`] after the start.
-const LIST_WINDOW: Duration = Duration::from_secs(20);
+const LIST_WINDOW: Duration = Duration::from_secs(8);
+const LISTS_WINDOW: Duration = Duration::from_secs(30);
+const DELETE_WINDOW: Duration = Duration::from_secs(10);
 const EXPIRY_WINDOW: Duration = Duration::from_secs(8);
 const LEAD: Duration = Duration::from_secs(1);
 const LEASES: u32 = 50_000;
@@ -31,24 +35,50 @@ const UNTIL_EXPIRY: Duration = Duration::from_secs(40);
 const EXPIRY_PATIENCE: Duration = Duration::from_secs(300);
 const COUNT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Measures writes while a client reads all keys with one request.
+/// Measures writes while each of some clients reads all keys with one request.
 ///
 /// # Errors
 /// If a server does not start, or a request fails.
-pub(super) fn list(run: &Run) -> Result<Measured> {
+pub(super) fn list(run: &Run, clients: usize) -> Result<Measured> {
     let clusters = run.found("list", 1, Settings::default(), run.server_affinity())?;
     for cluster in &clusters {
         generator::fill(run, cluster, run.scale.keys)?;
     }
     let samples = in_rounds(run, "list", |place| {
-        let mut load = Steady::start(run, &clusters[place], LIST_WINDOW)?;
+        let mut load = Steady::start(
+            run,
+            &clusters[place],
+            if clients == 1 { LIST_WINDOW } else { LISTS_WINDOW },
+        )?;
         std::thread::sleep(run.scale.warm_up() + LEAD);
         let endpoint = clusters[place].endpoints().remove(0);
-        run.runtime.block_on(async { anyhow::Ok(Client::new(&endpoint)?.list_all().await?) })?;
+        let list = |endpoint: String| async move { Client::new(&endpoint)?.list_all().await };
+        let lists = vec![endpoint; clients].into_iter().map(list);
+        let listed = run.runtime.block_on(async { JoinSet::from_iter(lists).join_all().await });
+        listed.into_iter().collect::<Result<()>>()?;
         ensure!(load.is_running()?, "the list took longer than the window");
         load.finish()
     })?;
-    Ok(Measured { work: Work::List, samples, note: None })
+    Ok(Measured { work: Work::List(clients), samples, note: None })
+}
+
+/// Measures writes while a client deletes many other keys with one request.
+///
+/// # Errors
+/// If a server does not start, or a request fails.
+pub(super) fn delete(run: &Run) -> Result<Measured> {
+    let clusters = run.found("delete", 1, Settings::default(), run.server_affinity())?;
+    let samples = in_rounds(run, "delete", |place| {
+        let cluster = &clusters[place];
+        run.runtime.block_on(stalls::fill(cluster, run.scale.keys, run.scale.keys))?;
+        let load = Steady::start(run, cluster, DELETE_WINDOW)?;
+        std::thread::sleep(run.scale.warm_up() + LEAD);
+        let endpoint = cluster.endpoints().remove(0);
+        run.runtime
+            .block_on(async { anyhow::Ok(Client::new(&endpoint)?.delete_filled().await?) })?;
+        load.finish()
+    })?;
+    Ok(Measured { work: Work::Delete, samples, note: None })
 }
 
 /// Measures how long leases that end within one second outlive the last of their deadlines.

@@ -15,8 +15,8 @@ use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
-    CompactionRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp, SnapshotRequest,
-    StatusRequest, StatusResponse, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp,
+    SnapshotRequest, StatusRequest, StatusResponse, TxnRequest,
 };
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
@@ -85,6 +85,13 @@ impl Client {
         let (key, range_end) = ("leased/".into(), "leased0".into());
         let request = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
         Ok(within(PATIENCE, self.kv().range(request)).await?.into_inner().count)
+    }
+
+    /// Deletes the keys below `fill/` with one request.
+    pub(super) async fn delete_filled(&self) -> Result<(), Status> {
+        let request =
+            DeleteRangeRequest { key: "fill/".into(), range_end: "fill0".into(), prev_kv: false };
+        within(PATIENCE, self.kv().delete_range(request)).await.map(drop)
     }
 
     /// Reads all keys with one request. The response is dropped as it arrives, because decoding it

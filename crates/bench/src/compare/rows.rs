@@ -49,8 +49,10 @@ pub(super) enum Work {
     Compaction,
     /// Puts while a snapshot is saved.
     Snapshot,
-    /// Puts while a client lists all keys.
-    List,
+    /// Puts while this many clients list all keys.
+    List(usize),
+    /// Puts while one request deletes many other keys.
+    Delete,
     /// Many leases that end together.
     Expiry,
     /// Writes after the leader was killed.
@@ -220,7 +222,23 @@ static LOADS: &[Row] = &[
         measure: Figure::MaxMs,
         bar: None,
         goal: "p99.9 <= 20 ms",
-        work: Work::List,
+        work: Work::List(1),
+    },
+    Row {
+        name: "stall-list-8",
+        title: "longest write stall while eight requests list {keys} keys each, 500 put/s",
+        measure: Figure::MaxMs,
+        bar: None,
+        goal: "p99.9 <= 20 ms",
+        work: Work::List(8),
+    },
+    Row {
+        name: "stall-delete",
+        title: "longest write stall while one request deletes {keys} keys, 500 put/s",
+        measure: Figure::MaxMs,
+        bar: None,
+        goal: "p99.9 <= 20 ms",
+        work: Work::Delete,
     },
     Row {
         name: "expiry",
@@ -230,6 +248,11 @@ static LOADS: &[Row] = &[
         goal: "2 s",
         work: Work::Expiry,
     },
+    plain(
+        "put-100k",
+        "put 100 KB, 10 x 4",
+        Load { keys: 1000, extra: &["--value-bytes", "100000"], ..load("put", 10, 4) },
+    ),
     plain("put-lease", "put 256 B with a lease, 100 x 10", load("put-lease", 100, 10)),
     plain("txn", "compare-and-put of 256 B, 100 x 10", load("txn", 100, 10)),
     plain("delete", "delete, 100 x 10", load("delete", 100, 10)),

@@ -58,7 +58,8 @@ pub(super) fn measure(
     let mut clusters = run.found("stalls", 1, Settings::default(), run.server_affinity())?;
     for (cluster, contender) in clusters.iter().zip(&run.contenders) {
         run.say(&format!("put {} revisions into {}", run.scale.keys, contender.label));
-        run.runtime.block_on(fill(cluster, run.scale.keys))?;
+        let keys = (run.scale.keys / REVISIONS_PER_KEY).max(PUTS_PER_TXN);
+        run.runtime.block_on(fill(cluster, keys, run.scale.keys))?;
     }
     if works.contains(&Work::Snapshot) {
         done(snapshots(run, &mut clusters));
@@ -174,11 +175,9 @@ async fn compact(cluster: &Cluster) -> Result<()> {
     client.compact(revision).await.context("compact")
 }
 
-/// Creates `revisions` revisions on a server. Each key gets ten of them, and each request contains
-/// many puts.
-async fn fill(cluster: &Cluster, revisions: u64) -> Result<()> {
+/// Creates `revisions` revisions of `keys` keys below `fill/`, with many puts per request.
+pub(super) async fn fill(cluster: &Cluster, keys: u64, revisions: u64) -> Result<()> {
     let client = Client::new(&cluster.endpoints().remove(0))?;
-    let keys = (revisions / REVISIONS_PER_KEY).max(PUTS_PER_TXN);
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
     let mut under_way: JoinSet<Result<(), tonic::Status>> = JoinSet::new();
     for txn in 0..revisions.div_ceil(PUTS_PER_TXN) {

@@ -354,6 +354,14 @@ pub(super) static LISTED: &[Flag] = &[
         and that has no v2 keys.",
     ),
     shown(
+        "value-memory-bytes",
+        Kind::Unsigned,
+        "0",
+        Group::Storage,
+        "Memory for current v3 keys and values, in bytes. Further values are read from the \
+        database. 0 is a quarter of the memory of the machine or container.",
+    ),
+    shown(
         "v2-history-events",
         Kind::Unsigned,
         "100000",

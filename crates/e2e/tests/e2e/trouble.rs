@@ -16,6 +16,7 @@ mod discovery;
 #[cfg(feature = "real")]
 mod disk_full;
 mod idle;
+mod large_data;
 mod leader_lost;
 #[cfg(feature = "real")]
 mod listeners;

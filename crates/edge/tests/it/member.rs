@@ -57,6 +57,7 @@ impl Setup {
             max_snapshots: 5,
             quota_bytes: 2 << 30,
             v2_history: node::HistoryLimits { events: 100_000, bytes: 1 << 28 },
+            store: node::StoreLimits::NONE,
             max_request_bytes: types::limits::REQUEST_SIZE_MAX_BYTES,
             warning_apply_duration: Duration::from_secs(60),
             compaction: CompactionBudget::default(),

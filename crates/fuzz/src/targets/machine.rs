@@ -130,6 +130,7 @@ impl State {
             cluster_id: ClusterId(1),
             max_learners: 1,
             quota_bytes: 0,
+            store: mvcc::Limits::NONE,
             election_timeout_ms: 1_000,
             v2_history: v2store::HistoryLimits { events: 1_000, bytes: 1 << 20 },
             server_version: ClusterVersion::new(3, 5),

@@ -4,6 +4,7 @@
 
 mod checkpoint_trigger;
 mod install;
+mod large_delete;
 mod results;
 
 use std::collections::VecDeque;
@@ -28,6 +29,7 @@ use crate::state::Published;
 use crate::v2_watch::{V2Registration, V2Watchers};
 use crate::waiters::ApplyEnd;
 use checkpoint_trigger::CheckpointTrigger;
+use large_delete::LargeDelete;
 
 /// Longest time for which the replicated state is locked to apply entries.
 const CHUNK_TIME: Duration = Duration::from_millis(1);
@@ -44,6 +46,10 @@ pub struct Apply {
     is_adopted: bool,
     jobs: VecDeque<ApplyJob>,
     waiting: Option<Waiting>,
+    large_delete: Option<LargeDelete>,
+    /// The number and size of the rows that had gathered when a large delete ended. Until their
+    /// commit begins, they do not count towards the limit of the overlay.
+    excused: (usize, usize),
     checkpoints: CheckpointTrigger,
     v2_watchers: V2Watchers,
     /// The last applied index for which raft was woken.
@@ -79,6 +85,7 @@ impl Step for Apply {
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+        self.continue_delete(host);
         match self.waiting.take() {
             None => self.next_job(host)?,
             Some(Waiting::ConfState(entry, decision, Some(conf_state))) => {
@@ -87,7 +94,12 @@ impl Step for Apply {
             Some(Waiting::Database(snapshot, Some(view))) => self.install(*snapshot, view, host)?,
             Some(waiting) => self.waiting = Some(waiting),
         }
-        Ok(if self.waiting.is_some() || self.jobs.is_empty() { Next::Idle } else { Next::Again })
+        let has_job = self.waiting.is_none() && !self.jobs.is_empty();
+        Ok(match &self.large_delete {
+            Some(delete) if !has_job || delete.blocks_jobs => Next::At(delete.step_at),
+            _ if has_job => Next::Again,
+            _ => Next::Idle,
+        })
     }
 }
 
@@ -115,6 +127,8 @@ impl Apply {
             is_adopted,
             jobs: VecDeque::new(),
             waiting: None,
+            large_delete: None,
+            excused: (0, 0),
             checkpoints: CheckpointTrigger::new(shared.options.snapshot_count, snapshot_index),
             v2_watchers: V2Watchers::new(leave, shared.closing()),
             reported: LogIndex(0),
@@ -123,6 +137,9 @@ impl Apply {
     }
 
     fn next_job(&mut self, host: &dyn Host) -> Result<(), Fault> {
+        if self.must_wait_for_delete() {
+            return Ok(());
+        }
         let Some(job) = self.jobs.pop_front() else { return Ok(()) };
         match job {
             // Nothing else slows down apply when the database falls behind.
@@ -146,12 +163,18 @@ impl Apply {
         Ok(())
     }
 
-    /// Whether enough changes wait to fill this many commits to the database.
-    fn overlay_fills_commits(&self, commits: usize) -> bool {
+    /// Whether enough changes wait to fill this many commits to the database, and one is possible.
+    fn overlay_fills_commits(&mut self, commits: usize) -> bool {
         let published = self.shared.state.read();
         let rows = published.overlay.active();
-        rows.ops() >= commits * self.shared.tuning.flush_rows
-            || rows.bytes() >= commits * limits::OVERLAY_BYTES_MAX
+        if rows.ops() < self.excused.0 {
+            self.excused = (0, 0);
+        }
+        let (ops, bytes) =
+            (rows.ops() - self.excused.0, rows.bytes().saturating_sub(self.excused.1));
+        self.large_delete.is_none()
+            && (ops >= commits * self.shared.tuning.flush_rows
+                || bytes >= commits * limits::OVERLAY_BYTES_MAX)
     }
 
     /// Applies the first of the entries, and queues the rest again.
@@ -178,7 +201,7 @@ impl Apply {
         let shared = &*self.shared;
         let entries = entries.iter().take(shared.tuning.apply_entries);
         let mut done = Vec::with_capacity(entries.len());
-        {
+        let unfinished_delete = {
             let Published { machine, overlay } = &mut *shared.state.write();
             let view = &shared.state.view();
             // Used only for the `ttl` shown in v2 events. It never affects the result of an entry.
@@ -187,7 +210,8 @@ impl Apply {
             let began = shared.clock.now();
             let mut started = began;
             for entry in entries {
-                if entry.entry_type != EntryType::Normal || started - began > CHUNK_TIME {
+                let is_late = started - began > CHUNK_TIME;
+                if entry.entry_type != EntryType::Normal || is_late || !machine.can_apply(entry) {
                     break;
                 }
                 let mut applied = machine.apply(entry, &OverlayHistory { overlay, view })?;
@@ -207,6 +231,10 @@ impl Apply {
                 done.push(applied);
             }
             shared.counters.v2.wrote(&v2_before, &machine.v2().stats());
+            machine.store().unfinished_delete()
+        };
+        if let Some(revision) = unfinished_delete {
+            self.large_delete.get_or_insert_with(|| LargeDelete::new(revision, shared.clock.now()));
         }
         let count = done.len();
         // After an election, raft accepts a configuration change only once the first entry of the

@@ -74,6 +74,10 @@ impl Flush {
     /// Takes the changes of all entries applied so far, unless there is no reason for a commit.
     fn take_rows(&mut self) {
         let published = &mut *self.shared.state.write();
+        // The index would say that the file has all rows of the delete.
+        if published.machine.store().unfinished_delete().is_some() {
+            return;
+        }
         let index = published.machine.consistent_index();
         if let Some(row) = self.shared.releases.take_change(published.machine.membership()) {
             published.overlay.extend(vec![row]);

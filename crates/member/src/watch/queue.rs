@@ -333,7 +333,13 @@ mod tests {
 
     fn offer(queue: &Queue, bytes: usize) -> bool {
         let kv = vec![b'x'; bytes].into();
-        let event = Event { kind: EventKind::Put, key: Bytes::from("k"), kv, prev: None };
+        let event = Event {
+            kind: EventKind::Put,
+            key: Bytes::from("k"),
+            kv,
+            prev: None,
+            lacks_prev: false,
+        };
         let item = WatchItem::Events { id: 0, prev_kv: false, revision: 2, events: vec![event] };
         queue.offer(item) != Offered::Refused
     }
@@ -413,6 +419,7 @@ mod tests {
             key: Bytes::from("k"),
             kv: vec![b'x'].into(),
             prev: None,
+            lacks_prev: false,
         };
         for round in 1..4 {
             let mut sink = Queues::new(&queues, &events_sent);

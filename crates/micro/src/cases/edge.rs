@@ -180,6 +180,7 @@ fn start() -> Node {
         max_snapshots: 5,
         quota_bytes: 2 << 30,
         v2_history: crate::member::settings().v2_history,
+        store: mvcc::Limits::NONE,
         max_request_bytes: limits::REQUEST_SIZE_MAX_BYTES,
         warning_apply_duration: Duration::from_secs(60),
         compaction: CompactionBudget::default(),

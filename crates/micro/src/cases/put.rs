@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use apply::{Reply, Response};
 use bytes::Bytes;
-use mvcc::Store;
+use mvcc::{NoHistory, Store};
 use prost::Message as _;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
@@ -119,6 +119,6 @@ fn request(number: u64) -> PutRequest {
 }
 
 fn put(store: &mut Store, request: &PutRequest) {
-    let outcome = store.put(request, &|_: LeaseId| false).expect("a put without a lease");
+    let outcome = store.put(request, &|_: LeaseId| false, &NoHistory).expect("no value is read");
     let _ = black_box(outcome);
 }

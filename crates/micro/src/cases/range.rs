@@ -88,8 +88,8 @@ fn get_after(puts: u64) -> Run {
     let put =
         PutRequest { key: input::key(number), value: input::value(0), ..PutRequest::default() };
     for _ in 0..puts {
-        let outcome = bulk.store.put(&put, &|_: LeaseId| false).expect("a put without a lease");
-        drop(outcome);
+        let history = OverlayHistory { overlay: &bulk.overlay, view: &bulk.view };
+        assert!(matches!(bulk.store.put(&put, &|_: LeaseId| false, &history), Ok(Ok(_))));
     }
     bulk.run(&input::get(number), 300)
 }

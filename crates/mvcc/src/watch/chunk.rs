@@ -20,6 +20,7 @@ use types::RevKey;
 use super::ChunkSize;
 use crate::history::{History, HistoryFault};
 use crate::kv::{KvView, Pair};
+use crate::latest::Latest;
 use crate::store::Store;
 use crate::txn::{Event, EventKind};
 
@@ -113,7 +114,7 @@ impl Chunk {
             for (position, event) in events.iter_mut().enumerate() {
                 let Some(entry) = store.index.get(&event.key) else { continue };
                 let Some(at) = entry.visible_at(before) else { continue };
-                match entry.latest_at(at) {
+                match entry.latest_at(at).and_then(Latest::whole) {
                     Some(pair) => event.prev = Some(pair.clone()),
                     None => self.wanted.push((place, position, entry.change(at).revision())),
                 }
@@ -147,9 +148,9 @@ fn event(revision: i64, tombstone: bool, row: &Bytes) -> Result<Event, HistoryFa
     let key = row.slice_ref(view.key);
     Ok(if tombstone {
         let kv = KvView { key: &key, mod_revision: revision, ..KvView::default() }.encode_pair();
-        Event { kind: EventKind::Delete, key, kv, prev: None }
+        Event { kind: EventKind::Delete, key, kv, prev: None, lacks_prev: false }
     } else {
-        Event { kind: EventKind::Put, key, kv: Pair::from(&row[..]), prev: None }
+        Event { kind: EventKind::Put, key, kv: Pair::from(&row[..]), prev: None, lacks_prev: false }
     })
 }
 

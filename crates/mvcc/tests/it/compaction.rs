@@ -193,7 +193,7 @@ fn attachments_follow_from_the_latest_pairs() {
 fn malformed_rows_are_faults() {
     let pair = KvView { key: b"k", ..KvView::default() }.encode();
     let push = |rows: &[(RevKey, Bytes)]| {
-        let mut run = Run::default();
+        let mut run = Run::new(usize::MAX);
         rows.iter().try_for_each(|(at, pair)| run.push(*at, false, pair))
     };
     let at = |main, sub| (RevKey::new(main, sub), pair.clone());

@@ -52,13 +52,17 @@ impl Replayer {
             }
             "put" => {
                 mvcc::check_put(&put(body))?;
-                let outcome =
-                    self.fixture.store.put(&put(body), &|id| self.leases.contains(&id))?;
+                let outcome = self
+                    .fixture
+                    .store
+                    .put(&put(body), &|id| self.leases.contains(&id), &self.fixture.rows)
+                    .unwrap()?;
                 self.took(&outcome.ops, &outcome.attach);
                 show_put(&outcome.reply)
             }
             "del" => {
-                let outcome = self.fixture.store.delete_range(&delete(body));
+                let outcome =
+                    self.fixture.store.delete_range(&delete(body), &self.fixture.rows).unwrap();
                 self.took(&outcome.ops, &outcome.attach);
                 show_delete(&outcome.reply)
             }

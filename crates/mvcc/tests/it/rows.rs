@@ -47,19 +47,19 @@ impl Rows {
         let rows = self.key.iter().map(|(at, (kind, pair))| (*at, *kind, pair.clone()));
         let restored = Store::restore(rows, self.finished, self.scheduled).unwrap();
         restored.store.check_invariants();
-        for (run_len, chunk_len) in [(1, 1), (3, 2), (7, 3)] {
-            assert_eq!(self.restore_in_runs(run_len, chunk_len), restored);
+        for (run_len, chunk_len, bytes_max) in [(1, 1, usize::MAX), (3, 2, 0), (7, 3, 100)] {
+            assert_eq!(self.restore_in_runs(run_len, chunk_len, bytes_max), restored);
         }
         restored
     }
 
     /// Restores a store from several runs, as several threads would do. Each run is sorted several
     /// times while it is being filled.
-    fn restore_in_runs(&self, run_len: usize, chunk_len: usize) -> Restored {
+    fn restore_in_runs(&self, run_len: usize, chunk_len: usize, bytes_max: usize) -> Restored {
         let mut restorer = Restorer::new(self.finished, self.scheduled);
         let rows: Vec<_> = self.key.iter().collect();
         for rows in rows.chunks(run_len) {
-            let mut run = Run::default();
+            let mut run = Run::new(bytes_max);
             for chunk in rows.chunks(chunk_len) {
                 for (at, (kind, pair)) in chunk {
                     run.push(**at, *kind, pair).unwrap();
@@ -120,7 +120,7 @@ impl Fixture {
         &mut self,
         request: &PutRequest,
     ) -> Result<Outcome<mvcc::PutReply>, EtcdError> {
-        let outcome = self.store.put(request, &any_lease)?;
+        let outcome = self.store.put(request, &any_lease, &self.rows).unwrap()?;
         Ok(self.took(outcome))
     }
 
@@ -136,7 +136,7 @@ impl Fixture {
         &mut self,
         request: &DeleteRangeRequest,
     ) -> Outcome<mvcc::DeleteReply> {
-        let outcome = self.store.delete_range(request);
+        let outcome = self.store.delete_range(request, &self.rows).unwrap();
         self.took(outcome)
     }
 

@@ -63,6 +63,11 @@ fn members_come_and_go() {
 }
 
 #[test]
+fn values_on_disk_and_deletes_in_steps_change_no_result() {
+    check(Shape::Tight, 9_000..9_030);
+}
+
+#[test]
 fn pairs_go_on_when_their_leader_is_removed() {
     check(Shape::Pair, 4_000..4_040);
 }

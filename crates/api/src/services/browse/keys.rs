@@ -4,6 +4,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use browse::{Entry, Page, PageSize, Pattern, PatternOptions, Row, Source, Span, View};
 use bytes::Bytes;
+use mvcc::Latest;
+use mvcc::kv::Pair;
 use node::Handle;
 use proto::etch as pb;
 use types::error::GrpcCode;
@@ -48,6 +50,10 @@ impl Source for Locked {
 
     fn count(&self, span: &Span) -> Option<u64> {
         (!self.is_v2).then(|| self.handle.with_machine(|machine| machine.store().count(span)))?
+    }
+
+    fn load(&self, latest: &Latest) -> Option<Pair> {
+        self.handle.load_pair(latest)
     }
 }
 
@@ -153,7 +159,7 @@ fn message(page: Page, size: PageSize) -> pb::Page {
             pb::PageEntry {
                 key: Bytes::copy_from_slice(row.key),
                 is_folder: row.is_directory,
-                bytes: number(row.value.len()),
+                bytes: number(row.value_len),
                 mod_revision: row.mod_revision,
                 lease: row.lease,
                 ttl: row.expiration.map_or(0, |at| v2store::time::ttl_seconds(at, now).max(1)),

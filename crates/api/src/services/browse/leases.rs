@@ -62,7 +62,7 @@ pub(crate) async fn locks(call: &mut Call, request: pb::LocksRequest) -> Result<
         let suffix = format!("/{:x}", id.0);
         for key in lease.keys().filter(|key| key.ends_with(suffix.as_bytes())) {
             let name = key.slice(..key.len() - suffix.len());
-            let pair = machine.store().latest(key).and_then(|pair| KvView::parse(pair).ok());
+            let pair = machine.store().latest(key).map(mvcc::Latest::view);
             let is_wanted = name.starts_with(&request.prefix) && rights.may_read(key);
             let Some(KvView { create_revision, value, .. }) = pair.filter(|_| is_wanted) else {
                 continue;

@@ -18,6 +18,8 @@ pub(crate) struct Figures {
     pub(super) quota_bytes: i64,
     /// Number of keys that have a value.
     pub(super) keys: usize,
+    /// Used and allowed bytes.
+    pub(super) value_memory: (usize, usize),
     pub(super) proposals_pending: usize,
     pub(super) v2_watchers: usize,
     pub(super) watches: WatchFigures,
@@ -56,9 +58,10 @@ impl Figures {
     /// Reads the state of a running member.
     pub(crate) fn collect(handle: &Handle, server_version: &str, process: Option<Process>) -> Self {
         let transport = handle.transport();
-        let (members, compact_revision, keys) = handle.with_machine(|machine| {
+        let (members, compact_revision, keys, held_bytes) = handle.with_machine(|machine| {
             let members: Vec<NodeId> = machine.membership().members.keys().copied().collect();
-            (members, machine.store().compacted_revision(), machine.store().key_count())
+            let store = machine.store();
+            (members, store.compacted_revision(), store.key_count(), store.held_bytes())
         });
         let peers = transport.counters().into_iter().map(|(id, counters)| {
             let is_member = members.contains(&id);
@@ -71,6 +74,7 @@ impl Figures {
             auth_revision: handle.with_machine(|machine| machine.auth().revision()),
             quota_bytes: handle.options().quota_bytes,
             keys,
+            value_memory: (held_bytes, handle.options().store.memory_bytes),
             proposals_pending: handle.proposals_pending(),
             v2_watchers: handle.v2_watchers(),
             watches: handle.watch_figures(),
@@ -157,6 +161,16 @@ impl Figures {
                 "etcd_debugging_mvcc_keys_total",
                 "Keys that have a value now.",
                 as_f64(self.keys as u64),
+            ),
+            (
+                "etch_value_memory_bytes",
+                "Memory that current v3 keys and values take.",
+                as_f64(self.value_memory.0 as u64),
+            ),
+            (
+                "etch_value_memory_limit_bytes",
+                "Above this, new values are only in the database.",
+                as_f64(self.value_memory.1 as u64),
             ),
             (
                 "etcd_debugging_mvcc_current_revision",

@@ -47,6 +47,7 @@ fn figures() -> Figures {
         auth_revision: 1,
         quota_bytes: 2 << 30,
         keys: 6,
+        value_memory: (300, 4000),
         proposals_pending: 1,
         v2_watchers: 7,
         watches: WatchFigures {

@@ -41,8 +41,8 @@ impl Source for Rows {
         Ok(())
     }
 
-    fn key_runs(&self) -> Result<Vec<mvcc::Run>, Fault> {
-        Ok(vec![apply::read_run(self, b"", None)?])
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, Fault> {
+        Ok(vec![apply::read_run(self, b"", None, bytes_max)?])
     }
 }
 

@@ -45,6 +45,7 @@ fn options(sim: &SimDisk, data_dir: &str, wal_dir: Option<&str>) -> Options {
         max_snapshots: 5,
         quota_bytes: 0,
         v2_history: HistoryLimits::UNLIMITED,
+        store: mvcc::Limits::NONE,
         max_request_bytes: 1 << 20,
         warning_apply_duration: Duration::from_millis(100),
         compaction: CompactionBudget { batch_rows: 1_000, pause: Duration::ZERO },

@@ -46,7 +46,10 @@ impl Apply {
             }
             self.v2_watchers.notify(applied.v2_events.into_iter().zip(&applied.v2_removed));
             if !applied.events.is_empty() {
-                has_events |= self.shared.watch.add(revision, applied.events);
+                match &mut self.large_delete {
+                    Some(delete) => delete.hold(revision, applied.events),
+                    None => has_events |= self.shared.watch.add(revision, applied.events),
+                }
             }
             if request_id.0 != 0
                 && let Some(reply) = applied.reply

@@ -1,0 +1,32 @@
+//! How much memory and uninterrupted work a store may take. No limit changes a result, so members
+//! may have different ones.
+
+/// A pair of more bytes than this is large.
+const LARGE_BYTES: usize = 4096;
+
+/// The limits of one store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// While the latest pairs take more bytes than this, new values are left to the database.
+    pub memory_bytes: usize,
+    /// A plain delete of more keys is carried out in steps of this many; see
+    /// [`Store::delete_step`](crate::Store::delete_step).
+    pub delete_at_once_keys: usize,
+}
+
+impl Limits {
+    /// All values stay in memory, and each delete is complete at once.
+    pub const NONE: Self = Self { memory_bytes: usize::MAX, delete_at_once_keys: usize::MAX };
+
+    /// The part of the memory that large values may fill, and all values at a start. The rest is
+    /// kept for new small values, which gain most from being in memory.
+    #[must_use]
+    pub fn bulk_bytes(self) -> usize {
+        self.memory_bytes - self.memory_bytes / 4
+    }
+
+    /// Whether a new pair of this length keeps its value, if all pairs with it take `held_bytes`.
+    pub(crate) fn keeps(self, len: usize, held_bytes: usize) -> bool {
+        held_bytes <= if len > LARGE_BYTES { self.bulk_bytes() } else { self.memory_bytes }
+    }
+}

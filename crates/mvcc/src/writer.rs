@@ -1,0 +1,292 @@
+//! Makes the changes of one revision in the index, and collects their rows and events.
+//!
+//! Owns:       the changes of one request until they are committed or undone.
+//! Uses:       `store`, `range`, `key_entry`, `latest`; `History` for values that are not in memory.
+//! Never:      drops a value from memory before the commit, when its row does not exist yet.
+//! Invariants: the changes have consecutive sub revisions.
+//! Source:     api-v3.md 2.3 to 2.6.
+
+use bytes::Bytes;
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
+use types::{Bucket, EtcdError, KeyRange, LeaseId, Op, RevKey, limits};
+
+use crate::history::{History, HistoryFault, Metered};
+use crate::key_entry::{KeyEntry, Origin};
+use crate::kv::{KvView, Pair, leading_key};
+use crate::latest::Latest;
+use crate::range::RangeReply;
+use crate::store::Store;
+use crate::txn::{DeleteReply, Event, EventKind, Outcome, PutReply};
+
+/// The database as one request reads it.
+pub(crate) struct Reads<'a> {
+    /// For values that decide what is written.
+    exact: &'a dyn History,
+    for_reply: Metered<'a>,
+}
+
+impl<'a> Reads<'a> {
+    pub(crate) fn new(history: &'a dyn History) -> Self {
+        Self { exact: history, for_reply: Metered::new(history, limits::REPLY_READ_BYTES_MAX) }
+    }
+
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.for_reply.check().is_err()
+    }
+}
+
+/// Why a request ends before its changes are complete.
+pub(crate) enum Abort {
+    Result(EtcdError),
+    Fault(HistoryFault),
+}
+
+impl From<EtcdError> for Abort {
+    fn from(error: EtcdError) -> Self {
+        Self::Result(error)
+    }
+}
+
+impl From<HistoryFault> for Abort {
+    fn from(fault: HistoryFault) -> Self {
+        Self::Fault(fault)
+    }
+}
+
+/// Makes the changes of one request. Each change is made in the index immediately, so that later
+/// operations of the request see it. All changes are undone if the request fails.
+pub(crate) struct Writer<'a> {
+    store: &'a mut Store,
+    main: i64,
+    first_sub: i64,
+    ops: Vec<Op>,
+    events: Vec<Event>,
+    attach: Vec<(Bytes, LeaseId, LeaseId)>,
+    /// For each change, the key and the latest pair of the key before the change.
+    replaced: Vec<(Bytes, Option<Latest>)>,
+}
+
+impl<'a> Writer<'a> {
+    pub(crate) fn new(store: &'a mut Store) -> Self {
+        let first = RevKey::new(store.current_revision + 1, 0);
+        Self::continuing(store, first)
+    }
+
+    /// Makes further changes of a revision, the first of them at `first`.
+    pub(crate) fn continuing(store: &'a mut Store, first: RevKey) -> Self {
+        let (ops, events, attach, replaced) = Default::default();
+        Self { store, main: first.main, first_sub: first.sub, ops, events, attach, replaced }
+    }
+
+    /// The revision that this request reads. Once the request has changed something, this is the
+    /// revision that it creates.
+    pub(crate) fn revision(&self) -> i64 {
+        if self.replaced.is_empty() { self.main - 1 } else { self.main }
+    }
+
+    /// Commits the changes if there is a reply, and undoes them otherwise.
+    #[inline]
+    pub(crate) fn finish<R>(
+        self,
+        reply: Result<R, Abort>,
+    ) -> Result<Result<Outcome<R>, EtcdError>, HistoryFault> {
+        let abort = match reply {
+            Ok(reply) => return Ok(Ok(self.commit(reply))),
+            Err(abort) => abort,
+        };
+        for (key, latest) in self.replaced.into_iter().rev() {
+            self.store.index.retain(&key, |entry| entry.undo(latest));
+        }
+        match abort {
+            Abort::Result(error) => Ok(Err(error)),
+            Abort::Fault(fault) => Err(fault),
+        }
+    }
+
+    pub(crate) fn commit<R>(mut self, reply: R) -> Outcome<R> {
+        self.store.current_revision = self.store.current_revision.max(self.revision());
+        self.keep_within_budget();
+        let Self { ops, events, attach, .. } = self;
+        Outcome { reply, ops, events, attach, is_reply_too_large: false }
+    }
+
+    /// Counts the memory of the new pairs, and leaves the values without room to the database.
+    fn keep_within_budget(&mut self) {
+        let Store { index, held_bytes, limits, .. } = &mut *self.store;
+        let puts = || self.events.iter().filter(|event| event.kind == EventKind::Put);
+        let replaced = self.replaced.iter().filter_map(|(_, latest)| latest.as_ref());
+        *held_bytes += puts().map(|event| event.kv.len()).sum::<usize>();
+        *held_bytes -= replaced.map(Latest::bytes).sum::<usize>();
+        for event in puts() {
+            if !limits.keeps(event.kv.len(), *held_bytes) {
+                *held_bytes -=
+                    index.upsert(&event.key, |slot| (None, slot.map_or(0, KeyEntry::drop_value)));
+            }
+        }
+    }
+
+    pub(crate) fn range(
+        &self,
+        range: &RangeRequest,
+        reads: &Reads<'_>,
+    ) -> Result<RangeReply, Abort> {
+        Ok(self.store.range_at(range, self.revision(), &reads.for_reply)??)
+    }
+
+    pub(crate) fn put(
+        &mut self,
+        request: &PutRequest,
+        reads: &Reads<'_>,
+    ) -> Result<PutReply, Abort> {
+        let revision = self.next_revision();
+        let needs_old = request.ignore_value || request.prev_kv;
+        let old = needs_old.then(|| self.store.latest(&request.key)).flatten();
+        let old = old.map(|latest| latest.load_locked(reads.exact)).transpose()?;
+        let value = match &old {
+            Some(old) if request.ignore_value => KvView::parse(old).unwrap_or_default().value,
+            _ => &request.value,
+        };
+        let write = |slot: Option<&mut KeyEntry>| match replace(slot, request, value, revision) {
+            Ok((entry, written)) => (entry, Ok(written)),
+            Err(error) => (None, Err(error)),
+        };
+        let Written { previous, pair, leases } = self.store.index.upsert(&request.key, write)?;
+        let row = Bytes::from_owner(pair.clone());
+        // The encoded pair contains a copy of the key, so share those bytes instead of copying the
+        // key again.
+        let key = leading_key(&row).map(|key| row.slice_ref(key)).unwrap_or_default();
+        self.ops.push(Op::put(Bucket::Key, revision.to_live().to_vec(), row));
+        self.record(EventKind::Put, key, pair, previous, leases);
+        Ok(PutReply { prev_kv: old.filter(|_| request.prev_kv), revision: self.main })
+    }
+
+    pub(crate) fn delete_range(
+        &mut self,
+        request: &DeleteRangeRequest,
+        reads: &Reads<'_>,
+    ) -> Result<DeleteReply, HistoryFault> {
+        let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
+        let live = self.store.entries(&range, None).filter(|entry| entry.latest().is_some());
+        let keys: Vec<Bytes> = live.map(|entry| Bytes::copy_from_slice(entry.key())).collect();
+        let pairs: Vec<Latest> = keys.iter().filter_map(|key| self.delete(key)).collect();
+        let deleted = i64::try_from(pairs.len()).unwrap_or(i64::MAX);
+        let wanted = pairs.iter().filter(|_| request.prev_kv);
+        let prev_kvs =
+            wanted.map(|it| it.load_locked(&reads.for_reply)).collect::<Result<_, _>>()?;
+        Ok(DeleteReply { deleted, prev_kvs, revision: self.revision() })
+    }
+
+    /// Deletes a key and returns its pair, if it had one.
+    pub(crate) fn delete(&mut self, key: &Bytes) -> Option<Latest> {
+        let revision = self.next_revision();
+        let previous = self.store.index.upsert(key, |slot| {
+            let previous = slot.and_then(|entry| {
+                let previous = entry.latest().cloned()?;
+                entry.tombstone(revision);
+                Some(previous)
+            });
+            (None, previous)
+        })?;
+        let old_lease = previous.view().lease;
+        let row = KvView { key, ..KvView::default() }.encode();
+        let kv = KvView { key, mod_revision: self.main, ..KvView::default() }.encode_pair();
+        self.ops.push(Op::put(Bucket::Key, revision.to_tombstone().to_vec(), row));
+        self.record(EventKind::Delete, key.clone(), kv, Some(previous.clone()), (old_lease, 0));
+        Some(previous)
+    }
+
+    pub(crate) fn next_revision(&self) -> RevKey {
+        let done = i64::try_from(self.replaced.len()).unwrap_or(i64::MAX);
+        RevKey::new(self.main, self.first_sub.saturating_add(done))
+    }
+
+    fn record(
+        &mut self,
+        kind: EventKind,
+        key: Bytes,
+        kv: Pair,
+        latest: Option<Latest>,
+        (old, new): (i64, i64),
+    ) {
+        if old != new {
+            self.attach.push((key.clone(), LeaseId(old), LeaseId(new)));
+        }
+        let before = self.before_request(&key, latest.as_ref());
+        let prev = before.and_then(Latest::whole).cloned();
+        let lacks_prev = before.is_some() && prev.is_none();
+        self.replaced.push((key.clone(), latest));
+        self.events.push(Event { kind, key, kv, prev, lacks_prev });
+    }
+
+    /// The previous pair that watchers receive: the pair of `key` before this request. It differs
+    /// from the pair that a change replaced if nested transactions of the request put and delete
+    /// the same key (api-v3.md 2.6).
+    fn before_request<'s>(&'s self, key: &Bytes, latest: Option<&'s Latest>) -> Option<&'s Latest> {
+        if self.replaced.is_empty() {
+            return latest;
+        }
+        let changed_before = match latest {
+            Some(pair) => pair.view().mod_revision == self.main,
+            None => self.is_deleted_by_this(key),
+        };
+        if !changed_before {
+            return latest;
+        }
+        let first = self.replaced.iter().find(|(changed, _)| changed == key);
+        first.and_then(|(_, replaced)| replaced.as_ref())
+    }
+
+    /// Whether an earlier operation of this request deleted the key.
+    fn is_deleted_by_this(&self, key: &Bytes) -> bool {
+        let changes_of = |entry: &KeyEntry| {
+            let before = entry.len().checked_sub(2)?;
+            Some(entry.change(before).revision().main == self.main)
+        };
+        self.store.index.get(key).and_then(changes_of).unwrap_or(false)
+    }
+}
+
+/// The result of a put in the index.
+struct Written {
+    previous: Option<Latest>,
+    pair: Pair,
+    /// The old and the new lease.
+    leases: (i64, i64),
+}
+
+/// Adds a put to the index entry of a key, or creates the entry.
+fn replace(
+    entry: Option<&mut KeyEntry>,
+    request: &PutRequest,
+    value: &[u8],
+    revision: RevKey,
+) -> Result<(Option<KeyEntry>, Written), EtcdError> {
+    let previous = entry.as_deref().and_then(KeyEntry::latest).cloned();
+    if (request.ignore_value || request.ignore_lease) && previous.is_none() {
+        return Err(EtcdError::KeyNotFound);
+    }
+    let old = previous.as_ref().map(Latest::view).unwrap_or_default();
+    let origin = match &previous {
+        Some(_) => Origin { version: old.version.saturating_add(1), ..Origin::of(&old) },
+        None => Origin { create_revision: revision.main, version: 1 },
+    };
+    let lease = if request.ignore_lease { old.lease } else { request.lease };
+    let pair = KvView {
+        key: &request.key,
+        create_revision: origin.create_revision,
+        mod_revision: revision.main,
+        version: origin.version,
+        value,
+        lease,
+    }
+    .encode_pair();
+    let (leases, latest) = ((old.lease, lease), Latest::new(pair.clone()));
+    let new = match entry {
+        Some(entry) => {
+            entry.put(revision, latest);
+            None
+        }
+        None => Some(KeyEntry::with_put(&request.key, revision, latest)),
+    };
+    Ok((new, Written { previous, pair, leases }))
+}
