@@ -30,8 +30,6 @@ const DEFAULT_NAME: &str = "default";
 const DEFAULT_CLUSTER: &str = "default=http://localhost:2380";
 /// Longest accepted election timeout.
 const ELECTION_MAX_MS: u64 = 50_000;
-/// Shortest time limit on streams between members, which send a sign of life more often.
-const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// Number of v2 events in a `.snap` file. The history of v2 events cannot be limited to fewer.
 const V2_HISTORY_EVENTS_MIN: u64 = 1000;
 /// Request size above which the start logs a warning: 10 MiB.
@@ -157,7 +155,6 @@ impl Reader<'_> {
 
     fn config(&self, notes: &mut Vec<Note>) -> Result<Config, ConfigError> {
         let gates = Gates::read(self, notes).or_else(verify)?;
-        let timeout = |name| self.duration(name).map(|given| given.max(PEER_TIMEOUT_MIN));
         Ok(Config {
             name: self.text("name").to_owned(),
             data_dir: self.path("data-dir").unwrap_or_default(),
@@ -215,7 +212,7 @@ impl Reader<'_> {
                 writes: parse_bool(self.text("console-write")),
             },
             reuses_ports: self.switch("socket-reuse-port")?,
-            peer_timeouts: (timeout("raft-read-timeout")?, timeout("raft-write-timeout")?),
+            peer_links: crate::PeerLinks::read(self)?,
             has_own_peer_urls: self.is_given("initial-advertise-peer-urls"),
             promotes_learners: self.switch("auto-promote")?,
             srv_discovery: SrvDiscovery::read(self),

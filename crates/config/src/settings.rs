@@ -95,8 +95,8 @@ pub struct Config {
     pub console: crate::console::Console,
     /// `--socket-reuse-port`.
     pub reuses_ports: bool,
-    /// `--raft-read-timeout` and `--raft-write-timeout`.
-    pub peer_timeouts: (std::time::Duration, std::time::Duration),
+    /// When connections to other members count as lost.
+    pub peer_links: crate::PeerLinks,
     /// Whether `--initial-advertise-peer-urls` was given.
     pub has_own_peer_urls: bool,
     /// `--auto-promote`.

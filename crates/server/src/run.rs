@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use api::Api;
 use config::datadir::DataOwner;
 use config::url::texts;
-use config::{ClusterState, Config};
+use config::{ClusterState, Config, PeerLinks};
 use edge::grpc::Grpc;
 use edge::http::{Access, HttpContext};
 use edge::traces::Exporter;
@@ -88,11 +88,12 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
     let peers = ports::for_peers(&config)?;
     let clients = ports::for_clients(&config)?;
     let options = options_of(&config);
-    let (read_timeout, write_timeout) = config.peer_timeouts;
+    let PeerLinks { read_timeout, write_timeout, detects_lost_host } = config.peer_links;
     let network = Network {
         connector: Arc::new(Dialer::to_peers(&config)?),
         read_timeout,
         write_timeout,
+        heartbeat_interval: detects_lost_host.then_some(options.timing.tick),
         connections_max: descriptors::for_peers().div_ceil(peers.len().max(1)),
     };
     let client = Client::new(Arc::clone(&network.connector));

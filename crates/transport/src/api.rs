@@ -44,6 +44,8 @@ pub struct Network {
     pub read_timeout: Duration,
     /// `--raft-write-timeout`: time for which a write to a stream may be blocked.
     pub write_timeout: Duration,
+    /// The time between a leader's heartbeats, for `--detect-lost-host`; `None` turns that off.
+    pub heartbeat_interval: Option<Duration>,
     /// Connections of each listener; further ones are accepted only after another one has closed.
     pub connections_max: usize,
 }
@@ -55,6 +57,7 @@ impl Default for Network {
             connector: Arc::new(PlainConnector),
             read_timeout: timeout,
             write_timeout: timeout,
+            heartbeat_interval: None,
             connections_max: crate::limits::CONNECTIONS_MAX,
         }
     }
@@ -143,7 +146,7 @@ pub trait PeerApi: Send + Sync + 'static {
     fn unreachable(&self, id: NodeId);
 
     /// Reports that a connection to the peer closed and new connections are refused: its process
-    /// has most likely exited.
+    /// has most likely exited. Also reports a leader whose machine does not answer.
     fn exited(&self, id: NodeId) {
         let _unused = id;
     }

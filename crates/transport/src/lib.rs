@@ -22,6 +22,7 @@ mod call_pool;
 mod dial;
 mod headers;
 mod inbound;
+mod lost_host;
 mod peer;
 mod pipeline;
 mod probe;

@@ -1,15 +1,15 @@
 //! The connection to one other member: its streams, pipeline, snapshots and tasks.
 //!
 //! Owns:       the tasks that connect to the peer, its queues, and whether it is active.
-//! Uses:       the channels (`stream_*`, `pipeline`, `snapshot`, `probe`).
+//! Uses:       the channels (`stream_*`, `pipeline`, `snapshot`, `probe`), `lost_host`.
 //! Never:      waits in [`Peer::send`].
 //! Invariants: each message is sent on exactly one channel, chosen as in peer-protocol.md 7;
 //!             dropping the peer ends its tasks and streams.
 //! Source:     peer-protocol.md 4-7.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use proto::raftpb::{Message, MessageType};
 use tokio::runtime::Handle;
@@ -22,6 +22,7 @@ use crate::api::{Options, PeerApi, SnapshotBody};
 use crate::appends::Flow;
 use crate::counters::{PeerCounters, Registry};
 use crate::dial::{Connection, DialError, PeerUrl};
+use crate::lost_host::{self, Contact};
 use crate::recent_warnings::RecentWarnings;
 use crate::stream_writer::{Refused, StreamSlot};
 use crate::url_picker::UrlPicker;
@@ -40,6 +41,8 @@ pub(crate) struct Shared {
     pub(crate) warnings: RecentWarnings,
     /// Whether the cluster has had a leader since the start of this member.
     pub(crate) has_had_leader: AtomicBool,
+    /// ID of the peer that has sent the last raft heartbeat.
+    pub(crate) heartbeat_from: AtomicU64,
 }
 
 impl Shared {
@@ -79,6 +82,7 @@ pub(crate) struct PeerCore {
     pub(crate) shared: Arc<Shared>,
     pub(crate) picker: UrlPicker,
     pub(crate) activity: Activity,
+    pub(crate) contact: Contact,
     pub(crate) counters: Arc<PeerCounters>,
     append_slot: StreamSlot,
     message_slot: StreamSlot,
@@ -99,7 +103,9 @@ impl PeerCore {
         stall: Duration,
     ) -> Result<Connection, DialError> {
         let connector = &self.shared.options.network.connector;
-        Connection::open(connector, url, self.shared.dial_timeout(), stall).await
+        let began = Instant::now();
+        let opened = Connection::open(connector, url, self.shared.dial_timeout(), stall).await;
+        opened.inspect(|_| self.contact.connected_in(began.elapsed()))
     }
 
     /// Switches to the next URL, and marks the peer as inactive.
@@ -149,6 +155,7 @@ impl Peer {
             shared: Arc::clone(shared),
             picker: UrlPicker::new(urls),
             activity: Activity::default(),
+            contact: Contact::default(),
             counters: shared.counters.register(id),
             append_slot: StreamSlot::default(),
             message_slot: StreamSlot::default(),
@@ -160,6 +167,9 @@ impl Peer {
                 tasks.spawn_on(stream_reader::run(Arc::clone(&core), kind), &shared.runtime);
             }
             tasks.spawn_on(probe::run(Arc::clone(&core)), &shared.runtime);
+            if let Some(interval) = shared.options.network.heartbeat_interval {
+                tasks.spawn_on(lost_host::run(Arc::clone(&core), interval), &shared.runtime);
+            }
         }
         Self { core, pipeline, relation, tasks: Mutex::new(tasks) }
     }

@@ -22,7 +22,7 @@ use crate::dial::{Connection, DialError, PeerUrl, full, read_up_to};
 use crate::headers::{self, MajorMinor};
 use crate::message_codec::StreamError;
 use crate::peer::{PeerCore, StreamKind};
-use crate::{inbound, limits, message_codec, msgapp_codec};
+use crate::{inbound, limits, lost_host, message_codec, msgapp_codec};
 
 /// How a stream ended.
 #[derive(Debug, thiserror::Error)]
@@ -241,6 +241,7 @@ async fn read(core: &PeerCore, kind: StreamKind, mut body: Incoming) -> Ended {
         };
         let Ok(data) = frame.into_data() else { continue };
         core.counters.received_bytes.add(data.len());
+        core.contact.heard();
         decoder.push(&data);
         bytes += data.len();
         let mut appends = 0;
@@ -248,6 +249,9 @@ async fn read(core: &PeerCore, kind: StreamKind, mut body: Incoming) -> Ended {
             match decoder.next_message() {
                 Ok(Some(message)) => {
                     appends += usize::from(message.message_type == MessageType::App);
+                    if message.message_type == MessageType::Heartbeat {
+                        lost_host::note_heartbeat(core);
+                    }
                     inbound::from_stream(&*core.shared.api, &core.counters, message);
                 }
                 Ok(None) => break,

@@ -65,6 +65,7 @@ impl Transport {
             snapshots_in: Arc::new(Semaphore::new(limits::SNAPSHOTS_IN_MAX)),
             warnings: RecentWarnings::default(),
             has_had_leader: AtomicBool::new(false),
+            heartbeat_from: 0.into(),
         });
         let (stopped, _receiver) = watch::channel(false);
         Self(Arc::new(Inner { shared, peers: RwLock::default(), stopped }))

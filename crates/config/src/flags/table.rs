@@ -536,6 +536,14 @@ pub(super) static LISTED: &[Flag] = &[
         "Refuse membership changes that would cause a loss of quorum.",
     ),
     shown(
+        "detect-lost-host",
+        Kind::Bool,
+        "true",
+        Group::Clustering,
+        "Elect before the election timeout if the leader is silent and its machine does not \
+        answer connections.",
+    ),
+    shown(
         "pre-vote",
         Kind::Bool,
         "true",

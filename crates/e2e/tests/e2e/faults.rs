@@ -11,6 +11,7 @@ mod disk;
 mod falsified;
 mod fault;
 mod load;
+mod lost_host;
 mod member;
 mod namespace;
 mod network;

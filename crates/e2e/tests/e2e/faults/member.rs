@@ -42,6 +42,11 @@ pub(super) struct Member {
 impl Member {
     /// Starts the member with this number, without waiting for it.
     pub(super) fn spawn(number: usize, storage: Storage) -> Self {
+        Self::spawn_with(number, storage, &SETTINGS)
+    }
+
+    /// Like [`Member::spawn`], with other settings.
+    pub(super) fn spawn_with(number: usize, storage: Storage, settings: &[(&str, &str)]) -> Self {
         let (directory, namespace) = (TempDir::new("faults"), network::connect(number));
         let disk = directory.join("disk");
         let peers: Vec<String> =
@@ -51,7 +56,7 @@ impl Member {
             .log_file(directory.join("log"))
             .set("initial-cluster", peers.join(","))
             .env("NO_PROXY", "*");
-        let spec = SETTINGS.into_iter().fold(spec, |spec, (name, value)| spec.set(name, value));
+        let spec = settings.iter().fold(spec, |spec, (name, value)| spec.set(name, *value));
         let small_disk = (storage == Storage::SmallDisk).then(|| SmallDisk::mount(disk));
         let etcd = namespace.enter(|| spec.spawn());
         let client = v3::Client::new(etcd.client()).with_patience(STATUS_PATIENCE);

@@ -1,0 +1,50 @@
+//! Tests that followers tell a vanished machine from a paused process.
+
+use std::time::{Duration, Instant};
+
+use e2e::{eventually, until};
+use nix::sys::signal::Signal;
+
+use super::member::{Member, Storage};
+use super::network::{Direction, Partition};
+use super::{MEMBERS, PATIENCE, namespace};
+use crate::calls::Caller;
+
+/// An election that takes clearly less than this timeout was held early.
+const SETTINGS: [(&str, &str); 1] = [("election-timeout", "5000")];
+const EARLY: Duration = Duration::from_secs(4);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+
+#[test]
+fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
+    namespace::isolated(|| {
+        let spawn = |at| Member::spawn_with(at, Storage::MachineDisk, &SETTINGS);
+        let mut members: Vec<Member> = (0..MEMBERS).map(spawn).collect();
+        let at = eventually("a leader", PATIENCE, || members.iter().position(Member::is_leader));
+        let (mut leader, followers) = (members.remove(at), members);
+        // The leader sends a heartbeat before it confirms a read.
+        let hear_heartbeats = || {
+            for follower in &followers {
+                Caller::new(follower.etcd.client()).ok("kv/range", r#"{"key":`k`}"#);
+            }
+        };
+        let have_logged = |text| followers.iter().all(|it| it.etcd.log().contains(text));
+
+        // Only heartbeats on a stream count, and the streams may still be opening.
+        eventually("the test of a paused leader's machine", PATIENCE, || {
+            hear_heartbeats();
+            leader.etcd.signal(Signal::SIGSTOP);
+            let tested = until(LONGEST_PAUSE, || have_logged("its machine answers").then_some(()));
+            leader.etcd.signal(Signal::SIGCONT);
+            tested
+        });
+        hear_heartbeats();
+        assert!(leader.is_leader() && !have_logged("machine does not answer"));
+
+        let (partition, began) = (Partition::begin(at, Direction::Both), Instant::now());
+        eventually("a new leader", PATIENCE, || followers.iter().position(Member::is_leader));
+        println!("a new leader after {:.0?}", began.elapsed());
+        assert!(began.elapsed() < EARLY && have_logged("machine does not answer"));
+        partition.heal();
+    });
+}
