@@ -101,7 +101,7 @@ fn check_ratios(counts: &[Count]) -> usize {
     failures
 }
 
-/// Builds the program. It uses the same profile and packages as the build command in the README, so
+/// Builds the program. It uses the same settings and packages as the release build of `.ci/run`, so
 /// that nothing is built twice.
 fn build() -> Result<PathBuf> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
@@ -117,6 +117,7 @@ fn build() -> Result<PathBuf> {
         .current_dir(crate::workspace())
         // Incremental builds divide crates differently, which changes what the compiler inlines.
         .env("CARGO_INCREMENTAL", "0")
+        .env("CARGO_PROFILE_RELEASE_LTO", "false")
         .stderr(std::process::Stdio::inherit())
         .output()
         .context("run cargo")?;

@@ -32,6 +32,7 @@
 //!   given per *event* ([`report::LoadReport::units`]).
 
 pub mod compare;
+pub mod floor;
 pub mod load;
 pub mod profile;
 pub mod report;

@@ -14,6 +14,7 @@ const USAGE: &str = "usage: bench <command>
 
   load ...     load servers that run, print a report (bench load --help)
   compare ...  start servers, load them in turn, print a table (bench compare --help)
+  floor ADDR   serve calls without any work, for bench load --load put
   profile ...  where the time of a single put goes (an etcd with --features profile)";
 
 fn main() -> Result<ExitCode> {
@@ -21,6 +22,7 @@ fn main() -> Result<ExitCode> {
     let Some((command, rest)) = arguments.split_first() else { bail!("{USAGE}") };
     let is_good = match command.as_str() {
         "compare" => bench::compare::run(rest).map(|()| true)?,
+        "floor" => bench::floor::run(rest).map(|()| true)?,
         "profile" => bench::profile::run(rest).map(|()| true)?,
         "load" => bench::load::run(rest)?,
         // Users do not need this command. `bench load` uses it to start further generator

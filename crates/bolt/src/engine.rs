@@ -34,6 +34,10 @@ const FILE_GROWTH_BYTES: u64 = 16 << 20;
 /// Maximum number of bytes in one write to the file. Up to this size, adjacent pages are written
 /// together.
 const WRITE_BYTES_MAX: usize = 1 << 20;
+/// Copying a page of this size to its neighbours costs more than a write of its own.
+const LONE_PAGE_BYTES: usize = 32 << 10;
+/// A large commit is synced in parts of this size, because a sync of the log waits behind each.
+const SYNC_BYTES: usize = 4 << 20;
 
 /// The largest transaction number that is accepted from a file. It leaves enough numbers for later
 /// commits.
@@ -357,14 +361,21 @@ impl Bolt {
 
     fn write_pages(&self, mut writes: Vec<(PageId, Vec<u8>)>) -> Result<(), BoltError> {
         writes.sort_unstable_by_key(|(page, _)| *page);
-        let mut offset = 0;
+        let (mut offset, mut unsynced) = (0, 0);
         let mut chunk: Vec<u8> = Vec::new();
         for (page, bytes) in writes {
             assert!(page >= FIRST_PAGE, "page {page} is a meta");
             let start = self.store.offset(page);
             let adjacent = offset + chunk.len() as u64 == start;
-            if chunk.is_empty() || !adjacent || chunk.len() + bytes.len() > WRITE_BYTES_MAX {
+            let fits =
+                bytes.len() < LONE_PAGE_BYTES && chunk.len() + bytes.len() <= WRITE_BYTES_MAX;
+            if chunk.is_empty() || !adjacent || !fits {
                 self.write_chunk(offset, &chunk)?;
+                unsynced += chunk.len();
+                if unsynced >= SYNC_BYTES {
+                    self.sync()?;
+                    unsynced = 0;
+                }
                 offset = start;
                 chunk = bytes;
             } else {

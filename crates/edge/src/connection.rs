@@ -88,8 +88,8 @@ pub async fn serve_connection<S>(
             request_hook.receive(&mut request);
             router.answer(request.map(RequestBody::from), PendingRequest::begin(&answering))
         };
-        let connection = http2::Connection::new(socket, &limits, answer);
-        serve_until(connection, http2::Connection::stop, stop, &activity).await;
+        let connection = http2::serve(socket, &limits, answer);
+        serve_until(connection, http2::Serving::stop, stop, &activity).await;
         return;
     }
     let input = Input::http1(first, slot, limits.start_timeout);

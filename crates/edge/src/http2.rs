@@ -9,7 +9,8 @@
 //! bounded number of bytes before its calls run again ([`turn`]), which bounds all queues of frames
 //! and streams in `h2`.
 //!
-//! Owns:       the connection, its flow-control windows and its pings; a task for each call.
+//! Owns:       the connection, its flow-control windows and its pings; the calls, which all run in
+//!             the connection's task, so that one write sends all responses that are ready.
 //! Uses:       `h2`; the caller supplies the function that answers requests.
 //! Never:      closes a connection because the client has sent many well-formed frames.
 //! Invariants: a stream holds at most [`STREAM_WINDOW_BYTES`] of unread payload, a connection at
@@ -21,13 +22,17 @@ mod call;
 mod keep_alive;
 mod turn;
 
-use std::pin::Pin;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use ::http::Request;
 use bytes::Bytes;
-use h2::Reason;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use h2::server::SendResponse;
+use h2::{Reason, RecvStream};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::connection::Limits;
@@ -56,10 +61,11 @@ const FRAME_HEAD_BYTES: usize = 9;
 type Handshake<S> = h2::server::Handshake<TurnSocket<S>, Bytes>;
 type Open<S> = h2::server::Connection<TurnSocket<S>, Bytes>;
 
-/// Serves one HTTP/2 connection. This future completes when the connection closes.
-pub(crate) struct Connection<S, F> {
+struct Connection<S, F, C> {
     state: State<S>,
-    answer: F,
+    /// Starts a call.
+    start: F,
+    calls: FuturesUnordered<C>,
     turn: Arc<Turn>,
     keep_alive: KeepAlive,
     is_stopping: bool,
@@ -70,13 +76,35 @@ enum State<S> {
     Open(Box<Open<S>>),
 }
 
-impl<S, F> Connection<S, F>
+/// Serves a client on `socket`, from which the HTTP/2 preface has not been read yet. The future
+/// completes when the connection closes.
+pub(crate) fn serve<S>(
+    socket: S,
+    limits: &Limits,
+    answer: impl Fn(Request<Received>) -> Answer + Unpin,
+) -> impl Serving
 where
     S: AsyncRead + AsyncWrite + Unpin,
-    F: Fn(Request<Received>) -> Answer,
 {
-    /// Serves a client on `socket`, from which the HTTP/2 preface has not been read yet.
-    pub(crate) fn new(socket: S, limits: &Limits, answer: F) -> Self {
+    Connection::new(socket, limits, move |request, reply| {
+        let (request, unread) = body::receive(request);
+        call::serve(answer(request), reply, unread)
+    })
+}
+
+/// A connection that is being served.
+pub(crate) trait Serving: Future<Output = Result<(), h2::Error>> + Unpin {
+    /// Accepts no more calls, but finishes the calls in progress.
+    fn stop(&mut self);
+}
+
+impl<S, F, C> Connection<S, F, C>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+    F: Fn(Request<RecvStream>, SendResponse<Bytes>) -> C,
+    C: Future<Output = ()>,
+{
+    fn new(socket: S, limits: &Limits, start: F) -> Self {
         let turn = Arc::<Turn>::default();
         let keep_alive = KeepAlive::new(limits.ping_interval, limits.ping_timeout);
         let handshake = h2::server::Builder::new()
@@ -86,7 +114,7 @@ where
             .max_header_list_size(HEADERS_MAX_BYTES)
             .max_pending_accept_reset_streams(CANCELLED_MAX)
             // `h2` counts the streams that it resets for the whole life of a connection, which may
-            // be years. A reset stream costs no more than any other call, and its task has already
+            // be years. A reset stream costs no more than any other call, and has already
             // ended, so there is no limit.
             .max_local_error_reset_streams(None)
             // No frame waits inside `h2` for long (see the module's description), so no limit is
@@ -95,22 +123,16 @@ where
             .handshake(TurnSocket::new(socket, Arc::clone(&turn)));
         Self {
             state: State::Handshake(Box::new(handshake)),
-            answer,
+            start,
+            calls: FuturesUnordered::new(),
             turn,
             keep_alive,
             is_stopping: false,
         }
     }
 
-    /// Accepts no more calls, but finishes the calls in progress.
-    pub(crate) fn stop(&mut self) {
-        self.is_stopping = true;
-        if let State::Open(connection) = &mut self.state {
-            connection.graceful_shutdown();
-        }
-    }
-
-    fn poll_calls(&mut self, context: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
+    /// Reads and writes the socket, and starts the calls that have arrived.
+    fn poll_socket(&mut self, context: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
         loop {
             let connection = match &mut self.state {
                 State::Open(connection) => connection,
@@ -128,23 +150,58 @@ where
                 return Poll::Ready(Ok(()));
             };
             let (request, reply) = call?;
-            let (request, unread) = body::receive(request);
-            tokio::spawn(call::serve((self.answer)(request), reply, unread));
+            self.calls.push((self.start)(request, reply));
+        }
+    }
+
+    /// Runs the calls that can continue. The runtime's budget for a task is meant for one call, and
+    /// the set already returns after each has had its turn.
+    fn poll_calls(&mut self, context: &mut Context<'_>) {
+        let all = poll_fn(|context| {
+            while ready!(self.calls.poll_next_unpin(context)).is_some() {}
+            Poll::Ready(())
+        });
+        let _ = pin!(tokio::task::unconstrained(all)).poll(context);
+    }
+}
+
+impl<S, F, C> Serving for Connection<S, F, C>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+    F: Fn(Request<RecvStream>, SendResponse<Bytes>) -> C + Unpin,
+    C: Future<Output = ()>,
+{
+    fn stop(&mut self) {
+        self.is_stopping = true;
+        if let State::Open(connection) = &mut self.state {
+            connection.graceful_shutdown();
         }
     }
 }
 
-impl<S, F> Future for Connection<S, F>
+impl<S, F, C> Future for Connection<S, F, C>
 where
     S: AsyncRead + AsyncWrite + Unpin,
-    F: Fn(Request<Received>) -> Answer + Unpin,
+    F: Fn(Request<RecvStream>, SendResponse<Bytes>) -> C + Unpin,
+    C: Future<Output = ()>,
 {
     type Output = Result<(), h2::Error>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
         this.turn.begin();
-        let served = this.poll_calls(context);
+        this.poll_calls(context);
+        let before = this.calls.len();
+        let mut served = this.poll_socket(context);
+        if served.is_pending() && this.calls.len() > before {
+            // New calls run while their requests are still in the processor's cache.
+            this.poll_calls(context);
+            let before = this.calls.len();
+            served = this.poll_socket(context);
+            if this.calls.len() > before {
+                context.waker().wake_by_ref();
+            }
+        }
         if served.is_ready() {
             return served;
         }
@@ -156,7 +213,7 @@ where
             connection.abrupt_shutdown(Reason::NO_ERROR);
             // If there is room to write, this tells the client why the connection closes. A client
             // that has disconnected reads nothing.
-            drop(this.poll_calls(context));
+            drop(this.poll_socket(context));
         }
         Poll::Ready(Ok(()))
     }
@@ -189,7 +246,7 @@ mod tests {
         theirs.write_all(&opening).await.unwrap();
         let limits = Limits::default();
         let begun = tokio::time::Instant::now();
-        Connection::new(ours, &limits, answer).await.unwrap();
+        serve(ours, &limits, answer).await.unwrap();
         let patience = limits.ping_interval + limits.ping_timeout;
         assert_eq!(begun.elapsed().as_secs(), patience.as_secs());
     }

@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use prost::encoding::{encode_varint, encoded_len_varint};
 
 /// An encoded `KeyValue` message, as the index stores it. Replies and events share these bytes
@@ -76,23 +76,22 @@ impl<'a> KvView<'a> {
     /// Encodes the `KeyValue` message in the stored format.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        Bytes::from(self.encode_to_vec())
+        let mut out = Vec::with_capacity(self.encoded_len());
+        self.append_to(&mut out);
+        Bytes::from(out)
     }
 
     /// Like [`KvView::encode`], but returns the type that the index stores.
     #[must_use]
     pub fn encode_pair(&self) -> Pair {
-        Pair::from(self.encode_to_vec())
-    }
-
-    fn encode_to_vec(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(self.encoded_len());
-        self.append_to(&mut out);
-        out
+        // Converting a vector would copy the value a second time.
+        let mut pair: Pair = std::iter::repeat_n(0, self.encoded_len()).collect();
+        self.append_to(&mut Arc::get_mut(&mut pair).expect("a new pair is not shared"));
+        pair
     }
 
     #[inline]
-    pub(crate) fn append_to(&self, out: &mut Vec<u8>) {
+    pub(crate) fn append_to(&self, out: &mut impl BufMut) {
         put_bytes(out, 1, self.key);
         put_number(out, 2, self.create_revision);
         put_number(out, 3, self.mod_revision);
@@ -139,15 +138,15 @@ pub(crate) fn leading_key(stored: &[u8]) -> Option<&[u8]> {
     }
 }
 
-fn put_bytes(out: &mut Vec<u8>, field: u64, bytes: &[u8]) {
+fn put_bytes(out: &mut impl BufMut, field: u64, bytes: &[u8]) {
     if !bytes.is_empty() {
         encode_varint(field << 3 | LENGTH_DELIMITED, out);
         encode_varint(bytes.len() as u64, out);
-        out.extend_from_slice(bytes);
+        out.put_slice(bytes);
     }
 }
 
-fn put_number(out: &mut Vec<u8>, field: u64, number: i64) {
+fn put_number(out: &mut impl BufMut, field: u64, number: i64) {
     if number != 0 {
         encode_varint(field << 3 | VARINT, out);
         encode_varint(number.cast_unsigned(), out);

@@ -24,7 +24,7 @@ use crate::key_entry::KeyEntry;
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
 use crate::store::{NEVER_COMPACTED, Store};
-use crate::tree::Tree;
+use crate::tree::{Tree, common_len};
 
 /// Number of rows that are sorted at a time. Each sort joins the entries of a key and frees the
 /// memory of all its pairs except the latest.
@@ -196,7 +196,7 @@ impl Run {
         self.bounds = Some((first, revision));
         self.names_leases |= view.lease != 0;
         match &mut self.prefix {
-            Some(prefix) => prefix.truncate(common(prefix, view.key)),
+            Some(prefix) => prefix.truncate(common_len(prefix, view.key)),
             None => self.prefix = Some(view.key.to_vec()),
         }
         let entry = match tombstone {
@@ -249,7 +249,7 @@ fn merge_runs(mut runs: Vec<Run>) -> Vec<Item> {
     runs.iter_mut().for_each(Run::sort);
     let mut prefixes = runs.iter().filter_map(|run| run.prefix.as_deref());
     let first = prefixes.next().unwrap_or_default();
-    let prefix_len = prefixes.fold(first.len(), |len, other| len.min(common(first, other)));
+    let prefix_len = prefixes.fold(first.len(), |len, other| len.min(common_len(first, other)));
     let mut all = Vec::new();
     for mut run in runs {
         if run.skipped != prefix_len {
@@ -299,10 +299,6 @@ fn cut_heads(items: &mut [Item], skip: usize) {
         }
         item.head = u128::from_be_bytes(head);
     }
-}
-
-fn common(left: &[u8], right: &[u8]) -> usize {
-    left.iter().zip(right).take_while(|(a, b)| a == b).count()
 }
 
 fn out_of_order(revision: RevKey, last: Option<RevKey>) -> HistoryFault {

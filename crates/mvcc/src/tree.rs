@@ -17,10 +17,13 @@
 
 mod bulk;
 mod check;
+mod leaf;
 mod range;
 
 #[cfg(test)]
 mod tests;
+
+use leaf::Leaf;
 
 /// The maximum number of entries in a leaf and of children in an inner node. A leaf of compact
 /// entries is one kilobyte, and a million keys need three levels of inner nodes.
@@ -51,7 +54,7 @@ pub(crate) struct Tree<E, const MAX: usize = FANOUT> {
 
 #[derive(Clone, Debug)]
 enum Node<E> {
-    Leaf(Vec<E>),
+    Leaf(Leaf<E>),
     Inner(Vec<Child<E>>),
 }
 
@@ -71,7 +74,7 @@ struct Shift {
 
 impl<E, const MAX: usize> Default for Tree<E, MAX> {
     fn default() -> Self {
-        Self { root: Node::Leaf(Vec::new()), counts: Counts::default() }
+        Self { root: Node::Leaf(Leaf::new(Vec::new())), counts: Counts::default() }
     }
 }
 
@@ -86,7 +89,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         let mut node = &self.root;
         loop {
             match node {
-                Node::Leaf(entries) => return Some(&entries[position(entries, key).ok()?]),
+                Node::Leaf(entries) => return Some(&entries[entries.position(key).ok()?]),
                 Node::Inner(children) => node = &children[child_of(children, key)].node,
             }
         }
@@ -105,7 +108,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         if let Some(right) = right {
             let mut counts = self.counts;
             counts.take(right.counts);
-            let root = std::mem::replace(&mut self.root, Node::Leaf(Vec::new()));
+            let root = std::mem::replace(&mut self.root, Node::Leaf(Leaf::new(Vec::new())));
             let left = Child { low: Box::default(), counts, node: root };
             self.root = Node::Inner(vec![left, right]);
         }
@@ -120,7 +123,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         while let Node::Inner(children) = &mut self.root
             && children.len() <= 1
         {
-            self.root = children.pop().map_or(Node::Leaf(Vec::new()), |only| only.node);
+            self.root = children.pop().map_or(Node::Leaf(Leaf::new(Vec::new())), |only| only.node);
         }
     }
 }
@@ -131,9 +134,9 @@ fn upsert<E: Entry, R, const MAX: usize>(
     change: impl FnOnce(Option<&mut E>) -> (Option<E>, R),
 ) -> (Shift, Option<Child<E>>, R) {
     match node {
-        Node::Leaf(entries) => match position(entries, key) {
+        Node::Leaf(entries) => match entries.position(key) {
             Ok(at) => {
-                let entry = &mut entries[at];
+                let entry = entries.entry_mut(at);
                 let before = isize::from(entry.is_live());
                 let (_, result) = change(Some(entry));
                 let shift = Shift { all: 0, live: isize::from(entry.is_live()) - before };
@@ -161,14 +164,15 @@ fn upsert<E: Entry, R, const MAX: usize>(
 
 /// Inserts an entry into a leaf. If the leaf was full, it is split, and the new leaf is returned.
 fn insert_entry<E: Entry, const MAX: usize>(
-    entries: &mut Vec<E>,
+    leaf: &mut Leaf<E>,
     at: usize,
     entry: E,
 ) -> Option<Child<E>> {
-    if entries.len() < MAX {
-        insert_exact::<E, MAX>(entries, at, entry);
+    if leaf.len() < MAX {
+        leaf.insert::<MAX>(at, entry);
         return None;
     }
+    let entries = leaf.entries_mut();
     // If the new key is the greatest in a full leaf, only the new entry goes to the new leaf. Keys
     // inserted in ascending order therefore fill all leaves.
     let cut = if at == MAX { MAX } else { MAX / 2 };
@@ -179,7 +183,7 @@ fn insert_entry<E: Entry, const MAX: usize>(
         insert_exact::<E, MAX>(entries, at, entry);
     }
     let low = separator(entries.last()?.key(), right.first()?.key());
-    Some(Child { low, counts: count(&right), node: Node::Leaf(right) })
+    Some(Child { low, counts: count(&right), node: Node::Leaf(Leaf::new(right)) })
 }
 
 fn insert_child<E: Entry, const MAX: usize>(
@@ -226,9 +230,9 @@ fn retain<E: Entry, const MAX: usize>(
 ) -> Shift {
     match node {
         Node::Leaf(entries) => {
-            let Ok(at) = position(entries, key) else { return Shift::default() };
+            let Ok(at) = entries.position(key) else { return Shift::default() };
             let before = isize::from(entries[at].is_live());
-            if keep(&mut entries[at]) {
+            if keep(entries.entry_mut(at)) {
                 return Shift { all: 0, live: isize::from(entries[at].is_live()) - before };
             }
             entries.remove(at);
@@ -273,9 +277,10 @@ fn join<E>(children: &mut Vec<Child<E>>, left: usize) {
     left.counts.all += right.counts.all;
     left.counts.live += right.counts.live;
     match (&mut left.node, right.node) {
-        (Node::Leaf(entries), Node::Leaf(more)) => {
+        (Node::Leaf(leaf), Node::Leaf(mut more)) => {
+            let entries = leaf.entries_mut();
             entries.reserve_exact(more.len());
-            entries.extend(more);
+            entries.append(more.entries_mut());
         }
         (Node::Inner(inner), Node::Inner(mut more)) => {
             if let Some(first) = more.first_mut() {
@@ -289,12 +294,6 @@ fn join<E>(children: &mut Vec<Child<E>>, left: usize) {
     }
 }
 
-/// The position of a key in a leaf. If the leaf does not have the key, the error is the position at
-/// which to insert it.
-fn position<E: Entry>(entries: &[E], key: &[u8]) -> Result<usize, usize> {
-    entries.binary_search_by(|entry| entry.key().cmp(key))
-}
-
 /// The position of the child whose range contains a key.
 fn child_of<E>(children: &[Child<E>], key: &[u8]) -> usize {
     children.get(1..).unwrap_or(&[]).partition_point(|child| *child.low <= *key)
@@ -302,8 +301,14 @@ fn child_of<E>(children: &[Child<E>], key: &[u8]) -> usize {
 
 /// The shortest key that is greater than `left` and not greater than `right`.
 fn separator(left: &[u8], right: &[u8]) -> Box<[u8]> {
-    let common = left.iter().zip(right).take_while(|(a, b)| a == b).count();
-    right.get(..=common).unwrap_or(right).into()
+    right.get(..=common_len(left, right)).unwrap_or(right).into()
+}
+
+/// The length of the prefix that two keys share.
+pub(crate) fn common_len(left: &[u8], right: &[u8]) -> usize {
+    let words = left.chunks_exact(8).zip(right.chunks_exact(8));
+    let whole = 8 * words.take_while(|(a, b)| a == b).count();
+    whole + left[whole..].iter().zip(&right[whole..]).take_while(|(a, b)| a == b).count()
 }
 
 fn count<E: Entry>(entries: &[E]) -> Counts {

@@ -12,7 +12,7 @@
 //!
 //! Owns:       all watchers of a member, the last published revision, and the newest revisions in
 //!             memory.
-//! Uses:       `intervals` to find watchers by key, `chunk` for events from history.
+//! Uses:       `by_key` and `intervals` to find watchers by key, `chunk` for events from history.
 //! Never:      has queues or threads; encodes events. A [`Sink`] takes the events.
 //! Invariants: a watcher receives every matching event from its start on, once and in order, with
 //!             all events of a revision together. A synced watcher has received everything up to
@@ -21,17 +21,18 @@
 
 mod contract;
 
+mod by_key;
 mod chunk;
 mod intervals;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use planted::Bug;
 use types::{KeyRange, limits};
 
 use crate::txn::Event;
+use by_key::ByKey;
 use intervals::{End, Intervals};
 
 pub use chunk::Chunk;
@@ -83,9 +84,10 @@ struct Recent {
 /// All watchers of a member.
 #[derive(Clone, Debug)]
 pub struct Watchers {
-    watchers: BTreeMap<WatcherKey, Watcher>,
+    /// Boxed, because ascending IDs leave the nodes of the map half empty.
+    watchers: BTreeMap<WatcherKey, Box<Watcher>>,
     streams: BTreeMap<u64, Stream>,
-    keys: BTreeMap<Bytes, BTreeSet<WatcherKey>>,
+    keys: ByKey,
     intervals: Intervals,
     /// Watchers that need past events and are not blocked, starting with the one that was served
     /// longest ago.
@@ -103,7 +105,7 @@ impl Watchers {
         Self {
             watchers: BTreeMap::new(),
             streams: BTreeMap::new(),
-            keys: BTreeMap::new(),
+            keys: ByKey::default(),
             intervals: Intervals::default(),
             waiting: BTreeSet::new(),
             round: 0,
@@ -174,7 +176,7 @@ impl Watchers {
         };
         let is_gone = next < start.compacted;
         let state = if is_gone { State::Ended } else { State::Behind { served: self.round } };
-        self.watchers.insert(key, Watcher { spec, next, state, is_quiet: true });
+        self.watchers.insert(key, Box::new(Watcher { spec, next, state, is_quiet: true }));
         if !is_gone {
             self.add_to_index(key);
         }
@@ -239,9 +241,8 @@ impl Watchers {
         self.published = revision;
         self.recent.clear();
         self.recent_bytes = 0;
-        let synced = |(_, watcher): &(&WatcherKey, &Watcher)| watcher.state == State::Synced;
-        let keys: Vec<WatcherKey> =
-            self.watchers.iter().filter(synced).map(|(key, _)| *key).collect();
+        let synced = self.watchers.iter().filter(|(_, watcher)| watcher.state == State::Synced);
+        let keys: Vec<WatcherKey> = synced.map(|(key, _)| *key).collect();
         for key in keys {
             self.detach(key);
             if let Some(watcher) = self.watchers.get_mut(&key) {
@@ -372,9 +373,7 @@ impl Watchers {
     fn matches(&self, events: &[Event]) -> Vec<(WatcherKey, usize)> {
         let mut found = Vec::new();
         for (position, event) in events.iter().enumerate() {
-            if let Some(watchers) = self.keys.get(&event.key) {
-                found.extend(watchers.iter().map(|key| (*key, position)));
-            }
+            self.keys.visit(&event.key, |key| found.push((key, position)));
             self.intervals.stab(&event.key, &mut |key| found.push((key, position)));
         }
         found
@@ -480,9 +479,7 @@ impl Watchers {
 
     fn index(&mut self, key: WatcherKey, range: &KeyRange) {
         match range {
-            KeyRange::One(one) => {
-                self.keys.entry(one.clone()).or_default().insert(key);
-            }
+            KeyRange::One(one) => self.keys.insert(one, key),
             KeyRange::Interval(start, end) => {
                 self.intervals.insert(start, &End::Before(end.clone()), key);
             }
@@ -500,14 +497,7 @@ impl Watchers {
             stream.ahead.remove(&(watcher.next, key.id));
         }
         match (watcher.state, &watcher.spec.range) {
-            (State::Synced, KeyRange::One(one)) => {
-                if let Some(watchers) = self.keys.get_mut(one) {
-                    watchers.remove(&key);
-                    if watchers.is_empty() {
-                        self.keys.remove(one);
-                    }
-                }
-            }
+            (State::Synced, KeyRange::One(one)) => self.keys.remove(one, key),
             (State::Synced, KeyRange::Interval(start, end)) => {
                 self.intervals.remove(start, &End::Before(end.clone()), key);
             }
@@ -560,7 +550,7 @@ impl Watchers {
                 State::Synced | State::Ended => {}
             }
             if let KeyRange::One(one) = &watcher.spec.range {
-                let indexed = self.keys.get(one).is_some_and(|keys| keys.contains(key));
+                let indexed = self.keys.contains(one, *key);
                 assert_eq!(indexed, watcher.state == State::Synced, "index of {key:?}");
             }
         }

@@ -24,6 +24,7 @@ pub(crate) async fn publish(
     client_urls: Vec<String>,
     published: watch::Sender<bool>,
 ) {
+    let mut has_caught_up = false;
     loop {
         // The format of the entry depends on the releases of the others. With a leader, this member
         // has heard from at least the one that gets the entry first.
@@ -37,6 +38,13 @@ pub(crate) async fn publish(
                     tracing::info!(local = %handle.local(), name, "published local member");
                     published.send_replace(true);
                     return;
+                }
+                // The member is still replaying its log, and need not wait longer than that takes.
+                Err(EtcdError::RequestTooManyRequests) if !has_caught_up => {
+                    has_caught_up = handle.linearize().await.is_ok();
+                    if has_caught_up {
+                        continue;
+                    }
                 }
                 // A missing leader is no reason for a warning: the cluster may still be starting,
                 // and the server logs which members are missing.

@@ -332,6 +332,9 @@ fn step_to_end(
         if step(published.machine.store(), limits::RANGE_CHUNK_KEYS)? == CursorStep::Done {
             return Ok(());
         }
+        drop(published);
+        // If this thread lost the processor within a step instead, writes would wait for its return.
+        std::thread::yield_now();
     }
 }
 

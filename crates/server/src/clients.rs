@@ -30,6 +30,10 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// poll, so only keep-alive detects that its client has vanished without closing the connection.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 
+/// Number of tasks that run before a busy runtime looks at its sockets again. A connection that
+/// sends a long list takes a millisecond each time, and new requests wait for all of these.
+const TASKS_PER_POLL: u32 = 7;
+
 struct Accepted {
     socket: Socket,
     protocol: ListenerProtocol,
@@ -70,7 +74,10 @@ impl Clients {
                 stopped: stopped.clone(),
                 open: Arc::clone(&clients.open),
             };
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .event_interval(TASKS_PER_POLL)
+                .enable_all()
+                .build()?;
             let work = move || runtime.block_on(serving.run(connections));
             let name = format!("client-{core}");
             clients.threads.push(std::thread::Builder::new().name(name).spawn(work)?);

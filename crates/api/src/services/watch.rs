@@ -299,7 +299,7 @@ fn message(event: Event, prev_kv: bool) -> mvccpb::Event {
         EventKind::Put => mvccpb::event::EventType::Put,
         EventKind::Delete => mvccpb::event::EventType::Delete,
     };
-    let previous = event.previous().filter(|_| prev_kv).cloned();
+    let previous = prev_kv.then(|| event.previous().cloned()).flatten();
     mvccpb::Event {
         r#type: kind.into(),
         kv: Some(StoredKeyValue(event.kv)),

@@ -19,6 +19,8 @@ use super::unary::{self, Plan, Source};
 
 /// Number of concurrent requests while keys are put.
 const UNDER_WAY: u64 = 16;
+/// Size of the values in a transaction that servers accept by default.
+const TXN_BYTES_MAX: u64 = 1 << 20;
 
 /// The data that the servers contain before the load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +51,12 @@ pub(super) async fn prepare(options: &Options) -> Result<Found> {
     }
     let (mut keys, _) = count(&mut channel, options).await?;
     if keys < options.keys {
-        put_all(&channel, options, Kind::Fill, options.keys.div_ceil(FILL_PUTS)).await?;
+        let (kind, requests) = if options.value_bytes * FILL_PUTS <= TXN_BYTES_MAX {
+            (Kind::Fill, options.keys.div_ceil(FILL_PUTS))
+        } else {
+            (Kind::Put, options.keys)
+        };
+        put_all(&channel, options, kind, requests).await?;
         (keys, _) = count(&mut channel, options).await?;
     }
     Ok(Found { count: keys, history: 0 })

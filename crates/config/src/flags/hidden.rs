@@ -4,7 +4,7 @@ use super::{Flag, Group, Kind, Status};
 
 const DOWNGRADE: &str = "nothing; the interval of this check is fixed";
 const FREELIST: &str = "nothing; free pages are always kept in ordered runs";
-const MLOCK: &str = "MemorySwapMax=0 in the systemd unit; current values are always in memory";
+const MLOCK: &str = "MemorySwapMax=0 in the systemd unit; the database is not mapped";
 const V2V3: &str =
     "v2 has a store of its own here, and would not show the keys that were kept in v3";
 

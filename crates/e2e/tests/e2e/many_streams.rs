@@ -51,7 +51,7 @@ const WATCH_STREAMS: u32 = 100;
 /// Number of watchers per stream.
 const WATCHERS: usize = 2000;
 /// Maximum memory of an idle watcher, including its share of the stream and the connection.
-const WATCHER_BYTES: u64 = 1024;
+const WATCHER_BYTES: u64 = 750;
 
 /// An HTTP/2 connection, and the incomplete messages on its streams.
 struct Connection {

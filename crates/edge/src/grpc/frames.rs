@@ -28,6 +28,10 @@ use super::tally::Tally;
 /// Length of the prefix of a gRPC message: the compression flag and a big-endian length.
 pub(super) const PREFIX_BYTES: usize = 5;
 
+/// How much room is reserved for the rest of a message, per byte of its first part. An announced
+/// length alone must not cost memory.
+const RESERVED_PER_BYTE: usize = 16;
+
 /// The messages in a request body.
 pub(crate) struct Frames<B> {
     body: B,
@@ -101,6 +105,15 @@ impl Check {
         let whole = self.pass_whole(&data);
         if whole == data.len() || matches!(self.state, State::Done) {
             data.truncate(whole);
+            return Ok(data);
+        }
+        if let State::Plain(missing) = &mut self.state
+            && data.len() <= *missing
+        {
+            *missing -= data.len();
+            if *missing == 0 {
+                self.ended(0);
+            }
             return Ok(data);
         }
         let mut out = BytesMut::from(&data[..whole]);
@@ -274,6 +287,9 @@ impl<B> Frames<B> {
         self.missing -= part.len();
         if self.missing == 0 && self.partial.is_empty() {
             return Some(part);
+        }
+        if self.partial.is_empty() {
+            self.partial.reserve(part.len() + self.missing.min(RESERVED_PER_BYTE * part.len()));
         }
         self.partial.extend_from_slice(&part);
         (self.missing == 0).then(|| std::mem::take(&mut self.partial).freeze())

@@ -1,11 +1,13 @@
 //! Reads the metadata of a gRPC call (api-v3.md 1.1).
 
-use ::http::{HeaderMap, HeaderValue};
+use ::http::{HeaderMap, HeaderName, HeaderValue};
 use api::{Caller, Method, Shape};
 use bytes::Bytes;
 use types::EtcdError;
 
 use super::tally::Tally;
+
+static API_VERSION: HeaderName = HeaderName::from_static("client-api-version");
 
 /// Adds one item of metadata to what is known about the client. The first of several tokens counts.
 pub(crate) fn read(caller: &mut Caller, name: &str, value: &HeaderValue) {
@@ -26,7 +28,7 @@ pub(super) fn count_version(
     method: &Method,
     headers: &HeaderMap,
 ) -> Result<(), EtcdError> {
-    let version = match headers.get("client-api-version") {
+    let version = match headers.get(&API_VERSION) {
         None => "unknown",
         Some(value) => {
             std::str::from_utf8(value.as_bytes()).map_err(|_| EtcdError::InvalidClientAPIVersion)?
@@ -39,7 +41,7 @@ pub(super) fn count_version(
 /// Whether the client knows the error codes of etcd 3.6 and later. A client that does not name its
 /// version counts as older than 3.6, like the version that this server announces.
 pub(super) fn knows_3_6(headers: &HeaderMap) -> bool {
-    let version = headers.get("client-api-version").and_then(|value| value.to_str().ok());
+    let version = headers.get(&API_VERSION).and_then(|value| value.to_str().ok());
     let mut parts = version.unwrap_or_default().split('.').map(str::parse::<u32>);
     match (parts.next(), parts.next()) {
         (Some(Ok(major)), Some(Ok(minor))) => (major, minor) >= (3, 6),

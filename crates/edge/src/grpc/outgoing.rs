@@ -60,7 +60,7 @@ impl Outgoing {
             status.add_header(&mut trailers)?;
             escape_like_go(&mut trailers);
         } else {
-            trailers.insert("grpc-status", HeaderValue::from_static("0"));
+            trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
         }
         Ok(Frame::trailers(trailers))
     }

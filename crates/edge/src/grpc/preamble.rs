@@ -5,12 +5,15 @@
 
 use std::time::Duration;
 
-use ::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
+use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use tonic::Status;
 use types::grpc_text;
 
 /// The content type of gRPC requests; a subtype may follow.
 const CONTENT_TYPE: &str = "application/grpc";
+/// A name given as text would be parsed for each call.
+static TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 /// The longest time-out in hours that fits into a Go `time.Duration`. A longer time-out is reduced
 /// to the longest duration.
 const HOURS_MAX: u64 = i64::MAX as u64 / 3_600_000_000_000;
@@ -58,7 +61,7 @@ pub(crate) fn read(method: &Method, headers: &HeaderMap) -> Result<Preamble, Ref
         let status = Status::invalid_argument(grpc_text::bad_content_type(&content_type));
         return Err(Refusal::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, status));
     };
-    let timeout = match headers.get("grpc-timeout") {
+    let timeout = match headers.get(&TIMEOUT) {
         None => None,
         Some(value) => match timeout(&String::from_utf8_lossy(value.as_bytes())) {
             Ok(timeout) => Some(timeout),
@@ -76,7 +79,7 @@ pub(crate) fn read(method: &Method, headers: &HeaderMap) -> Result<Preamble, Ref
         let status = Status::deadline_exceeded(grpc_text::DEADLINE_EXCEEDED);
         return Err(Refusal::new(StatusCode::OK, status));
     }
-    let encoding = match headers.get("grpc-encoding").map(HeaderValue::as_bytes) {
+    let encoding = match headers.get(&ENCODING).map(HeaderValue::as_bytes) {
         None | Some(b"" | b"identity") => Encoding::None,
         Some(b"gzip") => Encoding::Gzip,
         Some(other) => {

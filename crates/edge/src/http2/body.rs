@@ -1,14 +1,14 @@
 //! The request body of a call, passed from `h2` to its reader.
 //!
 //! ```text
-//!   h2 ──▶ task of the call ──▶ buffer ──▶ reader, in the task of the call or another one
-//!                                           └──▶ credit for the client
+//!   h2 ──▶ call ──▶ buffer ──▶ reader, in the call or in another task
+//!                               └──▶ credit for the client
 //! ```
 //!
 //! Owns:       payload that was taken out of `h2` and that the reader has not read yet.
 //! Never:      holds more payload than the window of the stream; grants flow-control credit for
 //!             data that nobody has read.
-//! Invariants: `h2` wakes the task of the call, and that task wakes the reader; the bytes stay in
+//! Invariants: `h2` wakes the call, and the call wakes the reader; the bytes stay in
 //!             order.
 
 use std::pin::Pin;
@@ -32,7 +32,7 @@ pub(crate) struct Received {
     announced: Option<u64>,
 }
 
-/// Received payload that is not read yet, shared by the task of the call and the reader of the
+/// Received payload that is not read yet, shared by the call and the reader of the
 /// request body.
 #[derive(Clone)]
 pub(super) struct Unread(Arc<Mutex<State>>);
@@ -44,14 +44,14 @@ struct State {
     kept: BytesMut,
     /// Whether `h2` has reported the end of the body or an error.
     is_over: bool,
-    /// Wakes the task of the call; `h2` uses it when payload arrives.
+    /// Wakes the call; `h2` uses it when payload arrives.
     call: Option<Waker>,
     /// Wakes the reader of the body, if it is waiting.
     reader: Option<Waker>,
 }
 
 /// Splits a received call into the request for its handler and the buffer of unread payload for the
-/// task of the call.
+/// call.
 pub(super) fn receive(request: Request<RecvStream>) -> (Request<Received>, Unread) {
     let length = request.headers().get(header::CONTENT_LENGTH);
     let announced = length.and_then(|length| length.to_str().ok()?.parse().ok());
@@ -70,13 +70,13 @@ pub(super) fn receive(request: Request<RecvStream>) -> (Request<Received>, Unrea
 
 impl Unread {
     /// Moves received payload from `h2` to the buffer, although the reader has not asked for it.
-    /// The task of the call must do this each time before it waits.
+    /// The call must do this each time before it waits.
     pub(super) fn keep(&self, context: &mut Context<'_>) {
         let reader = self.lock().keep(context);
         reader.into_iter().for_each(Waker::wake);
     }
 
-    /// Must be called when the task of the call ends. From then on, `h2` wakes the reader directly.
+    /// Must be called when the call ends. From then on, `h2` wakes the reader directly.
     pub(super) fn leave(&self) {
         if Arc::strong_count(&self.0) > 1 {
             let reader = {

@@ -1,4 +1,4 @@
-//! The task of one HTTP/2 call: waits for the response, sends it, and ends early if the client
+//! One HTTP/2 call: waits for the response, sends it, and ends early if the client
 //! cancels the call.
 
 use std::pin::Pin;
@@ -23,10 +23,19 @@ const FIRST_CHUNK_BYTES: usize = 16 << 10;
 
 /// Sends the response of a call once it is ready.
 pub(super) async fn serve(answer: Answer, reply: SendResponse<Bytes>, unread: Unread) {
-    if let Err(error) = exchange(answer, reply, &unread).await {
+    let unread = Leaving(unread);
+    if let Err(error) = exchange(answer, reply, &unread.0).await {
         tracing::debug!(%error, "call ended");
     }
-    unread.leave();
+}
+
+/// Tells the reader of the request when the call ends, also if that is with its connection.
+struct Leaving(Unread);
+
+impl Drop for Leaving {
+    fn drop(&mut self) {
+        self.0.leave();
+    }
 }
 
 async fn exchange(

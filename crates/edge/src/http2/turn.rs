@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// Number of bytes that the server reads from a connection before it pauses, so that the tasks of
+/// Number of bytes that the server reads from a connection before it pauses, so that
 /// the connection's calls can run. A frame with a message has at least ten bytes, so at most a few
 /// thousand frames wait in `h2`.
 pub(super) const TURN_BYTES: usize = 64 << 10;

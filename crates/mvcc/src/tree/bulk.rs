@@ -1,6 +1,6 @@
 //! Builds a tree from sorted entries.
 
-use super::{Child, Entry, Node, Tree, count, separator, sum};
+use super::{Child, Entry, Leaf, Node, Tree, count, separator, sum};
 
 impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     /// Builds a tree of full nodes. The keys must be strictly ascending.
@@ -17,7 +17,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
                 Some(Node::Inner(_)) | None => Box::default(),
             };
             leaf.shrink_to_fit();
-            leaves.push(Child { low, counts: count(&leaf), node: Node::Leaf(leaf) });
+            leaves.push(Child { low, counts: count(&leaf), node: Node::Leaf(Leaf::new(leaf)) });
         }
         Self::from_level(leaves)
     }

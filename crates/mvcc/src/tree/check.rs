@@ -40,6 +40,7 @@ fn check_node<E: Entry, const MAX: usize>(
                 let inside = low <= key && high.is_none_or(|high| key < high);
                 assert!(inside, "key {key:?} outside of {low:?} to {high:?}");
             }
+            entries.check_heads();
             (super::count(entries), 0)
         }
         Node::Inner(children) => {

@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use super::{Child, Counts, Entry, Node, Tree, child_of, count, position, sum};
+use super::{Child, Counts, Entry, Leaf, Node, Tree, child_of, count, sum};
 
 /// The entries between two bounds, ascending.
 #[derive(Debug)]
@@ -81,11 +81,11 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
 }
 
 /// The number of entries in a leaf before a lower bound.
-fn entries_before<E: Entry>(entries: &[E], lower: Bound<&[u8]>) -> usize {
+fn entries_before<E: Entry>(entries: &Leaf<E>, lower: Bound<&[u8]>) -> usize {
     match lower {
         Bound::Unbounded => 0,
-        Bound::Included(key) => position(entries, key).unwrap_or_else(|at| at),
-        Bound::Excluded(key) => position(entries, key).map_or_else(|at| at, |at| at + 1),
+        Bound::Included(key) => entries.position(key).unwrap_or_else(|at| at),
+        Bound::Excluded(key) => entries.position(key).map_or_else(|at| at, |at| at + 1),
     }
 }
 
