@@ -26,7 +26,7 @@ fn all(prefix: &'static str) -> RangeRequest {
 
 fn held_bytes(etcd: &Etcd) -> u64 {
     let metrics = http::get(etcd.client(), "/metrics").expect("metrics").body;
-    let held = metrics.lines().find_map(|line| line.strip_prefix("etch_value_memory_bytes "));
+    let held = metrics.lines().find_map(|line| line.strip_prefix("etcd_mvcc_value_memory_bytes "));
     held.and_then(|bytes| bytes.parse().ok()).expect("the metric")
 }
 

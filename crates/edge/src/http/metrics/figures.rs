@@ -163,12 +163,12 @@ impl Figures {
                 as_f64(self.keys as u64),
             ),
             (
-                "etch_value_memory_bytes",
+                "etcd_mvcc_value_memory_bytes",
                 "Memory that current v3 keys and values take.",
                 as_f64(self.value_memory.0 as u64),
             ),
             (
-                "etch_value_memory_limit_bytes",
+                "etcd_mvcc_value_memory_limit_bytes",
                 "Above this, new values are only in the database.",
                 as_f64(self.value_memory.1 as u64),
             ),

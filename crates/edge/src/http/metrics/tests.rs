@@ -103,6 +103,8 @@ etcd_mvcc_delete_total 0
 etcd_mvcc_put_total 0
 etcd_mvcc_range_total 0
 etcd_mvcc_txn_total 0
+etcd_mvcc_value_memory_bytes 300
+etcd_mvcc_value_memory_limit_bytes 4000
 etcd_network_active_peers{Local=\"ab\",Remote=\"cd\"} 1
 etcd_network_disconnected_peers_total{Local=\"ab\",Remote=\"cd\"} 0
 etcd_network_known_peers{Local=\"ab\",Remote=\"cd\"} 1
