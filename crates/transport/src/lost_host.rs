@@ -3,7 +3,7 @@
 //! A kernel accepts or refuses a connection even if the process behind it is slow. So if a silent
 //! leader's machine does neither, the machine or the way to it is gone.
 //!
-//! Owns:       one task per peer; when the peer was last heard, and how long connecting takes.
+//! Owns:       one task per peer; when the peer was last heard, and how long a round trip takes.
 //! Never:      decides about leaders; it gives raft the same hint as a refused connection.
 //! Invariants: a peer is tested at most once after its last heartbeat.
 //! Source:     docs/decisions/0025-elect-early-when-a-leader-exits.md.
@@ -23,15 +23,14 @@ use crate::peer::PeerCore;
 const SILENT_INTERVALS: u32 = 2;
 /// Number of connections that must fail, so that a single lost packet means nothing.
 const ATTEMPTS: usize = 2;
-/// An attempt may take this many times as long as the slowest recent connection.
+/// An attempt may take this many round trips.
 const PATIENCE_FACTOR: u32 = 4;
 
 /// What is known about the way to a peer.
 #[derive(Debug, Default)]
 pub(crate) struct Contact {
     heard_at: Mutex<Option<Instant>>,
-    /// The longest recent time to connect. It falls by an eighth with each quicker connection.
-    connect_time: Mutex<Duration>,
+    round_trip: Mutex<Option<Duration>>,
     heartbeat: Notify,
 }
 
@@ -41,10 +40,15 @@ impl Contact {
         *lock(&self.heard_at) = Some(Instant::now());
     }
 
-    /// Records how long a connection to the peer took to open.
-    pub(crate) fn connected_in(&self, took: Duration) {
-        let mut longest = lock(&self.connect_time);
-        *longest = took.max(*longest - *longest / 8);
+    /// Records how long a request took on an open connection. A slow answer at most doubles the
+    /// estimate, because a lost packet or a busy peer says little about the way to it.
+    pub(crate) fn answered_in(&self, took: Duration) {
+        let mut estimate = lock(&self.round_trip);
+        *estimate = Some(estimate.map_or(took, |before| took.min(2 * before)));
+    }
+
+    fn round_trip(&self) -> Duration {
+        lock(&self.round_trip).unwrap_or_default()
     }
 
     fn heard_at(&self) -> Option<Instant> {
@@ -88,7 +92,7 @@ pub(crate) async fn run(core: Arc<PeerCore>, heartbeat_interval: Duration) {
 async fn is_unreachable(core: &PeerCore, patience_min: Duration) -> bool {
     // A handshake would need the process.
     let Some(url) = core.picker.pick().map(|url| url.without_tls()) else { return false };
-    let patience = patience_min.max(PATIENCE_FACTOR * *lock(&core.contact.connect_time));
+    let patience = patience_min.max(PATIENCE_FACTOR * core.contact.round_trip());
     for _ in 0..ATTEMPTS {
         let attempt = timeout(patience, core.shared.options.network.connector.connect(&url)).await;
         match attempt.map(|connected| connected.map_err(|error| error.kind())) {
@@ -97,4 +101,19 @@ async fn is_unreachable(core: &PeerCore, patience_min: Duration) -> bool {
         }
     }
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_slow_answer_hardly_counts_but_a_longer_way_does() {
+        let table: [(&[u64], u64); 3] = [(&[1000, 2], 2), (&[2, 1000], 4), (&[20, 70, 70], 70)];
+        for (answers_ms, expected_ms) in table {
+            let contact = Contact::default();
+            answers_ms.iter().for_each(|ms| contact.answered_in(Duration::from_millis(*ms)));
+            assert_eq!(contact.round_trip(), Duration::from_millis(expected_ms), "{answers_ms:?}");
+        }
+    }
 }

@@ -9,7 +9,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proto::raftpb::{Message, MessageType};
 use tokio::runtime::Handle;
@@ -103,9 +103,7 @@ impl PeerCore {
         stall: Duration,
     ) -> Result<Connection, DialError> {
         let connector = &self.shared.options.network.connector;
-        let began = Instant::now();
-        let opened = Connection::open(connector, url, self.shared.dial_timeout(), stall).await;
-        opened.inspect(|_| self.contact.connected_in(began.elapsed()))
+        Connection::open(connector, url, self.shared.dial_timeout(), stall).await
     }
 
     /// Switches to the next URL, and marks the peer as inactive.

@@ -153,7 +153,9 @@ async fn dial(
     *request.uri_mut() = path.parse().unwrap_or_default();
     *request.headers_mut() = headers::request_headers(options);
     request.headers_mut().insert(headers::RAFT_TO, headers::value(&core.id.to_string()));
+    let sent = Instant::now();
     let response = connection.send_within(request, limits::IO_TIMEOUT).await?;
+    core.contact.answered_in(sent.elapsed());
 
     let status = response.status();
     let version = headers::peer_version(response.headers());
