@@ -25,6 +25,8 @@ const SILENT_INTERVALS: u32 = 2;
 const ATTEMPTS: usize = 2;
 /// An attempt may take this many round trips.
 const PATIENCE_FACTOR: u32 = 4;
+/// The estimate before any answer. All first answers are slow if the peer stands still just then.
+const FIRST_ROUND_TRIP: Duration = Duration::from_millis(10);
 
 /// What is known about the way to a peer.
 #[derive(Debug, Default)]
@@ -44,7 +46,7 @@ impl Contact {
     /// estimate, because a lost packet or a busy peer says little about the way to it.
     pub(crate) fn answered_in(&self, took: Duration) {
         let mut estimate = lock(&self.round_trip);
-        *estimate = Some(estimate.map_or(took, |before| took.min(2 * before)));
+        *estimate = Some(took.min(2 * estimate.unwrap_or(FIRST_ROUND_TRIP)));
     }
 
     fn round_trip(&self) -> Duration {
@@ -109,7 +111,8 @@ mod tests {
 
     #[test]
     fn one_slow_answer_hardly_counts_but_a_longer_way_does() {
-        let table: [(&[u64], u64); 3] = [(&[1000, 2], 2), (&[2, 1000], 4), (&[20, 70, 70], 70)];
+        let table: [(&[u64], u64); 4] =
+            [(&[2000, 2000, 2000], 80), (&[1000, 2], 2), (&[2, 1000], 4), (&[20, 70, 70], 70)];
         for (answers_ms, expected_ms) in table {
             let contact = Contact::default();
             answers_ms.iter().for_each(|ms| contact.answered_in(Duration::from_millis(*ms)));
