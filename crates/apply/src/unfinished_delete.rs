@@ -1,4 +1,4 @@
-//! Which entries may pass a large delete that is still writing its tombstones.
+//! Decides which entries can be applied while a large delete is still writing its tombstones.
 //!
 //! Owns:       nothing.
 //! Uses:       `mvcc`'s delete in steps.

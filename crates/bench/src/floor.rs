@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 /// A framed response that has only a header with revision 1.
 const REPLY: &[u8] = b"\0\0\0\0\x04\x0a\x02\x18\x01";
 
-/// Answers every call at the address in `arguments` like a put, until the process is stopped.
+/// Listens on the address in `arguments`, and answers every call with a fixed `PutResponse`.
 ///
 /// # Errors
 /// If the address is missing, malformed or in use.

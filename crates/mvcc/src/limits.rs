@@ -25,7 +25,8 @@ impl Limits {
         self.memory_bytes - self.memory_bytes / 4
     }
 
-    /// Whether a new pair of this length keeps its value, if all pairs with it take `held_bytes`.
+    /// Whether the value of a new pair of `len` bytes may stay in memory. `held_bytes` is the size
+    /// of all current pairs, including the new one.
     pub(crate) fn keeps(self, len: usize, held_bytes: usize) -> bool {
         held_bytes <= if len > LARGE_BYTES { self.bulk_bytes() } else { self.memory_bytes }
     }

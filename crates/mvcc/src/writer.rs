@@ -72,7 +72,7 @@ impl<'a> Writer<'a> {
         Self::continuing(store, first)
     }
 
-    /// Makes further changes of a revision, the first of them at `first`.
+    /// Adds changes to a revision that may already have some. The next change gets `first`.
     pub(crate) fn continuing(store: &'a mut Store, first: RevKey) -> Self {
         let (ops, events, attach, replaced) = Default::default();
         Self { store, main: first.main, first_sub: first.sub, ops, events, attach, replaced }

@@ -5,7 +5,7 @@ use std::path::Path;
 /// By default, values get this fraction of the memory. The rest is for the index, the log, requests
 /// and the page cache, from which further values are read.
 const VALUES_SHARE: u64 = 4;
-/// The size of a machine that does not tell it.
+/// The memory that is assumed if no limit can be read.
 const UNKNOWN_BYTES: u64 = 4 << 30;
 
 /// Returns the bytes for values that `--value-memory-bytes` stands for.

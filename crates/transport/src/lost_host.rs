@@ -92,7 +92,7 @@ pub(crate) async fn run(core: Arc<PeerCore>, heartbeat_interval: Duration) {
 }
 
 async fn is_unreachable(core: &PeerCore, patience_min: Duration) -> bool {
-    // A handshake would need the process.
+    // Without TLS, because the kernel alone cannot answer a handshake.
     let Some(url) = core.picker.pick().map(|url| url.without_tls()) else { return false };
     let patience = patience_min.max(PATIENCE_FACTOR * core.contact.round_trip());
     for _ in 0..ATTEMPTS {

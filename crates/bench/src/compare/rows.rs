@@ -51,7 +51,7 @@ pub(super) enum Work {
     Snapshot,
     /// Puts while this many clients list all keys.
     List(usize),
-    /// Puts while one request deletes many other keys.
+    /// The latency of puts while one request deletes many other keys.
     Delete,
     /// Many leases that end together.
     Expiry,

@@ -48,7 +48,7 @@ fn values_beyond_the_limit_come_from_the_database() {
         }
     }
 
-    // The middle is neither among the first values nor among the newest.
+    // A restart keeps the newest values of each part of the file, so key 50 is normally on disk.
     let caller = Caller::new(etcd.client());
     let page = caller.ok("etch/find", json!({"pattern": "50xx", "searches_values": true}));
     assert_eq!(page["entries"][0]["bytes"], "5000", "{page}");
