@@ -17,12 +17,15 @@
 
 mod bulk;
 mod check;
+mod heads;
+mod inner;
 mod leaf;
 mod range;
 
 #[cfg(test)]
 mod tests;
 
+use inner::Inner;
 use leaf::Leaf;
 
 /// The maximum number of entries in a leaf and of children in an inner node. A leaf of compact
@@ -55,7 +58,7 @@ pub(crate) struct Tree<E, const MAX: usize = FANOUT> {
 #[derive(Clone, Debug)]
 enum Node<E> {
     Leaf(Leaf<E>),
-    Inner(Vec<Child<E>>),
+    Inner(Inner<E>),
 }
 
 #[derive(Clone, Debug)]
@@ -90,7 +93,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         loop {
             match node {
                 Node::Leaf(entries) => return Some(&entries[entries.position(key).ok()?]),
-                Node::Inner(children) => node = &children[child_of(children, key)].node,
+                Node::Inner(children) => node = &children[children.child_of(key)].node,
             }
         }
     }
@@ -110,7 +113,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
             counts.take(right.counts);
             let root = std::mem::replace(&mut self.root, Node::Leaf(Leaf::new(Vec::new())));
             let left = Child { low: Box::default(), counts, node: root };
-            self.root = Node::Inner(vec![left, right]);
+            self.root = Node::Inner(Inner::new(vec![left, right]));
         }
         result
     }
@@ -123,7 +126,8 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         while let Node::Inner(children) = &mut self.root
             && children.len() <= 1
         {
-            self.root = children.pop().map_or(Node::Leaf(Leaf::new(Vec::new())), |only| only.node);
+            let only = children.children_mut().pop();
+            self.root = only.map_or(Node::Leaf(Leaf::new(Vec::new())), |only| only.node);
         }
     }
 }
@@ -151,13 +155,13 @@ fn upsert<E: Entry, R, const MAX: usize>(
             }
         },
         Node::Inner(children) => {
-            let at = child_of(children, key);
-            let child = &mut children[at];
+            let at = children.child_of(key);
+            let child = children.child_mut(at);
             let (shift, right, result) = upsert::<E, R, MAX>(&mut child.node, key, change);
             child.counts.shift(shift);
             let Some(right) = right else { return (shift, None, result) };
             child.counts.take(right.counts);
-            (shift, insert_child::<E, MAX>(children, at + 1, right), result)
+            (shift, insert_child::<E, MAX>(children.children_mut(), at + 1, right), result)
         }
     }
 }
@@ -203,7 +207,7 @@ fn insert_child<E: Entry, const MAX: usize>(
         insert_exact::<_, MAX>(children, at, child);
     }
     let low = std::mem::take(&mut right.first_mut()?.low);
-    Some(Child { low, counts: sum(&right), node: Node::Inner(right) })
+    Some(Child { low, counts: sum(&right), node: Node::Inner(Inner::new(right)) })
 }
 
 /// Removes the items from position `cut` on from a node and returns them. Also frees the memory
@@ -239,9 +243,10 @@ fn retain<E: Entry, const MAX: usize>(
             Shift { all: -1, live: -before }
         }
         Node::Inner(children) => {
-            let at = child_of(children, key);
-            let shift = retain::<E, MAX>(&mut children[at].node, key, keep);
-            children[at].counts.shift(shift);
+            let at = children.child_of(key);
+            let child = children.child_mut(at);
+            let shift = retain::<E, MAX>(&mut child.node, key, keep);
+            child.counts.shift(shift);
             if shift.all < 0 {
                 tidy::<E, MAX>(children, at);
             }
@@ -252,16 +257,16 @@ fn retain<E: Entry, const MAX: usize>(
 
 /// Called after an entry was removed below the child at position `at`. Removes the child if it is
 /// empty, or merges it with a neighbour if both together fill at most half a node.
-fn tidy<E, const MAX: usize>(children: &mut Vec<Child<E>>, at: usize) {
+fn tidy<E, const MAX: usize>(children: &mut Inner<E>, at: usize) {
     if children[at].counts.all == 0 {
-        children.remove(at);
+        children.children_mut().remove(at);
         return;
     }
     if is_small_pair::<E, MAX>(children, at) {
-        join(children, at);
+        join(children.children_mut(), at);
     }
     if at > 0 && is_small_pair::<E, MAX>(children, at - 1) {
-        join(children, at - 1);
+        join(children.children_mut(), at - 1);
     }
 }
 
@@ -283,20 +288,16 @@ fn join<E>(children: &mut Vec<Child<E>>, left: usize) {
             entries.append(more.entries_mut());
         }
         (Node::Inner(inner), Node::Inner(mut more)) => {
+            let more = more.children_mut();
             if let Some(first) = more.first_mut() {
                 first.low = right.low;
             }
-            inner.extend(more);
+            inner.children_mut().append(more);
         }
         (Node::Leaf(_), Node::Inner(_)) | (Node::Inner(_), Node::Leaf(_)) => {
             unreachable!("all leaves of a tree are at one depth")
         }
     }
-}
-
-/// The position of the child whose range contains a key.
-fn child_of<E>(children: &[Child<E>], key: &[u8]) -> usize {
-    children.get(1..).unwrap_or(&[]).partition_point(|child| *child.low <= *key)
 }
 
 /// The shortest key that is greater than `left` and not greater than `right`.

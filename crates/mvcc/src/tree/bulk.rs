@@ -1,6 +1,6 @@
 //! Builds a tree from sorted entries.
 
-use super::{Child, Entry, Leaf, Node, Tree, count, separator, sum};
+use super::{Child, Entry, Inner, Leaf, Node, Tree, count, separator, sum};
 
 impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     /// Builds a tree of full nodes. The keys must be strictly ascending.
@@ -32,7 +32,11 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
                 let mut inner = Vec::with_capacity(MAX.min(children.len() + 1));
                 inner.push(first);
                 inner.extend(children.by_ref().take(MAX - 1));
-                level.push(Child { low, counts: sum(&inner), node: Node::Inner(inner) });
+                level.push(Child {
+                    low,
+                    counts: sum(&inner),
+                    node: Node::Inner(Inner::new(inner)),
+                });
             }
         }
         level.pop().map_or_else(Self::default, |root| Self { root: root.node, counts: root.counts })

@@ -44,6 +44,7 @@ fn check_node<E: Entry, const MAX: usize>(
             (super::count(entries), 0)
         }
         Node::Inner(children) => {
+            children.check_heads();
             let mut counts = Counts::default();
             let mut heights = Vec::new();
             for (at, child) in children.iter().enumerate() {

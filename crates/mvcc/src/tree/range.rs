@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use super::{Child, Counts, Entry, Leaf, Node, Tree, child_of, count, sum};
+use super::{Child, Counts, Entry, Leaf, Node, Tree, count, sum};
 
 /// The entries between two bounds, ascending.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
             match node {
                 Node::Inner(children) => {
                     let at = match lower {
-                        Bound::Included(key) | Bound::Excluded(key) => child_of(children, key),
+                        Bound::Included(key) | Bound::Excluded(key) => children.child_of(key),
                         Bound::Unbounded => 0,
                     };
                     iter.path.push(children[at + 1..].iter());
@@ -62,7 +62,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         loop {
             let passed = match node {
                 Node::Inner(children) => {
-                    let at = child_of(children, key);
+                    let at = children.child_of(key);
                     node = &children[at].node;
                     sum(&children[..at])
                 }
