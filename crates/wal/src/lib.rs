@@ -21,7 +21,7 @@ pub mod snap;
 mod writer;
 
 pub use error::WalError;
-pub use purge::{purge, purge_snaps, remove};
+pub use purge::{drop_cached, purge, purge_snaps, remove};
 pub use record::{Metadata, WalSnapshot};
 pub use replay::Replay;
 pub use salvage::Salvage;

@@ -1,10 +1,12 @@
-//! Deletes the oldest segments and snapshot files when there are more than a given number.
+//! Deletes the oldest segments and snapshot files when there are more than a given number, and
+//! frees the page cache of old segments.
 //!
 //! Owns:       nothing.
 //! Uses:       `disk`.
 //! Never:      deletes a segment that an open log has locked, or a newer file before an older one.
 //! Source:     disk-formats.md 2.9.
 
+use std::ops::Range;
 use std::path::Path;
 
 use disk::{Disk, LockKind, OpenMode};
@@ -33,6 +35,23 @@ pub fn purge(disk: &dyn Disk, dir: &Path, max_wals: usize) -> Result<Vec<String>
     }
     sync_removals(disk, dir, &removed)?;
     Ok(removed)
+}
+
+/// Lets the system reuse its page cache for the segments that a start from a snapshot at
+/// `snapshots.end` does not read, and one from `snapshots.start` did. Otherwise they would push the
+/// database out of memory. This is only advice, so failures are ignored.
+pub fn drop_cached(disk: &dyn Disk, dir: &Path, snapshots: Range<u64>) {
+    let listed = list_segments(disk, dir).unwrap_or_default();
+    for name in replaced(&listed, snapshots) {
+        if let Ok(file) = disk.open(&dir.join(name), OpenMode::Read) {
+            file.drop_cache(0, file.len().unwrap_or(0));
+        }
+    }
+}
+
+/// Returns the names of the segments whose successors begin within `indexes`.
+fn replaced(listed: &[(String, u64, u64)], indexes: Range<u64>) -> impl Iterator<Item = &str> {
+    listed.windows(2).filter(move |pair| indexes.contains(&pair[1].2)).map(|pair| &*pair[0].0)
 }
 
 /// Deletes all segments of a log, even if they are locked. Other files in the directory are kept.
@@ -78,4 +97,18 @@ fn sync_removals(disk: &dyn Disk, dir: &Path, removed: &[String]) -> Result<(), 
         return Ok(());
     }
     disk.sync_dir(dir).map_err(|source| WalError::io("sync directory", dir, source))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_segment_leaves_the_cache_once_and_after_its_last_use() {
+        let listed = [("a", 0, 0), ("b", 1, 7), ("c", 2, 13), ("d", 3, 19)];
+        let listed = listed.map(|(name, sequence, index)| (name.to_owned(), sequence, index));
+        for (snapshots, expected) in [(0..7, ""), (7..8, "a"), (8..9, ""), (9..99, "bc")] {
+            assert_eq!(String::from_iter(replaced(&listed, snapshots)), expected);
+        }
+    }
 }

@@ -7,6 +7,7 @@
 //!             the last segment, and only where etcd does so too.
 //! Source:     disk-formats.md 2.2, 2.4, 2.7, 2.8.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -158,7 +159,7 @@ impl<'a> RecordReader<'a> {
         let short = len + padding > left;
         let body_len = if short { left } else { len + padding };
         let body_at = self.offset + HEADER_LEN;
-        let body = Bytes::copy_from_slice(self.chunk.read(segment, body_at, body_len)?);
+        let body = self.chunk.share(segment, body_at, body_len)?;
         if short {
             let expected = format!("a record of {len} bytes and {padding} of padding");
             let found = format!("{left} bytes to the end of the file");
@@ -300,7 +301,7 @@ struct Chunk {
     len: u64,
     /// Offset in the segment at which the part in memory starts.
     start: u64,
-    bytes: Vec<u8>,
+    bytes: Bytes,
 }
 
 impl Chunk {
@@ -309,11 +310,21 @@ impl Chunk {
             .file
             .len()
             .map_err(|source| WalError::io("measure wal segment", &segment.path, source))?;
-        Ok(Self { len, start: 0, bytes: Vec::new() })
+        Ok(Self { len, start: 0, bytes: Bytes::new() })
     }
 
     /// Returns the bytes of a range, which must lie inside the file.
     fn read(&mut self, segment: &Segment, at: u64, len: u64) -> Result<&[u8], WalError> {
+        self.load(segment, at, len).map(|range| &self.bytes[range])
+    }
+
+    /// Like [`Self::read`]. The result keeps the whole part in memory.
+    fn share(&mut self, segment: &Segment, at: u64, len: u64) -> Result<Bytes, WalError> {
+        self.load(segment, at, len).map(|range| self.bytes.slice(range))
+    }
+
+    /// Makes sure that a range is in memory, and returns its place there.
+    fn load(&mut self, segment: &Segment, at: u64, len: u64) -> Result<Range<usize>, WalError> {
         let inside = at >= self.start && at + len <= self.start + self.bytes.len() as u64;
         if !inside {
             let wanted = len.max(CHUNK_BYTES).min(self.len - at);
@@ -325,15 +336,16 @@ impl Chunk {
                     wanted.to_string(),
                 )
             })?;
-            self.start = at;
-            self.bytes.resize(wanted, 0);
+            let mut bytes = std::mem::take(&mut self.bytes).try_into_mut().unwrap_or_default();
+            bytes.resize(wanted, 0);
             segment
                 .file
-                .read_exact_at(at, &mut self.bytes)
+                .read_exact_at(at, &mut bytes)
                 .map_err(|source| WalError::io("read wal segment", &segment.path, source))?;
+            (self.start, self.bytes) = (at, bytes.freeze());
         }
         let from = usize::try_from(at - self.start).expect("inside the part in memory");
         let to = from + usize::try_from(len).expect("inside the part in memory");
-        Ok(&self.bytes[from..to])
+        Ok(from..to)
     }
 }

@@ -90,19 +90,21 @@ impl Record {
 }
 
 /// Appends a record with its length field and padding to `out`, and returns the new running
-/// checksum. A checksum record has no data and stores the checksum `crc` unchanged; the data of any
-/// other record is added to the checksum.
-pub(crate) fn put_record(out: &mut Vec<u8>, crc: u32, kind: Kind, data: Option<&[u8]>) -> u32 {
-    let crc = data.map_or(crc, |data| crc32c::crc32c_append(crc, data));
+/// checksum. The record's data is given in parts, which are added to the checksum. A checksum record
+/// has no parts, and so stores `crc` unchanged.
+pub(crate) fn put_record(out: &mut Vec<u8>, crc: u32, kind: Kind, parts: &[&[u8]]) -> u32 {
+    let crc = parts.iter().fold(crc, |crc, part| crc32c::crc32c_append(crc, part));
+    let data_len = parts.iter().map(|part| part.len()).reduce(|sum, len| sum + len);
     let len = wire::uint_len(1, kind.number())
         + wire::uint_len(2, u64::from(crc))
-        + data.map_or(0, |data| wire::delimited_len(3, data.len()));
+        + data_len.map_or(0, |data_len| wire::delimited_len(3, data_len));
     out.reserve(len + 16);
     out.extend_from_slice(&length_field(len as u64).to_le_bytes());
     wire::put_uint(out, 1, kind.number());
     wire::put_uint(out, 2, u64::from(crc));
-    if let Some(data) = data {
-        wire::put_text(out, 3, data);
+    if let Some(data_len) = data_len {
+        wire::put_delimiter(out, 3, data_len);
+        parts.iter().for_each(|part| out.extend_from_slice(part));
     }
     out.resize(out.len().next_multiple_of(8), 0);
     crc

@@ -70,8 +70,8 @@ pub struct Wal {
     crc: u32,
     /// Encoded records that the next flush will write.
     pending: Vec<u8>,
-    /// Buffer for encoding a record before it is framed.
-    scratch: Vec<u8>,
+    /// Buffer for the fields of an entry that come before its data.
+    entry_head: Vec<u8>,
     /// Bytes of records written since the log was opened.
     written: u64,
     /// Whether something was written since the last sync.
@@ -232,15 +232,13 @@ impl Wal {
         hard_state: Option<&HardState>,
     ) -> Result<(), WalError> {
         self.check_usable()?;
-        let mut scratch = std::mem::take(&mut self.scratch);
         for entry in entries {
-            scratch.clear();
-            entry.encode_into(&mut scratch);
-            self.put(Kind::Entry, &scratch);
+            self.entry_head.clear();
+            entry.encode_head_into(&mut self.entry_head);
+            let parts = [&self.entry_head[..], &entry.data];
+            self.crc = record::put_record(&mut self.pending, self.crc, Kind::Entry, &parts);
             self.last_index = entry.index;
         }
-        self.scratch = scratch;
-        self.scratch.shrink_to(BUFFER_KEPT_MAX_BYTES);
         if let Some(state) = hard_state.filter(|state| !state.is_empty()) {
             self.put(Kind::State, &state.encode());
             self.hard_state = *state;
@@ -335,7 +333,7 @@ impl Wal {
             zeroed: end.offset,
             crc: end.crc,
             pending: Vec::new(),
-            scratch: Vec::new(),
+            entry_head: Vec::new(),
             written: 0,
             dirty: false,
             metadata: end.metadata,
@@ -354,12 +352,12 @@ impl Wal {
     }
 
     fn put(&mut self, kind: Kind, data: &[u8]) {
-        self.crc = record::put_record(&mut self.pending, self.crc, kind, Some(data));
+        self.crc = record::put_record(&mut self.pending, self.crc, kind, &[data]);
     }
 
     /// Queues the records that begin every segment: the checksum and the metadata.
     fn put_head(&mut self) {
-        self.crc = record::put_record(&mut self.pending, self.crc, Kind::Crc, None);
+        self.crc = record::put_record(&mut self.pending, self.crc, Kind::Crc, &[]);
         let metadata = self.metadata.clone();
         self.put(Kind::Metadata, &metadata);
     }

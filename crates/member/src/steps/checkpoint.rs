@@ -63,11 +63,14 @@ impl Checkpoint {
     fn release(&mut self, host: &dyn Host) -> Result<(), WalError> {
         let (LogIndex(index), bytes) = self.saved;
         tracing::info!(index, bytes, "saved snapshot to disk");
+        let previous = self.newest.0;
         self.newest = self.newest.max(LogIndex(index));
         host.send(Message::Log(ToLog::Release(index)));
         let kept = self.shared.options.catchup_entries;
         host.send(Input::Compact(LogIndex(index.saturating_sub(kept))).into());
         host.send(Message::Apply(ToApply::Checkpointed(self.newest, bytes)));
+        let options = &self.shared.options;
+        wal::drop_cached(options.disk.as_ref(), &options.paths.wal, previous..index);
         self.snaps.release_snap_dbs(index).map(drop)
     }
 }

@@ -84,6 +84,18 @@ fn message_len(field: u32, value: &impl Fields) -> usize {
     wire::delimited_len(field, value.fields_len())
 }
 
+impl Entry {
+    /// Appends the encoding to `out` except for its end, which is the bytes of `data`.
+    pub fn encode_head_into(&self, out: &mut Vec<u8>) {
+        wire::put_uint(out, 1, self.entry_type.number());
+        wire::put_uint(out, 2, self.term);
+        wire::put_uint(out, 3, self.index);
+        if !self.data.is_empty() {
+            wire::put_delimiter(out, 4, self.data.len());
+        }
+    }
+}
+
 impl Fields for Entry {
     fn fields_len(&self) -> usize {
         wire::uint_len(1, self.entry_type.number())
@@ -93,10 +105,8 @@ impl Fields for Entry {
     }
 
     fn put_fields(&self, out: &mut Vec<u8>) {
-        wire::put_uint(out, 1, self.entry_type.number());
-        wire::put_uint(out, 2, self.term);
-        wire::put_uint(out, 3, self.index);
-        wire::put_bytes(out, 4, &self.data);
+        self.encode_head_into(out);
+        out.extend_from_slice(&self.data);
     }
 
     fn merge_field(&mut self, tag: Tag, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
