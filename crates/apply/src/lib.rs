@@ -38,7 +38,7 @@ pub use contract::{
 pub use kind::RequestKind;
 pub use machine::Machine;
 pub use request::is_known_entry;
-pub use restore::{V2_ROWS_DIFFER, read_run};
+pub use restore::{V2_ROWS_DIFFER, collect_run, read_run};
 pub use v2::has_v2_data;
 
 #[cfg(test)]

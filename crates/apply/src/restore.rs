@@ -159,30 +159,38 @@ fn restore_kv(
     Ok((store, leases))
 }
 
-/// Reads the rows of the bucket `key` from key `from` on. If `below` is given, only rows with
-/// smaller keys are read. The values that stay in memory may take `bytes_max`.
+/// Reads all rows of the bucket `key`. The values that stay in memory may take `bytes_max`.
 ///
 /// # Errors
 /// The database cannot be read, or a row is malformed or out of order.
-pub fn read_run(
-    source: &dyn Source,
-    from: &[u8],
-    below: Option<&[u8]>,
+pub fn read_run(source: &dyn Source, bytes_max: usize) -> Result<Run, Fault> {
+    collect_run(bytes_max, |add| {
+        source.scan(Bucket::Key, b"", &mut |key, value| {
+            add(key, value);
+            ControlFlow::Continue(())
+        })
+    })
+}
+
+/// Like [`read_run`], for the consecutive rows that `scan` passes to its argument.
+///
+/// # Errors
+/// Those of `scan`, or a row is malformed or out of order.
+pub fn collect_run(
     bytes_max: usize,
+    scan: impl FnOnce(&mut dyn FnMut(&[u8], &[u8])) -> Result<(), HistoryFault>,
 ) -> Result<Run, Fault> {
     let mut run = Run::new(bytes_max);
-    let mut outcome = Ok(());
-    let add = |run: &mut Run, key: &[u8], value: &[u8]| -> Result<(), Fault> {
+    let mut add = |key: &[u8], value: &[u8]| -> Result<(), Fault> {
         let (revision, tombstone) =
             RevKey::parse(key).ok_or_else(|| bad_row(Bucket::Key, key, "is not a revision"))?;
         Ok(run.push(revision, tombstone, value)?)
     };
-    source.scan(Bucket::Key, from, &mut |key, value| {
-        if below.is_some_and(|below| key >= below) {
-            return ControlFlow::Break(());
+    let mut outcome = Ok(());
+    scan(&mut |key, value| {
+        if outcome.is_ok() {
+            outcome = add(key, value);
         }
-        outcome = add(&mut run, key, value);
-        if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
     outcome?;
     run.sort();

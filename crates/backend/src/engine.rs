@@ -76,6 +76,9 @@ pub enum Shrink {
 /// it returns `ControlFlow::Break`.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
+/// A callback that gets the key and the value of each row in ascending order.
+pub(crate) type VisitAll<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
+
 /// A read-only view of the database after one commit to it. Sharing a view is cheap, but drop it
 /// soon: while it exists, the pages that it needs cannot be reused.
 pub trait View: Send + Sync {
@@ -92,14 +95,23 @@ pub trait View: Send + Sync {
     /// Errors of reading the file.
     fn scan(&self, bucket: Bucket, from: &[u8], visit: Visit<'_>) -> Result<(), EngineError>;
 
-    /// Returns ascending keys that split a bucket into about `parts` ranges of equal size. Returns
-    /// no keys for a small bucket.
+    /// Calls `visit` for the rows of one part of a bucket; see [`bolt::View::scan_part`].
     ///
     /// # Errors
-    /// Errors of reading the file.
-    fn split(&self, bucket: Bucket, parts: usize) -> Result<Vec<Bytes>, EngineError> {
-        let _unused = (bucket, parts);
-        Ok(Vec::new())
+    /// Errors of reading the file, or damage.
+    fn scan_part(
+        &self,
+        bucket: Bucket,
+        (index, _count): (usize, usize),
+        visit: VisitAll<'_>,
+    ) -> Result<(), EngineError> {
+        if index > 0 {
+            return Ok(());
+        }
+        self.scan(bucket, b"", &mut |key, value| {
+            visit(key, value);
+            ControlFlow::Continue(())
+        })
     }
 
     /// Validates every page of this view.
@@ -211,8 +223,13 @@ impl View for BoltView {
         Ok(self.0.scan(bucket.name(), from, visit)?)
     }
 
-    fn split(&self, bucket: Bucket, parts: usize) -> Result<Vec<Bytes>, EngineError> {
-        Ok(self.0.split(bucket.name(), parts)?)
+    fn scan_part(
+        &self,
+        bucket: Bucket,
+        part: (usize, usize),
+        visit: VisitAll<'_>,
+    ) -> Result<(), EngineError> {
+        Ok(self.0.scan_part(bucket.name(), part, visit)?)
     }
 
     fn check(&self) -> Result<(), EngineError> {

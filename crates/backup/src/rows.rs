@@ -103,7 +103,7 @@ impl Rows {
     pub(crate) fn store(&self) -> Result<Store, BackupError> {
         let finished = self.compacted(FINISHED_COMPACT)?;
         let mut restorer = Restorer::new(finished, self.compacted(SCHEDULED_COMPACT)?);
-        restorer.add(apply::read_run(self, b"", None, 0)?).map_err(Fault::from)?;
+        restorer.add(apply::read_run(self, 0)?).map_err(Fault::from)?;
         Ok(restorer.finish().map_err(Fault::from)?.store)
     }
 }
@@ -139,7 +139,7 @@ impl apply::Source for Rows {
     }
 
     fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, Fault> {
-        Ok(vec![apply::read_run(self, b"", None, bytes_max)?])
+        Ok(vec![apply::read_run(self, bytes_max)?])
     }
 }
 

@@ -37,7 +37,7 @@ const WRITE_BYTES_MAX: usize = 1 << 20;
 /// Copying a page of this size to its neighbours costs more than a write of its own.
 const LONE_PAGE_BYTES: usize = 32 << 10;
 /// A large commit is synced in parts of this size, because a sync of the log waits behind each.
-const SYNC_BYTES: usize = 4 << 20;
+const SYNC_BYTES: usize = 2 << 20;
 
 /// The largest transaction number that is accepted from a file. It leaves enough numbers for later
 /// commits.
@@ -76,6 +76,7 @@ pub struct Sizes {
 pub struct Unchecked {
     store: Arc<Store>,
     metas: Metas,
+    view: View,
     file_bytes: u64,
     no_sync: bool,
 }
@@ -110,13 +111,15 @@ impl Unchecked {
         }
         let file_bytes = store.io(store.file.len())?;
         require_length(&store, &metas.newest, file_bytes)?;
-        Ok(Unchecked { store: Arc::new(store), metas, file_bytes, no_sync: options.no_sync })
+        let store = Arc::new(store);
+        let view = View::new(Arc::clone(&store), metas.newest);
+        Ok(Unchecked { store, metas, view, file_bytes, no_sync: options.no_sync })
     }
 
     /// Returns a view of the database after its newest commit.
     #[must_use]
     pub fn view(&self) -> View {
-        View::new(Arc::clone(&self.store), self.metas.newest)
+        self.view.clone()
     }
 
     /// Opens the database for writing without reading all its pages. Use this method only if the
@@ -129,8 +132,8 @@ impl Unchecked {
         Bolt::assemble(self, space, None)
     }
 
-    /// Reads and validates every page, which also shows which pages are free. Returns the database
-    /// opened for writing.
+    /// Reads and validates every page, which also shows which pages are free. What
+    /// [`View::scan_part`] has read is not read again. Returns the database opened for writing.
     ///
     /// # Errors
     /// [`BoltError::Corrupt`] if the database is damaged.
@@ -175,9 +178,10 @@ impl Bolt {
     }
 
     fn load(mut unchecked: Unchecked) -> Result<Bolt, BoltError> {
-        let Unchecked { store, metas, file_bytes, .. } = &unchecked;
+        let Unchecked { store, metas, view, file_bytes, .. } = &unchecked;
         let meta = metas.newest;
         let mut walk = Walk::new(store, meta.high_water);
+        view.checked_parts().drain(..).for_each(|part| walk.adopt(part));
         walk.commit(&meta)?;
         let mut stored_freelist = None;
         if meta.freelist != NO_FREELIST {
@@ -197,7 +201,9 @@ impl Bolt {
         space: Space,
         stored_freelist: Option<(PageId, u64)>,
     ) -> Bolt {
-        let Unchecked { store, metas, file_bytes, no_sync } = unchecked;
+        let Unchecked { store, metas, file_bytes, no_sync, .. } = unchecked;
+        // For a large value, the system would fetch as much again. Scans read ahead by themselves.
+        store.file.disable_read_ahead();
         let meta = metas.newest;
         Bolt {
             store,

@@ -26,6 +26,7 @@ mod node;
 mod onlooker;
 mod page;
 mod pageset;
+mod parts;
 mod scrub;
 mod shrink;
 mod space;

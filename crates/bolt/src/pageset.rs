@@ -44,6 +44,17 @@ impl PageSet {
         new
     }
 
+    /// Adds all pages of a set with the same bound. Returns `false` and does nothing if one of them
+    /// is in this set already.
+    pub(crate) fn insert_all(&mut self, other: &PageSet) -> bool {
+        let are_new = self.words.iter().zip(&other.words).all(|(ours, theirs)| ours & theirs == 0);
+        if are_new {
+            self.words.iter_mut().zip(&other.words).for_each(|(ours, theirs)| *ours |= theirs);
+            self.count += other.count;
+        }
+        are_new
+    }
+
     /// Returns the number of pages in the set.
     pub(crate) fn len(&self) -> u64 {
         self.count

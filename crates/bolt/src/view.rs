@@ -10,19 +10,19 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 
 use crate::error::BoltError;
 use crate::meta::{Meta, NO_FREELIST};
-use crate::page::{BucketRoot, DEPTH_MAX, Fault, ITEM_BUCKET, Kind, Page, PageId};
+use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, Page, PageId};
+use crate::parts::CheckedPart;
 use crate::store::{FIRST_PAGE, Pin, ReadAhead, Store, find_in_leaf};
 use crate::walk::Walk;
 
-/// Minimum number of children per part when a bucket is split at the children of a branch. If the
-/// root has fewer, the next level of the tree is used, so that the parts have about the same size.
-const SPLIT_GRAIN: usize = 8;
+/// The reader of an image lets the system fetch at least this many bytes ahead.
+const IMAGE_AHEAD_BYTES: u64 = 256 << 10;
 
 /// A callback that gets the key and the value of a row, and decides whether to continue.
 type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
@@ -40,6 +40,7 @@ struct Pinned {
     /// The buckets by name. They are read at the first use of the view and then kept, which saves
     /// reading a page for each look-up.
     buckets: OnceLock<Buckets>,
+    checked: Mutex<Vec<CheckedPart>>,
 }
 
 type Buckets = BTreeMap<Bytes, BucketRoot>;
@@ -60,7 +61,8 @@ impl View {
     pub(crate) fn new(store: Arc<Store>, meta: Meta) -> View {
         let empty = Pin { views: 0, high_water: meta.high_water };
         store.pins().entry(meta.txid).or_insert(empty).views += 1;
-        View { pinned: Arc::new(Pinned { store, meta, buckets: OnceLock::new() }) }
+        let (buckets, checked) = Default::default();
+        View { pinned: Arc::new(Pinned { store, meta, buckets, checked }) }
     }
 
     /// Returns the transaction number of the commit that this view shows.
@@ -104,43 +106,6 @@ impl View {
         Ok(())
     }
 
-    /// Returns ascending keys that split a bucket into about `parts` ranges of equal size. For a
-    /// small bucket there are fewer keys or none. Only the upper levels of the tree are read.
-    ///
-    /// # Errors
-    /// [`BoltError::Io`] or [`BoltError::Corrupt`] from reading pages.
-    pub fn split(&self, bucket: &[u8], parts: usize) -> Result<Vec<Bytes>, BoltError> {
-        let (store, meta) = self.parts();
-        let Some(BucketRoot::Tree { root, .. }) = self.bucket(bucket)? else { return Ok(vec![]) };
-        let page = store.page(root, meta.high_water)?;
-        let mut children: Vec<(Bytes, PageId)> = self.children(&page, root)?;
-        if children.len() < parts * SPLIT_GRAIN {
-            let mut finer = Vec::new();
-            for (_, id) in &children {
-                finer.extend(self.children(&store.page(*id, meta.high_water)?, *id)?);
-            }
-            if !finer.is_empty() {
-                children = finer;
-            }
-        }
-        let at = |part: usize| {
-            let place = part * children.len() / parts;
-            children.get(place).map(|(key, _)| key.clone())
-        };
-        let mut cuts: Vec<Bytes> = (1..parts).filter_map(at).collect();
-        cuts.dedup();
-        Ok(cuts)
-    }
-
-    /// Returns the first key and the page of each child of a branch. Returns an empty list for a
-    /// leaf.
-    fn children(&self, page: &Page, id: PageId) -> Result<Vec<(Bytes, PageId)>, BoltError> {
-        let child = |index| Ok((Bytes::copy_from_slice(page.key(index)?), page.child(index)?));
-        let count = if page.kind == Kind::Branch { page.count() } else { 0 };
-        let children: Result<_, Fault> = (0..count).map(child).collect();
-        children.map_err(|fault| self.pinned.store.fault(id, fault))
-    }
-
     /// Returns the names of all buckets in ascending order.
     ///
     /// # Errors
@@ -178,6 +143,10 @@ impl View {
             done = from_head.len().min(wanted);
             buf[..done].copy_from_slice(&from_head[..done]);
         }
+        let end = offset + wanted as u64;
+        if offset / IMAGE_AHEAD_BYTES < end / IMAGE_AHEAD_BYTES {
+            store.file.prefetch(end, 2 * IMAGE_AHEAD_BYTES);
+        }
         let body = &mut buf[done..wanted];
         store.io(store.file.read_exact_at(offset + done as u64, body))?;
         Ok(wanted)
@@ -196,6 +165,11 @@ impl View {
         (&self.pinned.store, &self.pinned.meta)
     }
 
+    /// What [`View::scan_part`] has checked.
+    pub(crate) fn checked_parts(&self) -> MutexGuard<'_, Vec<CheckedPart>> {
+        self.pinned.checked.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn image_head(&self) -> Vec<u8> {
         let (store, meta) = self.parts();
         let txid = meta.txid.max(1);
@@ -208,7 +182,7 @@ impl View {
         head
     }
 
-    fn bucket(&self, name: &[u8]) -> Result<Option<BucketRoot>, BoltError> {
+    pub(crate) fn bucket(&self, name: &[u8]) -> Result<Option<BucketRoot>, BoltError> {
         Ok(self.bucket_roots()?.get(name).cloned())
     }
 

@@ -6,6 +6,8 @@
 //! Invariants: a page is added to the field `seen` at most once.
 //! Source:     docs/format/bolt.md 7; the rules are those of bbolt's own check.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use crate::checksum;
@@ -13,7 +15,11 @@ use crate::error::BoltError;
 use crate::meta::Meta;
 use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, Page, PageId};
 use crate::pageset::PageSet;
+use crate::parts::CheckedPart;
 use crate::store::{ReadAhead, Store};
+
+/// A callback that gets the key and the value of a row.
+pub(crate) type VisitRow<'a> = dyn FnMut(&[u8], &[u8]) + 'a;
 
 /// Visits all pages that the database uses after one commit.
 pub(crate) struct Walk<'a> {
@@ -22,6 +28,10 @@ pub(crate) struct Walk<'a> {
     pub(crate) limit: PageId,
     /// Pages whose subtrees are skipped.
     pub(crate) skip: Option<&'a PageSet>,
+    /// Roots of adopted subtrees. Each is passed over once; a second reference finds it in `seen`.
+    adopted: BTreeSet<PageId>,
+    /// Gets the rows, except those of nested buckets.
+    pub(crate) visit: Option<&'a mut VisitRow<'a>>,
     pub(crate) seen: PageSet,
     /// Number of rows, not counting buckets.
     pub(crate) rows: u64,
@@ -35,9 +45,9 @@ pub(crate) struct Walk<'a> {
 
 /// The range of the keys in a subtree: start (included) and end (excluded).
 #[derive(Clone, Copy, Default)]
-struct Bounds<'a> {
-    from: Option<&'a [u8]>,
-    to: Option<&'a [u8]>,
+pub(crate) struct Bounds<'a> {
+    pub(crate) from: Option<&'a [u8]>,
+    pub(crate) to: Option<&'a [u8]>,
 }
 
 impl<'a> Walk<'a> {
@@ -46,11 +56,22 @@ impl<'a> Walk<'a> {
             store,
             limit,
             skip: None,
+            adopted: BTreeSet::new(),
+            visit: None,
             seen: PageSet::new(limit),
             rows: 0,
             buckets: 0,
             lone_branches: 0,
             tree_sum: 0,
+        }
+    }
+
+    /// Counts the pages of a part as visited. A part that shares pages with an earlier one is
+    /// ignored, so the walk visits its pages itself, and finds out whether one is used twice.
+    pub(crate) fn adopt(&mut self, part: CheckedPart) {
+        if self.seen.insert_all(&part.pages) {
+            self.adopted.extend(part.roots);
+            self.tree_sum ^= part.tree_sum;
         }
     }
 
@@ -80,16 +101,21 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    fn subtree(&mut self, id: PageId, bounds: Bounds<'_>, depth: usize) -> Result<(), BoltError> {
-        if self.is_skipped(id) {
+    pub(crate) fn subtree(
+        &mut self,
+        id: PageId,
+        bounds: Bounds<'_>,
+        depth: usize,
+    ) -> Result<(), BoltError> {
+        if self.passes_over(id) {
             return Ok(());
         }
         let page = self.store.page(id, self.limit)?;
         self.page(&page, id, bounds, depth)
     }
 
-    fn is_skipped(&self, id: PageId) -> bool {
-        self.skip.is_some_and(|skip| skip.contains(id))
+    fn passes_over(&mut self, id: PageId) -> bool {
+        self.skip.is_some_and(|skip| skip.contains(id)) || self.adopted.remove(&id)
     }
 
     fn page(
@@ -115,9 +141,11 @@ impl<'a> Walk<'a> {
         let mut last: Option<&[u8]> = None;
         for index in 0..page.count() {
             let key = page.key(index).map_err(|fault| self.store.fault(id, fault))?;
-            let too_low =
-                last.is_some_and(|last| last >= key) || bounds.from.is_some_and(|from| key < from);
-            if too_low || bounds.to.is_some_and(|to| key >= to) {
+            let too_low = match last {
+                Some(last) => last >= key,
+                None => bounds.from.is_some_and(|from| key < from),
+            };
+            if too_low || (index + 1 == page.count() && bounds.to.is_some_and(|to| key >= to)) {
                 let found = format!("key {index} of page {id} out of order");
                 return Err(self.store.corrupt(self.store.offset(id), "ascending keys", found));
             }
@@ -146,7 +174,7 @@ impl<'a> Walk<'a> {
                 bounds.to
             };
             let child = page.child(index).map_err(fault)?;
-            if self.is_skipped(child) {
+            if self.passes_over(child) {
                 continue;
             }
             if above_leaves {
@@ -163,8 +191,12 @@ impl<'a> Walk<'a> {
         let mut bucket_bytes = 0;
         for index in 0..page.count() {
             let fault = |fault| self.store.fault(id, fault);
-            match page.leaf(index).map_err(fault)?.flags {
-                0 => self.rows += 1,
+            let item = page.leaf(index).map_err(fault)?;
+            match item.flags {
+                0 => {
+                    self.rows += 1;
+                    self.visit.iter_mut().for_each(|visit| visit(item.key, item.value));
+                }
                 ITEM_BUCKET => {
                     let (_, _, value) = page.leaf_bytes(index).map_err(fault)?;
                     // Inline buckets that share their bytes would double the work at each level.
@@ -173,7 +205,9 @@ impl<'a> Walk<'a> {
                         let offset = self.store.offset(id);
                         return Err(self.store.corrupt(offset, "separate buckets", "an overlap"));
                     }
+                    let visit = self.visit.take();
                     self.bucket(&value, id, depth + 1)?;
+                    self.visit = visit;
                 }
                 other => {
                     let offset = self.store.offset(id);

@@ -177,6 +177,12 @@ pub trait BlockFile: Send + Sync {
     /// device. This is only advice, and does not affect unsynced bytes.
     fn drop_cache(&self, _offset: u64, _len: u64) {}
 
+    /// Asks the system to fetch only what is read from now on. This is only advice.
+    fn disable_read_ahead(&self) {}
+
+    /// Asks the system to start fetching `len` bytes that will be read soon. This is only advice.
+    fn prefetch(&self, _offset: u64, _len: u64) {}
+
     /// Returns the path with which the file was opened, for error messages.
     fn path(&self) -> PathBuf;
 

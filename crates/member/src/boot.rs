@@ -3,17 +3,18 @@
 //! Owns:       the order in which the files of a data directory are opened at start.
 //! Uses:       `wal`, `backend`, `consensus`, `apply`, over any [`disk::Disk`].
 //! Never:      uses clocks or the network, because the simulation starts its members here too.
-//!             Threads are started only if the options allow them, to restore the state while the
-//!             database is checked.
+//!             Threads are started only if the options allow them, to read the database.
 //! Invariants: raft starts at the newest valid snapshot record of the log; no entry is applied
 //!             twice.
 //! Source:     disk-formats.md 4.
 
+mod adoption;
+mod error;
 mod from_database;
 mod pair;
 pub mod repair;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use apply::{Machine, Restored, Settings, SnapshotBase};
@@ -23,20 +24,19 @@ use consensus::{Driver, Recovered};
 use disk::Disk;
 use membership::{ClusterVersion, Member};
 use proto::raftpb::{ConfState, HardState, Snapshot};
-use types::{Bucket, ClusterId, LogIndex, NodeId, Op, Term};
+use types::{Bucket, ClusterId, LogIndex, NodeId, Term};
 use wal::snap::SnapStore;
 use wal::{Metadata, Replay, Wal, WalError, WalSnapshot};
 
+use self::adoption::Adoption;
 use self::pair::Pair;
 use self::repair::Promises;
 use crate::history::ViewSource;
 use crate::options::Options;
 
+pub(crate) use self::adoption::adoption_op;
+pub use self::error::BootError;
 pub use self::pair::Contradiction;
-
-/// Row of the bucket `etchV2Meta` that marks a data directory created by another etcd
-/// implementation.
-const ADOPTED_KEY: &[u8] = b"adopted";
 
 /// How many directories above `member/snap` the first start may have created: `member`, the data
 /// directory and its parent.
@@ -83,77 +83,6 @@ pub struct Booted {
     pub adopted: bool,
     /// Whether the member has set damaged files aside, and has not received their content yet.
     pub is_under_repair: bool,
-}
-
-/// Why a member cannot start from its files.
-#[derive(Debug, thiserror::Error)]
-pub enum BootError {
-    /// The log or a snapshot file cannot be used.
-    #[error(transparent)]
-    Wal(#[from] WalError),
-    /// The database cannot be used.
-    #[error("open database")]
-    Engine(#[from] EngineError),
-    /// The replicated state cannot be restored.
-    #[error("restore state")]
-    State(#[from] apply::Fault),
-    /// Raft cannot start, because the entries read from the log contradict each other.
-    #[error("start raft")]
-    Raft(#[from] consensus::StartError),
-    /// Another process uses the data directory.
-    #[error("cannot open database {path}: another process has locked it")]
-    InUse {
-        /// The file that the other process has locked.
-        path: PathBuf,
-    },
-    /// The log and the database of the member belong to different clusters or histories.
-    #[error("the log in {log} and the database {database} do not belong together: {why}; {advice}")]
-    Mismatch {
-        /// The directory of the log.
-        log: PathBuf,
-        /// The database file.
-        database: PathBuf,
-        /// The contradiction between the log and the database.
-        why: Contradiction,
-        /// Advice for the operator on how to solve the problem.
-        advice: String,
-    },
-    /// `--force-new-cluster` would make a cluster from a part of the data.
-    #[error(
-        "this member has set damaged files aside and has not fetched their content yet; use \
-         --force-new-cluster on another member"
-    )]
-    UnderRepair,
-    /// A snapshot file contains a v2 tree that cannot be read.
-    #[error("v2 tree of snapshot {index}: {reason}")]
-    BadTree {
-        /// Index of the snapshot.
-        index: u64,
-        /// Why the v2 tree cannot be read.
-        reason: String,
-    },
-    /// A directory is missing and cannot be created.
-    #[error("create directory {path}")]
-    Directory {
-        /// The directory.
-        path: PathBuf,
-        /// The error of the file system.
-        source: std::io::Error,
-    },
-    /// A file operation failed.
-    #[error("{operation}")]
-    Io {
-        /// What the member tried to do when the error occurred.
-        operation: &'static str,
-        /// The error of the file system.
-        source: std::io::Error,
-    },
-    /// The data directory has no log, and no [`Founding`] was given from which to create one.
-    #[error("no log in {path} and no cluster to bootstrap")]
-    NothingToFound {
-        /// The directory in which the log was expected.
-        path: PathBuf,
-    },
 }
 
 /// Whether the data directory already holds a log, or a repair is replacing it. If so, the settings
@@ -246,48 +175,6 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
 
 fn mismatch(options: &Options, why: Contradiction) -> BootError {
     pair::refuse(options.disk.as_ref(), &options.paths, why)
-}
-
-/// Builds the database operation that records whether another implementation created the data
-/// directory.
-pub(crate) fn adoption_op(is_adopted: bool) -> Op {
-    if is_adopted {
-        Op::put(Bucket::V2Meta, ADOPTED_KEY, &b"1"[..])
-    } else {
-        Op::delete(Bucket::V2Meta, ADOPTED_KEY)
-    }
-}
-
-/// Which implementation created a data directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Adoption {
-    /// This implementation created the directory.
-    Ours,
-    /// Another implementation created the directory, and this implementation opens it for the first
-    /// time.
-    New,
-    /// Another implementation created the directory, as was recorded when this implementation first
-    /// opened it.
-    Known,
-}
-
-impl Adoption {
-    fn look(view: &dyn View, had_log: bool) -> Result<Self, BootError> {
-        let mut rows = 0;
-        let mut marked = false;
-        view.scan(Bucket::V2Meta, b"", &mut |key, _| {
-            rows += 1;
-            marked |= key == ADOPTED_KEY;
-            std::ops::ControlFlow::Continue(())
-        })?;
-        Ok(match (marked, rows) {
-            (true, _) => Self::Known,
-            // A database to which nothing was ever committed belongs to an interrupted first start
-            // of this implementation. It does not count as created by another one.
-            (false, 0) if had_log && consistent_index(view)?.0 > 0 => Self::New,
-            (false, _) => Self::Ours,
-        })
-    }
 }
 
 /// Creates a directory below the data directory, and syncs the directories above it. Without that,
@@ -429,7 +316,13 @@ fn assemble(
     let settings = settings_of(options, metadata);
     let base = snapshot_base(snapshot.as_ref(), conf_state.clone())?;
     let snapshot_index = base.index;
-    let (engine, (machine, restored)) = restore(options, database, settings.clone(), base)?;
+    let restored = {
+        let (view, threads) = (database.view(), options.start_threads);
+        Machine::restore(&ViewSource { view: view.as_ref(), threads }, settings.clone(), base)
+    };
+    // The restore has checked most pages on its way. If it has failed, damage explains that best.
+    let engine = Box::new(database.check()?);
+    let (machine, restored) = restored?;
     let recovered = Recovered {
         snapshot: proto::raftpb::SnapshotMetadata {
             conf_state,
@@ -476,36 +369,6 @@ fn settings_of(options: &Options, metadata: Metadata) -> Settings {
         store: options.store,
         server_version: ClusterVersion::NEWEST,
     }
-}
-
-/// A checked database and the state restored from it.
-type Opened = (Box<dyn Engine>, (Machine, Restored));
-
-/// Checks the database, and restores the state from it. Both happen in parallel if the options
-/// allow threads. The restored state is used only if the check passes.
-fn restore(
-    options: &Options,
-    database: UncheckedEngine,
-    settings: Settings,
-    base: SnapshotBase,
-) -> Result<Opened, BootError> {
-    let view = database.view();
-    let threads = options.start_threads;
-    let restore =
-        move || Machine::restore(&ViewSource { view: view.as_ref(), threads }, settings, base);
-    if threads <= 1 {
-        let engine = Box::new(database.check()?);
-        return Ok((engine, restore()?));
-    }
-    let restoring = std::thread::Builder::new()
-        .name("restore".to_owned())
-        .spawn(restore)
-        .map_err(io("start thread"))?;
-    let checked = database.check();
-    let restored = restoring.join();
-    let engine = Box::new(checked?);
-    let restored = restored.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-    Ok((engine, restored?))
 }
 
 fn driver_options(options: &Options, id: NodeId) -> consensus::Options {

@@ -65,21 +65,24 @@ impl apply::Source for ViewSource<'_> {
     }
 
     fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, apply::Fault> {
-        if self.threads <= 1 {
-            return Ok(vec![apply::read_run(self, b"", None, bytes_max)?]);
-        }
-        let cuts = self.view.split(Bucket::Key, self.threads).map_err(|error| fault(&error))?;
-        let starts = std::iter::once(Bytes::new()).chain(cuts.iter().cloned());
-        let ends = cuts.iter().map(Some).chain([None]);
-        let share = bytes_max / (cuts.len() + 1);
+        let count = self.threads.max(1);
+        let read = |index| {
+            apply::collect_run(bytes_max / count, |add| {
+                self.view.scan_part(Bucket::Key, (index, count), add).map_err(|error| fault(&error))
+            })
+        };
         std::thread::scope(|scope| {
-            let read = |(from, below): (Bytes, Option<&'_ Bytes>)| {
-                let below = below.cloned();
-                scope.spawn(move || apply::read_run(self, &from, below.as_deref(), share))
+            let start = |index| {
+                let thread = std::thread::Builder::new().name("restore".to_owned());
+                (index, thread.spawn_scoped(scope, move || read(index)))
             };
-            let reading: Vec<_> = starts.zip(ends).map(read).collect();
-            let runs = reading.into_iter().map(std::thread::ScopedJoinHandle::join);
-            runs.map(|run| run.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
+            let others: Vec<_> = (1..count).map(start).collect();
+            let others = others.into_iter().map(|(index, thread)| match thread {
+                Ok(thread) => thread.join().unwrap_or_else(|it| std::panic::resume_unwind(it)),
+                // The system allows no more threads.
+                Err(_) => read(index),
+            });
+            std::iter::once(read(0)).chain(others).collect()
         })
     }
 }

@@ -21,7 +21,7 @@ use planted::Bug;
 use types::RevKey;
 
 use crate::changes::{Change, Changes};
-use crate::kv::KvView;
+use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
 use crate::tree;
 
@@ -73,16 +73,14 @@ impl tree::Entry for KeyEntry {
 }
 
 impl KeyEntry {
-    /// Creates an entry whose only change is a put; `latest` is the stored key-value pair.
-    pub(crate) fn with_put(key: &[u8], revision: RevKey, latest: Latest) -> Self {
-        let view = latest.view();
-        let change = Change::new(revision, false);
-        if latest.leading_key() == Some(key) && says_all(&view, key, change) {
+    /// Creates an entry whose only change is a put; `latest` is the stored key-value pair, and
+    /// `view` has its fields.
+    pub(crate) fn with_put(view: &KvView<'_>, revision: RevKey, latest: Latest) -> Self {
+        let (key, change) = (view.key, Change::new(revision, false));
+        if latest.leading_key() == Some(key) && says_all(view, change) {
             return Self::Single(latest);
         }
-        // If the stored pair is malformed, its revisions and its version count as zero. Like etcd,
-        // a restore accepts such pairs.
-        let (first, changes) = (Origin::of(&view), Changes::one(change));
+        let (first, changes) = (Origin::of(view), Changes::one(change));
         let mut chain = Chain { key: None, first, changes, latest: None };
         chain.set_latest(key, Some(latest));
         Self::Chain(Box::new(chain))
@@ -241,6 +239,11 @@ impl KeyEntry {
         true
     }
 
+    /// Moves the entry out, and leaves one that must not be used.
+    pub(crate) fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::Single(Latest::new(Pair::default())))
+    }
+
     /// Appends the changes of this entry to `older`, an entry with earlier changes of the same key.
     ///
     /// A tombstone without a put before it is dropped; etcd logs a warning and does the same.
@@ -277,10 +280,9 @@ impl KeyEntry {
     }
 }
 
-/// Whether the stored pair in `view` begins with `key` and completely describes `only`, the only
-/// change of the key.
-fn says_all(view: &KvView<'_>, key: &[u8], only: Change) -> bool {
-    view.key == key && only == Change::new(RevKey::new(view.mod_revision, 0), false)
+/// Whether the stored pair in `view` completely describes `only`, the only change of its key.
+fn says_all(view: &KvView<'_>, only: Change) -> bool {
+    only == Change::new(RevKey::new(view.mod_revision, 0), false)
 }
 
 /// The change of an entry that consists of a single pair.
@@ -311,7 +313,8 @@ impl Chain {
         let only = (self.key.is_none() && self.changes.len() == 1).then(|| self.changes.last())?;
         let view = pair.view();
         let key = pair.leading_key()?;
-        (self.first == Origin::of(&view) && says_all(&view, key, only)).then_some(pair)
+        (self.first == Origin::of(&view) && view.key == key && says_all(&view, only))
+            .then_some(pair)
     }
 
     fn push(&mut self, change: Change, latest: Option<Latest>) {

@@ -1,9 +1,9 @@
 //! Restores the store from the rows of the `key` bucket.
 //!
 //! ```text
-//! rows by revision -> chunks, sorted by key, one entry for each key  \
-//! rows by revision -> chunks ...                                      -> merged -> tree in one go
-//!     a run each; several may be made at a time                      /
+//! rows by revision -> chunks, sorted by key -> run, one entry for each key  \
+//! rows by revision -> chunks ...            -> run                           -> merged into a tree
+//!     several runs may be made at a time                                    /
 //! ```
 //!
 //! Owns:       the store while it is being built.
@@ -13,6 +13,8 @@
 //! Invariants: restoring the rows of a store gives an equal store, however the rows are divided
 //!             into runs.
 //! Source:     disk-formats.md 7.
+
+use std::cmp::Ordering;
 
 use bytes::Bytes;
 use planted::Bug;
@@ -57,8 +59,8 @@ pub struct Run {
     sorted: usize,
     /// The common prefix of all keys in this run.
     prefix: Option<Vec<u8>>,
-    /// The length of the common prefix when `head` of the items was last set.
-    skipped: usize,
+    /// Whether all items together are sorted.
+    is_sorted: bool,
     names_leases: bool,
     /// The memory that the pairs of `items` take, and its limit.
     held_bytes: usize,
@@ -140,8 +142,7 @@ impl Restorer {
             return Err(HistoryFault(format!("compacted at {}", store.compacted_revision)));
         }
         let names_leases = self.runs.iter().any(|run| run.names_leases);
-        let items = merge_runs(self.runs);
-        let entries = items.into_iter().map(|item| item.entry);
+        let entries = merge_runs(self.runs);
         store.index = Tree::from_sorted(entries.inspect(|it| store.held_bytes += it.held_bytes()));
         let attached = |entry: &KeyEntry| {
             let lease = entry.latest()?.view().lease;
@@ -165,7 +166,7 @@ impl Run {
             items: Vec::new(),
             sorted: 0,
             prefix: None,
-            skipped: 0,
+            is_sorted: true,
             names_leases: false,
             held_bytes: 0,
             held_bytes_max: bytes_max,
@@ -195,16 +196,15 @@ impl Run {
         let first = self.bounds.map_or(revision, |(first, _)| first);
         self.bounds = Some((first, revision));
         self.names_leases |= view.lease != 0;
-        match &mut self.prefix {
-            Some(prefix) => prefix.truncate(common_len(prefix, view.key)),
-            None => self.prefix = Some(view.key.to_vec()),
-        }
+        let prefix_len = common_len(self.prefix.get_or_insert_with(|| view.key.to_vec()), view.key);
+        self.shorten_prefix(prefix_len);
         let entry = match tombstone {
             true => KeyEntry::with_tombstone(view.key, revision),
-            false => KeyEntry::with_put(view.key, revision, Latest::new(Pair::from(row))),
+            false => KeyEntry::with_put(&view, revision, Latest::new(Pair::from(row))),
         };
         self.held_bytes += entry.held_bytes();
-        self.items.push(Item { head: 0, entry });
+        self.items.push(Item { head: head_of(&view.key[prefix_len..]), entry });
+        self.is_sorted = false;
         while self.held_bytes > self.held_bytes_max
             && let Some(oldest) = self.items.get_mut(self.without_values)
         {
@@ -217,88 +217,96 @@ impl Run {
         Ok(())
     }
 
-    /// Sorts the entries added since the last call. [`Restorer::finish`] also does this, but if
-    /// several threads fill runs, each thread should sort its own run.
+    /// Sorts all entries. [`Restorer::finish`] also does this, but if several threads fill runs,
+    /// each thread should sort its own run.
     pub fn sort(&mut self) {
-        if self.sorted < self.items.len() {
+        if !std::mem::replace(&mut self.is_sorted, true) {
+            self.sorted = 0;
             self.sort_chunk();
         }
     }
 
     fn sort_chunk(&mut self) {
-        let prefix_len = self.prefix.as_ref().map_or(0, Vec::len);
-        let mut chunk = self.items.split_off(self.sorted);
-        if prefix_len != self.skipped {
-            cut_heads(&mut self.items, prefix_len);
-            self.skipped = prefix_len;
-        }
-        cut_heads(&mut chunk, prefix_len);
+        let mut chunk = match self.sorted {
+            0 => std::mem::take(&mut self.items),
+            sorted => self.items.split_off(sorted),
+        };
         let held_bytes =
             |items: &[Item]| items.iter().map(|it| it.entry.held_bytes()).sum::<usize>();
         self.held_bytes -= held_bytes(&chunk);
-        let chunk = merge(chunk);
+        merge(&mut chunk);
         self.held_bytes += held_bytes(&chunk);
         self.without_values = self.without_values.min(self.sorted);
-        self.items.extend(chunk);
+        if self.items.is_empty() {
+            self.items = chunk;
+        } else {
+            self.items.append(&mut chunk);
+        }
         self.sorted = self.items.len();
+    }
+
+    /// Moves the end of the common prefix into the heads, without reading a key.
+    fn shorten_prefix(&mut self, len: usize) {
+        let Some(prefix) = self.prefix.as_mut().filter(|prefix| prefix.len() > len) else { return };
+        let (front, shift) = (head_of(&prefix[len..]), 8 * (prefix.len() - len));
+        for item in &mut self.items {
+            item.head = front | item.head.unbounded_shr(shift.try_into().unwrap_or(u32::MAX));
+        }
+        prefix.truncate(len);
     }
 }
 
-/// Merges all entries of the runs in key order.
-fn merge_runs(mut runs: Vec<Run>) -> Vec<Item> {
-    runs.iter_mut().for_each(Run::sort);
+/// Returns the entries of all runs in key order, with those of the same key joined.
+fn merge_runs(mut runs: Vec<Run>) -> impl Iterator<Item = KeyEntry> {
     let mut prefixes = runs.iter().filter_map(|run| run.prefix.as_deref());
     let first = prefixes.next().unwrap_or_default();
     let prefix_len = prefixes.fold(first.len(), |len, other| len.min(common_len(first, other)));
-    let mut all = Vec::new();
-    for mut run in runs {
-        if run.skipped != prefix_len {
-            cut_heads(&mut run.items, prefix_len);
-        }
-        if all.is_empty() {
-            all = run.items;
-        } else {
-            all.append(&mut run.items);
-        }
+    for run in &mut runs {
+        run.sort();
+        run.shorten_prefix(prefix_len);
     }
-    merge(all)
+    let mut runs: Vec<_> = runs.into_iter().map(|run| run.items.into_iter()).collect();
+    std::iter::from_fn(move || {
+        let fronts = runs.iter().map(|run| run.as_slice().first()).enumerate();
+        let fronts = fronts.filter_map(|(at, front)| Some((at, front?)));
+        // Of equal keys this finds the first, which has the oldest revisions.
+        let (at, _) = fronts.min_by(|(_, one), (_, other)| one.compare(other))?;
+        let mut item = runs[at].next()?;
+        for later in &mut runs[at + 1..] {
+            if later.as_slice().first().is_some_and(|front| front.compare(&item).is_eq()) {
+                item.entry = later.next()?.entry.append_to(item.entry);
+            }
+        }
+        Some(item.entry)
+    })
 }
 
 /// Sorts the entries by key and joins those of the same key. `items` must be in the order of
 /// revisions. The sort is stable, so the entries of a key stay in this order; it is also fast for
 /// chunks that are already sorted.
-fn merge(mut items: Vec<Item>) -> Vec<Item> {
-    items.sort_by(|a, b| a.head.cmp(&b.head).then_with(|| a.entry.key().cmp(b.entry.key())));
-    let mut merged: Vec<Item> = Vec::with_capacity(items.len());
-    for item in items {
-        match merged.pop() {
-            Some(before) if before.is_same_key(&item) => {
-                let entry = item.entry.append_to(before.entry);
-                merged.push(Item { entry, ..before });
-            }
-            before => merged.extend(before.into_iter().chain([item])),
+fn merge(items: &mut Vec<Item>) {
+    items.sort_by(Item::compare);
+    items.dedup_by(|later, earlier| {
+        let is_same = later.compare(earlier).is_eq();
+        if is_same {
+            earlier.entry = later.entry.take().append_to(earlier.entry.take());
         }
-    }
-    merged
+        is_same
+    });
 }
 
 impl Item {
-    fn is_same_key(&self, other: &Self) -> bool {
-        self.head == other.head && self.entry.key() == other.entry.key()
+    #[inline]
+    fn compare(&self, other: &Self) -> Ordering {
+        self.head.cmp(&other.head).then_with(|| self.entry.key().cmp(other.entry.key()))
     }
 }
 
-/// Sets `head` of each item to the first bytes of its key after the common prefix, which is `skip`
-/// bytes long.
-fn cut_heads(items: &mut [Item], skip: usize) {
-    for item in items {
-        let rest = item.entry.key().get(skip..).unwrap_or_default();
-        let mut head = [0; size_of::<u128>()];
-        for (to, from) in head.iter_mut().zip(rest) {
-            *to = *from;
-        }
-        item.head = u128::from_be_bytes(head);
-    }
+/// The first bytes of the end of a key, padded with zeros.
+fn head_of(end: &[u8]) -> u128 {
+    let mut head = [0; size_of::<u128>()];
+    head.iter_mut().zip(end).for_each(|(to, from)| *to = *from);
+    u128::from_be_bytes(head)
 }
 
 fn out_of_order(revision: RevKey, last: Option<RevKey>) -> HistoryFault {

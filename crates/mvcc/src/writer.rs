@@ -271,22 +271,22 @@ fn replace(
         None => Origin { create_revision: revision.main, version: 1 },
     };
     let lease = if request.ignore_lease { old.lease } else { request.lease };
-    let pair = KvView {
+    let view = KvView {
         key: &request.key,
         create_revision: origin.create_revision,
         mod_revision: revision.main,
         version: origin.version,
         value,
         lease,
-    }
-    .encode_pair();
+    };
+    let pair = view.encode_pair();
     let (leases, latest) = ((old.lease, lease), Latest::new(pair.clone()));
     let new = match entry {
         Some(entry) => {
             entry.put(revision, latest);
             None
         }
-        None => Some(KeyEntry::with_put(&request.key, revision, latest)),
+        None => Some(KeyEntry::with_put(&view, revision, latest)),
     };
     Ok((new, Written { previous, pair, leases }))
 }

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use disk::{BlockFile, Disk, LockKind, OpenMode};
 use nix::errno::Errno;
-use nix::fcntl::{self, FallocateFlags, FcntlArg, Flock, FlockArg};
+use nix::fcntl::{self, FallocateFlags, FcntlArg, Flock, FlockArg, PosixFadviseAdvice};
 
 /// Permissions of created files. As in etcd, only the owner can read the database and the log.
 const FILE_MODE: u32 = 0o600;
@@ -153,8 +153,15 @@ impl BlockFile for OsFile {
     }
 
     fn drop_cache(&self, offset: u64, len: u64) {
-        let advice = fcntl::PosixFadviseAdvice::POSIX_FADV_DONTNEED;
-        let _ = fcntl::posix_fadvise(&self.file, offset.cast_signed(), len.cast_signed(), advice);
+        self.advise(offset, len, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+    }
+
+    fn disable_read_ahead(&self) {
+        self.advise(0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
+    }
+
+    fn prefetch(&self, offset: u64, len: u64) {
+        self.advise(offset, len, PosixFadviseAdvice::POSIX_FADV_WILLNEED);
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -200,6 +207,10 @@ impl BlockFile for OsFile {
 }
 
 impl OsFile {
+    fn advise(&self, offset: u64, len: u64, advice: PosixFadviseAdvice) {
+        let _ = fcntl::posix_fadvise(&self.file, offset.cast_signed(), len.cast_signed(), advice);
+    }
+
     fn extend(&self, len: u64) -> io::Result<()> {
         if self.len()? < len { self.file.set_len(len) } else { Ok(()) }
     }

@@ -79,7 +79,7 @@ impl Source for Rows {
     }
 
     fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, Fault> {
-        Ok(vec![crate::read_run(self, b"", None, bytes_max)?])
+        Ok(vec![crate::read_run(self, bytes_max)?])
     }
 }
 

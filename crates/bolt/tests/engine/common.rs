@@ -162,3 +162,13 @@ pub(crate) fn assert_checked(disk: &Arc<dyn Disk>, model: &Model, what: &str) {
     assert_eq!((report.buckets, report.rows), (model.len() as u64, rows as u64), "{what}");
     assert_eq!(report.used_pages + report.free_pages, report.pages);
 }
+
+/// Opens a database like a start: the bucket `key` is read in parts first, which here overlap.
+pub(crate) fn sizes_after_parts(disk: &Arc<dyn Disk>) -> Result<bolt::Sizes, bolt::BoltError> {
+    let database = bolt::Unchecked::create_or_open(&**disk, db_path(), Options::default())?;
+    for part in [(0, 2), (0, 3), (1, 3), (1, 2), (1, 2)] {
+        // The check must find the damage that has ended a scan.
+        drop(database.view().scan_part(b"key", part, &mut |_, _| {}));
+    }
+    Ok(database.check()?.sizes())
+}

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::common::{Model, Shape, apply, db_path, open, random_batch};
+use crate::common::{Model, Shape, apply, db_path, open, random_batch, sizes_after_parts};
 use bolt::{Bolt, BoltError, Options, Scrubber, SortedBatch, Unchecked, check};
 use bytes::Bytes;
 use disk::{Disk, OpenMode};
@@ -86,9 +86,28 @@ fn a_flipped_bit_is_harmless_or_found_by_both_start_and_scrub() {
         let found = rows(&bytes);
         noticed += usize::from(found.is_none());
         assert_eq!(scrub(&bytes).is_ok(), found.is_some(), "page {page}, byte {within}");
+        let in_parts = sizes_after_parts(&disk_with(&bytes));
+        assert_eq!(in_parts.is_ok(), found.is_some(), "page {page}, byte {within}");
         assert!(found.is_none_or(|rows| rows == written), "page {page}, byte {within}");
     }
     assert!(noticed > 300, "{noticed}");
+}
+
+#[test]
+fn pages_of_scanned_parts_are_not_read_again() {
+    let (sim, shape) = (SimDisk::new(0), Shape::small());
+    let row = |number: u32| (format!("{number:04}").into(), Some(format!("value {number}").into()));
+    let batch = SortedBatch { buckets: vec![("key".into(), (0..1000).map(row).collect())] };
+    open(&sim.disk(), shape).commit(&batch).unwrap();
+    let bytes = sim.snapshot_files()[db_path()].clone();
+    let at = bytes.windows(9).position(|it| it == b"value 900").unwrap();
+    for (part, is_found) in [(0, true), (1, false)] {
+        let disk = disk_with(&bytes);
+        let database = Unchecked::create_or_open(&*disk, db_path(), Options::default()).unwrap();
+        database.view().scan_part(b"key", (part, 2), &mut |_, _| {}).unwrap();
+        disk.open(db_path(), OpenMode::ReadWrite).unwrap().write_at(at as u64, b"X").unwrap();
+        assert_eq!(database.check().is_err(), is_found, "part {part}");
+    }
 }
 
 #[test]

@@ -20,6 +20,7 @@ use simdisk::SimDisk;
 
 use crate::common::{
     Model, Shape, apply, assert_checked, assert_same, db_path, open, random_batch, read_all,
+    sizes_after_parts,
 };
 
 /// Name of each file, with the hash and the number of rows that `etcdutl snapshot status` prints
@@ -43,6 +44,27 @@ fn disk_with(bytes: &[u8]) -> Arc<dyn Disk> {
     let file = disk.open(db_path(), OpenMode::CreateNew).expect("create");
     file.write_at(0, bytes).expect("write");
     disk
+}
+
+/// Go's pages have no checksums, so only the structure shows that a page is used twice or misplaced.
+#[test]
+fn reading_parts_first_changes_no_verdict() {
+    let file = load(FILES[0].0).open(db_path(), OpenMode::Read).unwrap();
+    let mut whole = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
+    file.read_exact_at(0, &mut whole).unwrap();
+    let (pages, mut refused) = (whole.len() / 4096, 0);
+    // The fields of the first elements, among them the children of branches.
+    for at in (2..pages).flat_map(|page| (16..80).step_by(4).map(move |it| page * 4096 + it)) {
+        for value in 0..pages {
+            let mut bytes = whole.clone();
+            bytes[at] = u8::try_from(value).unwrap();
+            let plain = Bolt::create_or_open(&*disk_with(&bytes), db_path(), Options::default());
+            let expected = plain.ok().map(|bolt| bolt.sizes());
+            assert_eq!(sizes_after_parts(&disk_with(&bytes)).ok(), expected, "{value} at {at}");
+            refused += usize::from(expected.is_none());
+        }
+    }
+    assert!(refused > 100, "{refused}");
 }
 
 /// Computes the hash that `etcdutl snapshot status` prints. It covers all bucket names, keys and

@@ -176,7 +176,7 @@ fn views_can_be_read_by_other_threads_during_commits() {
 }
 
 #[test]
-fn split_keys_give_ranges_of_about_equal_size() {
+fn parts_have_about_equal_size_and_all_rows_in_order() {
     let sim = SimDisk::new(1);
     let disk = sim.disk();
     let mut bolt = Bolt::create_or_open(&*disk, Path::new("/db"), Options::default()).unwrap();
@@ -184,18 +184,17 @@ fn split_keys_give_ranges_of_about_equal_size() {
         let row = |n: u32| (n.to_be_bytes().to_vec().into(), Some(vec![7; 300].into()));
         bolt::SortedBatch { buckets: vec![("key".into(), (0..count).map(row).collect())] }
     };
-    bolt.commit(&rows(10)).unwrap();
-    assert_eq!(bolt.view().split(b"key", 4).unwrap(), [""; 0]);
-    assert_eq!(bolt.view().split(b"none", 4).unwrap(), [""; 0]);
-    for count in [1_000, 30_000] {
+    bolt.view().scan_part(b"none", (0, 1), &mut |key, _| panic!("{key:?}")).unwrap();
+    for count in [1, 10, 30, 1_000, 30_000] {
         bolt.commit(&rows(count)).unwrap();
-        let cuts = bolt.view().split(b"key", 4).unwrap();
-        let places: Vec<u32> =
-            cuts.iter().map(|cut| u32::from_be_bytes(cut.as_ref().try_into().unwrap())).collect();
-        assert_eq!(places.len(), 3, "{places:?}");
-        for (part, place) in (1..).zip(places) {
-            assert!(place.abs_diff(part * count / 4) < count / 20, "part {part} from {place}");
+        let mut keys = Vec::new();
+        for part in 0..4 {
+            let mut add = |key: &[u8], _: &[u8]| keys.push(key.to_vec());
+            bolt.view().scan_part(b"key", (part as usize, 4), &mut add).unwrap();
+            let off = keys.len().abs_diff(((part + 1) * count / 4) as usize);
+            assert!(off <= 24 + count as usize / 20, "part {part} of {count} is off by {off}");
         }
+        assert!(keys.iter().eq(&Vec::from_iter((0..count).map(u32::to_be_bytes))), "{count}");
     }
 }
 

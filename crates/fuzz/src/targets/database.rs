@@ -67,7 +67,11 @@ fn batch(keys: Range<u8>, len: Option<usize>) -> SortedBatch {
 }
 
 fn read_rows(view: &View) -> Option<BTreeMap<Bytes, Bytes>> {
-    let _ = (view.split(b"key", 2), view.get(b"key", b"k\x05"), view.get(b"meta", b"term"));
+    let _ = (
+        view.scan_part(b"key", (1, 2), &mut |_, _| {}),
+        view.get(b"key", b"k\x05"),
+        view.get(b"meta", b"term"),
+    );
     let mut rows = BTreeMap::new();
     let mut collect = |key: &[u8], value: &[u8]| {
         rows.insert(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));

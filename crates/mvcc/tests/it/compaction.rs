@@ -189,6 +189,21 @@ fn attachments_follow_from_the_latest_pairs() {
     assert_eq!(attachments, [(LeaseId(8), bytes("x")), (LeaseId(-1), bytes("z"))]);
 }
 
+/// A restore sorts by 16 bytes behind the prefix of all keys, which shrinks while rows arrive.
+#[test]
+fn keys_are_restored_in_order_whatever_prefix_they_share() {
+    let lengths = [40, 33, 17, 16, 15, 2, 1];
+    for first in 0..lengths.len() {
+        let mut fixture = Fixture::default();
+        for length in lengths.iter().cycle().skip(first).take(2 * lengths.len()) {
+            for end in ["q", "\0", "", "a", "\0\0"] {
+                fixture.put(&format!("{}{end}", "p".repeat(*length)), "v");
+            }
+        }
+        assert_eq!(fixture.rows.restore().store, fixture.store);
+    }
+}
+
 #[test]
 fn malformed_rows_are_faults() {
     let pair = KvView { key: b"k", ..KvView::default() }.encode();

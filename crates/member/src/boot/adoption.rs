@@ -1,0 +1,52 @@
+//! Tells and records whether another etcd implementation has created a data directory.
+
+use backend::View;
+use types::{Bucket, Op};
+
+use super::{BootError, consistent_index};
+
+/// Row of the bucket `etchV2Meta` that marks a data directory created by another etcd
+/// implementation.
+const ADOPTED_KEY: &[u8] = b"adopted";
+
+/// Builds the database operation that records whether another implementation created the data
+/// directory.
+pub(crate) fn adoption_op(is_adopted: bool) -> Op {
+    if is_adopted {
+        Op::put(Bucket::V2Meta, ADOPTED_KEY, &b"1"[..])
+    } else {
+        Op::delete(Bucket::V2Meta, ADOPTED_KEY)
+    }
+}
+
+/// Which implementation created a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Adoption {
+    /// This implementation created the directory.
+    Ours,
+    /// Another implementation created the directory, and this implementation opens it for the first
+    /// time.
+    New,
+    /// Another implementation created the directory, as was recorded when this implementation first
+    /// opened it.
+    Known,
+}
+
+impl Adoption {
+    pub(super) fn look(view: &dyn View, had_log: bool) -> Result<Self, BootError> {
+        let mut rows = 0;
+        let mut marked = false;
+        view.scan(Bucket::V2Meta, b"", &mut |key, _| {
+            rows += 1;
+            marked |= key == ADOPTED_KEY;
+            std::ops::ControlFlow::Continue(())
+        })?;
+        Ok(match (marked, rows) {
+            (true, _) => Self::Known,
+            // A database to which nothing was ever committed belongs to an interrupted first start
+            // of this implementation. It does not count as created by another one.
+            (false, 0) if had_log && consistent_index(view)?.0 > 0 => Self::New,
+            (false, _) => Self::Ours,
+        })
+    }
+}

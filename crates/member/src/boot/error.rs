@@ -1,0 +1,79 @@
+//! The reasons for which a start fails.
+
+use std::path::PathBuf;
+
+use backend::EngineError;
+use wal::WalError;
+
+use super::Contradiction;
+
+/// Why a member cannot start from its files.
+#[derive(Debug, thiserror::Error)]
+pub enum BootError {
+    /// The log or a snapshot file cannot be used.
+    #[error(transparent)]
+    Wal(#[from] WalError),
+    /// The database cannot be used.
+    #[error("open database")]
+    Engine(#[from] EngineError),
+    /// The replicated state cannot be restored.
+    #[error("restore state")]
+    State(#[from] apply::Fault),
+    /// Raft cannot start, because the entries read from the log contradict each other.
+    #[error("start raft")]
+    Raft(#[from] consensus::StartError),
+    /// Another process uses the data directory.
+    #[error("cannot open database {path}: another process has locked it")]
+    InUse {
+        /// The file that the other process has locked.
+        path: PathBuf,
+    },
+    /// The log and the database of the member belong to different clusters or histories.
+    #[error("the log in {log} and the database {database} do not belong together: {why}; {advice}")]
+    Mismatch {
+        /// The directory of the log.
+        log: PathBuf,
+        /// The database file.
+        database: PathBuf,
+        /// The contradiction between the log and the database.
+        why: Contradiction,
+        /// Advice for the operator on how to solve the problem.
+        advice: String,
+    },
+    /// `--force-new-cluster` would make a cluster from a part of the data.
+    #[error(
+        "this member has set damaged files aside and has not fetched their content yet; use \
+         --force-new-cluster on another member"
+    )]
+    UnderRepair,
+    /// A snapshot file contains a v2 tree that cannot be read.
+    #[error("v2 tree of snapshot {index}: {reason}")]
+    BadTree {
+        /// Index of the snapshot.
+        index: u64,
+        /// Why the v2 tree cannot be read.
+        reason: String,
+    },
+    /// A directory is missing and cannot be created.
+    #[error("create directory {path}")]
+    Directory {
+        /// The directory.
+        path: PathBuf,
+        /// The error of the file system.
+        source: std::io::Error,
+    },
+    /// A file operation failed.
+    #[error("{operation}")]
+    Io {
+        /// What the member tried to do when the error occurred.
+        operation: &'static str,
+        /// The error of the file system.
+        source: std::io::Error,
+    },
+    /// The data directory has no log, and no [`super::Founding`] was given from which to create one.
+    #[error("no log in {path} and no cluster to bootstrap")]
+    NothingToFound {
+        /// The directory in which the log was expected.
+        path: PathBuf,
+    },
+}
