@@ -4,15 +4,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _};
-use node::Handle;
+use node::{Handle, Trail};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use types::{EtcdError, NodeId, limits};
 
 use crate::call::{Call, Caller};
 use crate::error::{Error, Result};
-use crate::messages::{Message, Responses};
+use crate::messages::{Answer, Requests, Responses};
 use crate::method::{Access, Handler, Method, OnLearner};
 use crate::passwords::{self, Passwords};
 use crate::root;
@@ -52,12 +50,12 @@ pub struct Api {
     pub(crate) browsing: Browsing,
 }
 
-/// The answer to a call.
-pub enum Answer {
-    /// The response of a unary method.
-    One(Message),
-    /// The responses of a streaming method.
-    Many(Responses),
+/// A call that has not run yet.
+pub struct PendingCall {
+    call: Call,
+    method: &'static Method,
+    deadline: Option<Instant>,
+    requests: Requests,
 }
 
 impl Api {
@@ -75,7 +73,7 @@ impl Api {
         &self.handle
     }
 
-    /// Size in bytes of the largest encoded request that may be passed to [`Api::call`].
+    /// Size in bytes of the largest encoded request that may be passed to [`Api::begin`].
     #[must_use]
     pub fn message_max_bytes(&self) -> usize {
         let request_max = self.handle.options().max_request_bytes;
@@ -83,46 +81,58 @@ impl Api {
             .unwrap_or(usize::MAX)
     }
 
-    /// Answers a call. `requests` yields encoded protobuf messages; a method with a single request
-    /// reads only the first. Dropping the future cancels the call.
+    /// Prepares a call. A method with a single request reads only the first of `requests`.
+    #[must_use]
+    pub fn begin(
+        self: &Arc<Self>,
+        method: &'static Method,
+        caller: Caller,
+        deadline: Option<Instant>,
+        requests: Requests,
+    ) -> PendingCall {
+        PendingCall { call: Call::new(Arc::clone(self), caller), method, deadline, requests }
+    }
+}
+
+impl PendingCall {
+    /// Runs the call; this must be done only once. Dropping the future cancels the call. It borrows
+    /// the call, because each future on the way would hold a copy otherwise.
     ///
     /// # Errors
     /// The error for the client.
-    pub async fn call(
-        self: &Arc<Self>,
-        method: &Method,
-        caller: Caller,
-        deadline: Option<Instant>,
-        mut requests: impl Stream<Item = Result<Bytes>> + Unpin + Send + 'static,
-    ) -> Result<Answer> {
-        if method.on_learner == OnLearner::Refused && self.handle.is_learner() {
+    pub async fn answer(&mut self) -> Result<Answer> {
+        let handle = self.call.handle();
+        if self.method.on_learner == OnLearner::Refused && handle.is_learner() {
             return Err(EtcdError::NotSupportedForLearner.into());
         }
-        let needs_leader = caller.needs_leader;
-        if needs_leader && self.handle.leader() == NodeId(0) {
+        if self.call.caller.needs_leader && handle.leader() == NodeId(0) {
             return Err(EtcdError::NoLeader.into());
         }
-        let mut call = Call::new(Arc::clone(self), caller);
-        let answer = pin!(async move {
-            check_access(&mut call, method.access).await?;
-            let messages = match method.handler {
-                Handler::Unary(handler) | Handler::Waiting(handler) => {
-                    let request = requests.next().await.transpose()?.unwrap_or_default();
-                    drop(requests);
-                    return handler(&mut call, request).await.map(Answer::One);
-                }
-                Handler::ServerStream(handler) => {
-                    handler(call, requests.next().await.transpose()?.unwrap_or_default()).await?
-                }
-                Handler::BidiStream(handler) => handler(call, requests.boxed()),
-            };
-            let interrupt = interrupted(self.handle.clone(), needs_leader, deadline);
-            Ok(Answer::Many(Responses::new(messages, Box::pin(interrupt))))
-        });
+        let deadline = self.deadline;
+        let answer = pin!(self.run());
         match deadline {
             None => answer.await,
             Some(at) => timeout_at(at, answer).await.map_err(|_| Error::deadline_exceeded())?,
         }
+    }
+
+    async fn run(&mut self) -> Result<Answer> {
+        let Self { call, method, deadline, requests } = self;
+        check_access(call, method.access).await?;
+        let batches = match method.handler {
+            Handler::Unary(handler) | Handler::Waiting(handler) => {
+                let request = requests.first().await?;
+                Trail::note_request(request.len());
+                return handler(call, request).await;
+            }
+            Handler::ServerStream(handler) => {
+                let request = requests.first().await?;
+                handler(call.clone(), request).await?
+            }
+            Handler::BidiStream(handler) => handler(call.clone(), requests.take_all()),
+        };
+        let interrupt = interrupted(call.handle().clone(), call.caller.needs_leader, *deadline);
+        Ok(Answer::Many(Responses::new(batches, Box::pin(interrupt))))
     }
 }
 

@@ -25,9 +25,9 @@ mod tokens;
 mod v2_users;
 
 pub use call::{Caller, V2Access};
-pub use dispatch::{Answer, Api, Options};
+pub use dispatch::{Api, Options, PendingCall};
 pub use error::Error;
-pub use messages::{Chunks, Message, Responses, descriptors};
+pub use messages::{Answer, Batch, LargeResponse, PREFIX_BYTES, Requests, Responses, descriptors};
 pub use method::{Method, Shape};
 pub use services::browse::SAMPLE_INTERVAL;
 pub use table::METHODS;

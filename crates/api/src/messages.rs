@@ -5,18 +5,23 @@ use std::iter;
 use std::sync::LazyLock;
 use std::task::{Context, Poll};
 
-use bytes::Bytes;
-use futures_util::StreamExt as _;
+use bytes::{Buf as _, Bytes};
 use futures_util::future::BoxFuture;
-use futures_util::stream::BoxStream;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt as _, StreamExt as _};
 use prost_reflect::DescriptorPool;
 use proto::etcdserverpb::RangeResponse;
 use types::error::GrpcCode;
 
 use crate::error::{Error, Result};
 
-/// A batch of responses ends with the message that makes it this large.
+/// Length of the prefix of a gRPC message: the compression flag and a big-endian length.
+pub const PREFIX_BYTES: usize = 5;
+/// Ready responses of a stream are joined until they are this large.
 const BATCH_BYTES: usize = 32 * 1024;
+/// A larger response is encoded in chunks of this size while the client reads it. So a long list
+/// is never copied as a whole, and other calls run between its chunks.
+const CHUNK_BYTES: usize = 128 * 1024;
 
 /// The requests or the responses of a streaming call.
 pub(crate) type Stream<T> = BoxStream<'static, Result<T>>;
@@ -38,107 +43,237 @@ pub(crate) fn decode<T: prost::Message + Default>(
     T::decode(bytes).map_err(|_| Error::new(GrpcCode::Internal, malformed))
 }
 
-/// The parts of an encoded [`Message`].
-pub type Chunks = Box<dyn Iterator<Item = Vec<u8>> + Send>;
-
-/// A response that is not encoded yet, so that it can be written directly behind its framing.
-pub struct Message {
-    fields: Box<dyn Encode>,
-    encoded_len: usize,
+/// The encoded requests of a call.
+pub enum Requests {
+    /// The only request, if it has arrived with the call; `None` once it is read.
+    One(Option<Result<Bytes>>),
+    /// Requests that are still arriving.
+    Many(BoxStream<'static, Result<Bytes>>),
 }
 
-trait Encode: Any + Send + Sync {
-    fn append_to(&self, out: &mut Vec<u8>);
-}
+impl Requests {
+    /// Wraps the requests of a unary call. If the request is there already, nothing is allocated.
+    pub fn unary(
+        mut requests: impl stream::Stream<Item = Result<Bytes>> + Unpin + Send + 'static,
+    ) -> Self {
+        requests.next().now_or_never().map_or_else(|| Self::Many(requests.boxed()), Self::One)
+    }
 
-impl<T: prost::Message + 'static> Encode for T {
-    fn append_to(&self, out: &mut Vec<u8>) {
-        self.encode_raw(out);
+    /// Waits for the first request, and drops the others. A missing request counts as empty.
+    pub(crate) async fn first(&mut self) -> Result<Bytes> {
+        if let Self::Many(requests) = self {
+            *self = Self::One(requests.next().await);
+        }
+        let Self::One(first) = self else { return Ok(Bytes::new()) };
+        first.take().unwrap_or(Ok(Bytes::new()))
+    }
+
+    /// Takes all requests that are not read yet.
+    pub(crate) fn take_all(&mut self) -> Stream<Bytes> {
+        match std::mem::replace(self, Self::One(None)) {
+            Self::One(first) => stream::iter(first).boxed(),
+            Self::Many(requests) => requests,
+        }
     }
 }
 
-impl Message {
-    pub(crate) fn new(fields: impl prost::Message + 'static) -> Self {
-        Self { encoded_len: fields.encoded_len(), fields: Box::new(fields) }
+/// The answer to a call.
+pub enum Answer {
+    /// The response of a unary method.
+    One(Batch),
+    /// The response of a unary method, if it is large.
+    Large(LargeResponse),
+    /// The responses of a streaming method.
+    Many(Responses),
+}
+
+impl Answer {
+    pub(crate) fn of(response: impl prost::Message + 'static) -> Result<Self> {
+        let encoded_len = response.encoded_len();
+        if encoded_len > CHUNK_BYTES {
+            return Ok(Self::Large(LargeResponse::new(response, CHUNK_BYTES)?));
+        }
+        let mut batch = Batch::default();
+        batch.push(encoded_len, |out| response.encode_raw(out))?;
+        Ok(Self::One(batch))
+    }
+}
+
+/// Encoded responses in one buffer, each behind its gRPC prefix.
+#[derive(Debug, Default)]
+pub struct Batch {
+    framed: Vec<u8>,
+    count: usize,
+}
+
+impl Batch {
+    pub(crate) fn with_capacity(bytes: usize) -> Self {
+        Self { framed: Vec::with_capacity(bytes), count: 0 }
     }
 
-    /// The length of the protobuf encoding in bytes.
+    /// The number of responses.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The length in bytes of the responses without their prefixes.
     #[must_use]
     pub fn encoded_len(&self) -> usize {
-        self.encoded_len
+        self.framed.len() - self.count * PREFIX_BYTES
     }
 
-    /// Appends the protobuf encoding to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.fields.append_to(out);
-    }
-
-    /// Returns the protobuf encoding in chunks, each of which is made when it is asked for. The
-    /// pairs of a range fill chunks of `chunk_bytes`, plus one pair; other messages are one chunk.
+    /// Returns the responses as gRPC sends them.
     #[must_use]
-    pub fn into_chunks(mut self, chunk_bytes: usize) -> Chunks {
-        let fields: &mut dyn Any = &mut *self.fields;
-        let Some(range) = fields.downcast_mut::<RangeResponse>().map(std::mem::take) else {
-            let mut whole = Vec::with_capacity(self.encoded_len);
-            self.encode(&mut whole);
-            return Box::new(iter::once(whole));
-        };
-        // In protobuf, concatenated messages decode as one message with the fields of all.
-        let RangeResponse { header, kvs, more, count } = range;
-        let head = RangeResponse { header, ..RangeResponse::default() };
-        let tail = RangeResponse { more, count, ..RangeResponse::default() };
-        let mut pairs = kvs.into_iter();
-        let middle = iter::from_fn(move || {
-            let (mut part, mut bytes) = (RangeResponse::default(), 0);
-            while bytes < chunk_bytes
-                && let Some(pair) = pairs.next()
-            {
-                bytes += pair.0.len();
-                part.kvs.push(pair);
-            }
-            (!part.kvs.is_empty()).then_some(part)
-        });
-        let parts = iter::once(head).chain(middle).chain([tail]);
-        Box::new(parts.map(|part| prost::Message::encode_to_vec(&part)))
+    pub fn into_framed(self) -> Bytes {
+        self.framed.into()
     }
+
+    /// Returns the protobuf encoding of each response.
+    pub fn into_messages(self) -> impl Iterator<Item = Bytes> {
+        let mut rest = self.into_framed();
+        iter::from_fn(move || {
+            let &[_, length @ ..] = rest.first_chunk::<PREFIX_BYTES>()?;
+            rest.advance(PREFIX_BYTES);
+            Some(rest.split_to(u32::from_be_bytes(length) as usize))
+        })
+    }
+
+    /// Adds a response, of which `encode` must append exactly `encoded_len` bytes.
+    #[inline]
+    pub(crate) fn push(
+        &mut self,
+        encoded_len: usize,
+        encode: impl FnOnce(&mut Vec<u8>),
+    ) -> Result<()> {
+        let prefix = prefix(encoded_len)?;
+        self.framed.reserve(PREFIX_BYTES + encoded_len);
+        self.framed.extend_from_slice(&prefix);
+        let end = self.framed.len() + encoded_len;
+        encode(&mut self.framed);
+        debug_assert_eq!(self.framed.len(), end);
+        self.count += 1;
+        Ok(())
+    }
+
+    pub(crate) fn push_message(&mut self, response: &impl prost::Message) -> Result<()> {
+        self.push(response.encoded_len(), |out| response.encode_raw(out))
+    }
+
+    fn append(&mut self, later: Self) {
+        if self.count == 0 {
+            *self = later;
+        } else {
+            self.framed.extend_from_slice(&later.framed);
+            self.count += later.count;
+        }
+    }
+}
+
+/// What the handler of a streaming method yields: a response, or several that it has encoded.
+pub(crate) trait IntoBatch {
+    fn into_batch(self) -> Result<Batch>;
+}
+
+impl IntoBatch for Batch {
+    fn into_batch(self) -> Result<Batch> {
+        Ok(self)
+    }
+}
+
+impl<T: prost::Message> IntoBatch for T {
+    fn into_batch(self) -> Result<Batch> {
+        let mut batch = Batch::default();
+        batch.push_message(&self).map(|()| batch)
+    }
+}
+
+#[inline]
+fn prefix(encoded_len: usize) -> Result<[u8; PREFIX_BYTES]> {
+    let length = u32::try_from(encoded_len).map_err(|_| {
+        let text = format!("grpc: message too large ({encoded_len} bytes)");
+        Error::new(GrpcCode::ResourceExhausted, text)
+    })?;
+    let [a, b, c, d] = length.to_be_bytes();
+    Ok([0, a, b, c, d])
+}
+
+/// A response that is encoded piece by piece.
+pub struct LargeResponse {
+    /// What gRPC sends before the chunks.
+    pub prefix: [u8; PREFIX_BYTES],
+    /// The length in bytes of all chunks.
+    pub encoded_len: usize,
+    /// The protobuf encoding. Each chunk is made when it is asked for.
+    pub chunks: Box<dyn Iterator<Item = Vec<u8>> + Send>,
+}
+
+impl LargeResponse {
+    /// The pairs of a range fill chunks of `chunk_bytes`, plus one pair. Other responses are one
+    /// chunk.
+    fn new(mut response: impl prost::Message + 'static, chunk_bytes: usize) -> Result<Self> {
+        let encoded_len = response.encoded_len();
+        let fields: &mut dyn Any = &mut response;
+        let chunks: Box<dyn Iterator<Item = _> + Send> = match fields.downcast_mut() {
+            Some(range) => Box::new(range_chunks(std::mem::take(range), chunk_bytes)),
+            None => Box::new(iter::once_with(move || response.encode_to_vec())),
+        };
+        Ok(Self { prefix: prefix(encoded_len)?, encoded_len, chunks })
+    }
+}
+
+/// In protobuf, concatenated messages decode as one message with the fields of all.
+fn range_chunks(range: RangeResponse, chunk_bytes: usize) -> impl Iterator<Item = Vec<u8>> {
+    let RangeResponse { header, kvs, more, count } = range;
+    let head = RangeResponse { header, ..RangeResponse::default() };
+    let tail = RangeResponse { more, count, ..RangeResponse::default() };
+    let mut pairs = kvs.into_iter();
+    let middle = iter::from_fn(move || {
+        let (mut part, mut bytes) = (RangeResponse::default(), 0);
+        while bytes < chunk_bytes
+            && let Some(pair) = pairs.next()
+        {
+            bytes += pair.0.len();
+            part.kvs.push(pair);
+        }
+        (!part.kvs.is_empty()).then_some(part)
+    });
+    iter::once(head).chain(middle).chain([tail]).map(|part| prost::Message::encode_to_vec(&part))
 }
 
 /// The responses of a streaming call. Dropping them cancels the call.
 pub struct Responses {
-    /// The messages, and a future that completes when the server must end the call. `None` after
+    /// The responses, and a future that completes when the server must end the call. `None` after
     /// the end.
-    open: Option<(Stream<Message>, BoxFuture<'static, Error>)>,
+    open: Option<(Stream<Batch>, BoxFuture<'static, Error>)>,
     /// The error that follows the last batch.
     error: Option<Error>,
 }
 
 impl Responses {
-    pub(crate) fn new(messages: Stream<Message>, interrupt: BoxFuture<'static, Error>) -> Self {
-        Self { open: Some((messages, interrupt)), error: None }
+    pub(crate) fn new(batches: Stream<Batch>, interrupt: BoxFuture<'static, Error>) -> Self {
+        Self { open: Some((batches, interrupt)), error: None }
     }
 
-    /// Returns the messages that are ready, at least one. Nothing follows an error.
-    pub fn poll_batch(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Vec<Message>>>> {
+    /// Returns the responses that are ready, at least one. Nothing follows an error.
+    pub fn poll_batch(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Batch>>> {
         if let Some((_, interrupt)) = &mut self.open
             && let Poll::Ready(error) = interrupt.as_mut().poll(context)
         {
             (self.open, self.error) = (None, Some(error));
         }
-        let (mut batch, mut bytes) = (Vec::new(), 0);
-        while bytes < BATCH_BYTES
-            && let Some((messages, _)) = &mut self.open
+        let mut batch = Batch::default();
+        while batch.framed.len() < BATCH_BYTES
+            && let Some((batches, _)) = &mut self.open
         {
-            match messages.poll_next_unpin(context) {
-                Poll::Ready(Some(Ok(message))) => {
-                    bytes += message.encoded_len;
-                    batch.push(message);
-                }
+            match batches.poll_next_unpin(context) {
+                Poll::Ready(Some(Ok(more))) => batch.append(more),
                 Poll::Ready(end) => (self.open, self.error) = (None, end.and_then(Result::err)),
-                Poll::Pending if batch.is_empty() => return Poll::Pending,
+                Poll::Pending if batch.count == 0 => return Poll::Pending,
                 Poll::Pending => break,
             }
         }
-        Poll::Ready(if batch.is_empty() { self.error.take().map(Err) } else { Some(Ok(batch)) })
+        Poll::Ready(if batch.count == 0 { self.error.take().map(Err) } else { Some(Ok(batch)) })
     }
 }
 
@@ -150,21 +285,44 @@ mod tests {
 
     use super::*;
 
+    fn pair(bytes: usize) -> StoredKeyValue {
+        StoredKeyValue(vec![b'x'; bytes].into())
+    }
+
+    fn put(bytes: usize) -> PutResponse {
+        PutResponse { header: None, prev_kv: (bytes > 0).then(|| pair(bytes)) }
+    }
+
     #[test]
     fn chunks_are_bounded_and_add_up_to_the_whole_encoding() {
         let header = Some(ResponseHeader { revision: 7, ..ResponseHeader::default() });
-        let pair = |bytes: usize| StoredKeyValue(vec![b'x'; bytes].into());
         for sizes in [&[][..], &[0], &[100], &[40; 50], &[1, 99, 100, 1]] {
             let (kvs, count) = (sizes.iter().copied().map(pair).collect(), sizes.len() as i64);
             let range = RangeResponse { header, kvs, more: count > 1, count };
-            let chunks: Vec<_> = Message::new(range.clone()).into_chunks(100).collect();
+            let chunks: Vec<_> = LargeResponse::new(range.clone(), 100).unwrap().chunks.collect();
             assert_eq!(chunks.concat(), range.encode_to_vec(), "{sizes:?}");
             assert!(chunks.iter().all(|chunk| chunk.len() < 200), "{sizes:?}");
         }
-        let put = PutResponse { header, prev_kv: Some(pair(500)) };
-        assert_eq!(
-            Vec::from_iter(Message::new(put.clone()).into_chunks(100)),
-            [put.encode_to_vec()]
-        );
+        let chunks = LargeResponse::new(put(500), 100).unwrap().chunks;
+        assert_eq!(Vec::from_iter(chunks), [put(500).encode_to_vec()]);
+    }
+
+    #[test]
+    fn ready_responses_become_one_batch_and_an_error_follows_them() {
+        let sizes = [3, 0, BATCH_BYTES, 1];
+        let failure = Err(Error::new(GrpcCode::Internal, "end"));
+        let batches = sizes.map(|bytes| put(bytes).into_batch()).into_iter();
+        let batches = batches.chain([Ok(Batch::default()), failure]);
+        let mut responses =
+            Responses::new(stream::iter(batches).boxed(), std::future::pending().boxed());
+        let mut next = || std::future::poll_fn(|it| responses.poll_batch(it)).now_or_never();
+        for expected in [&sizes[..3], &sizes[3..]] {
+            let expected: Vec<_> = expected.iter().map(|it| put(*it).encode_to_vec()).collect();
+            let batch = next().flatten().unwrap().unwrap();
+            assert_eq!(batch.encoded_len(), expected.concat().len());
+            assert_eq!(Vec::from_iter(batch.into_messages()), expected);
+        }
+        assert_eq!(next().flatten().unwrap().unwrap_err().message, "end");
+        assert!(matches!(next(), Some(None)));
     }
 }

@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 
 use crate::call::Call;
 use crate::error::Result;
-use crate::messages::{Message, Stream};
+use crate::messages::{Answer, Batch, Stream};
 
 /// One method of the API.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ pub(crate) enum OnLearner {
     Refused,
 }
 
-type Unary = for<'a> fn(&'a mut Call, Bytes) -> BoxFuture<'a, Result<Message>>;
+type Unary = for<'a> fn(&'a mut Call, Bytes) -> BoxFuture<'a, Result<Answer>>;
 
 /// The function that answers a call, with the decoding of its requests.
 #[derive(Clone, Copy, Debug)]
@@ -63,8 +63,8 @@ pub(crate) enum Handler {
     Unary(Unary),
     /// A unary method that may take long by design, and so is not logged as a slow request.
     Waiting(Unary),
-    ServerStream(fn(Call, Bytes) -> BoxFuture<'static, Result<Stream<Message>>>),
-    BidiStream(fn(Call, Stream<Bytes>) -> Stream<Message>),
+    ServerStream(fn(Call, Bytes) -> BoxFuture<'static, Result<Stream<Batch>>>),
+    BidiStream(fn(Call, Stream<Bytes>) -> Stream<Batch>),
 }
 
 impl Method {

@@ -1,9 +1,9 @@
 //! The table of all methods. A new method needs a row here, and a handler in `services`.
 
-use futures_util::{StreamExt as _, TryStreamExt as _};
+use futures_util::StreamExt as _;
 use types::grpc_text::{BAD_MESSAGE, BAD_STREAM_MESSAGE};
 
-use crate::messages::{Message, decode};
+use crate::messages::{Answer, IntoBatch as _, decode};
 use crate::method::{Access, Handler, Method, OnLearner};
 use crate::services;
 
@@ -12,22 +12,24 @@ macro_rules! handler {
     (BidiStream, $handler:path) => {
         Handler::BidiStream(|call, requests| {
             let requests = requests.map(|request| decode(request?, BAD_STREAM_MESSAGE));
-            $handler(call, requests.boxed()).map_ok(Message::new).boxed()
+            $handler(call, requests.boxed()).map(|response| response?.into_batch()).boxed()
         })
     };
     (ServerStream, $handler:path) => {
         Handler::ServerStream(|call, request| {
             Box::pin(async move {
                 let responses = $handler(call, decode(request, BAD_MESSAGE)?).await?;
-                Ok(responses.map_ok(Message::new).boxed())
+                Ok(responses.map(|response| response?.into_batch()).boxed())
             })
         })
     };
     ($unary:ident, $handler:path) => {
         Handler::$unary(|call, request| {
-            Box::pin(async move {
-                $handler(call, decode(request, BAD_MESSAGE)?).await.map(Message::new)
-            })
+            // Allocating first lets the compiler build the future in place.
+            let future = Box::write(Box::new_uninit(), async move {
+                Answer::of($handler(call, decode(request, BAD_MESSAGE)?).await?)
+            });
+            Box::into_pin(future)
         })
     };
 }

@@ -170,8 +170,8 @@ pub struct Applied {
 pub enum Reply {
     /// Reply to a v3 request.
     V3(Result<Response, EtcdError>),
-    /// Reply to a v2 request.
-    V2(Result<v2store::Event, V2Error>),
+    /// Reply to a v2 request. Both kinds are boxed, because they would make every reply large.
+    V2(Result<Box<v2store::Event>, Box<V2Error>>),
     /// Reply to a membership change: the members after the change.
     Members(Result<Vec<Member>, MembershipError>),
 }

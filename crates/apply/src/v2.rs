@@ -64,7 +64,7 @@ impl Machine {
         if self.wants_v2() {
             let outcome = self.v2.apply(request);
             let result = add_results(outcome, &mut self.v2_events, applied);
-            applied.reply = Some(Reply::V2(result));
+            applied.reply = Some(Reply::V2(result.map(Box::new).map_err(Box::new)));
         }
         Ok(())
     }
@@ -75,7 +75,7 @@ impl Machine {
         let missing = || V2Error::new(V2Code::KeyNotFound, request.path.as_str(), self.v2.index());
         let result = applied.v2_events.last().map(|event| event.as_ref().clone());
         let result = result.ok_or_else(missing);
-        applied.reply = Some(Reply::V2(result));
+        applied.reply = Some(Reply::V2(result.map(Box::new).map_err(Box::new)));
     }
 }
 

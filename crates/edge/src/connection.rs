@@ -84,11 +84,11 @@ pub async fn serve_connection<S>(
         let request_hook = input.request_hook();
         let pings = Pings::new(limits.ping_min_time);
         let socket = Socket::new(input, Some(pings), stream, Arc::clone(&activity));
-        let answer = move |mut request: Request<http2::Received>| {
+        let route = move |mut request: Request<http2::Received>| {
             request_hook.receive(&mut request);
-            router.answer(request.map(RequestBody::from), PendingRequest::begin(&answering))
+            router.route(request.map(RequestBody::from), PendingRequest::begin(&answering))
         };
-        let connection = http2::serve(socket, &limits, answer);
+        let connection = http2::serve(socket, &limits, route);
         serve_until(connection, http2::Serving::stop, stop, &activity).await;
         return;
     }
@@ -185,7 +185,7 @@ impl Activity {
 }
 
 /// Counts a request until its response starts.
-struct PendingRequest(Arc<Activity>);
+pub(crate) struct PendingRequest(Arc<Activity>);
 
 impl PendingRequest {
     fn begin(activity: &Arc<Activity>) -> Self {

@@ -36,7 +36,7 @@ use h2::{Reason, RecvStream};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::connection::Limits;
-use crate::router::Answer;
+use crate::router::Routed;
 use keep_alive::KeepAlive;
 use turn::{TURN_BYTES, Turn, TurnSocket};
 
@@ -81,14 +81,14 @@ enum State<S> {
 pub(crate) fn serve<S>(
     socket: S,
     limits: &Limits,
-    answer: impl Fn(Request<Received>) -> Answer + Unpin,
+    route: impl Fn(Request<Received>) -> Routed + Unpin,
 ) -> impl Serving
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     Connection::new(socket, limits, move |request, reply| {
         let (request, unread) = body::receive(request);
-        call::serve(answer(request), reply, unread)
+        call::serve(route(request), reply, unread)
     })
 }
 
@@ -236,9 +236,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_client_that_neither_reads_nor_answers_pings_is_disconnected() {
         let (ours, mut theirs) = tokio::io::duplex(1024);
-        let answer = |_| -> Answer {
+        let route = |_| {
             let body = ReplyBody::Whole(Full::new(vec![0; ANSWER_BYTES].into()));
-            Box::pin(async { Ok(Response::new(body)) })
+            Routed::Other(Box::pin(async { Ok(Response::new(body)) }))
         };
         // The request headers of `GET http://a/` in a HEADERS frame.
         let headers = b"\0\0\x06\x01\x05\0\0\0\x01\x82\x86\x84\x41\x01a";
@@ -246,7 +246,7 @@ mod tests {
         theirs.write_all(&opening).await.unwrap();
         let limits = Limits::default();
         let begun = tokio::time::Instant::now();
-        serve(ours, &limits, answer).await.unwrap();
+        serve(ours, &limits, route).await.unwrap();
         let patience = limits.ping_interval + limits.ping_timeout;
         assert_eq!(begun.elapsed().as_secs(), patience.as_secs());
     }

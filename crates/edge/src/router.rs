@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use ::http::request::Parts;
-use ::http::{HeaderMap, Method, Request, Response, Version, header};
+use ::http::{HeaderMap, Method, Request, Response, header};
 use api::{Caller, V2Access};
 use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _};
@@ -17,16 +17,17 @@ use inbound::DrainedBody;
 use node::Handle;
 
 use crate::client_names::ClientNames;
+use crate::connection::PendingRequest;
 use crate::console::{self, ConsoleOptions, Route, Visitor};
 use crate::gateway;
-use crate::grpc::{Grpc, Outgoing};
+use crate::grpc::{Accepted, Grpc, Outgoing};
 use crate::http::{self, HttpContext};
 use crate::request_body::RequestBody;
 use crate::slow_request::V2Write;
 use crate::v2http;
 
 /// The body of a response.
-pub enum ReplyBody {
+pub(crate) enum ReplyBody {
     /// The complete body of a response from an HTTP endpoint.
     Whole(Full<Bytes>),
     /// The events of a v2 watch.
@@ -92,6 +93,23 @@ impl Body for ReplyBody {
 /// The future that produces a response. It cannot fail.
 pub(crate) type Answer =
     Pin<Box<dyn Future<Output = Result<Response<ReplyBody>, Infallible>> + Send>>;
+
+/// An HTTP/2 request on its way to its handler.
+#[expect(clippy::large_enum_variant, reason = "the large kind is the frequent one")]
+pub(crate) enum Routed {
+    Grpc { call: Accepted, _pending: PendingRequest },
+    Other(Answer),
+}
+
+impl Routed {
+    /// Produces the response; this must be done only once.
+    pub(crate) async fn respond(&mut self) -> Response<ReplyBody> {
+        match self {
+            Self::Grpc { call, .. } => call.respond().await.map(ReplyBody::Grpc),
+            Self::Other(answer) => answer.await.unwrap_or_else(|never| match never {}),
+        }
+    }
+}
 
 /// Answers every request on a client port. Cloning is cheap.
 #[derive(Clone)]
@@ -199,24 +217,23 @@ impl Router {
         console::sample(Arc::clone(&self.grpc.api), self.grpc.tally())
     }
 
-    /// Answers one request. `held` is dropped when the response is ready.
-    ///
-    /// The future is boxed, and each kind of request has a box of its own size, because hyper and
-    /// tokio move the future of an HTTP/2 request about six times.
-    pub fn answer(&self, request: Request<RequestBody>, held: impl Send + 'static) -> Answer {
-        let router = self.clone();
-        if request.version() == Version::HTTP_2
-            && is_grpc(request.headers())
-            && self.scope.has_grpc()
-        {
-            return Box::pin(async move {
-                let _held = held;
-                let reply = router.grpc.answer(request, router.caller()).await;
-                Ok(reply.map(ReplyBody::Grpc))
-            });
+    /// Finds the handler of an HTTP/2 request.
+    pub(crate) fn route(&self, request: Request<RequestBody>, pending: PendingRequest) -> Routed {
+        if !(is_grpc(request.headers()) && self.scope.has_grpc()) {
+            return Routed::Other(self.answer(request, pending));
         }
+        match self.grpc.accept(request, self.caller()) {
+            Ok(call) => Routed::Grpc { call, _pending: pending },
+            Err(refusal) => Routed::Other(Box::pin(async { Ok(refusal.map(ReplyBody::Grpc)) })),
+        }
+    }
+
+    /// Answers a request that is not a gRPC call. The future is boxed, because it is large and
+    /// moved several times.
+    pub(crate) fn answer(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer {
+        let router = self.clone();
         Box::pin(async move {
-            let _held = held;
+            let _pending = pending;
             Ok(router.answer_plain(request).await)
         })
     }

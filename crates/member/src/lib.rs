@@ -55,5 +55,5 @@ pub use options::{CompactionBudget, Options, Paths, Policies, Timing};
 pub use shared::Shared;
 pub use tuning::Tuning;
 pub use v2_notice::V2Notice;
-pub use watch::{WatchCharge, WatchFigures, WatchItem};
+pub use watch::{SharedEvents, WatchCharge, WatchFigures, WatchItem};
 pub use watch_stream::WatchStream;

@@ -14,6 +14,7 @@
 //! Invariants: locks are taken in this order: table of watchers, runtime waker, queue of a stream.
 
 mod queue;
+mod shared_events;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -28,6 +29,7 @@ use crate::waker::{RuntimeWaker, RuntimeWakers};
 use queue::Queues;
 pub(crate) use queue::{Queue, Taken};
 pub use queue::{WatchCharge, WatchItem};
+pub use shared_events::SharedEvents;
 
 /// Numbers about watch streams and watchers, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -210,7 +212,7 @@ impl WatchHub {
 
 impl Waiting {
     fn push(&mut self, revision: i64, events: Vec<Event>, revisions_max: usize) {
-        let bytes: usize = events.iter().map(queue::event_bytes).sum();
+        let bytes: usize = events.iter().map(Event::bytes).sum();
         let is_full = self.revisions.len() >= revisions_max + self.held
             || self.bytes + bytes > limits::WATCH_PUBLISH_BYTES;
         if is_full && !self.revisions.is_empty() {

@@ -69,6 +69,12 @@ pub struct Event {
 }
 
 impl Event {
+    /// The size in bytes that counts towards the limits of queues.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.key.len() + self.kv.len() + self.prev.as_ref().map_or(0, |prev| prev.len())
+    }
+
     /// The pair before the event as watchers see it: `None` if the event created the key.
     #[must_use]
     pub fn previous(&self) -> Option<&Pair> {

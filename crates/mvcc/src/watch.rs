@@ -22,6 +22,7 @@
 mod contract;
 
 mod by_key;
+mod check;
 mod chunk;
 mod intervals;
 
@@ -224,8 +225,11 @@ impl Watchers {
         let mut told = self.matches(&events);
         told.sort_unstable();
         self.published = revision;
+        let mut wanted = Vec::new();
         for group in told.chunk_by(|(one, _), (other, _)| one == other) {
-            self.deliver(group, revision, &events, sink);
+            wanted.clear();
+            wanted.extend(group.iter().map(|(_, position)| &events[*position]));
+            self.deliver(group[0].0, revision, &mut wanted, sink);
         }
         self.remember(revision, events);
     }
@@ -379,23 +383,19 @@ impl Watchers {
         found
     }
 
-    /// Delivers events of one revision to one watcher. `group` contains the positions of these
-    /// events in `events`, each with the key of the watcher.
+    /// Delivers the events of one revision that are in a watcher's range and pass its filters.
     fn deliver(
         &mut self,
-        group: &[(WatcherKey, usize)],
+        key: WatcherKey,
         revision: i64,
-        events: &[Event],
+        wanted: &mut Vec<&Event>,
         sink: &mut dyn Sink,
     ) {
-        let Some((key, _)) = group.first().copied() else { return };
         let Some(watcher) = self.watchers.get_mut(&key) else { return };
         if revision < watcher.next {
             return;
         }
-        let at = |(_, position): &(WatcherKey, usize)| &events[*position];
-        let wanted: Vec<&Event> =
-            group.iter().map(at).filter(|event| watcher.spec.wants(event)).collect();
+        wanted.retain(|event| watcher.spec.wants(event));
         if wanted.is_empty() {
             return;
         }
@@ -403,7 +403,7 @@ impl Watchers {
             self.detach(key);
             self.watchers.entry(key).and_modify(|watcher| watcher.next = revision);
             self.add_to_index(key);
-        } else if sink.events(key, watcher.spec.prev_kv, revision, &wanted) {
+        } else if sink.events(key, watcher.spec.prev_kv, revision, wanted) {
             watcher.is_quiet = false;
         } else if !Bug::StarvedStream.is_on() {
             // The watcher must get this revision from history later, because the revision counts as
@@ -517,7 +517,7 @@ impl Watchers {
     }
 
     fn remember(&mut self, revision: i64, events: Arc<[Event]>) {
-        let bytes = events.iter().map(event_bytes).sum();
+        let bytes = events.iter().map(Event::bytes).sum();
         self.recent_bytes += bytes;
         self.recent.push_back(Recent { revision, bytes, events });
         while self.recent.len() > limits::WATCH_RECENT_REVISIONS
@@ -526,57 +526,6 @@ impl Watchers {
             let Some(oldest) = self.recent.pop_front() else { break };
             self.recent_bytes -= oldest.bytes;
         }
-    }
-
-    /// Asserts the invariants.
-    ///
-    /// # Panics
-    /// If an invariant does not hold.
-    pub fn check_invariants(&self) {
-        self.intervals.check_invariants();
-        let mut waiting = BTreeSet::new();
-        for (key, watcher) in &self.watchers {
-            let of_stream = self.streams.get(&key.stream);
-            assert!(of_stream.is_some_and(|stream| stream.ids.contains(&key.id)), "{key:?}");
-            match watcher.state {
-                State::Behind { served } => {
-                    assert!(watcher.next <= self.published, "{key:?} is blocked but not behind");
-                    waiting.insert((served, *key));
-                }
-                State::Blocked => {
-                    assert!(watcher.next <= self.published, "{key:?} is not behind");
-                    assert!(of_stream.is_some_and(|stream| stream.blocked.contains(&key.id)));
-                }
-                State::Synced | State::Ended => {}
-            }
-            if let KeyRange::One(one) = &watcher.spec.range {
-                let indexed = self.keys.contains(one, *key);
-                assert_eq!(indexed, watcher.state == State::Synced, "index of {key:?}");
-            }
-        }
-        assert_eq!(self.waiting, waiting, "waiting do not mirror the watchers");
-        let ids: usize = self.streams.values().map(|stream| stream.ids.len()).sum();
-        assert_eq!(ids, self.watchers.len(), "streams do not mirror the watchers");
-        for (stream, of_stream) in &self.streams {
-            self.check_progress(*stream, of_stream);
-        }
-        let last = self.recent.back().map(|recent| recent.revision);
-        assert!(last.is_none_or(|last| last == self.published), "recent revisions end at {last:?}");
-    }
-}
-
-impl Watchers {
-    /// Asserts that the counts which a stream keeps about its synced watchers are correct.
-    fn check_progress(&self, stream: u64, of_stream: &Stream) {
-        let watcher = |id: &i64| self.watchers.get(&WatcherKey { stream, id: *id });
-        let synced = of_stream.ids.iter().filter_map(watcher);
-        let synced: Vec<_> = synced.filter(|watcher| watcher.state == State::Synced).collect();
-        assert_eq!(of_stream.synced, synced.len(), "synced watchers of stream {stream}");
-        let last = synced.iter().map(|watcher| watcher.next).max();
-        let last = last.filter(|next| *next > self.published + 1);
-        let ahead = of_stream.ahead.last().map(|(next, _)| *next);
-        let ahead = ahead.filter(|next| *next > self.published + 1);
-        assert_eq!(ahead, last, "watchers ahead of stream {stream}");
     }
 }
 
@@ -647,8 +596,4 @@ impl Stream {
 /// Copies of the events without their previous pairs.
 fn without_previous(events: &[Event]) -> Arc<[Event]> {
     events.iter().map(|event| Event { prev: None, lacks_prev: false, ..event.clone() }).collect()
-}
-
-fn event_bytes(event: &Event) -> usize {
-    event.key.len() + event.kv.len() + event.prev.as_ref().map_or(0, |prev| prev.len())
 }

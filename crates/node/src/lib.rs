@@ -50,7 +50,7 @@ pub use member::counters::{self, Counters};
 pub use member::history::{OverlayHistory, ViewSource};
 pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};
 pub use member::{CompactionBudget, Leadership, Options, Paths, Policies, Timing, Tuning, boot};
-pub use member::{WatchCharge, WatchFigures, WatchItem, WatchStream};
+pub use member::{SharedEvents, WatchCharge, WatchFigures, WatchItem, WatchStream};
 pub use membership::Release;
 pub use mvcc::Limits as StoreLimits;
 pub use node::{Node, Start};

@@ -152,7 +152,7 @@ impl Handle {
         let data = request.encode();
         async move {
             match self.submit(id, data, V2_REQUEST_MAX_BYTES).await?.reply? {
-                Reply::V2(result) => Ok(result),
+                Reply::V2(result) => Ok(result.map(|event| *event).map_err(|error| *error)),
                 Reply::V3(_) | Reply::Members(_) => Err(EtcdError::Unhealthy),
             }
         }

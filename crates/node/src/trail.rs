@@ -17,6 +17,7 @@ pub struct Trail(Arc<Mutex<Noted>>);
 struct Noted {
     passage: Option<Passage>,
     is_read_only: bool,
+    request_bytes: usize,
 }
 
 /// The name and the duration of each stage of a request, in order.
@@ -34,6 +35,17 @@ impl Trail {
         if let Some(trail) = Self::current() {
             trail.lock().is_read_only = true;
         }
+    }
+
+    /// Notes the size of the running request in bytes.
+    pub fn note_request(bytes: usize) {
+        let _ = CURRENT.try_with(|trail| trail.lock().request_bytes = bytes);
+    }
+
+    /// The size that was passed to [`Trail::note_request`], or 0.
+    #[must_use]
+    pub fn request_bytes(&self) -> usize {
+        self.lock().request_bytes
     }
 
     /// Whether the request has called [`Trail::mark_read_only`].

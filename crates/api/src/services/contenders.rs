@@ -182,7 +182,7 @@ pub(super) async fn next_events(stream: &WatchStream) -> Result<Option<Vec<mvcc:
     while all.is_empty() {
         for item in stream.next().await.0 {
             match item {
-                WatchItem::Events { events, .. } => all.extend(events),
+                WatchItem::Events { events, .. } => all.extend_from_slice(&events),
                 WatchItem::Compacted { .. } => return Ok(None),
                 WatchItem::Refused { .. } => return Err(EtcdError::RequestTooManyRequests.into()),
                 WatchItem::Created { .. }

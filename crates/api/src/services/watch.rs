@@ -10,6 +10,8 @@
 //! Invariants: responses are sent in the order in which they were queued.
 //! Source:     api-v3.md 3.
 
+mod events;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -18,21 +20,19 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt as _};
 use mvcc::watch::{Refusal, WatchSpec};
-use mvcc::{Event, EventKind};
 use node::access::{Delivery, WatchChecks};
 use node::{WatchCharge, WatchItem, WatchStream};
-use prost::Message as _;
-use proto::StoredKeyValue;
 use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use proto::mvccpb;
 use tokio::sync::mpsc;
 use types::error::GrpcCode;
 use types::{EtcdError, KeyRange};
 
 use crate::call::Call;
 use crate::error::Error;
+use crate::messages::Batch;
+use events::{Encoder, Events};
 
 /// The watcher ID in responses that belong to no watcher.
 const NO_WATCHER: i64 = -1;
@@ -53,45 +53,38 @@ pub(crate) fn open(call: Call, requests: Requests) -> Replies {
         created: VecDeque::new(),
         fragmented: BTreeSet::new(),
         fragment_bytes: call.api.message_max_bytes(),
+        encoder: Encoder::default(),
         checks: WatchChecks::new(call.parties()),
         call,
     };
     tokio::spawn(session.run(requests, progress_interval));
-    Replies { received, responses: Vec::new().into_iter(), charge: None }
+    Replies { received, charge: None }
 }
 
 type Requests = crate::messages::Stream<WatchRequest>;
 
 /// A batch of responses to send, with a value that counts their bytes against the stream's limit
 /// until it is dropped.
-type Outgoing = Result<(Vec<WatchResponse>, WatchCharge), Error>;
+type Outgoing = Result<(Batch, WatchCharge), Error>;
 
 /// The responses of one stream, as the transport reads them. When the transport asks for the next
-/// response, it has sent the previous one.
+/// batch, it has sent the previous one.
 pub(crate) struct Replies {
     received: mpsc::Receiver<Outgoing>,
-    responses: std::vec::IntoIter<WatchResponse>,
     charge: Option<WatchCharge>,
 }
 
 impl Stream for Replies {
-    type Item = Result<WatchResponse, Error>;
+    type Item = Result<Batch, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        loop {
-            if let Some(response) = self.responses.next() {
-                return Poll::Ready(Some(Ok(response)));
-            }
-            self.charge = None;
-            match ready!(self.received.poll_recv(context)) {
-                Some(Ok((responses, charge))) => {
-                    self.responses = responses.into_iter();
-                    self.charge = Some(charge);
-                }
-                Some(Err(error)) => return Poll::Ready(Some(Err(error))),
-                None => return Poll::Ready(None),
-            }
-        }
+        self.charge = None;
+        let next = ready!(self.received.poll_recv(context));
+        Poll::Ready(next.map(|outgoing| {
+            let (batch, charge) = outgoing?;
+            self.charge = Some(charge);
+            Ok(batch)
+        }))
     }
 }
 
@@ -114,6 +107,7 @@ struct Session {
     /// IDs of the watchers whose responses may be split into fragments.
     fragmented: BTreeSet<i64>,
     fragment_bytes: usize,
+    encoder: Encoder,
     checks: WatchChecks,
 }
 
@@ -154,8 +148,8 @@ impl Session {
                 },
                 (items, charge) = self.stream.next() => {
                     in_a_row = 0;
-                    if self.reply(items, charge).await.is_err() {
-                        return End::Gone;
+                    if let Err(end) = self.reply(items, charge).await {
+                        return end;
                     }
                 }
                 () = tokio::task::yield_now(), if in_a_row > 0 => in_a_row = 0,
@@ -202,39 +196,16 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the response for an item. If the user may no longer read one of its events, the
-    /// watcher is cancelled instead, and its later items get no response.
-    fn permitted_response(&mut self, item: WatchItem) -> Option<WatchResponse> {
-        match self.checks.delivery(&self.call.checks, self.call.parties(), &item) {
-            Delivery::Send => Some(self.response(item)),
-            Delivery::Skip => None,
-            Delivery::Revoke { id, revision, error } => {
-                self.stream.cancel(id);
-                let cancel_reason = refusal_text(Refusal::Denied(error));
-                let canceled = self.response(WatchItem::Canceled { id, revision });
-                Some(WatchResponse { cancel_reason, ..canceled })
-            }
-        }
-    }
-
-    /// Passes the responses for these items to the connection all at once, so that one write can
-    /// send them. Returns an error if the client has disconnected.
-    async fn reply(&mut self, items: Vec<WatchItem>, charge: WatchCharge) -> Result<(), ()> {
+    /// Passes the responses for these items to the connection all at once, so that one frame can
+    /// carry them.
+    async fn reply(&mut self, items: Vec<WatchItem>, charge: WatchCharge) -> Result<(), End> {
         let began = Instant::now();
         let events: usize = items.iter().map(WatchItem::event_count).sum();
-        let mut responses = Vec::with_capacity(items.len());
+        let mut batch = Batch::with_capacity(charge.bytes());
         for item in items {
-            let Some(response) = self.permitted_response(item) else { continue };
-            self.note_fragment(&response);
-            let may_split =
-                self.fragmented.contains(&response.watch_id) && response.events.len() > 1;
-            if may_split && response.encoded_len() >= self.fragment_bytes {
-                responses.extend(fragments(response, self.fragment_bytes));
-            } else {
-                responses.push(response);
-            }
+            self.encode_permitted(item, &mut batch).map_err(End::Failed)?;
         }
-        self.replies.send(Ok((responses, charge))).await.map_err(drop)?;
+        self.replies.send(Ok((batch, charge))).await.map_err(|_| End::Gone)?;
         let (counters, took) = (self.call.handle().counters(), began.elapsed());
         if events == 0 {
             counters.watch_control_sends.observe(took);
@@ -257,13 +228,32 @@ impl Session {
         }
     }
 
-    fn response(&self, item: WatchItem) -> WatchResponse {
+    /// Adds the response for an item. If the user may no longer read one of its events, the watcher
+    /// is cancelled instead, and its later items get no response.
+    fn encode_permitted(&mut self, item: WatchItem, batch: &mut Batch) -> Result<(), Error> {
+        match self.checks.delivery(&self.call.checks, self.call.parties(), &item) {
+            Delivery::Send => self.encode(item, String::new(), batch),
+            Delivery::Skip => Ok(()),
+            Delivery::Revoke { id, revision, error } => {
+                self.stream.cancel(id);
+                let cancel_reason = refusal_text(Refusal::Denied(error));
+                self.encode(WatchItem::Canceled { id, revision }, cancel_reason, batch)
+            }
+        }
+    }
+
+    fn encode(
+        &mut self,
+        item: WatchItem,
+        cancel_reason: String,
+        batch: &mut Batch,
+    ) -> Result<(), Error> {
         let with = |revision: i64, watch_id: i64| WatchResponse {
             header: Some(self.call.header(revision)),
             watch_id,
             ..WatchResponse::default()
         };
-        match item {
+        let response = match item {
             WatchItem::Created { id, revision } => {
                 WatchResponse { created: true, ..with(revision, id) }
             }
@@ -274,17 +264,21 @@ impl Session {
                 ..with(revision, NO_WATCHER)
             },
             WatchItem::Canceled { id, revision } => {
-                WatchResponse { canceled: true, ..with(revision, id) }
+                WatchResponse { canceled: true, cancel_reason, ..with(revision, id) }
             }
             WatchItem::Compacted { id, compact_revision } => {
                 WatchResponse { canceled: true, compact_revision, ..with(0, id) }
             }
-            WatchItem::Events { id, prev_kv, revision, events } => WatchResponse {
-                events: events.into_iter().map(|event| message(event, prev_kv)).collect(),
-                ..with(revision, id)
-            },
+            WatchItem::Events { id, prev_kv, revision, ref events } => {
+                let header = self.call.header(revision);
+                let fragment_bytes = self.fragmented.contains(&id).then_some(self.fragment_bytes);
+                let events = Events { header, watch_id: id, prev_kv, events };
+                return self.encoder.push(batch, events, fragment_bytes);
+            }
             WatchItem::Progress { id, revision } => with(revision, id.unwrap_or(NO_WATCHER)),
-        }
+        };
+        self.note_fragment(&response);
+        batch.push_message(&response)
     }
 }
 
@@ -292,19 +286,6 @@ impl Session {
 /// receive buffer in memory, and a watcher may live for years.
 fn own(bytes: &Bytes) -> Bytes {
     Bytes::copy_from_slice(bytes)
-}
-
-fn message(event: Event, prev_kv: bool) -> mvccpb::Event {
-    let kind = match event.kind {
-        EventKind::Put => mvccpb::event::EventType::Put,
-        EventKind::Delete => mvccpb::event::EventType::Delete,
-    };
-    let previous = prev_kv.then(|| event.previous().cloned()).flatten();
-    mvccpb::Event {
-        r#type: kind.into(),
-        kv: Some(StoredKeyValue(event.kv)),
-        prev_kv: previous.map(StoredKeyValue),
-    }
 }
 
 fn refusal_text(refusal: Refusal) -> String {
@@ -317,34 +298,6 @@ fn refusal_text(refusal: Refusal) -> String {
     }
 }
 
-/// Splits a watch response into fragments of fewer than `bytes_max` bytes; a fragment with a single
-/// event may be larger. All fragments but the last are marked as having more to follow.
-fn fragments(response: WatchResponse, bytes_max: usize) -> Vec<WatchResponse> {
-    let WatchResponse { events, .. } = response;
-    let head = WatchResponse { fragment: true, events: Vec::new(), ..response };
-    let head_bytes = head.encoded_len();
-    let mut parts: Vec<WatchResponse> = Vec::new();
-    let mut bytes = 0;
-    for event in events {
-        // In the encoding, the tag and the length of an event take up to ten more bytes.
-        let event_bytes = event.encoded_len() + 10;
-        match parts.last_mut() {
-            Some(part) if bytes + event_bytes < bytes_max => {
-                part.events.push(event);
-                bytes += event_bytes;
-            }
-            _ => {
-                parts.push(WatchResponse { events: vec![event], ..head.clone() });
-                bytes = head_bytes + event_bytes;
-            }
-        }
-    }
-    if let Some(last) = parts.last_mut() {
-        last.fragment = false;
-    }
-    parts
-}
-
 /// Adds up to a tenth to the interval between progress notifications, so that streams opened
 /// together do not all get theirs at the same time.
 fn with_jitter(interval: Duration) -> Duration {
@@ -355,34 +308,6 @@ fn with_jitter(interval: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn event(bytes: usize) -> mvccpb::Event {
-        let kv = Some(StoredKeyValue(vec![b'x'; bytes].into()));
-        mvccpb::Event { kv, ..mvccpb::Event::default() }
-    }
-
-    #[test]
-    fn fragments_stay_below_the_limit_and_all_but_the_last_are_marked() {
-        let table: &[(&[usize], &[usize])] = &[
-            (&[600, 600, 600, 600, 600], &[3, 2]),
-            (&[5000, 1, 1], &[1, 2]),
-            (&[1, 5000, 1], &[1, 1, 1]),
-            (&[100, 100], &[2]),
-        ];
-        for (sizes, expected) in table {
-            let events: Vec<_> = sizes.iter().map(|bytes| event(*bytes)).collect();
-            let whole = WatchResponse { watch_id: 7, events: events.clone(), ..Default::default() };
-            let parts = fragments(whole, 2000);
-            let counts: Vec<usize> = parts.iter().map(|part| part.events.len()).collect();
-            assert_eq!(counts, *expected, "{sizes:?}");
-            let flags: Vec<bool> = parts.iter().map(|part| part.fragment).collect();
-            assert_eq!(flags.iter().filter(|fragment| !**fragment).count(), 1);
-            assert!(!flags[flags.len() - 1]);
-            assert!(parts.iter().all(|part| part.events.len() == 1 || part.encoded_len() < 2000));
-            let joined: Vec<_> = parts.into_iter().flat_map(|part| part.events).collect();
-            assert_eq!(joined, events);
-        }
-    }
 
     #[test]
     fn jitter_adds_a_tenth_at_most() {

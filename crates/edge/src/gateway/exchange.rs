@@ -1,11 +1,11 @@
 //! One call through the gateway, from the client's JSON to the JSON of the responses.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use api::{Answer, Api, Caller, Error, METHODS, Message, Responses, Shape};
+use api::{Answer, Api, Caller, Error, METHODS, Requests, Shape};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
@@ -54,8 +54,8 @@ impl Exchange {
         let splitter = Splitter::new(chunks, self.request_max_bytes());
         let Self { api, calls, observers, trace, index, caller, deadline } = self;
         let (method, limit) = (&METHODS[index], api.message_max_bytes());
-        let (tally, size) = (Arc::clone(&observers.tally), Arc::new(AtomicU64::new(0)));
-        let account = Account::open(observers, index, caller.address, trace, Arc::clone(&size));
+        let tally = Arc::clone(&observers.tally);
+        let account = Account::open(observers, index, caller.address, trace);
         let requests = stream::try_unfold(splitter, move |mut splitter| async move {
             let Some(text) = splitter.next().await? else { return Ok(None) };
             if method.shape() != Shape::BidiStream {
@@ -65,26 +65,20 @@ impl Exchange {
             Ok(Some((request, splitter)))
         });
         let requests = requests.inspect_ok(move |request| {
-            size.fetch_add(request.len() as u64, Ordering::Relaxed);
             tally.received(index);
             tally.received_bytes(request.len());
         });
-        let requests = requests.boxed();
+        let mut call = api.begin(method, caller, deadline, Requests::Many(requests.boxed()));
         let responses = async move {
             let turn = wait_for_turn(calls, deadline).await;
             let answer = match turn {
-                Some(_) => account.trail.follow(api.call(method, caller, deadline, requests)).await,
+                Some(_) => account.trail.follow(call.answer()).await,
                 None => {
                     Err(Error::new(GrpcCode::ResourceExhausted, grpc_text::TOO_MANY_GATEWAY_CALLS))
                 }
             };
-            let (ready, more) = match answer {
-                Ok(Answer::One(message)) => (Ok(vec![message]), None),
-                Ok(Answer::Many(responses)) => (Ok(Vec::new()), Some(responses)),
-                Err(error) => (Err(status::before_3_6(error)), None),
-            };
-            let ready = ready.map(Vec::into_iter);
-            let sending = Sending { index, account, ready, more, _turn: turn };
+            let rest = Some(answer.map_err(status::before_3_6));
+            let sending = Sending { index, account, ready: VecDeque::new(), rest, _turn: turn };
             stream::try_unfold(sending, Sending::next)
         };
         responses.flatten_stream().boxed()
@@ -105,32 +99,47 @@ async fn wait_for_turn(
 struct Sending {
     index: usize,
     account: Box<Account>,
-    ready: Result<std::vec::IntoIter<Message>, Error>,
-    more: Option<Responses>,
+    ready: VecDeque<Bytes>,
+    /// What follows the responses in `ready`.
+    rest: Option<Result<Answer, Error>>,
     _turn: Option<OwnedSemaphorePermit>,
 }
 
 impl Sending {
     async fn next(mut self) -> Result<Option<(Bytes, Self)>, Error> {
         let next = self.next_message().await;
-        if self.more.is_none() || !matches!(next, Ok(Some(_))) {
+        if self.rest.is_none() {
             self.account.end_with(next.as_ref().err().map_or(Code::Ok, status::code));
         }
         let Some(message) = next? else { return Ok(None) };
-        let (index, bytes) = (self.index, message.encoded_len());
+        let (index, bytes) = (self.index, message.len());
         self.account.sent(1, bytes);
-        Ok(Some((convert(bytes, move || json::response(index, &message)).await?, self)))
+        Ok(Some((convert(bytes, move || json::response(index, message)).await?, self)))
     }
 
-    async fn next_message(&mut self) -> Result<Option<Message>, Error> {
-        let ready = self.ready.as_mut().map_err(|error| error.clone())?;
-        if ready.len() == 0
-            && let Some(more) = &mut self.more
-            && let Some(batch) = poll_fn(|context| more.poll_batch(context)).await
+    async fn next_message(&mut self) -> Result<Option<Bytes>, Error> {
+        if self.ready.is_empty()
+            && let Some(answer) = self.rest.take()
         {
-            *ready = batch?.into_iter();
+            match answer? {
+                Answer::One(batch) => self.ready.extend(batch.into_messages()),
+                Answer::Large(large) => {
+                    let mut whole = Vec::with_capacity(large.encoded_len);
+                    let join = move || {
+                        large.chunks.for_each(|chunk| whole.extend_from_slice(&chunk));
+                        Ok(whole.into())
+                    };
+                    return convert(large.encoded_len, join).await.map(Some);
+                }
+                Answer::Many(mut more) => {
+                    if let Some(batch) = poll_fn(|context| more.poll_batch(context)).await {
+                        self.ready.extend(batch?.into_messages());
+                        self.rest = Some(Ok(Answer::Many(more)));
+                    }
+                }
+            }
         }
-        Ok(ready.next())
+        Ok(self.ready.pop_front())
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use ::http::StatusCode;
-use api::{Error, METHODS, Message, Shape};
+use api::{Error, METHODS, Shape};
 use bytes::Bytes;
 use prost::Message as _;
 use prost_reflect::{DeserializeOptions, DynamicMessage, MethodDescriptor, SerializeOptions};
@@ -45,11 +45,9 @@ pub(super) fn too_large(length: usize, limit: usize) -> Error {
 }
 
 /// Converts a response of a method to JSON. In a stream it is a line with the field `result`.
-pub(super) fn response(index: usize, message: &Message) -> Result<Bytes, Error> {
+pub(super) fn response(index: usize, encoded: Bytes) -> Result<Bytes, Error> {
     let internal = |cause: String| Error::new(GrpcCode::Internal, cause);
-    let mut encoded = Vec::with_capacity(message.encoded_len());
-    message.encode(&mut encoded);
-    let fields = DynamicMessage::decode(descriptor(index).output(), Bytes::from(encoded))
+    let fields = DynamicMessage::decode(descriptor(index).output(), encoded)
         .map_err(|error| internal(error.to_string()))?;
     let (before, after) = match METHODS[index].shape() {
         Shape::Unary => ("", ""),

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant, SystemTime};
 
 use ::http::HeaderMap;
@@ -10,7 +9,7 @@ use api::METHODS;
 use node::Trail;
 use tonic::Code;
 
-use super::tally::{Tally, value};
+use super::tally::Tally;
 use crate::slow_request::SlowRequest;
 use crate::traces::{Context, FinishedCall, Tracer};
 
@@ -38,7 +37,6 @@ pub(crate) struct Account {
     began: Instant,
     pub(crate) trail: Trail,
     trace: Option<Box<Context>>,
-    received_bytes: Arc<AtomicU64>,
     sent_bytes: u64,
     /// A call that is dropped before its end was cancelled by its client.
     code: Code,
@@ -52,7 +50,6 @@ impl Account {
         method: usize,
         remote: Option<SocketAddr>,
         trace: Option<Box<Context>>,
-        received_bytes: Arc<AtomicU64>,
     ) -> Box<Self> {
         observers.tally.started(method);
         Box::new(Self {
@@ -62,7 +59,6 @@ impl Account {
             began: Instant::now(),
             trail: Trail::default(),
             trace,
-            received_bytes,
             sent_bytes: 0,
             code: Code::Cancelled,
         })
@@ -94,7 +90,7 @@ impl Drop for Account {
             && let Some(stages) = stages()
         {
             let name = format!("/{}/{}", method.service, method.name);
-            let call = Some((value(&self.received_bytes), self.sent_bytes, code));
+            let call = Some((self.trail.request_bytes() as u64, self.sent_bytes, code));
             SlowRequest { name, remote, stages, call }.warn();
         }
         if let (Some(tracer), Some(context)) = (tracer, self.trace.take()) {

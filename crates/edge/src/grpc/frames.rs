@@ -11,10 +11,9 @@
 use std::io::Read;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
-use api::{Error, Shape};
+use api::{Error, PREFIX_BYTES, Shape};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use flate2::read::GzDecoder;
 use futures_util::Stream;
@@ -24,9 +23,6 @@ use types::{EtcdError, grpc_text};
 
 use super::preamble::Encoding;
 use super::tally::Tally;
-
-/// Length of the prefix of a gRPC message: the compression flag and a big-endian length.
-pub(super) const PREFIX_BYTES: usize = 5;
 
 /// How much room is reserved for the rest of a message, per byte of its first part. An announced
 /// length alone must not cost memory.
@@ -52,8 +48,6 @@ pub(crate) struct Check {
     messages: u64,
     tally: Arc<Tally>,
     method: usize,
-    /// Bytes of the request's messages received so far, shared with the code that logs slow calls.
-    size: Arc<AtomicU64>,
     /// An error found in the received data. The error is returned after the messages before it have
     /// been passed on.
     refusal: Option<Error>,
@@ -89,14 +83,8 @@ impl Check {
             messages: 0,
             tally,
             method,
-            size: Arc::default(),
             refusal: None,
         }
-    }
-
-    /// The number of message bytes received. The shared counter increases while they arrive.
-    pub(crate) fn size(&self) -> Arc<AtomicU64> {
-        Arc::clone(&self.size)
     }
 
     /// Checks received bytes and returns the bytes that the method may read. An error in a message
@@ -187,7 +175,7 @@ impl Check {
         match (flag, self.encoding) {
             (0, _) => {
                 out.extend_from_slice(&prefix);
-                self.count(length);
+                self.tally.received_bytes(length);
                 self.state = State::Plain(length);
                 if length == 0 {
                     self.ended(0);
@@ -236,14 +224,9 @@ impl Check {
     /// yet.
     fn ended(&mut self, length: usize) {
         self.messages += 1;
-        self.count(length);
+        self.tally.received_bytes(length);
         self.tally.received(self.method);
         self.state = if self.has_one() { State::Done } else { State::Prefix(Vec::new()) };
-    }
-
-    fn count(&self, length: usize) {
-        self.tally.received_bytes(length);
-        self.size.fetch_add(length as u64, Ordering::Relaxed);
     }
 
     /// Whether the request consists of a single message, as in all calls without a request stream.

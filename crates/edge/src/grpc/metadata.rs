@@ -1,13 +1,23 @@
 //! Reads the metadata of a gRPC call (api-v3.md 1.1).
 
-use ::http::{HeaderMap, HeaderName, HeaderValue};
+use ::http::{HeaderMap, HeaderValue};
 use api::{Caller, Method, Shape};
 use bytes::Bytes;
 use types::EtcdError;
 
 use super::tally::Tally;
 
-static API_VERSION: HeaderName = HeaderName::from_static("client-api-version");
+/// Adds all metadata to what is known about the client, and returns the client's API version.
+pub(super) fn read_all<'a>(caller: &mut Caller, headers: &'a HeaderMap) -> Option<&'a HeaderValue> {
+    let mut version = None;
+    for (name, value) in headers {
+        match name.as_str() {
+            "client-api-version" => version = version.or(Some(value)),
+            name => read(caller, name, value),
+        }
+    }
+    version
+}
 
 /// Adds one item of metadata to what is known about the client. The first of several tokens counts.
 pub(crate) fn read(caller: &mut Caller, name: &str, value: &HeaderValue) {
@@ -26,9 +36,9 @@ pub(crate) fn read(caller: &mut Caller, name: &str, value: &HeaderValue) {
 pub(super) fn count_version(
     tally: &Tally,
     method: &Method,
-    headers: &HeaderMap,
+    version: Option<&HeaderValue>,
 ) -> Result<(), EtcdError> {
-    let version = match headers.get(&API_VERSION) {
+    let version = match version {
         None => "unknown",
         Some(value) => {
             std::str::from_utf8(value.as_bytes()).map_err(|_| EtcdError::InvalidClientAPIVersion)?
@@ -40,9 +50,9 @@ pub(super) fn count_version(
 
 /// Whether the client knows the error codes of etcd 3.6 and later. A client that does not name its
 /// version counts as older than 3.6, like the version that this server announces.
-pub(super) fn knows_3_6(headers: &HeaderMap) -> bool {
-    let version = headers.get(&API_VERSION).and_then(|value| value.to_str().ok());
-    let mut parts = version.unwrap_or_default().split('.').map(str::parse::<u32>);
+pub(super) fn knows_3_6(version: Option<&HeaderValue>) -> bool {
+    let Some(version) = version.and_then(|value| value.to_str().ok()) else { return false };
+    let mut parts = version.split('.').map(str::parse::<u32>);
     match (parts.next(), parts.next()) {
         (Some(Ok(major)), Some(Ok(minor))) => (major, minor) >= (3, 6),
         _ => false,
@@ -70,7 +80,11 @@ mod tests {
             if let Some(version) = version {
                 headers.insert("client-api-version", version.parse().unwrap());
             }
-            assert_eq!(knows_3_6(&headers), expected, "{version:?}");
+            assert_eq!(
+                knows_3_6(read_all(&mut Caller::default(), &headers)),
+                expected,
+                "{version:?}"
+            );
         }
     }
 }

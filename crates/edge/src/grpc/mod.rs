@@ -19,8 +19,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::http::{HeaderValue, Request, Response, header};
-use api::{Api, Caller, METHODS};
+use ::http::{HeaderMap, HeaderValue, Request, Response, header};
+use api::{Answer, Api, Caller, Error, METHODS, PendingCall, Requests, Shape};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::Status;
@@ -86,50 +86,91 @@ impl Grpc {
         Arc::clone(&self.observers.tally)
     }
 
-    /// Answers one call. `caller` has what the connection tells about the client.
-    pub async fn answer(
+    /// Checks the headers of a call, and takes its request if that has arrived. `caller` has what
+    /// the connection tells about the client. The error is the response to a refused call.
+    pub(crate) fn accept(
         &self,
         request: Request<RequestBody>,
         mut caller: Caller,
-    ) -> Response<Outgoing> {
+    ) -> Result<Accepted, Box<Response<Outgoing>>> {
         let (headers, path) = (request.headers(), request.uri().path());
-        let call = match preamble::read(request.method(), headers) {
-            Ok(call) => call,
-            Err(refusal) => return without_body(refusal.into_response()),
-        };
+        let preamble = preamble::read(request.method(), headers)
+            .map_err(|refusal| without_body(refusal.into_response()))?;
         let index = match methods::find(path) {
             Found::Method(index) => index,
             unknown => {
-                return without_body(Status::unimplemented(text_of(unknown, path)).into_http());
+                let status = Status::unimplemented(text_of(unknown, path));
+                return Err(without_body(status.into_http()).into());
             }
         };
-        let (method, remote) = (&METHODS[index], caller.address);
-        headers.iter().for_each(|(name, value)| metadata::read(&mut caller, name.as_str(), value));
-        let knows_3_6 = metadata::knows_3_6(headers);
-        // If the deadline is too far away for the clock to represent, the call has none.
-        let deadline = call.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
-        let limit = self.api.message_max_bytes();
-        let check = Check::new(limit, call.encoding, method.shape(), self.tally(), index);
+        let method = &METHODS[index];
+        let version = metadata::read_all(&mut caller, headers);
         let (observers, trace) = (Arc::clone(&self.observers), self.observers.sample(headers));
-        let mut account = Account::open(observers, index, remote, trace, check.size());
-        let answer = match metadata::count_version(&self.observers.tally, method, headers) {
-            Ok(()) => {
-                let requests = Box::new(Frames::new(request.into_body(), check));
-                let answer = pin!(self.api.call(method, caller, deadline, requests));
-                account.trail.follow(answer).await
-            }
-            Err(error) => Err(error.into()),
+        let mut reply = Reply {
+            account: Some(Account::open(observers, index, caller.address, trace)),
+            knows_3_6: metadata::knows_3_6(version),
+            content_type: preamble.content_type.map(Box::new),
         };
+        metadata::count_version(&self.observers.tally, method, version)
+            .map_err(|error| reply.response(Err(error.into())))?;
+        // If the deadline is too far away for the clock to represent, the call has none.
+        let deadline = preamble.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+        let limit = self.api.message_max_bytes();
+        let check = Check::new(limit, preamble.encoding, method.shape(), self.tally(), index);
+        let frames = Frames::new(request.into_body(), check);
+        let requests = match method.shape() {
+            Shape::Unary => Requests::unary(frames),
+            Shape::ServerStream | Shape::BidiStream => Requests::Many(Box::pin(frames)),
+        };
+        Ok(Accepted { call: self.api.begin(method, caller, deadline, requests), reply })
+    }
+}
+
+/// A gRPC call whose headers are checked and dropped.
+pub(crate) struct Accepted {
+    call: PendingCall,
+    reply: Reply,
+}
+
+impl Accepted {
+    /// Runs the call; this must be done only once.
+    pub(crate) async fn respond(&mut self) -> Response<Outgoing> {
+        let answer = pin!(self.call.answer());
+        let answer = match &self.reply.account {
+            Some(account) => account.trail.follow(answer).await,
+            None => answer.await,
+        };
+        self.reply.response(answer)
+    }
+}
+
+/// What the response needs besides the answer.
+struct Reply {
+    /// `None` once the response has it.
+    account: Option<Box<Account>>,
+    knows_3_6: bool,
+    /// `None` for the default.
+    content_type: Option<Box<HeaderValue>>,
+}
+
+impl Reply {
+    fn response(&mut self, answer: Result<Answer, Error>) -> Response<Outgoing> {
+        let mut account = self.account.take();
         let mut response = match answer {
-            Ok(answer) => Response::new(Outgoing::new(answer, account)),
+            Ok(answer) => {
+                let mut response = Response::new(Outgoing::new(answer, account));
+                *response.headers_mut() = HeaderMap::with_capacity(1);
+                response
+            }
             Err(error) => {
-                let error = if knows_3_6 { error } else { status::before_3_6(error) };
-                account.end_with(status::code(&error));
+                let error = if self.knows_3_6 { error } else { status::before_3_6(error) };
+                account.iter_mut().for_each(|account| account.end_with(status::code(&error)));
                 without_body(status::status(error).into_http())
             }
         };
-        let plain = HeaderValue::from_static("application/grpc");
-        response.headers_mut().insert(header::CONTENT_TYPE, call.content_type.unwrap_or(plain));
+        let plain = const { HeaderValue::from_static("application/grpc") };
+        let content_type = self.content_type.take().map_or(plain, |named| *named);
+        response.headers_mut().insert(header::CONTENT_TYPE, content_type);
         response
     }
 }

@@ -4,50 +4,26 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use ::http::{HeaderMap, HeaderValue};
-use api::{Answer, Chunks, Error, Message};
-use bytes::{BufMut, Bytes};
+use api::{Answer, Error};
+use bytes::Bytes;
 use http_body::{Body, Frame};
 use tonic::{Code, Status};
-use types::error::GrpcCode;
 
 use super::account::Account;
-use super::frames::PREFIX_BYTES;
 use super::status::status;
-
-/// A larger response is encoded in chunks of this size while the client reads it. So a long list
-/// is never copied as a whole, and other calls run between its chunks.
-const CHUNK_BYTES: usize = 128 * 1024;
 
 /// The body of a gRPC response. The default is empty, for a status that is sent in the headers.
 #[derive(Default)]
 pub struct Outgoing {
-    /// `None` after the only message of a unary call.
+    /// What is left to send before the trailers.
     answer: Option<Answer>,
-    /// The rest of that message, if it is large.
-    chunks: Option<Chunks>,
-    /// `None` after the trailers, and while chunks are sent.
+    /// `None` after the trailers, and once the first bytes of a large response are sent.
     account: Option<Box<Account>>,
 }
 
 impl Outgoing {
-    pub(super) fn new(answer: Answer, account: Box<Account>) -> Self {
-        Self { answer: Some(answer), chunks: None, account: Some(account) }
-    }
-
-    /// Returns the prefix of a large message, if there is one. The call counts as answered from now
-    /// on, because how long the rest takes is up to the client.
-    fn begin_chunks(&mut self) -> Option<Result<Bytes, Error>> {
-        let Some(Answer::One(message)) = self.answer.take() else { return None };
-        let mut prefix = Vec::new();
-        if let Err(error) = put_prefix(&mut prefix, &message) {
-            return Some(Err(error));
-        }
-        if let Some(mut account) = self.account.take() {
-            account.sent(1, message.encoded_len());
-            account.end_with(Code::Ok);
-        }
-        self.chunks = Some(message.into_chunks(CHUNK_BYTES));
-        Some(Ok(prefix.into()))
+    pub(super) fn new(answer: Answer, account: Option<Box<Account>>) -> Self {
+        Self { answer: Some(answer), account }
     }
 
     fn trailers(&mut self, error: Option<Error>) -> Result<Frame<Bytes>, Status> {
@@ -60,7 +36,7 @@ impl Outgoing {
             status.add_header(&mut trailers)?;
             escape_like_go(&mut trailers);
         } else {
-            trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
+            trailers.insert(Status::GRPC_STATUS, const { HeaderValue::from_static("0") });
         }
         Ok(Frame::trailers(trailers))
     }
@@ -74,58 +50,42 @@ impl Body for Outgoing {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if let Some(chunks) = &mut self.chunks {
-            return Poll::Ready(Some(match chunks.next() {
-                Some(chunk) => Ok(Frame::data(chunk.into())),
-                None => self.trailers(None),
-            }));
-        }
-        let Self { answer, account: Some(account), .. } = &mut *self else {
-            return Poll::Ready(None);
-        };
-        let framed = match answer {
-            Some(Answer::Many(responses)) => {
-                ready!(responses.poll_batch(context)).map(|batch| frame(&batch?, account))
-            }
-            Some(Answer::One(message)) if message.encoded_len() <= CHUNK_BYTES => {
-                let framed = frame(std::slice::from_ref(message), account);
+        let Self { answer, account } = &mut *self;
+        let batch = match answer {
+            Some(Answer::One(batch)) => {
+                let batch = std::mem::take(batch);
                 *answer = None;
-                Some(framed)
+                Some(Ok(batch))
             }
-            Some(Answer::One(_)) | None => self.begin_chunks(),
+            Some(Answer::Many(responses)) => ready!(responses.poll_batch(context)),
+            Some(Answer::Large(large)) => {
+                // The call counts as answered now, because how long the rest takes is up to the
+                // client.
+                let chunk = account.take().map(|mut account| {
+                    account.sent(1, large.encoded_len);
+                    account.end_with(Code::Ok);
+                    large.prefix.to_vec()
+                });
+                if let Some(chunk) = chunk.or_else(|| large.chunks.next()) {
+                    return Poll::Ready(Some(Ok(Frame::data(chunk.into()))));
+                }
+                None
+            }
+            None if account.is_none() => return Poll::Ready(None),
+            None => None,
         };
-        Poll::Ready(Some(match framed {
-            Some(Ok(data)) => Ok(Frame::data(data)),
-            end => self.trailers(end.and_then(Result::err)),
+        Poll::Ready(Some(match (batch, account) {
+            (Some(Ok(batch)), Some(account)) => {
+                account.sent(batch.count(), batch.encoded_len());
+                Ok(Frame::data(batch.into_framed()))
+            }
+            (end, _) => self.trailers(end.and_then(Result::err)),
         }))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.account.is_none() && self.chunks.is_none()
+        self.account.is_none() && self.answer.is_none()
     }
-}
-
-/// Encodes messages, each behind its prefix.
-fn frame(messages: &[Message], account: &mut Account) -> Result<Bytes, Error> {
-    let bytes = messages.iter().map(Message::encoded_len).sum();
-    let mut framed = Vec::with_capacity(bytes + messages.len() * PREFIX_BYTES);
-    for message in messages {
-        put_prefix(&mut framed, message)?;
-        message.encode(&mut framed);
-    }
-    account.sent(messages.len(), bytes);
-    Ok(framed.into())
-}
-
-#[inline]
-fn put_prefix(framed: &mut Vec<u8>, message: &Message) -> Result<(), Error> {
-    let length = u32::try_from(message.encoded_len()).map_err(|_| {
-        let text = format!("grpc: message too large ({} bytes)", message.encoded_len());
-        Error::new(GrpcCode::ResourceExhausted, text)
-    })?;
-    framed.put_u8(0);
-    framed.put_u32(length);
-    Ok(())
 }
 
 /// Percent-encodes the status message in the headers like grpc-go, which escapes more characters

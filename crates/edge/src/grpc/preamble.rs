@@ -5,15 +5,12 @@
 
 use std::time::Duration;
 
-use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
+use ::http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use tonic::Status;
 use types::grpc_text;
 
 /// The content type of gRPC requests; a subtype may follow.
 const CONTENT_TYPE: &str = "application/grpc";
-/// A name given as text would be parsed for each call.
-static TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
-static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 /// The longest time-out in hours that fits into a Go `time.Duration`. A longer time-out is reduced
 /// to the longest duration.
 const HOURS_MAX: u64 = i64::MAX as u64 / 3_600_000_000_000;
@@ -55,15 +52,15 @@ impl Refusal {
 
 /// Checks the headers of a gRPC call in the same order as grpc-go.
 pub(crate) fn read(method: &Method, headers: &HeaderMap) -> Result<Preamble, Refusal> {
-    let content_type = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes);
+    let [content_type, timeout_text, encoding] = first_values(headers);
     let content_type = String::from_utf8_lossy(content_type.unwrap_or_default());
     let Some(subtype) = subtype(&content_type) else {
         let status = Status::invalid_argument(grpc_text::bad_content_type(&content_type));
         return Err(Refusal::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, status));
     };
-    let timeout = match headers.get(&TIMEOUT) {
+    let timeout = match timeout_text {
         None => None,
-        Some(value) => match timeout(&String::from_utf8_lossy(value.as_bytes())) {
+        Some(value) => match timeout(&String::from_utf8_lossy(value)) {
             Ok(timeout) => Some(timeout),
             Err(reason) => {
                 let status = Status::internal(grpc_text::bad_timeout(reason));
@@ -79,7 +76,7 @@ pub(crate) fn read(method: &Method, headers: &HeaderMap) -> Result<Preamble, Ref
         let status = Status::deadline_exceeded(grpc_text::DEADLINE_EXCEEDED);
         return Err(Refusal::new(StatusCode::OK, status));
     }
-    let encoding = match headers.get(&ENCODING).map(HeaderValue::as_bytes) {
+    let encoding = match encoding {
         None | Some(b"" | b"identity") => Encoding::None,
         Some(b"gzip") => Encoding::Gzip,
         Some(other) => {
@@ -88,6 +85,22 @@ pub(crate) fn read(method: &Method, headers: &HeaderMap) -> Result<Preamble, Ref
         }
     };
     Ok(Preamble { content_type: answer_type(subtype), timeout, encoding })
+}
+
+/// Returns the content type, the time-out and the compression. A call has so few headers that one
+/// pass over them costs less than hashing three names.
+fn first_values(headers: &HeaderMap) -> [Option<&[u8]>; 3] {
+    let mut values = [None; 3];
+    for (name, value) in headers {
+        let at = match name.as_str() {
+            "content-type" => 0,
+            "grpc-timeout" => 1,
+            "grpc-encoding" => 2,
+            _ => continue,
+        };
+        values[at].get_or_insert(value.as_bytes());
+    }
+    values
 }
 
 /// Returns the part of a content type after `application/grpc`, or `None` if the content type is

@@ -5,6 +5,8 @@
 //!                               └──▶ credit for the client
 //! ```
 //!
+//! A short body that has arrived with its headers needs no buffer, and is handed over as it is.
+//!
 //! Owns:       payload that was taken out of `h2` and that the reader has not read yet.
 //! Never:      holds more payload than the window of the stream; grants flow-control credit for
 //!             data that nobody has read.
@@ -26,21 +28,31 @@ use http_body::{Body, Frame, SizeHint};
 const CHUNK_BYTES: usize = 4 << 10;
 
 /// The body of an HTTP/2 request, as its reader sees it.
-pub(crate) struct Received {
-    unread: Unread,
-    /// Number of bytes still to come, if the client has announced the length of the body.
-    announced: Option<u64>,
+pub(crate) struct Received(Source);
+
+enum Source {
+    /// What is not read yet of a body that was complete when the call began.
+    Whole(Bytes),
+    Arriving {
+        buffer: Buffer,
+        /// Number of bytes still to come, if the client has announced the length of the body.
+        announced: Option<u64>,
+    },
 }
 
-/// Received payload that is not read yet, shared by the call and the reader of the
-/// request body.
+/// The call's end of the buffer, if there is one.
+pub(super) struct Unread(Option<Buffer>);
+
+/// Received payload that is not read yet, shared by the call and the reader of the request body.
 #[derive(Clone)]
-pub(super) struct Unread(Arc<Mutex<State>>);
+struct Buffer(Arc<Mutex<State>>);
 
 struct State {
     /// The stream from which `h2` returns the payload, or `None` once nobody reads the body any
     /// more.
     stream: Option<RecvStream>,
+    /// The first frame, until it is read or the call waits.
+    first: Bytes,
     kept: BytesMut,
     /// Whether `h2` has reported the end of the body or an error.
     is_over: bool,
@@ -53,41 +65,59 @@ struct State {
 /// Splits a received call into the request for its handler and the buffer of unread payload for the
 /// call.
 pub(super) fn receive(request: Request<RecvStream>) -> (Request<Received>, Unread) {
-    let length = request.headers().get(header::CONTENT_LENGTH);
+    let (parts, mut stream) = request.into_parts();
+    let first = match stream.poll_data(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(Some(Ok(data))) => data,
+        // `h2` reports an error again on the next read.
+        Poll::Ready(Some(Err(_)) | None) | Poll::Pending => Bytes::new(),
+    };
+    if stream.is_end_stream() {
+        release(&mut stream, &first);
+        return (Request::from_parts(parts, Received(Source::Whole(first))), Unread(None));
+    }
+    let length = parts.headers.get(header::CONTENT_LENGTH);
     let announced = length.and_then(|length| length.to_str().ok()?.parse().ok());
-    let (parts, stream) = request.into_parts();
     let state = State {
         stream: Some(stream),
+        first,
         kept: BytesMut::new(),
         is_over: false,
         call: None,
         reader: None,
     };
-    let unread = Unread(Arc::new(Mutex::new(state)));
-    let received = Received { unread: unread.clone(), announced };
-    (Request::from_parts(parts, received), unread)
+    let buffer = Buffer(Arc::new(Mutex::new(state)));
+    let received = Received(Source::Arriving { buffer: buffer.clone(), announced });
+    (Request::from_parts(parts, received), Unread(Some(buffer)))
+}
+
+/// Gives the client new credit for payload. This cannot fail, because the payload was received and
+/// its credit has not been returned yet.
+fn release(stream: &mut RecvStream, data: &Bytes) {
+    drop(stream.flow_control().release_capacity(data.len()));
 }
 
 impl Unread {
     /// Moves received payload from `h2` to the buffer, although the reader has not asked for it.
     /// The call must do this each time before it waits.
     pub(super) fn keep(&self, context: &mut Context<'_>) {
-        let reader = self.lock().keep(context);
+        let reader = self.0.as_ref().and_then(|buffer| buffer.lock().keep(context));
         reader.into_iter().for_each(Waker::wake);
     }
+}
 
-    /// Must be called when the call ends. From then on, `h2` wakes the reader directly.
-    pub(super) fn leave(&self) {
-        if Arc::strong_count(&self.0) > 1 {
-            let reader = {
-                let mut state = self.lock();
-                state.call = None;
-                state.reader.take()
-            };
-            reader.into_iter().for_each(Waker::wake);
-        }
+/// Once the call has ended, also with its connection, `h2` wakes the reader directly.
+impl Drop for Unread {
+    fn drop(&mut self) {
+        let reader = self.0.as_ref().and_then(|buffer| {
+            let mut state = buffer.lock();
+            state.call = None;
+            state.reader.take()
+        });
+        reader.into_iter().for_each(Waker::wake);
     }
+}
 
+impl Buffer {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -101,6 +131,7 @@ impl State {
         if !self.call.as_ref().is_some_and(|call| call.will_wake(context.waker())) {
             self.call = Some(context.waker().clone());
         }
+        self.kept.extend_from_slice(&std::mem::take(&mut self.first));
         let mut has_news = false;
         while let Poll::Ready(data) = stream.poll_data(context) {
             has_news = true;
@@ -117,7 +148,9 @@ impl State {
 
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, h2::Error>>> {
         let Some(stream) = &mut self.stream else { return Poll::Ready(None) };
-        let data = if self.kept.is_empty() {
+        let data = if !self.first.is_empty() {
+            std::mem::take(&mut self.first)
+        } else if self.kept.is_empty() {
             let waker = self.call.as_ref().unwrap_or(context.waker());
             match stream.poll_data(&mut Context::from_waker(waker)) {
                 Poll::Ready(Some(Ok(data))) => data,
@@ -133,9 +166,7 @@ impl State {
         } else {
             self.kept.split_to(CHUNK_BYTES).freeze()
         };
-        // Returning flow-control credit cannot fail, because the data was received and its credit
-        // has not been returned yet.
-        drop(stream.flow_control().release_capacity(data.len()));
+        release(stream, &data);
         Poll::Ready(Some(Ok(data)))
     }
 }
@@ -148,20 +179,37 @@ impl Body for Received {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
-        let next = ready!(self.unread.lock().poll_next(context));
-        if let (Some(announced), Some(Ok(data))) = (&mut self.announced, &next) {
-            *announced = announced.saturating_sub(data.len() as u64);
-        }
+        let next = match &mut self.0 {
+            Source::Whole(data) => (!data.is_empty()).then(|| Ok(std::mem::take(data))),
+            Source::Arriving { buffer, announced } => {
+                let next = ready!(buffer.lock().poll_next(context));
+                if let (Some(announced), Some(Ok(data))) = (announced, &next) {
+                    *announced = announced.saturating_sub(data.len() as u64);
+                }
+                next
+            }
+        };
         Poll::Ready(next.map(|data| data.map(Frame::data)))
     }
 
     fn is_end_stream(&self) -> bool {
-        let state = self.unread.lock();
-        state.kept.is_empty() && state.stream.as_ref().is_none_or(RecvStream::is_end_stream)
+        match &self.0 {
+            Source::Whole(data) => data.is_empty(),
+            Source::Arriving { buffer, .. } => {
+                let State { first, kept, stream, .. } = &*buffer.lock();
+                let has_ended = stream.as_ref().is_none_or(RecvStream::is_end_stream);
+                first.is_empty() && kept.is_empty() && has_ended
+            }
+        }
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.announced.map_or_else(SizeHint::default, SizeHint::with_exact)
+        match &self.0 {
+            Source::Whole(data) => SizeHint::with_exact(data.len() as u64),
+            Source::Arriving { announced, .. } => {
+                announced.map_or_else(SizeHint::default, SizeHint::with_exact)
+            }
+        }
     }
 }
 
@@ -169,9 +217,10 @@ impl Body for Received {
 /// gets new flow-control credit for the connection, but none for the stream.
 impl Drop for Received {
     fn drop(&mut self) {
-        let mut state = self.unread.lock();
+        let Source::Arriving { buffer, .. } = &self.0 else { return };
+        let mut state = buffer.lock();
         let stream = state.stream.take();
-        state.kept = BytesMut::new();
+        (state.first, state.kept) = Default::default();
         state.reader = None;
         drop(state);
         drop(stream);

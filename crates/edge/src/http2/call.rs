@@ -1,7 +1,7 @@
 //! One HTTP/2 call: waits for the response, sends it, and ends early if the client
 //! cancels the call.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
 use ::http::response::Parts;
@@ -12,7 +12,7 @@ use h2::{Reason, SendStream};
 use http_body::Body;
 
 use super::body::Unread;
-use crate::router::{Answer, ReplyBody};
+use crate::router::{ReplyBody, Routed};
 
 /// HTTP/1.1 headers that HTTP/2 forbids.
 const HTTP1_HEADERS: [header::HeaderName; 3] =
@@ -22,42 +22,44 @@ const HTTP1_HEADERS: [header::HeaderName; 3] =
 const FIRST_CHUNK_BYTES: usize = 16 << 10;
 
 /// Sends the response of a call once it is ready.
-pub(super) async fn serve(answer: Answer, reply: SendResponse<Bytes>, unread: Unread) {
-    let unread = Leaving(unread);
-    if let Err(error) = exchange(answer, reply, &unread.0).await {
-        tracing::debug!(%error, "call ended");
-    }
-}
-
-/// Tells the reader of the request when the call ends, also if that is with its connection.
-struct Leaving(Unread);
-
-impl Drop for Leaving {
-    fn drop(&mut self) {
-        self.0.leave();
-    }
-}
-
-async fn exchange(
-    mut answer: Answer,
+#[expect(clippy::manual_async_fn, reason = "an async function holds its arguments twice")]
+pub(super) fn serve(
+    mut routed: Routed,
     mut reply: SendResponse<Bytes>,
-    unread: &Unread,
-) -> Result<(), h2::Error> {
-    let response = std::future::poll_fn(|context| {
-        if let Poll::Ready(response) = answer.as_mut().poll(context) {
-            return Poll::Ready(Ok(response.unwrap_or_else(|never| match never {})));
+    unread: Unread,
+) -> impl Future<Output = ()> {
+    async move {
+        let begun = begin(&mut routed, &mut reply, &unread).await;
+        drop(routed);
+        let sent = match begun {
+            Ok(Some(mut rest)) => send(&mut rest.0, &mut rest.1, &unread).await,
+            Ok(None) => Ok(()),
+            Err(error) => Err(error),
+        };
+        if let Err(error) = sent {
+            tracing::debug!(%error, "call ended");
         }
-        wait(reply.poll_reset(context), unread, context).map(Err)
-    })
-    .await?;
-    drop(answer);
-    let (parts, body) = response.into_parts();
+    }
+}
+
+/// Waits for the response and sends its headers. Returns its body, unless that is empty.
+async fn begin(
+    routed: &mut Routed,
+    reply: &mut SendResponse<Bytes>,
+    unread: &Unread,
+) -> Result<Option<(ReplyBody, SendStream<Bytes>)>, h2::Error> {
+    let mut response = pin!(routed.respond());
+    let response = std::future::poll_fn(|context| match response.as_mut().poll(context) {
+        Poll::Ready(response) => Poll::Ready(Ok(response)),
+        Poll::Pending => wait(reply.poll_reset(context), unread, context).map(Err),
+    });
+    let (parts, body) = response.await?.into_parts();
     let is_whole = body.is_end_stream();
     let head = Response::from_parts(head(parts, &body), ());
     let stream = reply
         .send_response(head, is_whole)
         .inspect_err(|_| reply.send_reset(Reason::INTERNAL_ERROR))?;
-    if is_whole { Ok(()) } else { send(body, stream, unread).await }
+    Ok((!is_whole).then_some((body, stream)))
 }
 
 /// Completes the headers of an HTTP response. The headers of a gRPC response need no changes.
@@ -79,13 +81,13 @@ fn head(mut parts: Parts, body: &ReplyBody) -> Parts {
 }
 
 async fn send(
-    mut body: ReplyBody,
-    mut stream: SendStream<Bytes>,
+    body: &mut ReplyBody,
+    stream: &mut SendStream<Bytes>,
     unread: &Unread,
 ) -> Result<(), h2::Error> {
     let mut is_first = true;
     loop {
-        let next = std::future::poll_fn(|context| match Pin::new(&mut body).poll_frame(context) {
+        let next = std::future::poll_fn(|context| match Pin::new(&mut *body).poll_frame(context) {
             Poll::Ready(frame) => Poll::Ready(Ok(frame)),
             Poll::Pending => wait(stream.poll_reset(context), unread, context).map(Err),
         });
@@ -109,7 +111,7 @@ async fn send(
             continue;
         }
         if !(is_first && data.len() <= FIRST_CHUNK_BYTES) {
-            room(&mut stream, unread).await?;
+            room(stream, unread).await?;
         }
         is_first = false;
         stream.send_data(data, is_last)?;

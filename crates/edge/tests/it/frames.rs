@@ -191,6 +191,35 @@ async fn unread_messages_block_only_their_own_stream() {
     member.node.stop().await;
 }
 
+/// A request that arrives with its headers takes a shorter way than one that follows them.
+#[tokio::test]
+async fn a_request_is_answered_however_its_frames_arrive() {
+    let member = Member::start().await;
+    let mut client = Client::open(&member).await;
+    let message = raw::frame(&RangeRequest { key: "k".into(), ..RangeRequest::default() });
+    let (mut streams, mut answers) = ((1..).step_by(2), Vec::new());
+    for cut in 0..=message.len() {
+        for frames_at_once in 1..=3 {
+            let stream = streams.next().unwrap();
+            let frames = [
+                frame(HEADERS, END_HEADERS, stream, &call_headers(RANGE)),
+                frame(DATA, 0, stream, &message[..cut]),
+                frame(DATA, END_STREAM, stream, &message[cut..]),
+            ];
+            client.send(frames[..frames_at_once].concat());
+            // The answer to a later call shows that the server has read these frames.
+            let mut received = client.answered(streams.next().unwrap()).await;
+            client.send(frames[frames_at_once..].concat());
+            while !received.iter().any(|it| it.stream == stream && it.flags & END_STREAM != 0) {
+                received.push(client.next().await);
+            }
+            let answer = received.into_iter().find(|it| it.stream == stream && it.kind == DATA);
+            answers.push(answer.expect("a response").payload);
+        }
+    }
+    assert!(answers.iter().all(|answer| *answer == answers[0]), "{answers:?}");
+}
+
 #[tokio::test]
 async fn empty_frames_do_not_end_a_connection() {
     let member = Setup::new().start().await;

@@ -50,10 +50,6 @@ impl BatcherId {
 }
 
 /// An answer, with the senders that deliver it to the waiting requests.
-#[expect(
-    clippy::large_enum_variant,
-    reason = "nearly all values are of the large kind, and they are moved in a vector"
-)]
 #[derive(Debug)]
 pub(super) enum Answer {
     /// The outcome of one proposal.

@@ -9,6 +9,7 @@ use mvcc::watch::{Refusal, Sink, WatcherKey};
 use tokio::sync::Notify;
 use types::limits;
 
+use super::SharedEvents;
 use crate::waker::RuntimeWaker;
 
 /// Bytes that a response counts towards the limits in addition to its events.
@@ -59,7 +60,7 @@ pub enum WatchItem {
         /// The revision for the header of the response.
         revision: i64,
         /// The events.
-        events: Vec<Event>,
+        events: SharedEvents,
     },
     /// Tells the client that it has received all events up to `revision`.
     Progress {
@@ -79,7 +80,7 @@ impl WatchItem {
 
     fn bytes(&self) -> usize {
         let events = match self {
-            Self::Events { events, .. } => events.iter().map(event_bytes).sum(),
+            Self::Events { events, .. } => events.bytes(),
             _ => 0,
         };
         ITEM_BYTES + events
@@ -117,6 +118,14 @@ pub(crate) struct Queue {
 pub struct WatchCharge {
     queue: Arc<Queue>,
     bytes: usize,
+}
+
+impl WatchCharge {
+    /// The size of the responses in bytes; their encoding is smaller as a rule.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
 }
 
 impl Drop for WatchCharge {
@@ -216,14 +225,13 @@ impl Queue {
             items.refused = false;
             return Some(Taken::Room);
         }
-        let mut bytes = items.items.front()?.bytes();
-        let mut taken: Vec<WatchItem> = items.items.pop_front().into_iter().collect();
-        while let Some(more) = items.items.front().map(WatchItem::bytes)
+        let (mut bytes, mut count) = (items.items.front()?.bytes(), 1);
+        while let Some(more) = items.items.get(count).map(WatchItem::bytes)
             && bytes + more <= TAKEN_BYTES
         {
-            bytes += more;
-            taken.extend(items.items.pop_front());
+            (bytes, count) = (bytes + more, count + 1);
         }
+        let taken: Vec<WatchItem> = items.items.drain(..count).collect();
         items.events -= taken.iter().map(WatchItem::event_count).sum::<usize>();
         Some(Taken::Items(taken, WatchCharge { queue: Arc::clone(self), bytes }))
     }
@@ -256,18 +264,23 @@ pub(crate) struct Queues<'a> {
     queues: &'a BTreeMap<u64, Arc<Queue>>,
     events_sent: &'a AtomicU64,
     told: Vec<Arc<Queue>>,
+    /// The events of the last response. The next watcher often gets the same ones.
+    last: Option<SharedEvents>,
+    /// Number of events added to queues, and not yet to `events_sent`.
+    taken: u64,
     /// Number of responses added since the table of watchers was locked.
     pub(crate) deliveries: u64,
 }
 
 impl<'a> Queues<'a> {
     pub(crate) fn new(queues: &'a BTreeMap<u64, Arc<Queue>>, events_sent: &'a AtomicU64) -> Self {
-        Self { queues, events_sent, told: Vec::new(), deliveries: 0 }
+        Self { queues, events_sent, told: Vec::new(), last: None, taken: 0, deliveries: 0 }
     }
 }
 
 impl Drop for Queues<'_> {
     fn drop(&mut self) {
+        self.events_sent.fetch_add(self.taken, Ordering::Relaxed);
         while let Some(waker) = self.told.first().map(|queue| Arc::clone(&queue.waker)) {
             let is_there = |queue: &mut Arc<Queue>| Arc::ptr_eq(&queue.waker, &waker);
             let queues: Vec<_> = self.told.extract_if(.., is_there).collect();
@@ -287,11 +300,12 @@ impl Sink for Queues<'_> {
         // The stream of this watcher is closed, so its events are dropped. The watcher itself is
         // removed soon.
         let Some(queue) = self.queues.get(&watcher.stream) else { return true };
+        self.last.take_if(|last| !last.are_copies_of(events));
         let offered = queue.offer(WatchItem::Events {
             id: watcher.id,
             prev_kv,
             revision: header_revision,
-            events: events.iter().map(|event| (*event).clone()).collect(),
+            events: self.last.get_or_insert_with(|| SharedEvents::new(events)).clone(),
         });
         self.deliveries += 1;
         if offered == Offered::Tell {
@@ -299,7 +313,7 @@ impl Sink for Queues<'_> {
         }
         let taken = offered != Offered::Refused;
         if taken {
-            self.events_sent.fetch_add(events.len() as u64, Ordering::Relaxed);
+            self.taken += events.len() as u64;
         }
         taken
     }
@@ -317,10 +331,6 @@ impl Sink for Queues<'_> {
     }
 }
 
-pub(crate) fn event_bytes(event: &Event) -> usize {
-    event.key.len() + event.kv.len() + event.prev.as_ref().map_or(0, |prev| prev.len())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -331,17 +341,44 @@ mod tests {
         Arc::new(Queue::new(Arc::clone(total), Arc::default(), limits::WATCH_STREAM_RESPONSES))
     }
 
-    fn offer(queue: &Queue, bytes: usize) -> bool {
+    fn event(bytes: usize) -> Event {
         let kv = vec![b'x'; bytes].into();
-        let event = Event {
-            kind: EventKind::Put,
-            key: Bytes::from("k"),
-            kv,
-            prev: None,
-            lacks_prev: false,
-        };
-        let item = WatchItem::Events { id: 0, prev_kv: false, revision: 2, events: vec![event] };
+        Event { kind: EventKind::Put, key: Bytes::from("k"), kv, prev: None, lacks_prev: false }
+    }
+
+    fn offer(queue: &Queue, bytes: usize) -> bool {
+        let events = SharedEvents::new(&[&event(bytes)]);
+        let item = WatchItem::Events { id: 0, prev_kv: false, revision: 2, events };
         queue.offer(item) != Offered::Refused
+    }
+
+    #[test]
+    fn watchers_share_the_encoding_of_the_same_events_only() {
+        let (queues, sent) = (BTreeMap::from([(0, queue(&Arc::default()))]), AtomicU64::new(0));
+        let (one, other) = (event(1), event(1));
+        let with_previous = Event { prev: Some(other.kv.clone()), ..one.clone() };
+        let table: [(&[&Event], bool, bool); 7] = [
+            (&[&one], false, true),
+            (&[&one], false, false),
+            (&[&one], true, true),
+            (&[&with_previous], true, true),
+            (&[&one, &other], false, true),
+            (&[&one, &other], false, false),
+            (&[&other, &one], false, true),
+        ];
+        let mut sink = Queues::new(&queues, &sent);
+        for (id, (wanted, prev_kv, is_new)) in (0..).zip(table) {
+            assert!(sink.events(WatcherKey { stream: 0, id }, prev_kv, 2, wanted));
+            let Some(Taken::Items(items, _)) = queues[&0].take() else { panic!("{id}") };
+            let [WatchItem::Events { events, .. }] = &items[..] else { panic!("{items:?}") };
+            assert!(events.iter().eq(wanted.iter().copied()), "{id}");
+            assert_eq!(
+                events.encoded(prev_kv, |_| id.to_be_bytes().into()) == id.to_be_bytes(),
+                is_new
+            );
+        }
+        drop(sink);
+        assert_eq!(sent.into_inner(), 10);
     }
 
     fn drain(queue: &Arc<Queue>) -> (usize, Option<usize>) {
