@@ -98,7 +98,7 @@ impl History for Metered<'_> {
         let Some(left) = self.bytes_left.get() else { return Ok(Some(Bytes::new())) };
         let row = self.history.value(revision)?;
         self.bytes_left.set(left.checked_sub(row.as_ref().map_or(0, Bytes::len)));
-        Ok(row)
+        Ok(if self.check().is_ok() { row } else { Some(Bytes::new()) })
     }
 
     fn scan(

@@ -1,8 +1,10 @@
 //! Compares a member without limits with one that leaves values to the database and deletes in
 //! steps. Both get the same entries.
 
+use std::ops::ControlFlow;
+
 use bytes::Bytes;
-use mvcc::{Event, Limits, Metered};
+use mvcc::{Event, History, HistoryFault, Limits, Metered};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -12,10 +14,10 @@ use proto::etcdserverpb::{
     CompactionRequest, Compare, DeleteRangeRequest, InternalRaftRequest, LeaseGrantRequest,
     LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
-use types::EtcdError;
+use types::{EtcdError, RevKey};
 
 use super::harness::{Peer, put, settings, v3, with_header};
-use crate::{Settings, SnapshotBase};
+use crate::{Reply, Settings, SnapshotBase};
 
 const KEYS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 const LONG_VALUE: &str = "longer than the head of a stub";
@@ -196,5 +198,41 @@ fn a_reply_reads_a_limited_number_of_bytes() {
         let reply = peer.machine.store().range(&all, &history).unwrap().unwrap();
         assert_eq!(history.check(), verdict);
         assert!(reply.kvs.iter().map(|pair| pair.len()).sum::<usize>() < bytes_max + 200);
+    }
+}
+
+/// A database whose rows are larger than a reply. Their zeros take no memory until they are read.
+struct HugeRows(Bytes);
+
+impl History for HugeRows {
+    fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+        Ok(Some(self.0.clone()))
+    }
+
+    fn scan(
+        &self,
+        _: RevKey,
+        _: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+    ) -> Result<(), HistoryFault> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_write_whose_reply_is_too_large_still_happens() {
+    let rows = HugeRows(vec![0; types::limits::REPLY_READ_BYTES_MAX + 1].into());
+    let delete = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: true };
+    let success = vec![RequestOp { request: Some(Request::RequestDeleteRange(delete.clone())) }];
+    let txn = Some(TxnRequest { success, ..TxnRequest::default() });
+    for request in [
+        InternalRaftRequest { delete_range: Some(delete), ..with_header(1) },
+        InternalRaftRequest { txn, ..with_header(1) },
+    ] {
+        let store = Limits { memory_bytes: 0, ..Limits::NONE };
+        let mut peer = Peer::with(Settings { store, ..settings() });
+        drop(peer.request(&put("a", LONG_VALUE)));
+        let applied = peer.machine.apply(&peer.next(v3(&request)), &rows).unwrap();
+        assert!(matches!(applied.reply, Some(Reply::V3(Err(EtcdError::ResponseTooLarge)))));
+        assert_eq!((applied.events.len(), peer.machine.store().key_count()), (1, 0));
     }
 }

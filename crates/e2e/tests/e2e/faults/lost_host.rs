@@ -48,3 +48,21 @@ fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
         partition.heal();
     });
 }
+
+#[test]
+fn without_the_detection_followers_wait_for_their_timeout() {
+    namespace::isolated(|| {
+        let settings = [("detect-lost-host", "false")];
+        let spawn = |at| Member::spawn_with(at, Storage::MachineDisk, &settings);
+        let mut members: Vec<Member> = (0..MEMBERS).map(spawn).collect();
+        let at = eventually("a leader", PATIENCE, || members.iter().position(Member::is_leader));
+        let (_leader, followers) = (members.remove(at), members);
+        for follower in &followers {
+            Caller::new(follower.etcd.client()).ok("kv/range", r#"{"key":`k`}"#);
+        }
+        let partition = Partition::begin(at, Direction::Both);
+        eventually("a new leader", PATIENCE, || followers.iter().position(Member::is_leader));
+        assert!(!followers.iter().any(|it| it.etcd.log().contains("machine does not answer")));
+        partition.heal();
+    });
+}

@@ -38,17 +38,8 @@ fn values_beyond_the_limit_come_from_the_database() {
         api::put(&Client::new(etcd.client()), format!("k/{number:03}"), value(number))
             .expect("put");
     }
-    for is_restarted in [false, true] {
-        let found = api::range(&Client::new(etcd.client()), &all("k/")).expect("a list").kvs;
-        assert!(found.iter().map(|pair| api::pair(pair).value).eq((0..VALUES).map(value)));
-        assert!((LIMIT_BYTES / 2..LIMIT_BYTES).contains(&held_bytes(&etcd)), "{is_restarted}");
-        if !is_restarted {
-            etcd.kill9();
-            etcd.restart();
-        }
-    }
 
-    // A restart keeps the newest values of each part of the file, so key 50 is normally on disk.
+    // The values before key 50 exceed the limit, so this one is on disk.
     let caller = Caller::new(etcd.client());
     let page = caller.ok("etch/find", json!({"pattern": "50xx", "searches_values": true}));
     assert_eq!(page["entries"][0]["bytes"], "5000", "{page}");
@@ -59,6 +50,16 @@ fn values_beyond_the_limit_come_from_the_database() {
     let event = &watch.next()["events"][0];
     assert_eq!((&put["prev_kv"], &event["prev_kv"]), (&before, &before));
     assert_eq!(event["kv"]["value"], before["value"]);
+
+    for is_restarted in [false, true] {
+        let found = api::range(&Client::new(etcd.client()), &all("k/")).expect("a list").kvs;
+        assert!(found.iter().map(|pair| api::pair(pair).value).eq((0..VALUES).map(value)));
+        assert!((LIMIT_BYTES / 2..LIMIT_BYTES).contains(&held_bytes(&etcd)), "{is_restarted}");
+        if !is_restarted {
+            etcd.kill9();
+            etcd.restart();
+        }
+    }
 }
 
 #[test]
