@@ -214,7 +214,9 @@ fn add(stages: &mut Vec<Stage>, work: Work) {
         Work::OldRevisions => Stage::History,
         Work::Auth(load) => Stage::Auth(load),
         Work::BothApis => Stage::BothApis,
-        Work::Compaction | Work::Snapshot => Stage::Stalls { works: vec![work] },
+        Work::Compaction | Work::Defragmentation | Work::Snapshot => {
+            Stage::Stalls { works: vec![work] }
+        }
         Work::List(clients) => Stage::List(clients),
         Work::Delete => Stage::Delete,
         Work::Expiry => Stage::Expiry,

@@ -15,8 +15,8 @@ use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
-    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp,
-    SnapshotRequest, StatusRequest, StatusResponse, TxnRequest,
+    CompactionRequest, DefragmentRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest,
+    RangeRequest, RequestOp, SnapshotRequest, StatusRequest, StatusResponse, TxnRequest,
 };
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
@@ -124,6 +124,12 @@ impl Client {
     pub(super) async fn compact(&self, revision: i64) -> Result<(), Status> {
         let request = CompactionRequest { revision, physical: true };
         within(COMPACTION_PATIENCE, self.kv().compact(request)).await.map(drop)
+    }
+
+    /// Returns when the database is defragmented.
+    pub(super) async fn defragment(&self) -> Result<(), Status> {
+        let request = DefragmentRequest {};
+        within(COMPACTION_PATIENCE, self.maintenance().defragment(request)).await.map(drop)
     }
 
     /// Reads a complete snapshot of the database. Returns the size of the snapshot in bytes.

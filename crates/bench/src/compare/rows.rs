@@ -47,6 +47,8 @@ pub(super) enum Work {
     Auth(Load),
     /// Puts during a compaction of many revisions.
     Compaction,
+    /// Puts during the defragmentation after that compaction.
+    Defragmentation,
     /// Puts while a snapshot is saved.
     Snapshot,
     /// Puts while this many clients list all keys.
@@ -216,6 +218,14 @@ static BARS: &[Row] = &[
 
 /// Rows without a required result, for further loads of the v3 API.
 static LOADS: &[Row] = &[
+    Row {
+        name: "stall-defragment",
+        title: "longest write stall during a defragmentation after {keys} revisions, 500 put/s",
+        measure: Figure::MaxMs,
+        bar: None,
+        goal: "p99.9 <= 20 ms",
+        work: Work::Defragmentation,
+    },
     Row {
         name: "stall-list",
         title: "longest write stall while one request lists {keys} keys, 500 put/s",

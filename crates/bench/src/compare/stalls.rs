@@ -1,4 +1,4 @@
-//! Measures writes at a fixed rate while a server compacts revisions or saves a snapshot.
+//! Measures writes at a fixed rate while a server compacts, defragments or saves a snapshot.
 //!
 //! Owns:       a cluster of one member for each compared server, with many revisions per key.
 //! Invariants: the compaction or the snapshot must happen within the measured window; otherwise
@@ -46,7 +46,7 @@ enum SnapshotTrigger {
     Raft,
 }
 
-/// Measures writes during compactions and snapshots.
+/// Measures writes during compactions, defragmentations and snapshots.
 ///
 /// # Errors
 /// If a server does not start or cannot be filled. Later errors are passed to the function `done`.
@@ -65,12 +65,23 @@ pub(super) fn measure(
         done(snapshots(run, &mut clusters));
     }
     if works.contains(&Work::Compaction) {
-        done(compactions(run, &clusters));
+        done(once(run, &clusters, (Work::Compaction, "compaction"), compact));
+    } else if works.contains(&Work::Defragmentation) {
+        clusters.iter().try_for_each(|cluster| run.runtime.block_on(compact(cluster)))?;
+    }
+    if works.contains(&Work::Defragmentation) {
+        done(once(run, &clusters, (Work::Defragmentation, "defragmentation"), defragment));
     }
     Ok(())
 }
 
-fn compactions(run: &Run, clusters: &[Cluster]) -> Result<Measured> {
+/// Measures writes during work that cannot be repeated, because it leaves nothing to do.
+fn once(
+    run: &Run,
+    clusters: &[Cluster],
+    (work, name): (Work, &str),
+    request: impl AsyncFn(&Cluster) -> Result<()>,
+) -> Result<Measured> {
     let mut samples = run.no_samples();
     let mut notes = Vec::new();
     for place in run.order(0) {
@@ -78,16 +89,16 @@ fn compactions(run: &Run, clusters: &[Cluster]) -> Result<Measured> {
         let mut load = Steady::start(run, cluster, run.scale.window() * COMPACTION_WINDOWS)?;
         std::thread::sleep(run.scale.warm_up() + LEAD);
         let began = Instant::now();
-        run.runtime.block_on(compact(cluster)).with_context(|| format!("compact {label}"))?;
+        run.runtime.block_on(request(cluster)).with_context(|| format!("{name} of {label}"))?;
         let (took, within) = (began.elapsed(), load.is_running()?);
         let sample = load.finish()?;
-        run.say(&format!("compaction of {label}, {took:.1?}: {}", sample.line()));
+        run.say(&format!("{name} of {label}, {took:.1?}: {}", sample.line()));
         let longer = if within { "" } else { ", longer than the window" };
         notes.push(format!("{label} {:.1} s{longer}", took.as_secs_f64()));
         samples[place].push(sample);
     }
-    let note = format!("time of the compactions: {}", notes.join(", "));
-    Ok(Measured { work: Work::Compaction, samples, note: Some(note) })
+    let note = format!("time of the {name}s: {}", notes.join(", "));
+    Ok(Measured { work, samples, note: Some(note) })
 }
 
 fn snapshots(run: &Run, clusters: &mut [Cluster]) -> Result<Measured> {
@@ -173,6 +184,10 @@ async fn compact(cluster: &Cluster) -> Result<()> {
     let client = Client::new(&cluster.endpoints().remove(0))?;
     let revision = client.linearize().await.context("read the revision")?;
     client.compact(revision).await.context("compact")
+}
+
+async fn defragment(cluster: &Cluster) -> Result<()> {
+    Ok(Client::new(&cluster.endpoints().remove(0))?.defragment().await?)
 }
 
 /// Creates `revisions` revisions of `keys` keys below `fill/`, with many puts per request.
