@@ -1,4 +1,4 @@
-//! The services of the v3 API. Every call, over gRPC or as JSON, enters through [`Api::call`].
+//! The services of the v3 API. Every call, over gRPC or as JSON, enters through [`Api::begin`].
 //!
 //! Owns:       the table [`METHODS`]; the caches of verified passwords and JWTs; the slots for
 //!             snapshots; the threads and samples of `etch.Browse`.

@@ -35,8 +35,7 @@ use crate::history::ViewSource;
 use crate::options::Options;
 
 pub(crate) use self::adoption::adoption_op;
-pub use self::error::BootError;
-pub use self::pair::Contradiction;
+pub use self::error::{BootError, Contradiction};
 
 /// How many directories above `member/snap` the first start may have created: `member`, the data
 /// directory and its parent.

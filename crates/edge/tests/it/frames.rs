@@ -194,7 +194,7 @@ async fn unread_messages_block_only_their_own_stream() {
 /// A request that arrives with its headers takes a shorter way than one that follows them.
 #[tokio::test]
 async fn a_request_is_answered_however_its_frames_arrive() {
-    let member = Member::start().await;
+    let member = Setup::new().start().await;
     let mut client = Client::open(&member).await;
     let message = raw::frame(&RangeRequest { key: "k".into(), ..RangeRequest::default() });
     let (mut streams, mut answers) = ((1..).step_by(2), Vec::new());

@@ -5,8 +5,6 @@ use std::path::PathBuf;
 use backend::EngineError;
 use wal::WalError;
 
-use super::Contradiction;
-
 /// Why a member cannot start from its files.
 #[derive(Debug, thiserror::Error)]
 pub enum BootError {
@@ -76,4 +74,42 @@ pub enum BootError {
         /// The directory in which the log was expected.
         path: PathBuf,
     },
+}
+
+/// How the log and the database of a member contradict each other.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Contradiction {
+    /// The database has data, but the log directory has no log.
+    #[error("there is no log, and the database has data up to entry {database}")]
+    NoLog {
+        /// Index of the last entry applied to the database.
+        database: u64,
+    },
+    /// The beginning of the log was deleted, and the snapshot files that replace it are missing.
+    #[error("no snapshot file beside the database leads to the beginning of the log")]
+    BeginsLater,
+    /// The last entry applied to the database is older than the snapshot at which the log begins.
+    #[error(
+        "the database ends at entry {database}, before snapshot {snapshot} of the log, and there is \
+         no {} to take its place",
+        received.display()
+    )]
+    OlderThanSnapshot {
+        /// Index of the last entry applied to the database.
+        database: u64,
+        /// Index of the snapshot at which the log begins.
+        snapshot: u64,
+        /// Path of the received database file that would exist if a crash had interrupted the
+        /// installation of the snapshot at which the log begins.
+        received: PathBuf,
+    },
+    /// The database has keys that were not written by any entry of the log.
+    #[error("the database has keys, and up to entry {database}, where it ends, the log has none")]
+    KeysFromElsewhere {
+        /// Index of the last entry applied to the database.
+        database: u64,
+    },
+    /// The log in use does not match the database, but a log inside the data directory does.
+    #[error("the database was made with another log")]
+    OtherLog,
 }

@@ -24,49 +24,12 @@ use types::Bucket;
 use wal::snap::SnapStore;
 use wal::{Replay, Wal};
 
-use super::{BootError, newest_snapshot, start_of};
+use super::error::{BootError, Contradiction};
+use super::{newest_snapshot, start_of};
 use crate::options::Paths;
 
 /// The path in the v2 tree under which user keys are stored.
 const V2_KEYS: &str = "/1";
-
-/// How the log and the database of a member contradict each other.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Contradiction {
-    /// The database has data, but the log directory has no log.
-    #[error("there is no log, and the database has data up to entry {database}")]
-    NoLog {
-        /// Index of the last entry applied to the database.
-        database: u64,
-    },
-    /// The beginning of the log was deleted, and the snapshot files that replace it are missing.
-    #[error("no snapshot file beside the database leads to the beginning of the log")]
-    BeginsLater,
-    /// The last entry applied to the database is older than the snapshot at which the log begins.
-    #[error(
-        "the database ends at entry {database}, before snapshot {snapshot} of the log, and there is \
-         no {} to take its place",
-        received.display()
-    )]
-    OlderThanSnapshot {
-        /// Index of the last entry applied to the database.
-        database: u64,
-        /// Index of the snapshot at which the log begins.
-        snapshot: u64,
-        /// Path of the received database file that would exist if a crash had interrupted the
-        /// installation of the snapshot at which the log begins.
-        received: PathBuf,
-    },
-    /// The database has keys that were not written by any entry of the log.
-    #[error("the database has keys, and up to entry {database}, where it ends, the log has none")]
-    KeysFromElsewhere {
-        /// Index of the last entry applied to the database.
-        database: u64,
-    },
-    /// The log in use does not match the database, but a log inside the data directory does.
-    #[error("the database was made with another log")]
-    OtherLog,
-}
 
 /// Returns the log directory inside the data directory, which is used without `--wal-dir`.
 fn log_inside(paths: &Paths) -> PathBuf {

@@ -197,7 +197,7 @@ fn keys_are_restored_in_order_whatever_prefix_they_share() {
         let mut fixture = Fixture::default();
         for length in lengths.iter().cycle().skip(first).take(2 * lengths.len()) {
             for end in ["q", "\0", "", "a", "\0\0"] {
-                fixture.put(&format!("{}{end}", "p".repeat(*length)), "v");
+                fixture.put(format!("{}{end}", "p".repeat(*length)).leak(), "v");
             }
         }
         assert_eq!(fixture.rows.restore().store, fixture.store);
