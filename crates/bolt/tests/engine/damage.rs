@@ -100,7 +100,7 @@ fn pages_of_scanned_parts_are_not_read_again() {
     let batch = SortedBatch { buckets: vec![("key".into(), (0..1000).map(row).collect())] };
     open(&sim.disk(), shape).commit(&batch).unwrap();
     let bytes = sim.snapshot_files()[db_path()].clone();
-    let at = bytes.windows(9).position(|it| it == b"value 900").unwrap();
+    let at = bytes.windows(9).position(|it| it == b"value 999").unwrap();
     for (part, is_found) in [(0, true), (1, false)] {
         let disk = disk_with(&bytes);
         let database = Unchecked::create_or_open(&*disk, db_path(), Options::default()).unwrap();
