@@ -143,9 +143,8 @@ pub struct Options {
     pub seed: u64,
     /// Target size of a log segment in bytes.
     pub segment_bytes: u64,
-    /// Number of threads that restore the state at a start, while another thread checks the
-    /// database. With 1, all steps run one after the other on the calling thread, as the simulation
-    /// requires.
+    /// Number of threads that read and check the keys at a start. With 1, the calling thread does
+    /// all the work, as the simulation requires.
     pub start_threads: usize,
 }
 

@@ -5,7 +5,7 @@
 //!                               └──▶ credit for the client
 //! ```
 //!
-//! A short body that has arrived with its headers needs no buffer, and is handed over as it is.
+//! A body of one frame that has arrived with its headers needs no buffer, and counts as read.
 //!
 //! Owns:       payload that was taken out of `h2` and that the reader has not read yet.
 //! Never:      holds more payload than the window of the stream; grants flow-control credit for
