@@ -95,8 +95,8 @@ impl Api {
 }
 
 impl PendingCall {
-    /// Runs the call; this must be done only once. Dropping the future cancels the call. It borrows
-    /// the call, because each future on the way would hold a copy otherwise.
+    /// Runs the call; this must be done only once. Dropping the future cancels the call. Taking
+    /// `self` by value would store a copy of it in every enclosing future.
     ///
     /// # Errors
     /// The error for the client.

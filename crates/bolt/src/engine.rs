@@ -202,7 +202,7 @@ impl Bolt {
         stored_freelist: Option<(PageId, u64)>,
     ) -> Bolt {
         let Unchecked { store, metas, file_bytes, no_sync, .. } = unchecked;
-        // For a large value, the system would fetch as much again. Scans read ahead by themselves.
+        // The kernel's read-ahead doubles the disk reads for a large value. Scans do their own.
         store.file.disable_read_ahead();
         let meta = metas.newest;
         Bolt {

@@ -21,7 +21,7 @@ use crate::parts::CheckedPart;
 use crate::store::{FIRST_PAGE, Pin, ReadAhead, Store, find_in_leaf};
 use crate::walk::Walk;
 
-/// The reader of an image lets the system fetch at least this many bytes ahead.
+/// While [`View::read_image`] reads the file, it asks the kernel to prefetch at least this many bytes.
 const IMAGE_AHEAD_BYTES: u64 = 256 << 10;
 
 /// A callback that gets the key and the value of a row, and decides whether to continue.

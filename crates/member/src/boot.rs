@@ -319,7 +319,8 @@ fn assemble(
         let (view, threads) = (database.view(), options.start_threads);
         Machine::restore(&ViewSource { view: view.as_ref(), threads }, settings.clone(), base)
     };
-    // The restore has checked most pages on its way. If it has failed, damage explains that best.
+    // The restore has already checked most pages. If both fail, the error of the check is returned,
+    // because it names the damage.
     let engine = Box::new(database.check()?);
     let (machine, restored) = restored?;
     let recovered = Recovered {

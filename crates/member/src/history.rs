@@ -79,7 +79,7 @@ impl apply::Source for ViewSource<'_> {
             let others: Vec<_> = (1..count).map(start).collect();
             let others = others.into_iter().map(|(index, thread)| match thread {
                 Ok(thread) => thread.join().unwrap_or_else(|it| std::panic::resume_unwind(it)),
-                // The system allows no more threads.
+                // The thread could not be started, so this one reads its part.
                 Err(_) => read(index),
             });
             std::iter::once(read(0)).chain(others).collect()

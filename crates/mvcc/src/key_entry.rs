@@ -239,7 +239,7 @@ impl KeyEntry {
         true
     }
 
-    /// Moves the entry out, and leaves one that must not be used.
+    /// Returns the entry and leaves an empty placeholder, which must be overwritten or dropped.
     pub(crate) fn take(&mut self) -> Self {
         std::mem::replace(self, Self::Single(Latest::new(Pair::default())))
     }

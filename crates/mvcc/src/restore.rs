@@ -245,7 +245,8 @@ impl Run {
         self.sorted = self.items.len();
     }
 
-    /// Moves the end of the common prefix into the heads, without reading a key.
+    /// Shortens the common prefix to `len` bytes. Each item's `head` starts right after the prefix,
+    /// so the bytes that are cut off are put in front of it. No key needs to be read for that.
     fn shorten_prefix(&mut self, len: usize) {
         let Some(prefix) = self.prefix.as_mut().filter(|prefix| prefix.len() > len) else { return };
         let (front, shift) = (head_of(&prefix[len..]), 8 * (prefix.len() - len));
@@ -269,7 +270,7 @@ fn merge_runs(mut runs: Vec<Run>) -> impl Iterator<Item = KeyEntry> {
     std::iter::from_fn(move || {
         let fronts = runs.iter().map(|run| run.as_slice().first()).enumerate();
         let fronts = fronts.filter_map(|(at, front)| Some((at, front?)));
-        // Of equal keys this finds the first, which has the oldest revisions.
+        // If several runs have the smallest key, this picks the run with the oldest revisions.
         let (at, _) = fronts.min_by(|(_, one), (_, other)| one.compare(other))?;
         let mut item = runs[at].next()?;
         for later in &mut runs[at + 1..] {
@@ -302,7 +303,7 @@ impl Item {
     }
 }
 
-/// The first bytes of the end of a key, padded with zeros.
+/// The first 16 bytes of a key after the common prefix, padded with zeros, as a sortable number.
 fn head_of(end: &[u8]) -> u128 {
     let mut head = [0; size_of::<u128>()];
     head.iter_mut().zip(end).for_each(|(to, from)| *to = *from);

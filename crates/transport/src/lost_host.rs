@@ -25,7 +25,8 @@ const SILENT_INTERVALS: u32 = 2;
 const ATTEMPTS: usize = 2;
 /// An attempt may take this many round trips.
 const PATIENCE_FACTOR: u32 = 4;
-/// The estimate before any answer. All first answers are slow if the peer stands still just then.
+/// The assumed round trip before the first answer. It keeps the estimate low if the peer happens to
+/// be paused during the first requests.
 const FIRST_ROUND_TRIP: Duration = Duration::from_millis(10);
 
 /// What is known about the way to a peer.
@@ -92,7 +93,8 @@ pub(crate) async fn run(core: Arc<PeerCore>, heartbeat_interval: Duration) {
 }
 
 async fn is_unreachable(core: &PeerCore, patience_min: Duration) -> bool {
-    // Without TLS, because the kernel alone cannot answer a handshake.
+    // Probe with plain TCP: the peer's kernel accepts that even while the process is paused, but a
+    // TLS handshake would need the process.
     let Some(url) = core.picker.pick().map(|url| url.without_tls()) else { return false };
     let patience = patience_min.max(PATIENCE_FACTOR * core.contact.round_trip());
     for _ in 0..ATTEMPTS {

@@ -37,9 +37,9 @@ pub fn purge(disk: &dyn Disk, dir: &Path, max_wals: usize) -> Result<Vec<String>
     Ok(removed)
 }
 
-/// Lets the system reuse its page cache for the segments that a start from a snapshot at
-/// `snapshots.end` does not read, and one from `snapshots.start` did. Otherwise they would push the
-/// database out of memory. This is only advice, so failures are ignored.
+/// Evicts from the page cache the segments that a new snapshot has made obsolete, so that they do
+/// not push out the database. `snapshots` runs from the index of the previous snapshot to that of
+/// the new one. This is only a hint to the kernel, so failures are ignored.
 pub fn drop_cached(disk: &dyn Disk, dir: &Path, snapshots: Range<u64>) {
     let listed = list_segments(disk, dir).unwrap_or_default();
     for name in replaced(&listed, snapshots) {

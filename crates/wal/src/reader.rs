@@ -318,7 +318,7 @@ impl Chunk {
         self.load(segment, at, len).map(|range| &self.bytes[range])
     }
 
-    /// Like [`Self::read`]. The result keeps the whole part in memory.
+    /// Like [`Self::read`], but the result shares the buffer of this chunk and keeps it allocated.
     fn share(&mut self, segment: &Segment, at: u64, len: u64) -> Result<Bytes, WalError> {
         self.load(segment, at, len).map(|range| self.bytes.slice(range))
     }

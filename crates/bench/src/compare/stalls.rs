@@ -75,7 +75,7 @@ pub(super) fn measure(
     Ok(())
 }
 
-/// Measures writes during work that cannot be repeated, because it leaves nothing to do.
+/// Measures writes during `request`, in one round only: a second would find nothing left to do.
 fn once(
     run: &Run,
     clusters: &[Cluster],

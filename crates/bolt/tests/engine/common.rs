@@ -163,7 +163,8 @@ pub(crate) fn assert_checked(disk: &Arc<dyn Disk>, model: &Model, what: &str) {
     assert_eq!(report.used_pages + report.free_pages, report.pages);
 }
 
-/// Opens a database like a start: the bucket `key` is read in parts first, which here overlap.
+/// Reads the bucket `key` in parts and then checks the file, as a start does. The parts overlap on
+/// purpose.
 pub(crate) fn sizes_after_parts(disk: &Arc<dyn Disk>) -> Result<bolt::Sizes, bolt::BoltError> {
     let database = bolt::Unchecked::create_or_open(&**disk, db_path(), Options::default())?;
     for part in [(0, 2), (0, 3), (1, 3), (1, 2), (1, 2)] {

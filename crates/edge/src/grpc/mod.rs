@@ -126,7 +126,7 @@ impl Grpc {
     }
 }
 
-/// A gRPC call whose headers are checked and dropped.
+/// A gRPC call whose headers have passed the checks, and which has not run yet.
 pub(crate) struct Accepted {
     call: PendingCall,
     reply: Reply,
@@ -146,10 +146,10 @@ impl Accepted {
 
 /// What the response needs besides the answer.
 struct Reply {
-    /// `None` once the response has it.
+    /// The call's metrics; `None` once they have moved into the response.
     account: Option<Box<Account>>,
     knows_3_6: bool,
-    /// `None` for the default.
+    /// `None` stands for `application/grpc`.
     content_type: Option<Box<HeaderValue>>,
 }
 

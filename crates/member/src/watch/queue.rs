@@ -121,7 +121,7 @@ pub struct WatchCharge {
 }
 
 impl WatchCharge {
-    /// The size of the responses in bytes; their encoding is smaller as a rule.
+    /// The size in bytes that the responses count for. Their encoding usually fits into it.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes

@@ -10,7 +10,8 @@ use super::heads::Heads;
 #[derive(Clone, Debug)]
 pub(super) struct Inner<E> {
     children: Vec<Child<E>>,
-    /// Of all children but the first, whose lower bound is ignored. Made by the first search.
+    /// The heads of the lower bounds, built by the first search. The first child has none, because
+    /// its lower bound is ignored.
     heads: OnceLock<Heads>,
 }
 

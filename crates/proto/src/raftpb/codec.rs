@@ -85,7 +85,7 @@ fn message_len(field: u32, value: &impl Fields) -> usize {
 }
 
 impl Entry {
-    /// Appends the encoding to `out` except for its end, which is the bytes of `data`.
+    /// Appends the encoding to `out` up to the content of `data`, which must follow it.
     pub fn encode_head_into(&self, out: &mut Vec<u8>) {
         wire::put_uint(out, 1, self.entry_type.number());
         wire::put_uint(out, 2, self.term);

@@ -29,7 +29,7 @@ pub(super) struct Events<'a> {
 }
 
 impl Encoder {
-    /// Adds a response to the batch. With `fragment_bytes`, one of that size or more is split.
+    /// Adds a response to the batch. A response of `fragment_bytes` or more is split into fragments.
     pub(super) fn push(
         &mut self,
         batch: &mut Batch,
