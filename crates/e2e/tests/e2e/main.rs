@@ -53,6 +53,8 @@ mod files;
 #[cfg(feature = "real")]
 mod gate;
 #[cfg(feature = "real")]
+mod go_libraries;
+#[cfg(feature = "real")]
 mod kill;
 #[cfg(feature = "real")]
 mod mixed;

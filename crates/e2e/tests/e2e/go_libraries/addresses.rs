@@ -1,0 +1,1 @@
+//! Addresses and names, as Go's `net` reads them.

@@ -1,0 +1,1 @@
+//! Certificate chains, as Go's `crypto/x509` judges them.

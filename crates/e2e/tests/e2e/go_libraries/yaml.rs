@@ -1,0 +1,1 @@
+//! Configuration files, as the YAML library of etcd reads them.
