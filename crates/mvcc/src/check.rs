@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use proto::etcdserverpb::range_request::SortTarget;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use types::EtcdError;
@@ -20,12 +20,10 @@ use types::limits::TXN_DEPTH_MAX;
 ///
 /// # Errors
 ///
-/// If the key is empty, or the sort order or sort target is unknown.
+/// If the key is empty, or the sort target is unknown.
 pub fn check_range(request: &RangeRequest) -> Result<(), EtcdError> {
     check_key(&request.key)?;
-    let order = SortOrder::try_from(request.sort_order);
-    let target = SortTarget::try_from(request.sort_target);
-    if order.is_err() || target.is_err() {
+    if SortTarget::try_from(request.sort_target).is_err() {
         return Err(EtcdError::InvalidSortOption);
     }
     Ok(())

@@ -17,7 +17,6 @@ use types::{EtcdError, KeyRange, RevKey};
 use crate::history::{History, HistoryFault};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair};
-use crate::latest::Latest;
 use crate::store::Store;
 
 /// The reply to a range request.
@@ -76,7 +75,8 @@ enum Count {
 enum Shape {
     Full,
     CountOnly,
-    /// Keys, revisions and versions from the index, but no values and no leases, as in etcd 3.7.
+    /// Pairs without their values. The index has them for the latest change of each key; for an
+    /// older change, only its row names the lease.
     Keys,
     /// Like `Keys`, but the values are read for sorting and then removed.
     KeysByValue,
@@ -316,7 +316,7 @@ impl RangeCursor {
             let pair = match &item.source {
                 Source::Ready(pair) => pair.clone(),
                 Source::Stored(at) => match history.value(*at)? {
-                    Some(row) => Pair::from(&row[..]),
+                    Some(row) => self.shape.pair_of(&row)?,
                     None => return Ok(Err(EtcdError::Compacted)),
                 },
             };
@@ -380,17 +380,16 @@ impl RangeCursor {
             return;
         }
         let revision = entry.change(position).revision();
-        let needs_origin =
-            self.shape == Shape::Keys || self.filters.need_origin() || self.order.needs_origin();
+        let needs_origin = self.filters.need_origin() || self.order.needs_origin();
         let origin = if needs_origin { entry.origin(position) } else { Origin::default() };
         if !self.filters.pass(revision.main, origin.create_revision) {
             return;
         }
-        let source = match (self.shape, entry.latest_at(position).and_then(Latest::whole)) {
-            (Shape::Keys, _) => Source::Ready(index_pair(entry.key(), revision, origin)),
-            (_, Some(pair)) => Source::Ready(pair.clone()),
-            (_, None) => Source::Stored(revision),
-        };
+        let pair = entry.latest_at(position).and_then(|latest| match self.shape {
+            Shape::Keys => Some(KvView { value: &[], ..latest.view() }.encode_pair()),
+            Shape::Full | Shape::CountOnly | Shape::KeysByValue => latest.whole().cloned(),
+        });
+        let source = pair.map_or(Source::Stored(revision), Source::Ready);
         self.items.push(Item { source, rank: self.order.rank(revision, origin) });
     }
 
@@ -412,11 +411,12 @@ impl RangeCursor {
         history: &dyn History,
         missing: &dyn Fn(RevKey) -> E,
     ) -> Result<RangeReply, E> {
+        let shape = self.shape;
         let fetch = |source: Source| match source {
-            Source::Ready(pair) => Ok(pair),
+            Source::Ready(pair) => Ok::<_, E>(pair),
             Source::Stored(at) => {
-                let row = history.value(at)?;
-                row.map(|row| Pair::from(&row[..])).ok_or_else(|| missing(at))
+                let row = history.value(at)?.ok_or_else(|| missing(at))?;
+                Ok(shape.pair_of(&row)?)
             }
         };
         let mut items = std::mem::take(&mut self.items);
@@ -462,14 +462,19 @@ impl Shape {
             (false, false) => Self::Full,
         }
     }
+
+    /// Copies a row of the database, without its value if the range has no use for that.
+    fn pair_of(self, row: &[u8]) -> Result<Pair, HistoryFault> {
+        if self == Self::Keys { without_value(row) } else { Ok(Pair::from(row)) }
+    }
 }
 
 impl Order {
-    /// Returns the sort order of a request. An unknown order or sort target counts as key order; it
-    /// can only occur in a log entry of another member, because this member refuses such requests
-    /// earlier.
+    /// Returns the sort order of a request. An unknown order sorts nothing, as in etcd 3.5. An
+    /// unknown target counts as the key; it can only occur in a log entry of another member,
+    /// because this member refuses such requests earlier.
     fn of(request: &RangeRequest) -> Self {
-        let order = SortOrder::try_from(request.sort_order).unwrap_or(SortOrder::None);
+        let Ok(order) = SortOrder::try_from(request.sort_order) else { return Self::Natural };
         let target = SortTarget::try_from(request.sort_target).unwrap_or(SortTarget::Key);
         match (order, target) {
             (SortOrder::None | SortOrder::Ascend, SortTarget::Key) => Self::Natural,
@@ -559,19 +564,7 @@ impl Item {
     }
 }
 
-fn index_pair(key: &[u8], revision: RevKey, origin: Origin) -> Pair {
-    KvView {
-        key,
-        create_revision: origin.create_revision,
-        mod_revision: revision.main,
-        version: origin.version,
-        value: &[],
-        lease: 0,
-    }
-    .encode_pair()
-}
-
-fn without_value(pair: &Pair) -> Result<Pair, HistoryFault> {
+fn without_value(pair: &[u8]) -> Result<Pair, HistoryFault> {
     let view = KvView::parse(pair).map_err(|error| HistoryFault(error.to_string()))?;
     Ok(KvView { value: &[], ..view }.encode_pair())
 }

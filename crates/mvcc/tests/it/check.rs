@@ -22,7 +22,7 @@ fn single_requests() {
         |order, target| RangeRequest { sort_order: order, sort_target: target, ..range("k", "") };
     assert_eq!(check_range(&range("", "z")), Err(EmptyKey));
     assert_eq!(check_range(&sort(2, 4)), Ok(()));
-    assert_eq!(check_range(&sort(3, 0)), Err(InvalidSortOption));
+    assert_eq!(check_range(&sort(3, 0)), Ok(()));
     assert_eq!(check_range(&sort(0, -1)), Err(InvalidSortOption));
     assert_eq!(check_delete(&delete("", "")), Err(EmptyKey));
     assert_eq!(check_delete(&delete("k", "")), Ok(()));

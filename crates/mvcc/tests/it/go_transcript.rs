@@ -1,9 +1,8 @@
 //! Replays requests that etcd 3.4.23 and 3.5.1 answered alike, and compares the replies.
 //!
 //! Each line of `golden/go.jsonl` has one request and the reply of both servers: all pairs and
-//! header revisions, errors, and sometimes the hash of the `key` bucket. Only for `keys_only`, the
-//! lines have the reply of etcd 3.7, which omits leases. In sorted ranges, pairs of equal rank are
-//! in key order, which etcd does not guarantee.
+//! header revisions, errors, and sometimes the hash of the `key` bucket. In sorted ranges, pairs of
+//! equal rank are in key order, which etcd does not guarantee.
 
 use bytes::Bytes;
 use mvcc::kv::{KvView, Pair};

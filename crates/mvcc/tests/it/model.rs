@@ -185,7 +185,6 @@ impl Model {
             let mut pair = pair.clone();
             if request.keys_only {
                 pair.value.clear();
-                pair.lease = if request.sort_target == 4 { pair.lease } else { 0 };
             }
             pair
         };

@@ -100,9 +100,9 @@ fn filters_apply_before_the_limit_and_do_not_change_the_count() {
 }
 
 #[test]
-fn keys_only_comes_from_the_index_unless_sorted_by_value() {
+fn keys_only_leaves_out_nothing_but_values() {
     let keys = |sort_target| RangeRequest { keys_only: true, sort_target, ..range("a", "\0") };
-    check(&keys(0), &["a= 2/5/2", "c= 4/4/1", "d= 7/7/1"], false, 3);
+    check(&keys(0), &["a= 2/5/2", "c= 4/4/1 lease 7", "d= 7/7/1"], false, 3);
     check(&keys(4), &["d= 7/7/1", "a= 2/5/2", "c= 4/4/1 lease 7"], false, 3);
     check(&RangeRequest { revision: 3, ..keys(0) }, &["a= 2/2/1", "b= 3/3/1"], false, 2);
 }

@@ -14,19 +14,18 @@ super::items! {
             item_015_a_limit_that_fits_leaves_no_more,
             item_016_count_only_has_no_pairs,
             item_017_keys_only_has_no_values,
+            item_018_keys_only_keeps_the_lease,
             item_019_keys_only_sorts_by_value,
             item_020_a_target_without_order_ascends,
             item_021_descending_by_mod_begins_with_the_newest,
             item_022_min_mod_revision_does_not_change_the_count,
             item_023_max_create_revision_does_not_change_the_count,
-            item_024_filters_come_before_the_limit;
+            item_024_filters_come_before_the_limit,
+            item_025_an_unknown_order_sorts_nothing;
     }
-    // Go's 3.5.1 would fail these tests: it returns the lease even for `keys_only`, accepts any
-    // sort order, and crashes on an unknown sort target.
+    // Go's 3.5.1 crashes on an unknown sort target.
     ours {
-        shared: item_018_keys_only_has_no_lease,
-            item_025_an_unknown_order_is_refused,
-            item_026_an_unknown_target_is_refused;
+        shared: item_026_an_unknown_target_is_refused;
     }
 }
 
@@ -89,7 +88,7 @@ fn item_017_keys_only_has_no_values(case: &mut Case) {
     check(case, &all, &["a= @3 @3 v1", "b= @1 @1 v1", "c= @2 @4 v2"], false, 3);
 }
 
-fn item_018_keys_only_has_no_lease(case: &mut Case) {
+fn item_018_keys_only_keeps_the_lease(case: &mut Case) {
     let lease = case.grant(1000, 0).expect("grant").id;
     let mut leased = put(case.key("a"), "1");
     leased.lease = lease;
@@ -97,9 +96,13 @@ fn item_018_keys_only_has_no_lease(case: &mut Case) {
     let one = get(case.key("a"));
     check(case, &one, &[&format!("a=1 @1 @1 v1 lease {lease}")], false, 1);
     let keys = RangeRequest { keys_only: true, ..one };
-    check(case, &keys, &["a= @1 @1 v1"], false, 1);
-    let by_value = RangeRequest { sort_target: SortTarget::Value.into(), ..keys };
-    check(case, &by_value, &[&format!("a= @1 @1 v1 lease {lease}")], false, 1);
+    let first = format!("a= @1 @1 v1 lease {lease}");
+    check(case, &keys, &[&first], false, 1);
+    let by_value = RangeRequest { sort_target: SortTarget::Value.into(), ..keys.clone() };
+    check(case, &by_value, &[&first], false, 1);
+    case.write("a", "2");
+    check(case, &keys, &["a= @1 @2 v2"], false, 1);
+    check(case, &RangeRequest { revision: case.at(1), ..keys }, &[&first], false, 1);
 }
 
 fn item_019_keys_only_sorts_by_value(case: &mut Case) {
@@ -157,10 +160,10 @@ fn item_024_filters_come_before_the_limit(case: &mut Case) {
     check(case, &RangeRequest { limit: 2, ..all }, &[A, C], false, 3);
 }
 
-fn item_025_an_unknown_order_is_refused(case: &mut Case) {
+fn item_025_an_unknown_order_sorts_nothing(case: &mut Case) {
+    let by_mod = RangeRequest { sort_target: SortTarget::Mod.into(), limit: 2, ..written(case) };
     for sort_order in [3, -1, 77] {
-        let request = RangeRequest { sort_order, ..written(case) };
-        refused(case.range(&request), Code::InvalidArgument, INVALID_SORT);
+        check(case, &RangeRequest { sort_order, ..by_mod.clone() }, &[A, B], true, 3);
     }
 }
 
