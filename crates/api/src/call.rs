@@ -33,7 +33,7 @@ pub struct Caller {
     pub certificate_names: Option<Arc<[String]>>,
     /// The client's address, or `None` on a Unix socket.
     pub address: Option<SocketAddr>,
-    /// Whether the call must fail while the member has no leader.
+    /// Whether the call must fail if the member has no leader, and no election brings one.
     pub needs_leader: bool,
     /// Whether a store is closed to this client while that store's auth is off.
     pub needs_login: bool,

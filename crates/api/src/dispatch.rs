@@ -105,9 +105,6 @@ impl PendingCall {
         if self.method.on_learner == OnLearner::Refused && handle.is_learner() {
             return Err(EtcdError::NotSupportedForLearner.into());
         }
-        if self.call.caller.needs_leader && handle.leader() == NodeId(0) {
-            return Err(EtcdError::NoLeader.into());
-        }
         let deadline = self.deadline;
         let answer = pin!(self.run());
         match deadline {
@@ -118,6 +115,14 @@ impl PendingCall {
 
     async fn run(&mut self) -> Result<Answer> {
         let Self { call, method, deadline, requests } = self;
+        // Members notice a dead leader much sooner than those of etcd, and so have none just when
+        // its clients move to them. A refusal would end watches that etcd keeps.
+        if call.caller.needs_leader
+            && call.handle().leader() == NodeId(0)
+            && !Box::pin(call.handle().finds_leader()).await
+        {
+            return Err(EtcdError::NoLeader.into());
+        }
         check_access(call, method.access).await?;
         let batches = match method.handler {
             Handler::Unary(handler) | Handler::Waiting(handler) => {

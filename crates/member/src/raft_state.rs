@@ -45,18 +45,20 @@ pub struct RaftState {
 struct Details {
     status: Option<Status>,
     leader_elected: Option<Instant>,
+    leader_lost: Option<Instant>,
     leadership: Leadership,
 }
 
 impl RaftState {
     pub(crate) fn new(clock: &dyn Clock) -> Self {
         let leadership = Leadership::of(NodeId(0), clock);
+        let details = Details { status: None, leader_elected: None, leader_lost: None, leadership };
         Self {
             view: watch::Sender::default(),
             commit: AtomicU64::default(),
             log_bytes: AtomicU64::default(),
             log_is_slow: AtomicBool::default(),
-            details: Mutex::new(Details { status: None, leader_elected: None, leadership }),
+            details: Mutex::new(details),
             sole_member: SoleMember::default(),
             stall_detector: StallDetector::new(clock.now()),
         }
@@ -89,6 +91,11 @@ impl RaftState {
         self.details().leader_elected
     }
 
+    /// Returns when this member last lost a leader without knowing the next one.
+    pub fn leader_lost(&self) -> Option<Instant> {
+        self.details().leader_lost
+    }
+
     /// Returns the last known leader, and since when no other member has led.
     pub fn leadership(&self) -> Leadership {
         self.details().leadership
@@ -106,7 +113,11 @@ impl RaftState {
     }
 
     /// Publishes a new view, and returns the one before.
-    pub(crate) fn replace_view(&self, view: RaftView) -> RaftView {
+    pub(crate) fn replace_view(&self, view: RaftView, now: Instant) -> RaftView {
+        // Noted first, so that whoever sees the new view also sees the time.
+        if view.leader == NodeId(0) && self.view().leader != NodeId(0) {
+            self.details().leader_lost = Some(now);
+        }
         self.view.send_replace(view)
     }
 

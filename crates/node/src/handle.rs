@@ -24,6 +24,9 @@ use crate::read_threads::ReadThreads;
 use crate::router::Router;
 use crate::stop::{Stop, StopReason};
 
+/// Number of election timeouts without a leader after which calls that need one fail, as in etcd.
+const ELECTIONS_AWAITED: u32 = 3;
+
 /// The status of a member.
 #[derive(Clone, Debug)]
 pub struct Status {
@@ -222,16 +225,23 @@ impl Handle {
     /// Waits until this member has had no leader for three election timeouts (api-v3.md 9.4).
     pub async fn leader_lost(&self) {
         let mut raft = self.inner.shared.raft.subscribe();
-        let timeout = 3 * self.inner.shared.options.timing.election_timeout();
         loop {
-            if raft.wait_for(|view| view.leader == NodeId(0)).await.is_err() {
-                return;
-            }
-            let found = raft.wait_for(|view| view.leader != NodeId(0));
-            if tokio::time::timeout(timeout, found).await.is_err() {
+            let is_lost = raft.wait_for(|view| view.leader == NodeId(0)).await.is_ok();
+            if !is_lost || !self.finds_leader().await {
                 return;
             }
         }
+    }
+
+    /// Waits for the end of an election, and returns whether this member then has a leader. Gives
+    /// up three election timeouts after the last leader was lost, and at once if there was none.
+    pub async fn finds_leader(&self) -> bool {
+        let Shared { raft, options, .. } = &*self.inner.shared;
+        let mut views = raft.subscribe();
+        let patience = ELECTIONS_AWAITED * options.timing.election_timeout();
+        let deadline = raft.leader_lost().map_or_else(Instant::now, |at| (at + patience).into());
+        let found = timeout_at(deadline, views.wait_for(|view| view.leader != NodeId(0))).await;
+        matches!(found, Ok(Ok(_)))
     }
 
     /// Returns the leader that this member knows; 0 when unknown.

@@ -19,6 +19,7 @@ mod gateway;
 mod h2;
 mod hand_over;
 mod kubernetes;
+mod leader_needed;
 mod leases;
 mod locks;
 mod log_output;

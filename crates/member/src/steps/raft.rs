@@ -269,7 +269,7 @@ impl Raft {
 
     fn role_changed(&mut self, view: RaftView, lost_leader: bool) {
         let (local, RaftView { term, leader, .. }) = (self.shared.local, view);
-        let before = self.shared.raft.replace_view(view).leader;
+        let before = self.shared.raft.replace_view(view, self.shared.clock.now()).leader;
         if lost_leader || leader != before {
             self.leader_changed_at = Some(self.shared.clock.now());
         }

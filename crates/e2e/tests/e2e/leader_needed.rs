@@ -1,0 +1,46 @@
+//! Tests calls with the metadata `hasleader` that arrive during an election.
+//!
+//! Source:     api-v3.md 9.4.
+
+use bytes::Bytes;
+use e2e::v3::{Client, PATIENCE};
+use e2e::{Cluster, Program, eventually};
+use nix::sys::signal::Signal;
+use prost::Message as _;
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{
+    StatusRequest, StatusResponse, WatchCreateRequest, WatchRequest, WatchResponse,
+};
+
+const NEEDS_LEADER: [(&str, &str); 1] = [("hasleader", "true")];
+const STATUS: &str = "/etcdserverpb.Maintenance/Status";
+
+#[test]
+fn calls_and_streams_wait_for_the_election() {
+    let mut cluster = Cluster::start_with("leader-needed", &[Program::Ours; 3], |_, spec| {
+        spec.set("election-timeout", "3000")
+    });
+    let leader = cluster.wait_leader(PATIENCE);
+    let (asked, paused) = ((leader + 1) % 3, (leader + 2) % 3);
+    let client = Client::new(cluster.member(asked).client());
+    let status = || client.unary::<StatusResponse>(STATUS, &StatusRequest {}).expect("the status");
+    eventually("the follower to know its leader", PATIENCE, || (status().leader != 0).then_some(()));
+
+    // No election can end while the third member is paused.
+    cluster.member_mut(paused).signal(Signal::SIGSTOP);
+    cluster.member_mut(leader).kill9();
+    eventually("the leader to be missed", PATIENCE, || (status().leader == 0).then_some(()));
+    let mut watch = client.stream("/etcdserverpb.Watch/Watch", &NEEDS_LEADER);
+    let create = WatchCreateRequest { key: Bytes::from_static(b"k"), ..Default::default() };
+    watch.send(&WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
+    let mut call = client.stream(STATUS, &NEEDS_LEADER);
+    call.send(&StatusRequest {});
+    call.half_close();
+    // This call follows the two on their connection, so they have arrived without a leader.
+    let later = client.unary_bytes(STATUS, &[], Bytes::new()).expect("the status");
+    assert_eq!(StatusResponse::decode(later).expect("a status").leader, 0);
+
+    cluster.member_mut(paused).signal(Signal::SIGCONT);
+    assert!(watch.next::<WatchResponse>().created);
+    assert_ne!(call.next::<StatusResponse>().leader, 0);
+}
