@@ -1,7 +1,7 @@
 //! The steps that every call takes before its handler runs.
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use node::{Handle, Trail};
@@ -28,6 +28,8 @@ pub struct Options {
     pub tokens: TokenIssuer,
     /// `--bcrypt-cost`, from 4 to 31.
     pub bcrypt_cost: u32,
+    /// Whether `MemberList` needs no login while auth is on, `--auth-open-member-list`.
+    pub is_member_list_open: bool,
 }
 
 impl Default for Options {
@@ -37,6 +39,7 @@ impl Default for Options {
             watch_progress_notify_interval: Duration::from_secs(600),
             tokens: TokenIssuer::Simple,
             bcrypt_cost: passwords::DEFAULT_COST,
+            is_member_list_open: false,
         }
     }
 }
@@ -48,6 +51,7 @@ pub struct Api {
     pub(crate) passwords: Passwords,
     pub(crate) snapshots: Arc<SnapshotSlots>,
     pub(crate) browsing: Browsing,
+    member_list_warning: Once,
 }
 
 /// A call that has not run yet.
@@ -64,7 +68,8 @@ impl Api {
     pub fn new(handle: Handle, options: Options) -> Arc<Self> {
         let passwords = Passwords::new(options.bcrypt_cost);
         let (snapshots, browsing) = (SnapshotSlots::new(), Browsing::default());
-        Arc::new(Self { handle, options, passwords, snapshots, browsing })
+        let member_list_warning = Once::new();
+        Arc::new(Self { handle, options, passwords, snapshots, browsing, member_list_warning })
     }
 
     /// The member whose services these are.
@@ -148,9 +153,29 @@ async fn check_access(call: &mut Call, access: Access) -> Result<()> {
     match access {
         Access::Anyone | Access::Keys | Access::Store => Ok(()),
         Access::User => Ok(call.authorize(|may| may.login()).await?),
+        Access::MemberList => check_member_list(call).await,
         Access::Root => Ok(call.authorize(|may| may.root()).await?),
         Access::RootOfBoth => Box::pin(root::require_both(call)).await,
     }
+}
+
+/// Older releases of etcd list the members without a login, and some clients rely on that.
+async fn check_member_list(call: &mut Call) -> Result<()> {
+    if call.api.options.is_member_list_open {
+        return Ok(());
+    }
+    let verdict = call.authorize(|may| may.login()).await;
+    if verdict == Err(EtcdError::UserEmpty) {
+        call.api.member_list_warning.call_once(|| {
+            tracing::warn!(
+                "remote-addr" = call.caller.address.map(tracing::field::display),
+                "refused to list the members for a client without a login; if it cannot log in \
+                 first (Patroni up to 4.1.0), upgrade it or start all members with \
+                 --auth-open-member-list"
+            );
+        });
+    }
+    Ok(verdict?)
 }
 
 /// Completes when the server must end an open-ended call, with the error for the client.

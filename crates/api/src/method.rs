@@ -42,6 +42,8 @@ pub(crate) enum Access {
     Store,
     /// Any user; the handler may require more.
     User,
+    /// Any user, or anyone with `--auth-open-member-list`.
+    MemberList,
     Root,
     /// A client with the role `root` in each of the two APIs whose auth is on.
     RootOfBoth,

@@ -4,8 +4,8 @@
 //!             hash.
 //! Never:      keeps a password after its request; reveals by the response time whether a user name
 //!             exists.
-//! Invariants: at most one password is hashed at a time for each client address, so that all
-//!             addresses take turns. Credentials in the cache do not wait.
+//! Invariants: a client address has at most as many passwords in line as there are processors for
+//!             hashing, so that all addresses take turns. Credentials in the cache do not wait.
 
 mod in_use;
 
@@ -54,11 +54,11 @@ pub struct Passwords {
     verified: Mutex<Verified>,
     /// The checks in progress. Requests with the same credentials share one check.
     checks: InUse<Tag, OnceCell<bool>>,
-    /// For each client address, a semaphore with a single permit, which a request needs for
-    /// hashing.
+    /// For each client address, the permits to wait for a processor.
     turns: InUse<Option<IpAddr>, Semaphore>,
     /// Limits how many passwords are hashed at the same time, over all clients.
     processors: Arc<Semaphore>,
+    processor_count: usize,
 }
 
 impl Default for Passwords {
@@ -71,14 +71,16 @@ impl Passwords {
     /// Creates an empty cache. New hashes get the bcrypt cost `cost`.
     pub(crate) fn new(cost: u32) -> Self {
         // Hashing may use half of the processors, so that the others can serve the cluster.
-        let processors = std::thread::available_parallelism().map_or(1, |count| count.get() / 2);
+        let processor_count =
+            std::thread::available_parallelism().map_or(1, |count| (count.get() / 2).max(1));
         Self {
             cost: cost.clamp(4, 31),
             salt: StdRng::from_os_rng().random(),
             verified: Mutex::default(),
             checks: InUse::default(),
             turns: InUse::default(),
-            processors: Arc::new(Semaphore::new(processors.max(1))),
+            processors: Arc::new(Semaphore::new(processor_count)),
+            processor_count,
         }
     }
 
@@ -153,8 +155,8 @@ impl Passwords {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Busy> {
         let address = client.map(network);
-        let one = || Semaphore::new(1);
-        let turns = self.turns.enter(address, CREDENTIALS_WAITING_MAX, one).ok_or(Busy)?;
+        let permits = || Semaphore::new(self.processor_count);
+        let turns = self.turns.enter(address, CREDENTIALS_WAITING_MAX, permits).ok_or(Busy)?;
         let _turn = turns.acquire().await.map_err(|_| Busy)?;
         let processor = Arc::clone(&self.processors).acquire_owned().await.map_err(|_| Busy)?;
         let work = move || {

@@ -85,7 +85,7 @@ pub static METHODS: &[Method] = methods! {
         MemberAdd            Unary        Root       Refused cluster::add             ["cluster/member/add"]
         MemberRemove         Unary        Root       Refused cluster::remove          ["cluster/member/remove"]
         MemberUpdate         Unary        Root       Refused cluster::update          ["cluster/member/update"]
-        MemberList           Unary        User       Refused cluster::list            ["cluster/member/list"]
+        MemberList           Unary        MemberList Refused cluster::list            ["cluster/member/list"]
         MemberPromote        Unary        Root       Refused cluster::promote         ["cluster/member/promote"]
     }
     "etcdserverpb.Maintenance" {

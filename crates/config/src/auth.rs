@@ -19,6 +19,8 @@ pub struct AuthSettings {
     pub token_ttl: Duration,
     /// `--bcrypt-cost`, from 4 to 31.
     pub bcrypt_cost: u32,
+    /// `--auth-open-member-list`.
+    pub is_member_list_open: bool,
 }
 
 /// The tokens that a login returns.

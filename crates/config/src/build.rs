@@ -189,6 +189,7 @@ impl Reader<'_> {
                 tokens: auth::token_type(self.text("auth-token"), notes).or_else(verify)?,
                 token_ttl: Duration::from_secs(self.unsigned_or_default("auth-token-ttl")?),
                 bcrypt_cost: auth::bcrypt_cost(self.unsigned("bcrypt-cost")?, notes),
+                is_member_list_open: self.switch("auth-open-member-list")?,
             },
             max_txn_ops: self.unsigned("max-txn-ops")?,
             max_request_bytes: self.unsigned("max-request-bytes")?,

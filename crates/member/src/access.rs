@@ -13,7 +13,7 @@ use std::sync::Arc;
 use apply::Machine;
 use auth::{Authorizer, Identity};
 use planted::Bug;
-use types::EtcdError;
+use types::{EtcdError, LeaseId};
 
 use crate::watch::WatchItem;
 
@@ -149,6 +149,57 @@ fn check_as(
 ) -> Verdict {
     let identity = user.map(|user| Identity { name: &user.name, revision: user.revision });
     context.with_machine(|machine| check(&machine.authorizer(identity.unwrap_or_default())))
+}
+
+/// The checks of a stream of lease renewals. Like a watch, it outlives its token, and ends when its
+/// user may no longer renew.
+#[derive(Debug)]
+pub struct RenewalChecks {
+    /// The user, once its credentials have been valid while the stream was open.
+    user: Option<User>,
+}
+
+impl RenewalChecks {
+    /// Begins the checks of a stream that has had no request yet.
+    pub fn new(context: impl Context) -> Self {
+        Self { user: logged_in(context) }
+    }
+
+    /// Checks one renewal.
+    ///
+    /// # Errors
+    /// Those of `Context`, and those of the permission to write the keys of the lease.
+    pub async fn authorize(&mut self, context: impl Context, lease: LeaseId) -> Verdict {
+        let verdict = self.authorize_locally(context, lease);
+        if verdict.is_ok() || !context.has_leader() {
+            return verdict;
+        }
+        // This member may lag behind a login or a grant that another member has acknowledged.
+        Box::pin(context.linearize()).await?;
+        self.authorize_locally(context, lease)
+    }
+
+    fn authorize_locally(&mut self, context: impl Context, lease: LeaseId) -> Verdict {
+        if self.user.is_none() {
+            self.user = logged_in(context);
+        }
+        let check = |may: &Authorizer<'_>| may.login().and_then(|()| may.write_lease(lease));
+        // The token is tried first, because each use extends the life of a simple token.
+        match (Checks::default().authorize_locally(context, &check), &self.user) {
+            (Err(EtcdError::InvalidAuthToken | EtcdError::AuthOldRevision), Some(user)) => {
+                let user = User { revision: u64::MAX, ..user.clone() };
+                // `key_sets` fails for a deleted user, even if the lease has no keys.
+                check_as(context, Some(&user), |may| may.key_sets().and_then(|_| check(may)))
+            }
+            (verdict, _) => verdict,
+        }
+    }
+}
+
+/// Returns the user whose credentials are valid now, and no older than the last change of users.
+fn logged_in(context: impl Context) -> Option<User> {
+    let revision = context.auth_revision()?;
+    context.identify(revision).ok()?.filter(|user| user.revision >= revision)
 }
 
 /// The checks of what a watch stream sends.

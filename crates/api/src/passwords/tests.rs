@@ -2,6 +2,7 @@ use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::*;
@@ -117,6 +118,19 @@ async fn a_flood_is_refused_beyond_a_limit_and_does_not_delay_others() {
     }
     assert_eq!(refused.load(Ordering::Relaxed), TOO_MANY);
     assert!(passwords.turns.enter(None, 1, || Semaphore::new(1)).is_some());
+}
+
+#[tokio::test]
+async fn many_users_behind_one_address_log_in_at_once() {
+    let (passwords, hash) = (Passwords::default(), stored());
+    let names: Vec<String> = (0..200).map(|number| format!("user{number}")).collect();
+    let login = |name| passwords.check(client(1), name, hash.clone(), b"right".to_vec());
+    let held = hold_processors(&passwords).await;
+    let mut logins = join_all(names.iter().map(String::as_str).map(login));
+    // Without tokio's limit on the work of one poll, all logins get in line.
+    assert!(tokio::task::unconstrained(&mut logins).now_or_never().is_none());
+    drop(held);
+    assert_eq!(logins.await.iter().filter(|result| **result == Ok(true)).count(), names.len());
 }
 
 /// Blocks all hashing until the returned permit is dropped.

@@ -3,6 +3,7 @@
 use apply::Response as Applied;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node::LeaseTtl;
+use node::access::RenewalChecks;
 use proto::etcdserverpb as pb;
 use types::{EtcdError, LeaseId};
 
@@ -46,15 +47,16 @@ pub(crate) fn keep_alive(
     call: Call,
     requests: Stream<pb::LeaseKeepAliveRequest>,
 ) -> Stream<pb::LeaseKeepAliveResponse> {
-    let responses = stream::try_unfold((call, requests), |(mut call, mut requests)| async {
+    let state = (RenewalChecks::new(call.parties()), call, requests);
+    let responses = stream::try_unfold(state, |(mut checks, call, mut requests)| async {
         let Some(request) = requests.try_next().await? else { return Ok(None) };
-        Ok(Some((renew(&mut call, LeaseId(request.id)).await?, (call, requests))))
+        checks.authorize(call.parties(), LeaseId(request.id)).await?;
+        Ok(Some((renew(&call, LeaseId(request.id)).await?, (checks, call, requests))))
     });
     responses.boxed()
 }
 
-async fn renew(call: &mut Call, id: LeaseId) -> Result<pb::LeaseKeepAliveResponse> {
-    call.authorize(|may| may.login().and_then(|()| may.write_lease(id))).await?;
+async fn renew(call: &Call, id: LeaseId) -> Result<pb::LeaseKeepAliveResponse> {
     // The response header is read before the lease is renewed. In the other order, the lease could
     // be revoked between the two steps, and the client would see it renewed at a revision at which
     // it no longer exists.

@@ -166,6 +166,13 @@ pub(super) static SECURITY: &[Flag] = &[
         "Time after its last use at which a simple token expires, in seconds.",
     ),
     shown(
+        "auth-open-member-list",
+        Kind::Bool,
+        "false",
+        Group::Security,
+        "Let clients list the members without a login while v3 auth is on.",
+    ),
+    shown(
         "bcrypt-cost",
         Kind::Unsigned,
         "10",

@@ -3,6 +3,7 @@
 //! Source:     api-v3.md 5.
 
 mod model;
+mod renewals;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -197,4 +198,26 @@ fn a_member_that_catches_up_by_snapshot_has_the_users() {
     let guest = Caller::new(member.client());
     assert_eq!(refusal(&guest.call("kv/range", r#"{"key":`k`}"#)), Some("user name is empty"));
     guest.login("ann").ok("kv/put", r#"{"key":`ann/k`}"#);
+}
+
+#[test]
+fn the_member_list_needs_a_login_unless_it_is_opened() {
+    const LIST: &str = "cluster/member/list";
+    for is_open in [false, true] {
+        let option = [("auth-open-member-list", if is_open { "true" } else { "false" })];
+        let cluster = calls::start("auth-member-list", &[Program::Ours], &option);
+        let guest = Caller::new(cluster.member(0).client());
+        guest.enable_auth().ok(LIST, "{}");
+        for guest in [guest.through_gateway(true), guest] {
+            let list = guest.call(LIST, "{}");
+            assert_eq!(refusal(&list), (!is_open).then_some("user name is empty"));
+            assert_eq!(list["members"][0]["name"] == "m0", is_open, "{list}");
+            assert_eq!(refusal(&guest.call("Status", "{}")), Some("user name is empty"));
+        }
+        let cure = "start all members with --auth-open-member-list";
+        if !is_open {
+            cluster.member(0).wait_log(cure, PATIENCE);
+        }
+        assert_eq!(cluster.member(0).log().matches(cure).count(), usize::from(!is_open));
+    }
 }

@@ -1,0 +1,98 @@
+//! Tests for how long a stream of lease renewals outlives the token with which it was opened.
+
+use e2e::v3::{Client, Received, Stream};
+use e2e::{Cluster, Program, eventually};
+use prost::Message as _;
+use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+
+use super::refusal;
+use crate::calls::{self, Caller, PATIENCE};
+
+/// A lease with a key of the user `ann`, and a lease without keys.
+const WITH_KEY: i64 = 1;
+const EMPTY: i64 = 2;
+const DENIED: &str = "etcdserver: permission denied";
+
+struct Site {
+    cluster: Cluster,
+    guest: Caller,
+}
+
+impl Site {
+    fn start(token_ttl: &str) -> Self {
+        let secret = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+        let jwt = format!("jwt,sign-method=HS512,ttl={token_ttl},priv-key={secret}");
+        let cluster = calls::start("auth-renewals", &[Program::Ours], &[("auth-token", &jwt)]);
+        let guest = Caller::new(cluster.member(0).client());
+        for id in [WITH_KEY, EMPTY] {
+            guest.ok("lease/grant", format!(r#"{{"ID":{id},"TTL":600}}"#));
+        }
+        guest.ok("kv/put", format!(r#"{{"key":`ann/k`,"lease":{WITH_KEY}}}"#));
+        guest.add_user("ann");
+        guest.enable_auth();
+        Self { cluster, guest }
+    }
+
+    fn stream(&self, user: &Caller) -> Stream {
+        let token = [("token", user.token.as_deref().expect("a token"))];
+        let client = Client::new(self.cluster.member(0).client());
+        client.stream("/etcdserverpb.Lease/LeaseKeepAlive", &token)
+    }
+}
+
+/// Returns the time to live of the renewed lease, or the error that has ended the stream.
+fn renew(stream: &mut Stream, id: i64) -> Result<i64, String> {
+    stream.send(&LeaseKeepAliveRequest { id });
+    match stream.receive(PATIENCE) {
+        Received::Message(bytes) => Ok(LeaseKeepAliveResponse::decode(bytes).expect("a reply").ttl),
+        Received::End(Err(failure)) => Err(failure.message),
+        other => panic!("no reply: {other:?}"),
+    }
+}
+
+#[test]
+fn renewals_go_on_after_their_token_has_expired() {
+    let site = Site::start("4s");
+    let ann = site.guest.login("ann");
+    let mut stream = site.stream(&ann);
+    assert_eq!(renew(&mut stream, WITH_KEY), Ok(600));
+    eventually("the token to expire", PATIENCE, || {
+        refusal(&ann.call("kv/range", r#"{"key":`ann/k`}"#)).map(drop)
+    });
+    assert_eq!(renew(&mut stream, WITH_KEY), Ok(600));
+    let late = renew(&mut site.stream(&ann), WITH_KEY);
+    assert_eq!(late, Err("etcdserver: invalid auth token".to_owned()));
+}
+
+#[test]
+fn renewals_go_on_for_as_long_as_their_user_may() {
+    let site = Site::start("1h");
+    let as_root = |name, request: &str| site.guest.login("root").ok(name, request);
+    let ann = site.guest.login("ann");
+    let mut stream = site.stream(&ann);
+    assert_eq!(renew(&mut stream, WITH_KEY), Ok(600));
+    as_root("auth/user/add", &calls::credentials("bob").to_string());
+    assert_eq!(renew(&mut stream, WITH_KEY), Ok(600));
+
+    // The token is outdated by now, and a renewal that needs no permission does not revive it.
+    let mut late = site.stream(&ann);
+    assert_eq!(renew(&mut late, EMPTY), Ok(600));
+    let outdated = "etcdserver: revision of auth store is old".to_owned();
+    assert_eq!(renew(&mut late, WITH_KEY), Err(outdated));
+
+    as_root("auth/user/revoke", r#"{"name":"ann","role":"ann"}"#);
+    assert_eq!(renew(&mut stream, WITH_KEY), Err(DENIED.to_owned()));
+}
+
+#[test]
+fn renewals_end_with_their_user() {
+    let cluster = calls::start("auth-renewals-user", &[Program::Ours], &[]);
+    let site = Site { guest: Caller::new(cluster.member(0).client()), cluster };
+    let root = site.guest.enable_auth();
+    root.add_user("ann");
+    root.ok("lease/grant", format!(r#"{{"ID":{EMPTY},"TTL":600}}"#));
+    let mut stream = site.stream(&site.guest.login("ann"));
+    assert_eq!(renew(&mut stream, EMPTY), Ok(600));
+    root.ok("auth/user/delete", r#"{"name":"ann"}"#);
+    assert_eq!(renew(&mut stream, EMPTY), Err(DENIED.to_owned()));
+}
