@@ -109,7 +109,18 @@ async fn found(
             return Ok(Plan { founding, peers: known });
         }
         if running != cluster_id && known.iter().any(has_started) {
-            return Err(StartError::OtherCluster { running, new: cluster_id });
+            // After `etcdctl member add`, the running cluster waits at these URLs.
+            if known.iter().any(|it| Some(&it.peer_urls) == own && !has_started(it)) {
+                return Err(StartError::OtherCluster { running, new: cluster_id });
+            }
+            tracing::warn!(
+                "running-cluster-id" = %running,
+                "new-cluster-id" = %cluster_id,
+                "other members still belong to another cluster; waiting until a majority has \
+                 restarted with empty data directories and the new token. To join the running \
+                 cluster instead, stop this member, delete its data directory, and run `etcdctl \
+                 member add` or `etcdctl member replace`"
+            );
         }
     }
     let founding = Founding { local, cluster_id, members: members.clone() };

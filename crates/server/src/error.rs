@@ -46,8 +46,7 @@ pub enum StartError {
          `etcdctl member replace {0}` at another member, and start this one again"
     )]
     AlreadyBootstrapped(types::NodeId),
-    /// The configured peer URLs belong to a cluster that is already running, not to the new cluster
-    /// that this member should create.
+    /// This member should create a new cluster, but was added to one that is already running.
     #[error(
         "the other members belong to cluster {running}, which runs already, and not to the new cluster {new}; to \
          join it, start with --initial-cluster-state=existing"

@@ -1,6 +1,7 @@
 //! Tests what a user sees at the first start: the log on a terminal, and the messages about missing
 //! members and a port in use. Also tests a cluster on one machine.
 
+mod beside_a_cluster;
 mod local_cluster;
 
 use std::fs::File;
