@@ -69,6 +69,8 @@ pub enum Input {
         unix_ns: i64,
         /// Whether any v2 node has a TTL.
         has_ttl: bool,
+        /// Whether the TTL of a v2 node has ended. The next SYNC entry is then due at once.
+        has_expired: bool,
     },
     /// A SYNC entry, which removes expired v2 nodes, was applied or has failed.
     V2Synced {
@@ -140,7 +142,12 @@ impl Duties {
             Input::Downgrade(target) => self.downgrade(target),
             Input::Tick { now_ms } => self.tick(now_ms),
             Input::ClusterVersionsSeen(seen) => self.versions_seen(&seen),
-            Input::V2Clock { now_ms, unix_ns, has_ttl } => self.sync(now_ms, unix_ns, has_ttl),
+            Input::V2Clock { now_ms, unix_ns, has_ttl, has_expired } => {
+                if has_expired && let Some(leading) = &mut self.leading {
+                    leading.sync_due_ms = None;
+                }
+                self.sync(now_ms, unix_ns, has_ttl)
+            }
             Input::V2Synced { was_full } => {
                 if let Some(leading) = &mut self.leading {
                     leading.synced(was_full);

@@ -30,7 +30,7 @@ fn versions_are_asked_for_at_once_and_every_four_seconds() {
 fn only_the_leader_has_duties() {
     let mut duties = Duties::new(Settings { v2_enabled: true, v2_expires: true });
     let seen = || Input::ClusterVersionsSeen(vec![Some("3.5.1".to_owned())]);
-    let clock = || Input::V2Clock { now_ms: 0, unix_ns: 1, has_ttl: true };
+    let clock = || Input::V2Clock { now_ms: 0, unix_ns: 1, has_ttl: true, has_expired: true };
     for input in [Input::Tick { now_ms: 0 }, seen(), clock()] {
         assert_eq!(duties.step(input), []);
     }
@@ -104,8 +104,19 @@ fn a_downgrade_lowers_the_version_and_ends_when_all_members_have_it() {
 }
 
 #[test]
+fn an_expired_node_does_not_wait_for_the_next_regular_sync() {
+    let clock =
+        |now_ms, has_expired| Input::V2Clock { now_ms, unix_ns: 1, has_ttl: true, has_expired };
+    let mut duties = leader(true);
+    assert_eq!(duties.step(clock(0, false)).len(), 1);
+    assert_eq!(duties.step(clock(100, false)), []);
+    assert_eq!(duties.step(clock(200, true)).len(), 1);
+}
+
+#[test]
 fn sync_is_proposed_only_while_something_can_expire() {
-    let clock = |now_ms, has_ttl| Input::V2Clock { now_ms, unix_ns: 77, has_ttl };
+    let clock =
+        |now_ms, has_ttl| Input::V2Clock { now_ms, unix_ns: 77, has_ttl, has_expired: false };
     let mut duties = leader(true);
     assert_eq!(duties.step(clock(0, false)), []);
     let expected = V2Request { method: "SYNC".to_owned(), time: 77, ..V2Request::default() };

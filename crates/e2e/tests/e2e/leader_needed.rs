@@ -24,7 +24,9 @@ fn calls_and_streams_wait_for_the_election() {
     let (asked, paused) = ((leader + 1) % 3, (leader + 2) % 3);
     let client = Client::new(cluster.member(asked).client());
     let status = || client.unary::<StatusResponse>(STATUS, &StatusRequest {}).expect("the status");
-    eventually("the follower to know its leader", PATIENCE, || (status().leader != 0).then_some(()));
+    eventually("the follower to know its leader", PATIENCE, || {
+        (status().leader != 0).then_some(())
+    });
 
     // No election can end while the third member is paused.
     cluster.member_mut(paused).signal(Signal::SIGSTOP);

@@ -115,7 +115,9 @@ fn follow(path: &str, server: Program, client: Program) {
         let needs_curl = command.starts_with("curl ") && !cfg!(feature = "real");
         needs_curl || is_fault && client == Program::GoEtcdctl34
     };
-    let outputs = Session::new(&site, client).run(&document, &|step| is_left_out(&step.command));
+    // The classic tutorial sleeps exactly as long as its keys live, which no server can keep to.
+    let mut session = Session::new(&site, client).sleeping(path != ORIGINAL);
+    let outputs = session.run(&document, &|step| is_left_out(&step.command));
     compare(path, &text, &document, &outputs);
 }
 

@@ -33,6 +33,10 @@ pub(super) struct Session<'a> {
     is_blessing: bool,
     /// Whether the commands set `ETCDCTL_API` where the document does so.
     sets_api: bool,
+    /// Whether `sleep` is run as printed. Otherwise it lasts until all keys with a TTL are gone.
+    sleeps_as_printed: bool,
+    /// Whether the last command was such a `sleep`, so that the next one gets a single try.
+    has_slept: bool,
 }
 
 /// The start of a command that sets the variable for choosing the API.
@@ -43,7 +47,22 @@ impl<'a> Session<'a> {
         let shell = Shell::new(site.home(), client, &site.default_endpoint());
         std::fs::write(shell.home().join(FILE), "").expect("write a file");
         let is_blessing = std::env::var_os("ETCH_BLESS").is_some();
-        Self { site, shell, last_exit: 0, is_blessing, sets_api: true }
+        let (sleeps_as_printed, has_slept) = (false, false);
+        Self {
+            site,
+            shell,
+            last_exit: 0,
+            is_blessing,
+            sets_api: true,
+            sleeps_as_printed,
+            has_slept,
+        }
+    }
+
+    /// Runs `sleep` as a reader would, if `as_printed` is set.
+    pub(super) fn sleeping(mut self, as_printed: bool) -> Self {
+        self.sleeps_as_printed = as_printed;
+        self
     }
 
     /// Removes the variable that chooses the API from all commands.
@@ -101,7 +120,11 @@ impl<'a> Session<'a> {
             self.shell.export(name, &self.site.here(value.trim_matches('"')));
             return String::new();
         }
-        if command.starts_with("sleep ") {
+        let is_sleep = command.starts_with("sleep ");
+        let follows_sleep =
+            std::mem::replace(&mut self.has_slept, is_sleep && self.sleeps_as_printed);
+        let patience = if follows_sleep { Duration::ZERO } else { patience(&step.command) };
+        if is_sleep && !self.sleeps_as_printed {
             assert!(self.site.wait_expired(), "line {}: keys do not run out", step.line);
             return String::new();
         }
@@ -115,9 +138,9 @@ impl<'a> Session<'a> {
             false => normal::is_same(&step.command, &step.output, &self.site.there(&found.stdout)),
         };
         let mut finished = once();
-        let _ = until(patience(&step.command), || {
+        let _ = until(patience, || {
             let is_done = is_expected(&finished);
-            if !is_done && patience(&step.command) > Duration::ZERO {
+            if !is_done && patience > Duration::ZERO {
                 finished = once();
             }
             is_done.then_some(())

@@ -20,6 +20,26 @@ const SLOWEST: Duration = Duration::from_secs(10);
 /// second.
 const WRITING: Duration = Duration::from_secs(13);
 
+/// Each key is written just after the one before has expired. A leader that looks for expired keys
+/// only twice a second would be almost half a second late for every one of them.
+#[test]
+fn a_key_is_gone_as_soon_as_its_ttl_has_ended() {
+    const PROMPT: Duration = Duration::from_millis(1250);
+    let cluster = Cluster::start("v2-ttl-prompt", Program::Ours, 1);
+    let server = cluster.member(0).client();
+    let lifetime = || {
+        put(server, "k", "value=v&ttl=1");
+        let written = Instant::now();
+        eventually("the key to expire", PATIENCE, || {
+            http::get(server, "/v2/keys/k").ok().filter(|reply| reply.status == 404)
+        });
+        written.elapsed()
+    };
+    // A busy machine may delay some of them.
+    let lifetimes = std::iter::repeat_with(lifetime).take(10).skip(1);
+    assert_eq!(lifetimes.filter(|lifetime| *lifetime < PROMPT).take(2).count(), 2);
+}
+
 #[test]
 fn nodes_expire_under_every_leader_and_after_a_restart() {
     let mut cluster = Cluster::start("v2-ttl", Program::Ours, 3);

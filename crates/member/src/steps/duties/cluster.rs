@@ -16,6 +16,9 @@ use crate::shared::Shared;
 
 /// How often the leader checks whether something is due.
 const TICK: Duration = Duration::from_millis(500);
+/// Shortest time from one tick to the next that is made for an expiring v2 node. Nodes that expire
+/// within it share a SYNC entry.
+const TICK_MIN: Duration = Duration::from_millis(50);
 /// Minimum pause between removing two batches of expired v2 nodes, which gives event streams time
 /// to read the events. After a large batch it is [`EXPIRE_PAUSE_PER_NODE`] for each node.
 const EXPIRE_PAUSE: Duration = Duration::from_millis(5);
@@ -24,6 +27,7 @@ const EXPIRE_PAUSE_PER_NODE: Duration = Duration::from_micros(100);
 pub(super) struct ClusterDuties {
     schedule: duties::Duties,
     origin: Instant,
+    ticked_at: Instant,
     tick_at: Instant,
     led_term: Option<Term>,
     versions: Option<Vec<Option<String>>>,
@@ -34,6 +38,8 @@ pub(super) struct ClusterDuties {
     sync_entry: Option<Pending>,
     /// Whether that entry leaves expired nodes for the next one.
     sync_is_full: bool,
+    /// The Unix time in nanoseconds at which a tick has last looked for expired v2 nodes.
+    swept_ns: i64,
 }
 
 impl ClusterDuties {
@@ -41,12 +47,14 @@ impl ClusterDuties {
         Self {
             schedule: duties::Duties::new(settings),
             origin: now,
+            ticked_at: now,
             tick_at: now,
             led_term: None,
             versions: None,
             version_entry: None,
             sync_entry: None,
             sync_is_full: false,
+            swept_ns: 0,
         }
     }
 
@@ -77,7 +85,7 @@ impl ClusterDuties {
         inputs.extend(self.versions.take().map(Input::ClusterVersionsSeen));
         let (is_tick, now_ms) = (now >= self.tick_at, millis(now - self.origin));
         if is_tick {
-            self.tick_at = now + TICK;
+            (self.ticked_at, self.tick_at) = (now, now + TICK);
             inputs.push(Input::Downgrade(shared.state.read().machine.downgrade_target()));
             inputs.push(Input::Tick { now_ms });
         }
@@ -88,15 +96,34 @@ impl ClusterDuties {
             let input = self.v2_clock(shared, now_ms);
             perform(self.schedule.step(input), &mut self.sync_entry, proposer, host);
         }
+        if led_term.is_some()
+            && self.sync_entry.is_none()
+            && let Some(at) = self.next_expiry(shared, now)
+        {
+            self.tick_at = self.tick_at.min(at.max(self.ticked_at + TICK_MIN));
+        }
         self.tick_at
+    }
+
+    /// Returns when the next v2 node expires. One that an earlier tick has left behind does not
+    /// count, so that neither a failing SYNC entry nor the next batch comes sooner.
+    fn next_expiry(&self, shared: &Shared, now: Instant) -> Option<Instant> {
+        let deadline_ns = shared.state.read().machine.v2().next_deadline()?;
+        let left_ns = u64::try_from(deadline_ns.saturating_sub(shared.clock.unix_ns()));
+        let left = Duration::from_nanos(left_ns.unwrap_or(0)).min(TICK);
+        (deadline_ns > self.swept_ns).then(|| now + left)
     }
 
     /// Finds the time up to which the next SYNC entry removes nodes.
     fn v2_clock(&mut self, shared: &Shared, now_ms: u64) -> Input {
         let (now_ns, batch_size) = (shared.clock.unix_ns(), self.schedule.v2_batch_size());
-        let time = shared.state.read().machine.v2().sync_time(now_ns, batch_size);
+        let published = shared.state.read();
+        let time = published.machine.v2().sync_time(now_ns, batch_size);
+        let has_expired = published.machine.v2().next_deadline().is_some_and(|at| at <= now_ns);
         self.sync_is_full = time.is_some_and(|time| time != now_ns);
-        Input::V2Clock { now_ms, unix_ns: time.unwrap_or(now_ns), has_ttl: time.is_some() }
+        self.swept_ns = now_ns;
+        let (unix_ns, has_ttl) = (time.unwrap_or(now_ns), time.is_some());
+        Input::V2Clock { now_ms, unix_ns, has_ttl, has_expired }
     }
 }
 
