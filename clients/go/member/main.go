@@ -44,6 +44,7 @@ func settings(arguments []string) *embed.Config {
 	config.AdvertisePeerUrls = flags.UniqueURLsFromFlag(set, "initial-advertise-peer-urls")
 	config.ListenClientUrls = flags.UniqueURLsFromFlag(set, "listen-client-urls")
 	config.AdvertiseClientUrls = flags.UniqueURLsFromFlag(set, "advertise-client-urls")
+	config.ListenMetricsUrls = flags.UniqueURLsFromFlag(set, "listen-metrics-urls")
 	config.WarningUnaryRequestDuration = embed.DefaultWarningUnaryRequestDuration
 	return config
 }

@@ -212,7 +212,10 @@ fn the_member_list_needs_a_login_unless_it_is_opened() {
             let list = guest.call(LIST, "{}");
             assert_eq!(refusal(&list), (!is_open).then_some("user name is empty"));
             assert_eq!(list["members"][0]["name"] == "m0", is_open, "{list}");
-            assert_eq!(refusal(&guest.call("Status", "{}")), Some("user name is empty"));
+            assert_eq!(
+                refusal(&guest.call("maintenance/status", "{}")),
+                Some("user name is empty")
+            );
         }
         let cure = "start all members with --auth-open-member-list";
         if !is_open {

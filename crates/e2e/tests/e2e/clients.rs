@@ -50,6 +50,11 @@ fn python_etcd3_go_351() {
 }
 
 #[test]
+fn grpcio_with_three_addresses() {
+    run("clients-addresses", Program::Ours, &python("v3_addresses.py"));
+}
+
+#[test]
 fn node_etcd() {
     run("clients-node", Program::Ours, &node("v2_keys.js"));
 }

@@ -14,6 +14,16 @@ use super::{run_with, source};
 const ELECTION_TIMEOUT_MS: &str = "3000";
 
 #[test]
+fn go_clientv3_34() {
+    run("clients-go34", &[installed("clientv3-3.4")]);
+}
+
+#[test]
+fn go_clientv3_350() {
+    run("clients-go350", &[installed("clientv3-3.5.0")]);
+}
+
+#[test]
 fn go_clientv3_35() {
     run("clients-go35", &[installed("clientv3-3.5")]);
 }
