@@ -188,4 +188,4 @@ pub const CREDENTIALS_REMEMBERED_MAX: usize = 8192;
 /// Maximum number of different credentials from one client address that wait to be verified.
 /// Further requests are refused with `etcdserver: too many requests`. Client addresses take turns,
 /// so many wrong passwords from one address do not delay clients at other addresses.
-pub const CREDENTIALS_WAITING_MAX: usize = 128;
+pub const CREDENTIALS_WAITING_MAX: usize = 1024;
