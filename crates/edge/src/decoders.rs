@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use http_body::Frame;
 use http_body_util::StreamBody;
+use inbound::Pings;
 use proto::v2_request::V2Request;
 
 use crate::gateway::json;
@@ -19,7 +20,6 @@ use crate::grpc::Tally;
 use crate::grpc::frames::{Check, Frames};
 use crate::grpc::preamble::{self, Encoding};
 use crate::http::{media_type, path};
-use crate::pings::Pings;
 use crate::v2http::form::Form;
 use crate::v2http::{peer_urls, request};
 
@@ -40,7 +40,7 @@ pub fn grpc_timeout(text: &str) -> Option<Duration> {
 
 /// Passes a client's HTTP/2 frames through the check for too many pings.
 pub fn count_pings(chunks: &[Bytes]) {
-    let mut pings = Pings::new(Duration::ZERO);
+    let mut pings = Pings::new(Some(Duration::ZERO));
     for chunk in chunks {
         pings.received(chunk, Instant::now);
     }

@@ -8,6 +8,7 @@
 //! Source:     api-v3.md 8; kubernetes.md 3.
 
 mod exchange;
+mod fields;
 pub(crate) mod json;
 pub(crate) mod splitter;
 mod websocket;
@@ -20,7 +21,7 @@ use api::{Caller, Error, METHODS, Shape};
 use bytes::Bytes;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use http_body_util::BodyExt as _;
-use inbound::DrainedBody;
+use inbound::{ClientProbe, DrainedBody, RequestBody};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use types::error::GrpcCode;
@@ -29,9 +30,7 @@ use types::{EtcdError, grpc_text, http_text};
 use crate::grpc::{Grpc, metadata, preamble};
 use crate::http::reply::{self, Reply};
 use crate::http::{Access, Preflight, preflight};
-use crate::request_body::RequestBody;
 use crate::router::ReplyBody;
-use crate::socket::ClientProbe;
 use exchange::Exchange;
 
 const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-content-type");

@@ -14,18 +14,12 @@ pub mod traces;
 pub mod v2http;
 
 mod client_names;
-mod connection;
 mod console;
 mod gateway;
-mod http2;
-mod pings;
-mod request_body;
 mod router;
 mod slow_request;
-mod socket;
 
 pub use self::console::ConsoleOptions;
 pub use client_names::ClientNames;
-pub use connection::{Limits, serve_connection};
-pub use request_body::RequestBody;
+pub use inbound::{Limits, RequestBody, serve_connection};
 pub use router::{Router, Scope, Security};

@@ -1,6 +1,5 @@
 //! Passes each request to its handler: gRPC is recognised by content type, everything else by path.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -13,21 +12,19 @@ use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use http_body::{Body, Frame};
 use http_body_util::{Either, Full};
-use inbound::DrainedBody;
+use inbound::{Answer, Call, DrainedBody, Handler, PendingRequest, RequestBody, ResponseBody};
 use node::Handle;
 
 use crate::client_names::ClientNames;
-use crate::connection::PendingRequest;
 use crate::console::{self, ConsoleOptions, Route, Visitor};
 use crate::gateway;
 use crate::grpc::{Accepted, Grpc, Outgoing};
 use crate::http::{self, HttpContext};
-use crate::request_body::RequestBody;
 use crate::slow_request::V2Write;
 use crate::v2http;
 
 /// The body of a response.
-pub(crate) enum ReplyBody {
+pub enum ReplyBody {
     /// The complete body of a response from an HTTP endpoint.
     Whole(Full<Bytes>),
     /// The events of a v2 watch.
@@ -90,22 +87,27 @@ impl Body for ReplyBody {
     }
 }
 
-/// The future that produces a response. It cannot fail.
-pub(crate) type Answer =
-    Pin<Box<dyn Future<Output = Result<Response<ReplyBody>, Infallible>> + Send>>;
+impl ResponseBody for ReplyBody {
+    fn is_grpc(&self) -> bool {
+        matches!(self, Self::Grpc(_))
+    }
+}
 
 /// An HTTP/2 request on its way to its handler.
 #[expect(clippy::large_enum_variant, reason = "the large kind is the frequent one")]
-pub(crate) enum Routed {
-    Grpc { call: Accepted, _pending: PendingRequest },
-    Other(Answer),
+pub enum Routed {
+    /// A gRPC call that has passed the checks of its headers.
+    Grpc(Accepted, PendingRequest),
+    /// Any other request.
+    Other(Answer<ReplyBody>),
 }
 
-impl Routed {
-    /// Produces the response; this must be done only once.
-    pub(crate) async fn respond(&mut self) -> Response<ReplyBody> {
+impl Call for Routed {
+    type Body = ReplyBody;
+
+    async fn respond(&mut self) -> Response<ReplyBody> {
         match self {
-            Self::Grpc { call, .. } => call.respond().await.map(ReplyBody::Grpc),
+            Self::Grpc(call, _pending) => call.respond().await.map(ReplyBody::Grpc),
             Self::Other(answer) => answer.await.unwrap_or_else(|never| match never {}),
         }
     }
@@ -215,27 +217,6 @@ impl Router {
     /// Returns the task that samples the member's load for the console, until the member stops.
     pub fn sampler(&self) -> impl Future<Output = ()> + use<> {
         console::sample(Arc::clone(&self.grpc.api), self.grpc.tally())
-    }
-
-    /// Finds the handler of an HTTP/2 request.
-    pub(crate) fn route(&self, request: Request<RequestBody>, pending: PendingRequest) -> Routed {
-        if !(is_grpc(request.headers()) && self.scope.has_grpc()) {
-            return Routed::Other(self.answer(request, pending));
-        }
-        match self.grpc.accept(request, self.caller()) {
-            Ok(call) => Routed::Grpc { call, _pending: pending },
-            Err(refusal) => Routed::Other(Box::pin(async { Ok(refusal.map(ReplyBody::Grpc)) })),
-        }
-    }
-
-    /// Answers a request that is not a gRPC call. The future is boxed, because it is large and
-    /// moved several times.
-    pub(crate) fn answer(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer {
-        let router = self.clone();
-        Box::pin(async move {
-            let _pending = pending;
-            Ok(router.answer_plain(request).await)
-        })
     }
 
     /// Returns what the connection tells about the client.
@@ -355,6 +336,34 @@ impl Router {
         let authorization = headers.get(header::AUTHORIZATION);
         let authorization = authorization.map(|value| Bytes::copy_from_slice(value.as_bytes()));
         self.grpc.api.require_root(Caller { authorization, ..self.caller() }).await
+    }
+}
+
+impl Handler for Router {
+    type Body = ReplyBody;
+    type Call = Routed;
+
+    fn client(&self) -> Option<SocketAddr> {
+        self.remote
+    }
+
+    /// The future is boxed, because it is large and moved several times.
+    fn answer(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer<ReplyBody> {
+        let router = self.clone();
+        Box::pin(async move {
+            let _pending = pending;
+            Ok(router.answer_plain(request).await)
+        })
+    }
+
+    fn call(&self, request: Request<RequestBody>, pending: PendingRequest) -> Routed {
+        if !(is_grpc(request.headers()) && self.scope.has_grpc()) {
+            return Routed::Other(self.answer(request, pending));
+        }
+        match self.grpc.accept(request, self.caller()) {
+            Ok(call) => Routed::Grpc(call, pending),
+            Err(refusal) => Routed::Other(Box::pin(async { Ok(refusal.map(ReplyBody::Grpc)) })),
+        }
     }
 }
 

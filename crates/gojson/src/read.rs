@@ -212,8 +212,11 @@ impl Reader<'_> {
                     bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
                 }
                 Some(byte) if byte >= b' ' => {
-                    bytes.push(byte);
-                    self.at += 1;
+                    let rest = &self.input[self.at..];
+                    let end = rest.iter().position(|byte| matches!(byte, ..b' ' | b'"' | b'\\'));
+                    let plain = &rest[..end.unwrap_or(rest.len())];
+                    bytes.extend_from_slice(plain);
+                    self.at += plain.len();
                 }
                 _ => return Err(self.stray("in string literal")),
             }

@@ -3,9 +3,9 @@
 //!
 //! Owns:       the received part of an incomplete frame, if the frame contains request headers.
 //! Never:      keeps HPACK state. A changed value keeps its length, so that the tables of both ends
-//!             stay the same size. Therefore a path is recognised only if its name is written out
-//!             or has its index in the static table, as all encoders write it, and if the path is
-//!             complete in its frame; h2 refuses longer ones.
+//!             stay the same size. Therefore a path or an authority is recognised only if its name
+//!             is written out or has its index in the static table, as all encoders write it, and
+//!             if it is complete in its frame; h2 refuses longer ones.
 //! Invariants: all other frames are passed on unchanged.
 //! Source:     RFC 9113 4 and 6.2, RFC 7541; docs/decisions/0040-requests-as-clients-send-them.md.
 
@@ -21,7 +21,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 
 use self::hpack::{AUTHORITY, Literal, PATH, next_literal};
 use crate::request_hook::{PLACEHOLDER, RequestHook};
-use crate::target;
+use crate::{authority, target};
 
 /// Length of the connection preface.
 const PREFACE_BYTES: usize = 24;
@@ -34,8 +34,11 @@ const TYPE_HEADERS: u8 = 1;
 const EMPTY_DATA: [u8; 5] = [0; 5];
 const FLAG_PADDED: u8 = 0x8;
 const FLAG_PRIORITY: u8 = 0x20;
-/// The text `http` in Huffman coding.
-const CODED_HTTP: &[u8] = &[0x9d, 0x29];
+/// An empty header that enters HPACK's table, means nothing, and has the size of an empty
+/// `:authority`.
+const NO_AUTHORITY: &[u8] = b"\x40\x0ano-address\x00";
+/// Number of pseudo-headers besides `:authority`: method, scheme and path.
+const OTHER_PSEUDO_HEADERS: usize = 3;
 /// Bytes per read while a frame is incomplete.
 const READ_BYTES: usize = 4096;
 
@@ -140,9 +143,11 @@ impl Http2Input {
         let mut copied = block.start;
         let (fields, mut at) = (&frame[..block.end], block.start);
         while let Some(literal) = next_literal(fields, &mut at) {
-            if let Some(value) = self.replacement(&literal, fields) {
-                rewritten.extend_from_slice(&frame[copied..literal.start]);
-                rewritten.extend(hpack::plain_string(&value));
+            if let Some(value) = misread_text(&literal, fields) {
+                rewritten.extend_from_slice(&frame[copied..literal.field]);
+                let before = &frame[block.start..literal.field];
+                let name = &frame[literal.field..literal.start];
+                rewritten.extend(self.replacement(&literal, before, name, &value));
                 copied = literal.value.end;
             }
         }
@@ -163,17 +168,23 @@ impl Http2Input {
         Ok(())
     }
 
-    /// Returns what h2 gets in place of a header value that it would misread, or `None` if the
-    /// value need not change.
-    fn replacement(&self, literal: &Literal, block: &[u8]) -> Option<Vec<u8>> {
-        let value = misread_text(literal, block)?;
-        if PATH.contains(&literal.name) {
-            return Some(self.request_hook.placeholder(&value));
-        }
-        let at = value.windows(3).position(|three| three == b"://")?;
-        let mut value = value;
-        value[at..at + 3].copy_from_slice(b"---");
-        Some(value)
+    /// Returns the field that h2 gets in place of one whose `value` it would misread. `before` has
+    /// the earlier fields of the block, and `name` the bytes of the field up to its value.
+    fn replacement(&self, literal: &Literal, before: &[u8], name: &[u8], value: &[u8]) -> Vec<u8> {
+        let value = if PATH.contains(&literal.name) {
+            self.request_hook.placeholder(value)
+        } else if value.is_empty()
+            && literal.is_indexed
+            && hpack::count_fields(before) >= OTHER_PSEUDO_HEADERS
+        {
+            // h2 takes no empty authority. grpc-go sends it last, where a plain header may stand.
+            return NO_AUTHORITY.to_vec();
+        } else {
+            // Elsewhere it must grow by a byte. At worst, h2 drops the oldest entry of its table
+            // early and ends the connection; it never reads another header.
+            vec![authority::FILLER; value.len().max(1)]
+        };
+        [name, &hpack::plain_string(&value)].concat()
     }
 }
 
@@ -238,23 +249,18 @@ fn is_special(frame: &[u8]) -> bool {
 }
 
 /// Returns the decoded value if it must be rewritten: a path that hyper would misread, or an
-/// authority that is a whole URL, as etcdctl's grpc-go sends it.
+/// authority that names no host.
 fn misread_text(literal: &Literal, block: &[u8]) -> Option<Vec<u8>> {
     let (is_path, is_authority) = (PATH.contains(&literal.name), literal.name == AUTHORITY);
     let value = &block[literal.value.clone()];
-    let may_need_escape = match literal.is_coded {
-        true if is_path => hpack::may_need_escape(value),
-        true if is_authority => value.starts_with(CODED_HTTP),
-        _ => is_path || is_authority,
-    };
-    if !may_need_escape {
+    if !(is_authority || is_path && (!literal.is_coded || hpack::may_need_escape(value))) {
         return None;
     }
     let text = if literal.is_coded { hpack::decode(value)? } else { value.to_vec() };
     let is_special = if is_path {
         target::is_misread(&text) || text.starts_with(PLACEHOLDER)
     } else {
-        text.starts_with(b"http://") || text.starts_with(b"https://")
+        authority::needs_filler(&text)
     };
     is_special.then_some(text)
 }

@@ -1,13 +1,17 @@
-//! Checks the bytes that clients send before hyper reads them. This crate corrects request targets
-//! that Go's server accepts and hyper does not, and limits the number of idle connections.
+//! Serves client connections over HTTP/1 and HTTP/2, for members and proxies. It corrects the
+//! requests that Go's server accepts and hyper or h2 do not, counts those that they still refuse,
+//! and limits the number of idle connections.
 //!
-//! Owns:       received bytes that hyper may not read yet; the list of idle connections.
-//! Uses:       `tokio` for reading and timers.
+//! Owns:       connections with their time limits, pings and flow control; received bytes that
+//!             hyper may not read yet; the list of idle connections.
+//! Uses:       `hyper` for HTTP/1, `h2` for HTTP/2; a [`Handler`] for the answers.
 //! Never:      buffers a whole request body; decides whether a request is permitted.
 //! Invariants: hyper and this crate agree where each request begins. hyper reports the length of
 //!             each body, and if it does not, the connection ends.
 //! Source:     RFC 9112; Go `net/http` and `net/url`, compared with etcd 3.4.23;
 //!             docs/decisions/0040-requests-as-clients-send-them.md.
+
+mod server;
 
 mod client_stream;
 mod input;
@@ -15,13 +19,22 @@ mod input;
 mod http1;
 mod http2;
 
+mod authority;
 mod drained_body;
+mod frames;
+mod refusals;
 mod request_hook;
 mod slots;
 mod target;
 
+pub use authority::host_name;
 pub use client_stream::ClientStream;
 pub use drained_body::DrainedBody;
 pub use input::Input;
+pub use refusals::{note_http1_error, refused_requests};
 pub use request_hook::RequestHook;
+pub use server::{
+    Answer, Call, ClientProbe, Duplex, Handler, Limits, PendingRequest, Pings, RequestBody,
+    ResponseBody, Upgrade, serve_connection,
+};
 pub use slots::{Busy, ConnectionSlot, ConnectionSlots};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use hyper::body::Incoming;
+use inbound::RequestBody;
 use tokio::sync::mpsc;
 use tonic::body::Body;
 use tonic::{Code, Request, Response, Status, Streaming};
@@ -56,7 +56,7 @@ pub(crate) struct Proxy {
 impl Proxy {
     pub(crate) async fn answer(
         self: &Arc<Self>,
-        request: http::Request<Incoming>,
+        request: http::Request<RequestBody>,
         remote: SocketAddr,
     ) -> http::Response<Body> {
         let (path, caller) = (request.uri().path().to_owned(), Caller::of(request.headers()));

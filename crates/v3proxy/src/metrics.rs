@@ -28,9 +28,11 @@ pub(crate) fn text(cache_entries: usize, watches_saved: usize) -> String {
         ("events_coalescing", "counter", "Events that members were spared.", EVENTS_SAVED.value()),
         ("watchers_coalescing", "gauge", "Watches that members are spared.", watches_saved),
     ];
-    let lines = rows.map(|(name, kind, help, value)| {
+    let family = |name: &str, kind: &str, help: &str, value: u64| {
         let name = format!("etcd_grpc_proxy_{name}_total");
         format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n")
-    });
-    lines.concat()
+    };
+    let lines = rows.map(|(name, kind, help, value)| family(name, kind, help, value as u64));
+    let help = "Requests that were refused as malformed HTTP, or for a limit of their connection.";
+    lines.concat() + &family("requests_refused", "counter", help, inbound::refused_requests())
 }

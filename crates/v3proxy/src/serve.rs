@@ -1,45 +1,43 @@
-//! A port of the gRPC proxy: TLS, both versions of HTTP, and the choice between calls and pages.
+//! A port of the gRPC proxy: TLS, and the choice between calls and pages.
 
-use std::convert::Infallible;
+use std::error::Error;
+use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use cli::Flags;
-use http::{Request, Response};
-use hyper::body::Incoming;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
+use http::Request;
+use http_body::{Body, Frame, SizeHint};
+use inbound::{
+    Answer, ConnectionSlot, Handler, Limits, PendingRequest, RequestBody, ResponseBody,
+    serve_connection,
+};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::time::timeout;
-use tonic::body::Body;
 
 use crate::calls::Proxy;
 use crate::flags::{TIME_MAX, limit, period};
 use crate::{StartError, listen, pages};
 
-/// A connection is closed if its TLS handshake takes longer.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A connection is closed if it has brought no request in this time.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-pub(crate) fn http_settings(flags: &Flags) -> Result<Builder<TokioExecutor>, StartError> {
-    let mut http = Builder::new(TokioExecutor::new());
-    http.http1().timer(TokioTimer::new());
-    http.http2()
-        .timer(TokioTimer::new())
-        .max_concurrent_streams(limit::<u32>(flags, "max-concurrent-streams")?)
-        .max_pending_accept_reset_streams(RESETS_MAX)
-        .keep_alive_interval(period(flags, "grpc-keepalive-interval"))
-        .keep_alive_timeout(period(flags, "grpc-keepalive-timeout").unwrap_or(TIME_MAX));
-    Ok(http)
+pub(crate) fn connection_limits(flags: &Flags) -> Result<Limits, StartError> {
+    Ok(Limits {
+        streams: limit(flags, "max-concurrent-streams")?.unwrap_or(u32::MAX),
+        limits_pings: false,
+        ping_interval: period(flags, "grpc-keepalive-interval").unwrap_or(TIME_MAX),
+        ping_timeout: period(flags, "grpc-keepalive-timeout").unwrap_or(TIME_MAX),
+        ..Limits::default()
+    })
 }
-
-/// A connection is closed if its client cancels more calls than this before they have been read.
-const RESETS_MAX: usize = 4096;
 
 trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
@@ -49,7 +47,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 pub(crate) struct Port {
     pub(crate) proxy: Arc<Proxy>,
     pub(crate) tls: Option<tls::Acceptor>,
-    pub(crate) http: Builder<TokioExecutor>,
+    pub(crate) limits: Limits,
     pub(crate) has_grpc: bool,
 }
 
@@ -62,42 +60,106 @@ impl Port {
     }
 
     async fn serve(self: Arc<Self>, stream: TcpStream, remote: SocketAddr) {
-        let stream = match self.handshake(stream).await {
-            Ok(stream) => stream,
-            Err(error) => {
-                return tracing::warn!(error, "remote-addr" = %remote, "rejected connection");
-            }
-        };
-        let is_used = AtomicBool::new(false);
-        let service = hyper::service::service_fn(|request| {
-            is_used.store(true, Ordering::Relaxed);
-            Arc::clone(&self).route(request, remote)
-        });
-        let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
+        let Some(stream) = self.handshake(stream, remote).await else { return };
+        let (limits, is_used) = (self.limits, Arc::<AtomicBool>::default());
+        let client = Client { port: self, remote, is_used: Arc::clone(&is_used) };
+        // The connections end with the process.
+        let (_never, stop) = watch::channel(false);
+        let slot = ConnectionSlot::unlimited();
+        let mut connection = pin!(serve_connection(stream, client, limits, slot, stop));
         let is_open = timeout(FIRST_REQUEST_TIMEOUT, &mut connection).await.is_err();
         if is_open && is_used.load(Ordering::Relaxed) {
-            // Clients may leave without saying so.
-            let _ = connection.await;
+            connection.await;
         }
     }
 
-    async fn handshake(&self, stream: TcpStream) -> Result<Box<dyn Io>, String> {
-        let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
-        let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept(stream))
-            .await
-            .map_err(|_| "TLS handshake timeout")?;
-        Ok(Box::new(accepted.map_err(|error| tls::words(&error))?.stream))
+    async fn handshake(&self, stream: TcpStream, remote: SocketAddr) -> Option<Box<dyn Io>> {
+        let Some(tls) = &self.tls else { return Some(Box::new(stream)) };
+        let error = match timeout(self.limits.start_timeout, tls.accept(stream)).await {
+            Ok(Ok(accepted)) => return Some(Box::new(accepted.stream)),
+            Ok(Err(error)) if is_hang_up(&error) => {
+                tracing::debug!(%error, "remote-addr" = %remote, "client left during the handshake");
+                return None;
+            }
+            Ok(Err(error)) => tls::words(&error),
+            Err(_) => "TLS handshake timeout".to_owned(),
+        };
+        tracing::warn!(error, "remote-addr" = %remote, "rejected connection");
+        None
+    }
+}
+
+/// Whether the client has left without a complaint, as a probe of the port does.
+fn is_hang_up(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe)
+}
+
+/// The client of one connection.
+struct Client {
+    port: Arc<Port>,
+    remote: SocketAddr,
+    is_used: Arc<AtomicBool>,
+}
+
+impl Handler for Client {
+    type Body = Reply;
+    type Call = Answer<Reply>;
+
+    fn client(&self) -> Option<SocketAddr> {
+        Some(self.remote)
     }
 
-    async fn route(
-        self: Arc<Self>,
-        request: Request<Incoming>,
-        remote: SocketAddr,
-    ) -> Result<Response<Body>, Infallible> {
+    fn answer(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer<Reply> {
+        self.is_used.store(true, Ordering::Relaxed);
         let kind = request.headers().get(http::header::CONTENT_TYPE);
-        if self.has_grpc && kind.is_some_and(|it| it.as_bytes().starts_with(b"application/grpc")) {
-            return Ok(self.proxy.answer(request, remote).await);
-        }
-        Ok(pages::answer(&self.proxy, request.method(), request.uri().path()).await)
+        let is_grpc = self.port.has_grpc
+            && kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+        let (proxy, remote) = (Arc::clone(&self.port.proxy), self.remote);
+        Box::pin(async move {
+            let _pending = pending;
+            let response = if is_grpc {
+                proxy.answer(request, remote).await
+            } else {
+                pages::answer(&proxy, request.method(), request.uri().path()).await
+            };
+            Ok(response.map(|body| Reply { body, is_grpc }))
+        })
+    }
+
+    fn call(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer<Reply> {
+        self.answer(request, pending)
+    }
+}
+
+/// The body of a call's answer or of a page.
+struct Reply {
+    body: tonic::body::Body,
+    is_grpc: bool,
+}
+
+impl ResponseBody for Reply {
+    fn is_grpc(&self) -> bool {
+        self.is_grpc
+    }
+}
+
+impl Body for Reply {
+    type Data = Bytes;
+    type Error = Box<dyn Error + Send + Sync>;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        Pin::new(&mut self.body).poll_frame(context).map_err(Into::into)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
     }
 }

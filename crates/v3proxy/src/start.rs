@@ -10,7 +10,7 @@ use crate::flags::{TIME_MAX, limit, period};
 use crate::kv::Kv;
 use crate::namespace::Namespace;
 use crate::registry::Registry;
-use crate::serve::{Port, http_settings};
+use crate::serve::{Port, connection_limits};
 use crate::upstream::Upstream;
 use crate::watch::Hub;
 use crate::{StartError, endpoints, listen, security};
@@ -30,7 +30,7 @@ pub fn run(flags: &Flags, ready: fn()) -> Result<(), StartError> {
 
 async fn serve(flags: &Flags, ready: fn()) -> Result<(), StartError> {
     let registry = Registry::new(flags)?;
-    let (tls, http) = (security::for_clients(flags)?, http_settings(flags)?);
+    let (tls, limits) = (security::for_clients(flags)?, connection_limits(flags)?);
     let mut config = client_settings(flags)?;
     let address = flags.string("listen-addr");
     let listener = listen::bind(&address).await?;
@@ -49,7 +49,7 @@ async fn serve(flags: &Flags, ready: fn()) -> Result<(), StartError> {
         request_max_bytes: config.request_max_bytes,
         logs_calls: flags.is("experimental-enable-grpc-logging"),
     });
-    let port = Port { proxy: Arc::clone(&proxy), tls, http, has_grpc: true };
+    let port = Port { proxy: Arc::clone(&proxy), tls, limits, has_grpc: true };
     if flags.text("metrics-addr").is_some() {
         serve_metrics(&flags.string("metrics-addr"), port.clone()).await?;
     }

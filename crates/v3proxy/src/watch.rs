@@ -7,6 +7,7 @@
 //! Invariants: a watcher gets each event once and in order; a feed waits for no watcher.
 
 mod hub;
+mod queue;
 mod source;
 mod watcher;
 
@@ -15,10 +16,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use client::v3::WatchResponse;
-use futures_util::stream::{self, StreamExt as _};
+use prost::Message as _;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tonic::{Status, Streaming};
 
@@ -26,6 +27,7 @@ use crate::calls::{Answers, receive};
 use crate::codec::{decode, encode};
 use crate::upstream::Caller;
 pub(crate) use hub::Hub;
+use queue::Queue;
 use watcher::Watcher;
 
 pub(crate) const PATH: &str = "/etcdserverpb.Watch/Watch";
@@ -34,38 +36,39 @@ pub(crate) const PATH: &str = "/etcdserverpb.Watch/Watch";
 const NO_WATCH: i64 = -1;
 /// Further watches on one stream are refused.
 const WATCHERS_MAX: usize = 65_536;
-/// When so many responses wait for the client, its watchers wait, too.
-const QUEUE_MAX: usize = 4;
-
-/// The queue to the client. The fragments of a response are one item, so nothing gets between them.
-type Out = mpsc::Sender<Vec<Result<Bytes, Status>>>;
+/// The same for the size of their requests together.
+const REQUESTS_MAX_BYTES: usize = 16 << 20;
+const TOO_MANY: &str = "too many watches on this stream; cancel some, or use another stream";
 
 /// Serves a stream until the client leaves.
 pub(crate) fn serve(hub: Arc<Hub>, caller: Caller, mut requests: Streaming<Bytes>) -> Answers {
-    let (out, mut queue) = mpsc::channel(QUEUE_MAX);
+    let (out, answers) = Queue::new();
     let mut session = Session {
         hub,
         caller,
         out: out.clone(),
         watchers: BTreeMap::new(),
+        room: Arc::new(Semaphore::new(REQUESTS_MAX_BYTES)),
         next_id: 0,
         header: ResponseHeader::default(),
     };
     tokio::spawn(async move {
         // A client that has closed only its own side still gets events.
         tokio::select! {
-            Err(status) = session.read(&mut requests) => drop(out.send(vec![Err(status)]).await),
+            Err(status) = session.read(&mut requests) => out.fail(status).await,
             () = out.closed() => {}
         }
     });
-    stream::poll_fn(move |context| queue.poll_recv(context)).flat_map(stream::iter).boxed()
+    answers
 }
 
 struct Session {
     hub: Arc<Hub>,
     caller: Caller,
-    out: Out,
+    out: Queue,
     watchers: BTreeMap<i64, Running>,
+    /// One permit for each byte that the requests of further watches may have.
+    room: Arc<Semaphore>,
     next_id: i64,
     /// The header from the latest creation, for the responses that no member sends.
     header: ResponseHeader,
@@ -98,15 +101,14 @@ impl Session {
     }
 
     async fn create(&mut self, mut request: WatchCreateRequest) -> Result<(), Status> {
-        if let Some(reason) = self.obstacle(request.watch_id) {
-            self.send(WatchResponse {
-                created: true,
-                cancel_reason: reason.into(),
-                ..self.canceled(NO_WATCH)
-            })
-            .await;
-            return Ok(());
-        }
+        let room = match self.admit(&request) {
+            Ok(room) => room,
+            Err(reason) => {
+                let (cancel_reason, canceled) = (reason.into(), self.canceled(NO_WATCH));
+                self.send(WatchResponse { created: true, cancel_reason, ..canceled }).await;
+                return Ok(());
+            }
+        };
         let mut source = self.hub.source(self.caller.clone(), &request);
         let created = source.open().await?;
         self.header = created.header.unwrap_or_default();
@@ -125,19 +127,26 @@ impl Session {
         self.send(WatchResponse { watch_id, ..created }).await;
         let watcher = Watcher::new(Arc::clone(&self.hub), request, source, self.out.clone());
         let progress = Arc::new(Notify::new());
-        let task = tokio::spawn(watcher.run(Arc::clone(&progress)));
+        let running = watcher.run(Arc::clone(&progress));
+        let task = tokio::spawn(async move {
+            running.await;
+            drop(room);
+        });
         self.watchers.insert(watch_id, Running { task, progress });
         Ok(())
     }
 
-    fn obstacle(&mut self, id: i64) -> Option<&'static str> {
-        if id != 0 && self.watchers.contains_key(&id) {
-            return Some(types::error::WATCH_DUPLICATE_ID);
+    /// Returns the room that a new watch takes while it runs, or the reason to refuse it.
+    fn admit(&mut self, watch: &WatchCreateRequest) -> Result<OwnedSemaphorePermit, &'static str> {
+        if watch.watch_id != 0 && self.watchers.contains_key(&watch.watch_id) {
+            return Err(types::error::WATCH_DUPLICATE_ID);
         }
         if self.watchers.len() >= WATCHERS_MAX {
             self.watchers.retain(|_, it| !it.task.is_finished());
         }
-        (self.watchers.len() >= WATCHERS_MAX).then_some("too many watches on this stream")
+        let bytes = u32::try_from(watch.encoded_len()).unwrap_or(u32::MAX);
+        let room = Arc::clone(&self.room).try_acquire_many_owned(bytes).ok();
+        room.filter(|_| self.watchers.len() < WATCHERS_MAX).ok_or(TOO_MANY)
     }
 
     async fn cancel(&mut self, id: i64) {
@@ -153,7 +162,7 @@ impl Session {
     }
 
     async fn send(&self, response: WatchResponse) {
-        // If the client has left, `serve` ends the session.
-        let _ = self.out.send(vec![Ok(encode(&response))]).await;
+        let room = self.out.reserve(response.encoded_len()).await;
+        self.out.send(room, vec![encode(&response)]);
     }
 }

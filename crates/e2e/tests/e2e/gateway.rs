@@ -2,6 +2,9 @@
 //!
 //! Source:     api-v3.md 8.
 
+#[cfg(feature = "real")]
+mod spellings;
+
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 
@@ -60,6 +63,30 @@ fn items_150_151_152_154_spellings_and_statuses() {
             "{target} {body:.60}: {reply:?}"
         );
         assert_eq!(reply.header("Access-Control-Allow-Origin"), Some("*"));
+    }
+}
+
+#[test]
+fn a_misspelt_word_changes_nothing_and_base64_may_have_line_ends() {
+    let cluster = calls::start("gateway-words", &[Program::Ours], &[]);
+    let post = |path: &str, body: &str| {
+        let (server, path) = (cluster.member(0).client(), format!("/v3/{path}"));
+        let reply = http::request(server, "POST", &path, &[], &expand(body)).expect("a reply");
+        (reply.status, reply.body)
+    };
+    assert_eq!(post("kv/put", r#"{"key":`a`,"value":`v`}"#).0, 200);
+    assert_eq!(post("auth/role/add", r#"{"name":"r"}"#).0, 200);
+    let txn = r#"{"compare":[{"key":`a`,"target":"VALUE","result":"not_equal","value":`v`}],
+        "success":[{"request_delete_range":{"key":`a`}}]}"#;
+    for (path, body, status, part) in [
+        ("kv/txn", txn, 400, "CompareResult; use one of EQUAL, GREATER, LESS, NOT_EQUAL"),
+        ("auth/role/grant", r#"{"name":"r","perm":{"key":`a`,"permType":"write"}}"#, 400, "WRITE"),
+        ("watch", r#"{"create_request":{"key":`a`,"filters":["noput"]}}"#, 400, "NOPUT"),
+        ("kv/range", r#"{"key":"Y\r\nQ==\n"}"#, 200, r#""value":"dg==""#),
+        ("kv/range", r#"{"key":[97],"limit":1e1}"#, 200, r#""value":"dg==""#),
+    ] {
+        let reply = post(path, body);
+        assert!(reply.0 == status && reply.1.contains(part), "{body}: {reply:?}");
     }
 }
 

@@ -25,6 +25,7 @@ use proto::etcdserverpb::{
 use crate::h2::{
     self, ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, RST_STREAM, SETTINGS, WINDOW_UPDATE,
 };
+use crate::proxies::Proxy;
 
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -345,4 +346,52 @@ fn two_hundred_thousand_watches_on_eight_connections() {
         }
     });
     println!("told and ended after {:?}", begun.elapsed());
+}
+
+#[test]
+fn the_grpc_proxy_takes_4000_renewals_on_one_stream() {
+    let cluster = Cluster::start("many-proxied-renewals", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    let ids: Vec<i64> = (1..=40).collect();
+    grant(proxy.address, &ids);
+    let (mut connection, ids) = (Connection::open(proxy.address), ids.repeat(100));
+    renew(&mut connection, &ids);
+    let mut renewed = Vec::new();
+    while renewed.len() < ids.len() {
+        for message in connection.receive().1 {
+            let Received::Message(message) = message else { panic!("the stream ended") };
+            let response = LeaseKeepAliveResponse::decode(&message[..]).expect("a renewal");
+            assert_eq!(response.ttl, 600);
+            renewed.push(response.id);
+        }
+    }
+    assert!(renewed == ids);
+}
+
+#[test]
+fn the_grpc_proxy_takes_3000_watches_on_one_stream_and_does_not_copy_their_event_at_once() {
+    const COUNT: usize = 3000;
+    const VALUE_BYTES: usize = 32 << 10;
+    let cluster = Cluster::start("many-proxied-watches", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    let peak_bytes = || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", proxy.process.id()));
+        let status = status.expect("the proxy runs");
+        let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+        kib.and_then(|kib| kib.trim().parse::<usize>().ok()).expect("a size") << 10
+    };
+    let mut connection = Connection::open(proxy.address);
+    let (stream, head) = connection.call(WATCH);
+    let create = WatchCreateRequest { key: "k".into(), ..WatchCreateRequest::default() };
+    let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let create = h2::frame(DATA, 0, stream, &h2::message(&create.encode_to_vec()));
+    connection.send(&[head, create.repeat(COUNT)].concat());
+    let mut watches = Watches { connection, streams: vec![stream] };
+    watches.wait(Answers { created: COUNT, ..Answers::default() });
+    let before = peak_bytes();
+    assert!(h2::put(cluster.member(0).client(), "k", &[0; VALUE_BYTES]).expect("a put"));
+    watches.wait(Answers { events: COUNT, ..Answers::default() });
+    let grown = peak_bytes().saturating_sub(before);
+    println!("an event for {COUNT} watches: {grown} bytes");
+    assert!(grown < COUNT * VALUE_BYTES / 4, "{grown} bytes");
 }

@@ -13,14 +13,14 @@ use e2e::v3::{Client, PATIENCE};
 use e2e::{Api, Cluster, Etcdctl, Process, Program, eventually, http};
 use proto::etcdserverpb::{PutRequest, PutResponse};
 
-struct Proxy {
-    process: Process,
-    address: SocketAddr,
+pub(crate) struct Proxy {
+    pub(crate) process: Process,
+    pub(crate) address: SocketAddr,
 }
 
 impl Proxy {
     /// Returns when the proxy has told its supervisor that it is ready. `HOST` in a flag is its host.
-    fn start(kind: &str, cluster: &Cluster, flags: &[&str]) -> Self {
+    pub(crate) fn start(kind: &str, cluster: &Cluster, flags: &[&str]) -> Self {
         let host = cluster.addresses().claim();
         let address = SocketAddr::from((host, 2379));
         let socket = cluster.directory().join(host.to_string());
@@ -49,7 +49,7 @@ impl Proxy {
         text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok()).expect("metric")
     }
 
-    fn wait_log(&self, text: &str) {
+    pub(crate) fn wait_log(&self, text: &str) {
         eventually(text, PATIENCE, || self.process.log().contains(text).then_some(()));
     }
 }

@@ -1,6 +1,7 @@
 //! Tests requests with unescaped characters, incomplete bodies and early responses. They are sent
 //! over HTTP/1.1, HTTP/2, TLS and proxies.
 
+mod authorities;
 mod connection;
 mod early_answers;
 mod halves;

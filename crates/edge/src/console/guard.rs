@@ -7,7 +7,7 @@ use ::http::header;
 use ::http::request::Parts;
 use node::Handle;
 
-use crate::http::{HttpContext, host_of};
+use crate::http::HttpContext;
 use crate::router::{Scope, Security};
 
 /// The settings of the console.
@@ -37,7 +37,7 @@ impl Visitor {
         (scope, security, remote): (Scope, &Security, Option<SocketAddr>),
         parts: &Parts,
     ) -> Self {
-        let host = host_of(parts).trim_matches(['[', ']']).to_ascii_lowercase();
+        let host = sole_host(parts).unwrap_or_default().to_ascii_lowercase();
         let address = host.parse::<IpAddr>().ok();
         let names_loopback = host == "localhost" || address.is_some_and(is_loopback);
         // Another site can point a name of its own at this server, but has no certificate for it.
@@ -64,6 +64,15 @@ impl Visitor {
             writes_v3: writes(has_v3_auth),
         }
     }
+}
+
+/// Returns the host that a request names, unless it names several or something that is no host.
+fn sole_host(parts: &Parts) -> Option<&str> {
+    let in_target = parts.uri.authority().map(|authority| Some(authority.as_str()));
+    let in_headers = parts.headers.get_all(header::HOST).iter().map(|value| value.to_str().ok());
+    let mut hosts = in_target.into_iter().chain(in_headers).map(|text| inbound::host_name(text?));
+    let first = hosts.next()??;
+    hosts.all(|host| host.is_some_and(|host| host.eq_ignore_ascii_case(first))).then_some(first)
 }
 
 fn is_loopback(address: IpAddr) -> bool {

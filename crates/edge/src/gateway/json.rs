@@ -6,14 +6,13 @@ use ::http::StatusCode;
 use api::{Error, METHODS, Shape};
 use bytes::Bytes;
 use prost::Message as _;
-use prost_reflect::{DeserializeOptions, DynamicMessage, MethodDescriptor, SerializeOptions};
+use prost_reflect::{DynamicMessage, MethodDescriptor, SerializeOptions};
 use serde_json::Value;
 use types::error::GrpcCode;
 use types::grpc_text;
 
-use super::invalid;
+use super::{fields, invalid};
 
-const INPUT: DeserializeOptions = DeserializeOptions::new().deny_unknown_fields(false);
 const OUTPUT: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
 
 /// Returns the descriptor of the method with this index in [`METHODS`].
@@ -30,10 +29,9 @@ fn descriptor(index: usize) -> &'static MethodDescriptor {
 
 /// Converts a request for a method to protobuf of at most `limit` bytes.
 pub(crate) fn request(index: usize, text: &[u8], limit: usize) -> Result<Bytes, Error> {
-    let mut parser = serde_json::Deserializer::from_slice(text);
-    let request =
-        DynamicMessage::deserialize_with_options(descriptor(index).input(), &mut parser, &INPUT);
-    let encoded = request.map_err(|error| invalid(error.to_string()))?.encode_to_vec();
+    let json = gojson::read::parse(text).map_err(invalid)?;
+    let request = fields::message(descriptor(index).input(), &json).map_err(invalid)?;
+    let encoded = request.encode_to_vec();
     if encoded.len() > limit {
         return Err(too_large(encoded.len(), limit));
     }

@@ -28,6 +28,8 @@ struct Scan {
     depth: usize,
     in_string: bool,
     is_escaped: bool,
+    /// How many letters of [`NULL`] have been seen outside of any object.
+    null_bytes: usize,
 }
 
 impl Splitter {
@@ -54,7 +56,7 @@ impl Splitter {
             }
         }
         match text.trim_ascii() {
-            [] | NULL => Ok(None),
+            [] => Ok(None),
             [b'{', ..] => Err(invalid(grpc_text::CUT_MESSAGE.to_owned())),
             _ => Err(invalid("the request is no JSON object".to_owned())),
         }
@@ -91,6 +93,12 @@ impl Scan {
     fn find_end(&mut self, bytes: &[u8]) -> Result<Option<usize>, Error> {
         for (at, byte) in bytes.iter().enumerate() {
             match byte {
+                _ if self.depth == 0 && !self.in_string && *byte == NULL[self.null_bytes] => {
+                    self.null_bytes += 1;
+                    if self.null_bytes == NULL.len() {
+                        return Ok(Some(at + 1));
+                    }
+                }
                 _ if self.is_escaped => self.is_escaped = false,
                 b'"' => self.in_string = !self.in_string,
                 _ if self.in_string => self.is_escaped = *byte == b'\\',

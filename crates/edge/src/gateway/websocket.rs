@@ -7,6 +7,7 @@ use ::http::{HeaderValue, Method, StatusCode, header};
 use api::{METHODS, Shape};
 use bytes::Bytes;
 use futures_util::{FutureExt as _, SinkExt as _, StreamExt as _, stream};
+use inbound::{ClientProbe, Duplex};
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
@@ -17,7 +18,6 @@ use super::exchange::Exchange;
 use super::json;
 use crate::http::Access;
 use crate::http::reply::{self, Reply};
-use crate::socket::{ClientProbe, Duplex};
 
 /// Size of the read buffer, which each connection keeps while it is idle.
 const READ_BUFFER_BYTES: usize = 4096;

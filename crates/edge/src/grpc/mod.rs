@@ -21,12 +21,12 @@ use std::time::Duration;
 
 use ::http::{HeaderMap, HeaderValue, Request, Response, header};
 use api::{Answer, Api, Caller, Error, METHODS, PendingCall, Requests, Shape};
+use inbound::RequestBody;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::Status;
 use types::grpc_text;
 
-use crate::request_body::RequestBody;
 use crate::traces::Tracer;
 use frames::{Check, Frames};
 use methods::Found;
@@ -127,7 +127,7 @@ impl Grpc {
 }
 
 /// A gRPC call whose headers have passed the checks, and which has not run yet.
-pub(crate) struct Accepted {
+pub struct Accepted {
     call: PendingCall,
     reply: Reply,
 }

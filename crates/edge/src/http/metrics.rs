@@ -198,6 +198,12 @@ impl Metrics {
         let mut families = Families::default();
         figures.add_to(&mut families);
         counted::add_counted(&mut families, counters);
+        families.counter(
+            "etcd_network_client_requests_refused_total",
+            "Requests that were refused as malformed HTTP, or for a limit of their connection.",
+            &[],
+            super::process::as_f64(inbound::refused_requests()),
+        );
         if let Some(tally) = tally {
             calls::add_calls(&mut families, tally);
         }

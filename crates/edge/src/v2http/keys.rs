@@ -6,6 +6,7 @@ use ::http::request::Parts;
 use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use bytes::Bytes;
 use http_body::Body;
+use inbound::ClientProbe;
 use node::V2Watch;
 use proto::v2_request::V2Request;
 use types::{EtcdError, V2Code, V2Error};
@@ -20,7 +21,6 @@ use super::{Answer, ETCD_INDEX, RAFT_INDEX, RAFT_TERM, set_cluster_id};
 use crate::http::member::Member;
 use crate::http::reply::{self, Reply};
 use crate::http::{HttpContext, Metrics};
-use crate::socket::ClientProbe;
 
 const METHODS: &str = "HEAD,GET,PUT,POST,DELETE";
 

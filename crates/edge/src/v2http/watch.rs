@@ -14,9 +14,8 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http_body::{Body, Frame};
+use inbound::ClientProbe;
 use node::{V2Events, V2Next};
-
-use crate::socket::ClientProbe;
 
 /// The events of a v2 watch, each as one line of JSON.
 pub struct WatchBody {

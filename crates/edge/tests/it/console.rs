@@ -94,7 +94,7 @@ async fn without_auth_the_place_of_the_client_decides() {
     const OWN: (&str, &str) = ("origin", "http://localhost:2379");
     let (all, reads, none) = ("rrw", "rr", "");
     // The expected powers are those without the flag, with `--console-write=true`, and with false.
-    let cases: [(Headers<'_>, _, _, _); 15] = [
+    let cases: [(Headers<'_>, _, _, _); 19] = [
         (&[LOCAL], CLIENT, Scope::All, [all, all, reads]),
         (&[("host", "[::1]")], CLIENT, Scope::Http, [all, all, reads]),
         (&[LOCAL, OWN], CLIENT, Scope::Console, [all, all, reads]),
@@ -103,6 +103,10 @@ async fn without_auth_the_place_of_the_client_decides() {
         (&[("host", "Etcd.Example")], CLIENT, Scope::All, [reads, all, reads]),
         (&[("host", "other.example")], CLIENT, Scope::All, [none; 3]),
         (&[("host", "localhost.other.example")], CLIENT, Scope::All, [none; 3]),
+        (&[("host", "localhost:2379,other.example")], CLIENT, Scope::All, [none; 3]),
+        (&[("host", "localhost:2379/")], CLIENT, Scope::All, [none; 3]),
+        (&[("host", "[localhost]")], CLIENT, Scope::All, [none; 3]),
+        (&[LOCAL, ("host", "other.example")], CLIENT, Scope::All, [none; 3]),
         (&[LOCAL], CLIENT, Scope::ConsoleForUsers, [none; 3]),
         (&[LOCAL], CLIENT, Scope::Metrics, [none; 3]),
         (&[LOCAL], CLIENT, Scope::Grpc, [none; 3]),

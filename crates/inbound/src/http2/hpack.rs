@@ -18,6 +18,10 @@ pub(super) struct Literal {
     pub(super) name: u64,
     /// Whether the value of the header field is Huffman-coded.
     pub(super) is_coded: bool,
+    /// Whether the header field enters the dynamic table.
+    pub(super) is_indexed: bool,
+    /// Position in the header block where the header field begins.
+    pub(super) field: usize,
     /// Position in the header block where the encoded length of the value begins.
     pub(super) start: usize,
     /// Position of the value's bytes in the header block.
@@ -33,17 +37,36 @@ pub(super) fn next_literal(block: &[u8], at: &mut usize) -> Option<Literal> {
         } else if first & 0xe0 == 0x20 {
             integer(block, at, 5)?;
         } else {
-            let mut name = integer(block, at, if first & 0xc0 == 0x40 { 6 } else { 4 })?;
+            let (field, is_indexed) = (*at, first & 0xc0 == 0x40);
+            let mut name = integer(block, at, if is_indexed { 6 } else { 4 })?;
             if name == 0 {
                 let (is_coded, bytes) = string(block, at)?;
                 name = pseudo_header(is_coded, &block[bytes]);
             }
             let start = *at;
             let (is_coded, value) = string(block, at)?;
-            return Some(Literal { name, is_coded, start, value });
+            return Some(Literal { name, is_coded, is_indexed, field, start, value });
         }
     }
     None
+}
+
+/// Returns the number of header fields in a block, up to the first malformed one.
+pub(super) fn count_fields(block: &[u8]) -> usize {
+    let (mut at, mut count) = (0, 0);
+    while let Some(first) = block.get(at) {
+        let is_size_update = first & 0xe0 == 0x20;
+        let is_read = match first {
+            0x80.. => integer(block, &mut at, 7).is_some(),
+            _ if is_size_update => integer(block, &mut at, 5).is_some(),
+            _ => next_literal(block, &mut at).is_some(),
+        };
+        if !is_read {
+            break;
+        }
+        count += usize::from(!is_size_update);
+    }
+    count
 }
 
 fn pseudo_header(is_coded: bool, name: &[u8]) -> u64 {

@@ -89,10 +89,12 @@ async fn paths_arrive_as_they_were_sent() {
 }
 
 #[tokio::test]
-async fn authorities_with_a_scheme_are_taken() {
+async fn authorities_that_name_no_host_are_taken() {
     let (mut client, mut targets) = serve();
     client.write_all(&opening()).await.unwrap();
-    for (number, authority) in [(0, "http://127.0.0.1:2379"), (1, "https://m:1"), (2, "m:2")] {
+    let authorities =
+        ["http://127.0.0.1:2379", "m:2", "a:1,b:1", "/run/s", "a%2Fs", "\u{e9} #", ""];
+    for (number, authority) in (0..).zip(authorities) {
         let strings = [hpack::plain_string, hpack::coded_string];
         for (coded, string) in strings.into_iter().enumerate() {
             // The frame has padding, a priority and a header name that is written out.
@@ -105,6 +107,23 @@ async fn authorities_with_a_scheme_are_taken() {
             client.write_all(&frame).await.unwrap();
             assert_eq!(next(&mut targets).await, "/", "{authority}");
         }
+    }
+}
+
+/// Later requests refer to the authority by its index, while it is the oldest entry of a table that
+/// is full to the last byte.
+#[tokio::test]
+async fn a_replaced_authority_keeps_its_size_in_the_table() {
+    for authority in ["", "a:1,b:1"] {
+        let (mut client, mut targets) = serve();
+        let start = [&GET_HTTP[..], &[0x84]].concat();
+        let filling = vec![b'v'; 4096 - (32 + 10 + authority.len()) - (32 + 1)];
+        let (authority, filling) = (hpack::coded_string(authority.as_bytes()), &filling);
+        let first = [&start[..], &[0x41], &authority, b"\x40\x01x", &hpack::plain_string(filling)];
+        let second = [&start[..], &[0xbf]];
+        let bytes = [opening(), headers(1, &first.concat()), headers(3, &second.concat())];
+        client.write_all(&bytes.concat()).await.unwrap();
+        assert_eq!([next(&mut targets).await, next(&mut targets).await], ["/", "/"]);
     }
 }
 

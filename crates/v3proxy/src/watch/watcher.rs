@@ -1,5 +1,6 @@
 //! One watch of a client.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,12 +8,12 @@ use client::v3::WatchResponse;
 use prost::Message as _;
 use proto::etcdserverpb::WatchCreateRequest;
 use tokio::sync::Notify;
-use tokio::sync::mpsc::error::SendTimeoutError;
 use tonic::Status;
 
+use super::NO_WATCH;
 use super::hub::{Hub, Subscription};
+use super::queue::{Queue, Room};
 use super::source::{Source, event_revision};
-use super::{NO_WATCH, Out};
 use crate::codec::encode;
 
 /// If the client reads nothing for this long, the watch at the member is closed until it does, so
@@ -27,7 +28,7 @@ pub(super) struct Watcher {
     request: WatchCreateRequest,
     source: Source,
     subscription: Option<Subscription>,
-    out: Out,
+    out: Queue,
     owes_progress: bool,
 }
 
@@ -36,7 +37,7 @@ impl Watcher {
         hub: Arc<Hub>,
         request: WatchCreateRequest,
         mut source: Source,
-        out: Out,
+        out: Queue,
     ) -> Self {
         // Only the member knows whether an earlier revision has been compacted.
         let is_current = source.next_revision > source.member_revision;
@@ -49,12 +50,12 @@ impl Watcher {
         loop {
             let response = match self.next(&progress).await {
                 Ok(response) => response,
-                Err(status) => return drop(self.out.send(vec![Err(status)]).await),
+                Err(status) => return self.out.fail(status).await,
             };
             let is_last = response.canceled;
-            if let Some(response) = self.select(response) {
-                self.send(response).await;
-            }
+            // Until there is room, the response stays shared with the other watchers of the feed.
+            let room = self.wait_for_room(response.encoded_len()).await;
+            self.send(room, Arc::unwrap_or_clone(response));
             if is_last {
                 return;
             }
@@ -67,11 +68,11 @@ impl Watcher {
         }
     }
 
-    async fn next(&mut self, progress: &Notify) -> Result<WatchResponse, Status> {
+    async fn next(&mut self, progress: &Notify) -> Result<Arc<WatchResponse>, Status> {
         while let Some(feed) = &mut self.subscription {
             tokio::select! {
                 queued = feed.responses.recv() => match queued {
-                    Some((response, _room)) => return Ok(Arc::unwrap_or_clone(response)),
+                    Some((response, _room)) => return Ok(response),
                     None => self.subscription = None,
                 },
                 () = progress.notified() => {
@@ -80,7 +81,7 @@ impl Watcher {
                 }
             }
         }
-        self.source.next(progress, &mut self.owes_progress).await
+        self.source.next(progress, &mut self.owes_progress).await.map(Arc::new)
     }
 
     /// Leaves out what the client already has or does not want.
@@ -104,16 +105,19 @@ impl Watcher {
         is_wanted.then_some(response)
     }
 
-    async fn send(&mut self, response: WatchResponse) {
-        let parts = if self.request.fragment { fragments(response) } else { vec![response] };
-        let parts = parts.into_iter().map(|part| Ok(encode(&part))).collect();
-        if let Err(SendTimeoutError::Timeout(parts)) =
-            self.out.send_timeout(parts, STALL_TIMEOUT).await
-        {
-            self.source.close();
-            // If the client has left, the session ends this task.
-            let _ = self.out.send(parts).await;
+    async fn wait_for_room(&mut self, bytes: usize) -> Room {
+        let mut room = pin!(self.out.reserve(bytes));
+        if let Ok(room) = tokio::time::timeout(STALL_TIMEOUT, &mut room).await {
+            return room;
         }
+        self.source.close();
+        room.await
+    }
+
+    fn send(&mut self, room: Room, response: WatchResponse) {
+        let Some(response) = self.select(response) else { return };
+        let parts = if self.request.fragment { fragments(response) } else { vec![response] };
+        self.out.send(room, parts.iter().map(encode).collect());
     }
 }
 

@@ -1,5 +1,7 @@
 //! Settings, TLS, registration and health.
 
+use std::io::{Read as _, Write as _};
+use std::net::Shutdown;
 use std::process::Command;
 
 use e2e::v3::PATIENCE;
@@ -81,10 +83,19 @@ fn tls_on_both_sides() {
 fn auto_tls() {
     let cluster = Cluster::start("proxies", Program::Ours, 1);
     let proxy = Proxy::start("grpc-proxy", &cluster, &["--auto-tls"]);
+    // A client that hangs up is no cause for a warning.
+    for sent in [&b""[..], b"\x16\x03\x01"] {
+        let mut probe = http::connect(proxy.address).unwrap();
+        probe.write_all(sent).and_then(|()| probe.shutdown(Shutdown::Write)).unwrap();
+        probe.read_to_end(&mut Vec::new()).unwrap();
+    }
+    assert!(http::get(proxy.address, "/health").is_err());
+    proxy.wait_log("rejected connection");
     assert_eq!(
         etcdctl(format!("https://{}", proxy.address), "put k v --insecure-skip-tls-verify"),
         "OK\n"
     );
+    assert_eq!(proxy.process.log().matches("rejected connection").count(), 1);
 }
 
 #[test]

@@ -5,7 +5,8 @@ use e2e::v3::{Client, PATIENCE, Stream};
 use e2e::{Cluster, Program, eventually};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
-    LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchCreateRequest, WatchRequest,
+    LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchCancelRequest, WatchCreateRequest,
+    WatchRequest,
 };
 
 use super::{Proxy, etcdctl, put};
@@ -83,6 +84,20 @@ fn watches_and_leases_outlive_their_member() {
     renew();
     streams.iter_mut().for_each(|stream| expect(stream, &revisions));
     assert_eq!(etcdctl(synced.address, "get k"), "k\n3\n");
+}
+
+#[test]
+fn the_watches_of_a_stream_are_limited_in_bytes() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    let client = Client::new(proxy.address);
+    let (mut stream, _) = watch(&client, &[], 0);
+    let large = WatchCreateRequest { key: vec![b'k'; 1 << 20].into(), ..Default::default() };
+    let create = |stream: &mut Stream| ask(stream, RequestUnion::CreateRequest(large.clone()));
+    assert_eq!((0..20).position(|_| create(&mut stream).canceled), Some(15));
+    let cancel = WatchCancelRequest { watch_id: 1 };
+    assert!(ask(&mut stream, RequestUnion::CancelRequest(cancel)).canceled);
+    assert!(!create(&mut stream).canceled);
 }
 
 #[test]

@@ -1,23 +1,24 @@
 //! The socket of a client connection, as hyper and `h2` use it.
 //!
 //! Owns:       small writes, which are held back until a flush or a large write.
-//! Uses:       `inbound` for received data; `pings`.
+//! Uses:       `Input` for received data; `pings` and `refusals` for the frames of HTTP/2.
 //! Never:      holds back more than [`HELD_MAX_BYTES`], or anything after a flush.
 //! Invariants: bytes are sent in the order in which they were written.
 //! Source:     docs/decisions/0041-http2-without-hyper.md.
 
 use std::io::{self, IoSlice};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use futures_util::future::BoxFuture;
-use inbound::Input;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::connection::{Activity, PREFACE};
-use crate::pings::Pings;
+use super::{Activity, PREFACE, Pings};
+use crate::Input;
+use crate::refusals::note_http2_error;
 
 /// How many bytes the server buffers from a client that sends ahead while its request is still
 /// being answered. A client that sends more is treated as disconnected: as long as unread data
@@ -31,12 +32,12 @@ const HELD_WRITE_BYTES: usize = 4096;
 const HELD_MAX_BYTES: usize = 16 * 1024;
 
 /// A connection after it has switched from HTTP to another protocol.
-pub(crate) trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
+pub trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Duplex for Socket<S> {}
 
 /// The function that serves a connection after it has switched protocols.
-pub(crate) type Upgrade = Box<dyn FnOnce(Box<dyn Duplex>) -> BoxFuture<'static, ()> + Send>;
+pub type Upgrade = Box<dyn FnOnce(Box<dyn Duplex>) -> BoxFuture<'static, ()> + Send>;
 
 /// A socket shared by hyper and by code that checks whether the client is connected. Nobody ever
 /// waits for the lock, because hyper and that code run in the same task.
@@ -47,15 +48,16 @@ pub(crate) struct Socket<S> {
 impl<S> Socket<S> {
     /// Creates a socket that receives through `input` and sends to `stream`. For an HTTP/2
     /// connection, `pings` checks the client's pings.
-    pub(crate) fn new(
+    pub(super) fn new(
         input: Input,
         pings: Option<Pings>,
+        remote: Option<SocketAddr>,
         stream: S,
         activity: Arc<Activity>,
     ) -> Self {
         let (preface_left, held) = (PREFACE.len(), Vec::new());
         let buffered =
-            Buffered { input, preface_left, pings, activity, held, upgrade: None, stream };
+            Buffered { input, preface_left, pings, remote, activity, held, upgrade: None, stream };
         Self { inner: Arc::new(Mutex::new(buffered)) }
     }
 
@@ -77,17 +79,17 @@ fn lock<S>(inner: &Mutex<Buffered<S>>) -> MutexGuard<'_, Buffered<S>> {
 
 /// Tells whether the client of an HTTP/1.1 connection is still connected while hyper does not read.
 #[derive(Clone)]
-pub(crate) struct ClientProbe(Arc<dyn Client>);
+pub struct ClientProbe(Arc<dyn Client>);
 
 impl ClientProbe {
     /// Ready when the client has closed its sending side, even if there is unread data before the
     /// end.
-    pub(crate) fn poll_disconnected(&self, context: &mut Context<'_>) -> Poll<()> {
+    pub fn poll_disconnected(&self, context: &mut Context<'_>) -> Poll<()> {
         self.0.poll_disconnected(context)
     }
 
     /// Switches protocols. The caller must answer the current request with status 101.
-    pub(crate) fn upgrade(&self, upgrade: Upgrade) {
+    pub fn upgrade(&self, upgrade: Upgrade) {
         self.0.upgrade(upgrade);
     }
 
@@ -173,6 +175,7 @@ struct Buffered<S> {
     preface_left: usize,
     /// Checks the client's pings; `None` for an HTTP/1.1 connection.
     pings: Option<Pings>,
+    remote: Option<SocketAddr>,
     activity: Arc<Activity>,
     held: Vec<u8>,
     upgrade: Option<Upgrade>,
@@ -190,7 +193,11 @@ impl<S> Buffered<S> {
 
     fn took(&mut self, bytes: &[u8]) {
         if let Some(pings) = &mut self.pings {
-            pings.sent(bytes);
+            pings.sent(bytes, |head| {
+                if let Some(code) = head.error_code() {
+                    note_http2_error(code, self.remote);
+                }
+            });
         }
     }
 }
@@ -290,11 +297,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Buffered<S> {
 
 #[cfg(test)]
 mod tests {
-    use inbound::{ConnectionSlot, RequestHook};
     use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
     use super::*;
-    use crate::connection::Limits;
+    use crate::{ConnectionSlot, Limits, RequestHook};
 
     fn socket(first: &[u8]) -> (Socket<DuplexStream>, DuplexStream, RequestHook) {
         let (ours, theirs) = tokio::io::duplex(64 * 1024);
@@ -304,7 +310,7 @@ mod tests {
             Limits::default().start_timeout,
         );
         let request_hook = input.request_hook();
-        (Socket::new(input, None, ours, Arc::default()), theirs, request_hook)
+        (Socket::new(input, None, None, ours, Arc::default()), theirs, request_hook)
     }
 
     #[tokio::test]

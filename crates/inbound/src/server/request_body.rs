@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 
-use crate::http2::Received;
+use super::http2::Received;
 
 /// The body of a request.
 pub struct RequestBody(Source);

@@ -9,18 +9,13 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// Length of the header of an HTTP/2 frame.
-const HEAD_BYTES: usize = 9;
+use crate::frames::{DATA, Frames, GOAWAY, HEADERS, Head, PING, RST_STREAM};
+
 /// Number of pings that a client may send too early before it is disconnected.
 const STRIKES_MAX: u32 = 2;
 /// Shortest allowed time between pings from a client that has no open stream.
 const IDLE_MIN_TIME: Duration = Duration::from_secs(2 * 3600);
 
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
-const PING: u8 = 6;
-const GOAWAY: u8 = 7;
 /// The lowest flag of a frame: `END_STREAM` in DATA and HEADERS frames, `ACK` in PING frames.
 const FLAG_ONE: u8 = 1;
 const ENHANCE_YOUR_CALM: u32 = 11;
@@ -28,8 +23,8 @@ const DEBUG_DATA: &[u8] = b"too_many_pings";
 
 /// Checks the pings of one connection.
 #[derive(Debug)]
-pub(crate) struct Pings {
-    min_time: Duration,
+pub struct Pings {
+    min_time: Option<Duration>,
     inbound: Frames,
     outbound: Frames,
     open: BTreeSet<u32>,
@@ -44,8 +39,9 @@ pub(crate) struct Pings {
 
 impl Pings {
     /// Starts to check a connection after its HTTP/2 preface. `min_time` is
-    /// `--grpc-keepalive-min-time`.
-    pub(crate) fn new(min_time: Duration) -> Self {
+    /// `--grpc-keepalive-min-time`; `None` allows any rate.
+    #[must_use]
+    pub fn new(min_time: Option<Duration>) -> Self {
         Self {
             min_time,
             inbound: Frames::default(),
@@ -60,7 +56,7 @@ impl Pings {
     }
 
     /// Looks for pings and stream changes in bytes received from the client.
-    pub(crate) fn received(&mut self, bytes: &[u8], now: impl Fn() -> Instant) {
+    pub fn received(&mut self, bytes: &[u8], now: impl Fn() -> Instant) {
         let mut inbound = std::mem::take(&mut self.inbound);
         inbound.push(bytes, |head| match head.kind {
             HEADERS if head.stream > self.newest => {
@@ -76,10 +72,11 @@ impl Pings {
         self.inbound = inbound;
     }
 
-    /// Looks for stream changes in bytes sent to the client.
-    pub(crate) fn sent(&mut self, bytes: &[u8]) {
+    /// Looks for stream changes in bytes sent to the client, and shows each frame to `seen`.
+    pub(crate) fn sent(&mut self, bytes: &[u8], seen: impl Fn(&Head<'_>)) {
         let mut outbound = std::mem::take(&mut self.outbound);
         outbound.push(bytes, |head| {
+            seen(&head);
             self.ping_allowed |= matches!(head.kind, DATA | HEADERS);
             let ends = matches!(head.kind, DATA | HEADERS) && head.flags & FLAG_ONE != 0;
             if ends || head.kind == RST_STREAM {
@@ -111,12 +108,13 @@ impl Pings {
     }
 
     fn check_ping(&mut self, now: Instant) {
+        let Some(min_time) = self.min_time else { return };
         let before = self.last.replace(now);
         if std::mem::take(&mut self.ping_allowed) {
             self.strikes = 0;
             return;
         }
-        let min_time = if self.open.is_empty() { IDLE_MIN_TIME } else { self.min_time };
+        let min_time = if self.open.is_empty() { IDLE_MIN_TIME } else { min_time };
         if before.is_some_and(|before| now.saturating_duration_since(before) < min_time) {
             self.strikes += 1;
         }
@@ -124,52 +122,10 @@ impl Pings {
     }
 }
 
-/// Finds the frame headers in one direction of a connection, whose bytes arrive in chunks.
-#[derive(Debug, Default)]
-struct Frames {
-    head: [u8; HEAD_BYTES],
-    /// Number of bytes received of the current frame header.
-    have: usize,
-    /// Number of bytes still to come of the current frame's payload.
-    rest: usize,
-}
-
-struct Head {
-    kind: u8,
-    flags: u8,
-    stream: u32,
-}
-
-impl Frames {
-    fn push(&mut self, mut bytes: &[u8], mut seen: impl FnMut(Head)) {
-        while !bytes.is_empty() {
-            if self.rest > 0 {
-                let step = self.rest.min(bytes.len());
-                self.rest -= step;
-                bytes = &bytes[step..];
-                continue;
-            }
-            let step = (HEAD_BYTES - self.have).min(bytes.len());
-            self.head[self.have..self.have + step].copy_from_slice(&bytes[..step]);
-            self.have += step;
-            bytes = &bytes[step..];
-            if self.have == HEAD_BYTES {
-                let [a, b, c, kind, flags, stream @ ..] = self.head;
-                self.rest = u32::from_be_bytes([0, a, b, c]) as usize;
-                self.have = 0;
-                seen(Head { kind, flags, stream: u32::from_be_bytes(stream) & 0x7fff_ffff });
-            }
-        }
-    }
-
-    fn is_between(&self) -> bool {
-        self.have == 0 && self.rest == 0
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::frames::HEAD_BYTES;
 
     fn frame(kind: u8, flags: u8, stream: u8, payload: usize) -> Vec<u8> {
         let mut frame = vec![0, 0, u8::try_from(payload).unwrap(), kind, flags, 0, 0, 0, stream];
@@ -192,11 +148,12 @@ mod tests {
 
     #[test]
     fn pings_may_come_as_often_as_allowed() {
-        let pings = || Pings::new(Duration::from_secs(5));
+        let pings = || Pings::new(Some(Duration::from_secs(5)));
         // No stream is open: every ping after the first is too early, and two early pings are
         // tolerated.
         assert_eq!(cut_off_after(&mut pings(), 6), Some(4));
         assert_eq!(cut_off_after(&mut pings(), 7200), None);
+        assert_eq!(cut_off_after(&mut Pings::new(None), 1), None);
         let mut busy = pings();
         busy.received(&frame(HEADERS, 4, 1, 30), Instant::now);
         assert_eq!(cut_off_after(&mut busy, 5), None);
@@ -204,7 +161,7 @@ mod tests {
         // A stream that has ended does not count as open, whichever side ended it.
         let mut ended = pings();
         ended.received(&frame(HEADERS, 4, 1, 30), Instant::now);
-        ended.sent(&frame(HEADERS, 5, 1, 30));
+        ended.sent(&frame(HEADERS, 5, 1, 30), |_| {});
         assert_eq!(cut_off_after(&mut ended, 6), Some(4));
         let mut reset = pings();
         reset.received(&frame(HEADERS, 4, 1, 30), Instant::now);
@@ -214,11 +171,11 @@ mod tests {
 
     #[test]
     fn pings_after_sent_data_and_ping_answers_are_allowed() {
-        let mut pings = Pings::new(Duration::from_secs(5));
+        let mut pings = Pings::new(Some(Duration::from_secs(5)));
         let now = Instant::now();
         for _ in 0..20 {
             pings.received(&frame(PING, 0, 0, 8), || now);
-            pings.sent(&frame(DATA, 0, 1, 200));
+            pings.sent(&frame(DATA, 0, 1, 200), |_| {});
             pings.received(&frame(PING, FLAG_ONE, 0, 8), || now);
         }
         assert!(!pings.are_too_many());
@@ -226,12 +183,12 @@ mod tests {
 
     #[test]
     fn goaway_is_sent_only_between_frames() {
-        let mut pings = Pings::new(Duration::from_secs(5));
+        let mut pings = Pings::new(Some(Duration::from_secs(5)));
         pings.received(&frame(HEADERS, 4, 7, 3), Instant::now);
         let half = frame(DATA, 0, 1, 20);
-        pings.sent(&half[..15]);
+        pings.sent(&half[..15], |_| {});
         assert_eq!(pings.goaway(), None);
-        pings.sent(&half[15..]);
+        pings.sent(&half[15..], |_| {});
         let expected = b"\0\0\x16\x07\0\0\0\0\0\0\0\0\x07\0\0\0\x0btoo_many_pings";
         assert_eq!(pings.goaway().as_deref(), Some(&expected[..]));
     }

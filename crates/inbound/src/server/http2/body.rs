@@ -17,9 +17,9 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 
-use ::http::{Request, header};
 use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
+use http::{Request, header};
 use http_body::{Body, Frame, SizeHint};
 
 /// Maximum size of a chunk of buffered payload that the reader gets, enough for some hundred short

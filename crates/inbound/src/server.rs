@@ -1,29 +1,36 @@
 //! Serves one accepted connection: tells HTTP/1.1 from HTTP/2 by the first bytes, applies the
 //! time-outs, and passes the connection to hyper or to the module `http2`.
 
+mod handler;
+mod http2;
+mod pings;
+mod request_body;
+mod socket;
+
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use ::http::Request;
 use futures_util::FutureExt as _;
+use http::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use inbound::{ConnectionSlot, Input};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::sync::watch;
 
-use crate::http2;
-use crate::pings::Pings;
-use crate::request_body::RequestBody;
-use crate::router::Router;
-use crate::socket::Socket;
+use self::socket::Socket;
+use crate::{ConnectionSlot, Input, note_http1_error};
+
+pub use self::handler::{Answer, Call, Handler, ResponseBody};
+pub use self::pings::Pings;
+pub use self::request_body::RequestBody;
+pub use self::socket::{ClientProbe, Duplex, Upgrade};
 
 /// The bytes that open an HTTP/2 connection without TLS.
-pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// How long to keep reading from a client that got its response before it had sent its whole
 /// request. Closing the connection at once could destroy the response before the client reads it.
 /// Go's server waits for the same time.
@@ -40,6 +47,8 @@ pub struct Limits {
     pub start_timeout: Duration,
     /// Maximum number of concurrent HTTP/2 streams, `--max-concurrent-streams`.
     pub streams: u32,
+    /// Whether a client that pings too often is disconnected.
+    pub limits_pings: bool,
     /// Shortest time between two pings from a client, `--grpc-keepalive-min-time`.
     pub ping_min_time: Duration,
     /// Idle time before the server pings a client, `--grpc-keepalive-interval`.
@@ -53,6 +62,7 @@ impl Default for Limits {
         Self {
             start_timeout: Duration::from_secs(10),
             streams: u32::MAX,
+            limits_pings: true,
             ping_min_time: Duration::from_secs(5),
             ping_interval: Duration::from_secs(2 * 3600),
             ping_timeout: Duration::from_secs(20),
@@ -65,7 +75,7 @@ impl Default for Limits {
 /// client has stopped reading.
 pub async fn serve_connection<S>(
     mut stream: S,
-    router: Router,
+    handler: impl Handler,
     limits: Limits,
     slot: ConnectionSlot,
     mut stop: watch::Receiver<bool>,
@@ -79,14 +89,15 @@ pub async fn serve_connection<S>(
     let Ok(first) = first else { return };
     let activity = Arc::<Activity>::default();
     let answering = Arc::clone(&activity);
+    let remote = handler.client();
     if first == PREFACE {
         let input = Input::http2(first, slot);
         let request_hook = input.request_hook();
-        let pings = Pings::new(limits.ping_min_time);
-        let socket = Socket::new(input, Some(pings), stream, Arc::clone(&activity));
+        let pings = Pings::new(limits.limits_pings.then_some(limits.ping_min_time));
+        let socket = Socket::new(input, Some(pings), remote, stream, Arc::clone(&activity));
         let route = move |mut request: Request<http2::Received>| {
             request_hook.receive(&mut request);
-            router.route(request.map(RequestBody::from), PendingRequest::begin(&answering))
+            handler.call(request.map(RequestBody::from), PendingRequest::begin(&answering))
         };
         let connection = http2::serve(socket, &limits, route);
         serve_until(connection, http2::Serving::stop, stop, &activity).await;
@@ -94,14 +105,14 @@ pub async fn serve_connection<S>(
     }
     let input = Input::http1(first, slot, limits.start_timeout);
     let request_hook = input.request_hook();
-    let socket = Socket::new(input, None, stream, Arc::clone(&activity));
+    let socket = Socket::new(input, None, remote, stream, Arc::clone(&activity));
     let client = socket.line();
     let line = client.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request_hook.receive(&mut request);
         let mut request = request.map(RequestBody::from);
         request.extensions_mut().insert(line.clone());
-        router.answer(request, PendingRequest::begin(&answering))
+        handler.answer(request, PendingRequest::begin(&answering))
     });
     let mut builder = http1::Builder::new();
     builder
@@ -114,13 +125,16 @@ pub async fn serve_connection<S>(
         .title_case_headers(true);
     let connection = builder.serve_connection(TokioIo::new(socket), service);
     let connection = Box::pin(connection);
-    serve_until(
+    let failure = serve_until(
         connection,
         |connection| connection.as_mut().graceful_shutdown(),
         stop.clone(),
         &activity,
     )
     .await;
+    if let Some(error) = failure {
+        note_http1_error(&error, remote);
+    }
     if let Some(upgraded) = client.upgraded() {
         serve_until(upgraded.never_error(), |_| {}, stop, &activity).await;
     }
@@ -128,19 +142,19 @@ pub async fn serve_connection<S>(
 }
 
 /// Runs a connection until it closes. If `stop` becomes true, `finish` starts a graceful shutdown.
+/// Returns the error that has ended the connection, if any.
 async fn serve_until<C, E>(
     mut connection: C,
     finish: impl FnOnce(&mut C),
     mut stop: watch::Receiver<bool>,
     activity: &Activity,
-) where
+) -> Option<E>
+where
     C: Future<Output = Result<(), E>> + Unpin,
     E: std::fmt::Display,
 {
     let log_end = |ended: Result<(), E>| {
-        if let Err(error) = ended {
-            tracing::debug!(%error, "client connection ended");
-        }
+        ended.err().inspect(|error| tracing::debug!(%error, "client connection ended"))
     };
     tokio::select! {
         ended = &mut connection => log_end(ended),
@@ -148,7 +162,10 @@ async fn serve_until<C, E>(
             finish(&mut connection);
             tokio::select! {
                 ended = &mut connection => log_end(ended),
-                () = activity.stalled() => tracing::debug!("closed a stalled connection at shutdown"),
+                () = activity.stalled() => {
+                    tracing::debug!("closed a stalled connection at shutdown");
+                    None
+                }
             }
         }
     }
@@ -156,14 +173,14 @@ async fn serve_until<C, E>(
 
 /// The requests and responses in progress on a connection.
 #[derive(Default)]
-pub(crate) struct Activity {
+struct Activity {
     /// Number of requests whose response has not started.
     pending: AtomicUsize,
     written_bytes: AtomicU64,
 }
 
 impl Activity {
-    pub(crate) fn wrote(&self, bytes: usize) {
+    fn wrote(&self, bytes: usize) {
         self.written_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
@@ -185,7 +202,7 @@ impl Activity {
 }
 
 /// Counts a request until its response starts.
-pub(crate) struct PendingRequest(Arc<Activity>);
+pub struct PendingRequest(Arc<Activity>);
 
 impl PendingRequest {
     fn begin(activity: &Arc<Activity>) -> Self {

@@ -27,16 +27,16 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use ::http::Request;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream};
+use http::Request;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::connection::Limits;
-use crate::router::Routed;
+use super::{Call, Limits};
+use crate::frames::HEAD_BYTES;
 use keep_alive::KeepAlive;
 use turn::{TURN_BYTES, Turn, TurnSocket};
 
@@ -55,8 +55,7 @@ const HEADERS_MAX_BYTES: u32 = 16 << 10;
 /// `h2` closes the connection when this many calls are cancelled before the server has accepted
 /// them. This limit is never reached: each such call takes two frames with at least 4 bytes of
 /// payload, and the server accepts waiting calls after reading at most [`TURN_BYTES`].
-const CANCELLED_MAX: usize = 2 * TURN_BYTES / (2 * FRAME_HEAD_BYTES + 4);
-const FRAME_HEAD_BYTES: usize = 9;
+const CANCELLED_MAX: usize = 2 * TURN_BYTES / (2 * HEAD_BYTES + 4);
 
 type Handshake<S> = h2::server::Handshake<TurnSocket<S>, Bytes>;
 type Open<S> = h2::server::Connection<TurnSocket<S>, Bytes>;
@@ -78,10 +77,10 @@ enum State<S> {
 
 /// Serves a client on `socket`, from which the HTTP/2 preface has not been read yet. The future
 /// completes when the connection closes.
-pub(crate) fn serve<S>(
+pub(crate) fn serve<S, C: Call>(
     socket: S,
     limits: &Limits,
-    route: impl Fn(Request<Received>) -> Routed + Unpin,
+    route: impl Fn(Request<Received>) -> C + Unpin,
 ) -> impl Serving
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -221,13 +220,21 @@ where
 
 #[cfg(test)]
 mod tests {
-    use ::http::Response;
-    use http_body_util::Full;
+    use http::Response;
+    use http_body_util::combinators::BoxBody;
+    use http_body_util::{BodyExt as _, Full};
     use tokio::io::AsyncWriteExt;
 
     use super::*;
-    use crate::connection::PREFACE;
-    use crate::router::ReplyBody;
+    use crate::server::{Answer, PREFACE, ResponseBody};
+
+    type Page = BoxBody<Bytes, Box<dyn std::error::Error + Send + Sync>>;
+
+    impl ResponseBody for Page {
+        fn is_grpc(&self) -> bool {
+            false
+        }
+    }
 
     /// Size of a response that does not fit into the test's connection, so that the server cannot
     /// write its last frame either.
@@ -236,9 +243,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_client_that_neither_reads_nor_answers_pings_is_disconnected() {
         let (ours, mut theirs) = tokio::io::duplex(1024);
-        let route = |_| {
-            let body = ReplyBody::Whole(Full::new(vec![0; ANSWER_BYTES].into()));
-            Routed::Other(Box::pin(async { Ok(Response::new(body)) }))
+        let route = |_| -> Answer<Page> {
+            let body = Full::new(vec![0; ANSWER_BYTES].into()).map_err(Into::into).boxed();
+            Box::pin(async { Ok(Response::new(body)) })
         };
         // The request headers of `GET http://a/` in a HEADERS frame.
         let headers = b"\0\0\x06\x01\x05\0\0\0\x01\x82\x86\x84\x41\x01a";

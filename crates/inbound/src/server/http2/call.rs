@@ -4,15 +4,15 @@
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
-use ::http::response::Parts;
-use ::http::{HeaderValue, Response, header};
 use bytes::Bytes;
 use h2::server::SendResponse;
 use h2::{Reason, SendStream};
-use http_body::Body;
+use http::response::Parts;
+use http::{HeaderValue, Response, header};
+use http_body::Body as _;
 
 use super::body::Unread;
-use crate::router::{ReplyBody, Routed};
+use crate::server::{Call, ResponseBody};
 
 /// HTTP/1.1 headers that HTTP/2 forbids.
 const HTTP1_HEADERS: [header::HeaderName; 3] =
@@ -24,7 +24,7 @@ const FIRST_CHUNK_BYTES: usize = 16 << 10;
 /// Sends the response of a call once it is ready.
 #[expect(clippy::manual_async_fn, reason = "an async function holds its arguments twice")]
 pub(super) fn serve(
-    mut routed: Routed,
+    mut routed: impl Call,
     mut reply: SendResponse<Bytes>,
     unread: Unread,
 ) -> impl Future<Output = ()> {
@@ -43,11 +43,11 @@ pub(super) fn serve(
 }
 
 /// Waits for the response and sends its headers. Returns its body, unless that is empty.
-async fn begin(
-    routed: &mut Routed,
+async fn begin<C: Call>(
+    routed: &mut C,
     reply: &mut SendResponse<Bytes>,
     unread: &Unread,
-) -> Result<Option<(ReplyBody, SendStream<Bytes>)>, h2::Error> {
+) -> Result<Option<(C::Body, SendStream<Bytes>)>, h2::Error> {
     let mut response = pin!(routed.respond());
     let response = std::future::poll_fn(|context| match response.as_mut().poll(context) {
         Poll::Ready(response) => Poll::Ready(Ok(response)),
@@ -63,8 +63,8 @@ async fn begin(
 }
 
 /// Completes the headers of an HTTP response. The headers of a gRPC response need no changes.
-fn head(mut parts: Parts, body: &ReplyBody) -> Parts {
-    if matches!(body, ReplyBody::Grpc(_)) {
+fn head(mut parts: Parts, body: &impl ResponseBody) -> Parts {
+    if body.is_grpc() {
         return parts;
     }
     for name in HTTP1_HEADERS {
@@ -81,7 +81,7 @@ fn head(mut parts: Parts, body: &ReplyBody) -> Parts {
 }
 
 async fn send(
-    body: &mut ReplyBody,
+    body: &mut impl ResponseBody,
     stream: &mut SendStream<Bytes>,
     unread: &Unread,
 ) -> Result<(), h2::Error> {

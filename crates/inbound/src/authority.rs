@@ -1,0 +1,71 @@
+//! Tells an authority that names one host from everything else that clients send in its place.
+//!
+//! gRPC clients send what they were told to dial: a URL, a list of addresses, the path of a socket.
+//! Go's server does not look at the value.
+
+use std::net::Ipv6Addr;
+
+/// Every byte of what h2 gets in place of an authority that names no host. No host has such a name.
+pub(crate) const FILLER: u8 = b'!';
+
+/// Returns the host of `host` or `host:port`, without the brackets of an IPv6 address. Returns
+/// `None` for any other text.
+#[must_use]
+pub fn host_name(authority: &str) -> Option<&str> {
+    let is_name = |name: &str, others: &[u8]| {
+        name.bytes().all(|byte| byte.is_ascii_alphanumeric() || others.contains(&byte))
+    };
+    let (host, port) = if let Some(rest) = authority.strip_prefix('[') {
+        let (host, port) = rest.split_once(']')?;
+        let (address, zone) = host.split_once('%').unwrap_or((host, ""));
+        (address.parse::<Ipv6Addr>().is_ok() && is_name(zone, b"-._")).then_some((host, port))?
+    } else {
+        let (host, port) = authority.split_at(authority.find(':').unwrap_or(authority.len()));
+        (!host.is_empty() && is_name(host, b"-._~")).then_some((host, port))?
+    };
+    let digits = if port.is_empty() { port } else { port.strip_prefix(':')? };
+    digits.bytes().all(|byte| byte.is_ascii_digit()).then_some(host)
+}
+
+/// Whether Go's server accepts this authority although it names no host. Go refuses control
+/// characters in any header, and so does h2.
+pub(crate) fn needs_filler(authority: &[u8]) -> bool {
+    std::str::from_utf8(authority).ok().and_then(host_name).is_none()
+        && !authority.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t')
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn only_a_host_with_a_port_has_a_name() {
+        for (authority, expected) in [
+            ("a", Some("a")),
+            ("A-1.b_c.:2379", Some("A-1.b_c.")),
+            ("a:", Some("a")),
+            ("[::1]", Some("::1")),
+            ("[fe80::1%25eth0]:1", Some("fe80::1%25eth0")),
+            ("", None),
+            (":1", None),
+            ("::1", None),
+            ("[localhost]", None),
+            ("[::1]1", None),
+            ("localhost:1,b", None),
+            ("localhost:1/", None),
+            ("user@localhost", None),
+        ] {
+            assert_eq!(host_name(authority), expected, "{authority}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn h2_accepts_what_is_left_unchanged(text in r"\[?[01af:.%~_-]{0,16}\]?(:[0-9]{0,6})?") {
+            let is_accepted = http::uri::Authority::try_from(text.as_str()).is_ok();
+            prop_assert!(is_accepted || needs_filler(text.as_bytes()));
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! What a program gives to the server: the code that answers requests.
+
+use std::convert::Infallible;
+use std::error::Error;
+use std::net::SocketAddr;
+use std::pin::Pin;
+
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body::Body;
+
+use super::{PendingRequest, RequestBody};
+
+/// The future that produces a response. It cannot fail.
+pub type Answer<B> = Pin<Box<dyn Future<Output = Result<Response<B>, Infallible>> + Send>>;
+
+/// Answers the requests of one connection. It keeps `pending` until the response starts.
+pub trait Handler: Unpin {
+    /// The body of a response.
+    type Body: ResponseBody;
+    /// An HTTP/2 request that has no response yet.
+    type Call: Call<Body = Self::Body>;
+
+    /// The client's address for the log, or `None` for a client on a Unix socket.
+    fn client(&self) -> Option<SocketAddr>;
+
+    /// Answers an HTTP/1 request.
+    fn answer(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer<Self::Body>;
+
+    /// Accepts an HTTP/2 request. All calls of a connection run in one task.
+    fn call(&self, request: Request<RequestBody>, pending: PendingRequest) -> Self::Call;
+}
+
+/// An HTTP/2 request that has no response yet. It is dropped if the client cancels it.
+pub trait Call {
+    /// The body of the response.
+    type Body: ResponseBody;
+
+    /// Produces the response; the server does this only once.
+    fn respond(&mut self) -> impl Future<Output = Response<Self::Body>> + Send;
+}
+
+impl<B: ResponseBody> Call for Answer<B> {
+    type Body = B;
+
+    async fn respond(&mut self) -> Response<B> {
+        self.await.unwrap_or_else(|never| match never {})
+    }
+}
+
+/// The body of a response.
+pub trait ResponseBody:
+    Body<Data = Bytes, Error = Box<dyn Error + Send + Sync>> + Send + Unpin + 'static
+{
+    /// Whether this is a gRPC response, to which the server adds no headers.
+    fn is_grpc(&self) -> bool;
+}

@@ -1,0 +1,63 @@
+//! The responses of a watch stream that its client has not read yet.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::stream::{self, StreamExt as _};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tonic::Status;
+
+use crate::calls::Answers;
+
+/// When responses of this size wait for the client, its watchers wait, too. One always fits.
+const QUEUE_MAX_BYTES: u32 = 1 << 20;
+/// A smaller response counts as this large, which limits their number.
+const RESPONSE_MIN_BYTES: u32 = 4 << 10;
+
+/// The fragments of a response are one item, so nothing gets between them.
+type Item = (Vec<Result<Bytes, Status>>, Room);
+
+/// The sending end. Nothing enters the channel without its room.
+#[derive(Clone)]
+pub(super) struct Queue {
+    items: mpsc::UnboundedSender<Item>,
+    room: Arc<Semaphore>,
+}
+
+/// The place of one response in the queue.
+pub(super) struct Room {
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Queue {
+    /// Returns an empty queue and the client's end of it.
+    pub(super) fn new() -> (Self, Answers) {
+        let (items, mut queued) = mpsc::unbounded_channel::<Item>();
+        let queued = stream::poll_fn(move |context| queued.poll_recv(context));
+        let room = Arc::new(Semaphore::new(QUEUE_MAX_BYTES as usize));
+        (Self { items, room }, queued.flat_map(|(parts, _room)| stream::iter(parts)).boxed())
+    }
+
+    /// Waits until a response of this size fits.
+    pub(super) async fn reserve(&self, bytes: usize) -> Room {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        let bytes = bytes.clamp(RESPONSE_MIN_BYTES, QUEUE_MAX_BYTES);
+        // This fails only for a closed semaphore, and nothing closes it.
+        Room { _permit: Arc::clone(&self.room).acquire_many_owned(bytes).await.ok() }
+    }
+
+    /// Queues the fragments of a response. If the client has left, they are dropped.
+    pub(super) fn send(&self, room: Room, fragments: Vec<Bytes>) {
+        let _ = self.items.send((fragments.into_iter().map(Ok).collect(), room));
+    }
+
+    /// Ends the stream with an error.
+    pub(super) async fn fail(&self, status: Status) {
+        let _ = self.items.send((vec![Err(status)], self.reserve(0).await));
+    }
+
+    /// Waits until the client has left.
+    pub(super) async fn closed(&self) {
+        self.items.closed().await;
+    }
+}
