@@ -1,8 +1,8 @@
 //! Reads a request in JSON as a protobuf message.
 //!
-//! etcd 3.5 and 3.7 use different libraries for this. Whatever either takes is taken here, and where
-//! they read it differently, 3.5 decides. So an unknown word for an enum is refused: 3.7 would use
-//! the enum's first value, and invert a comparison.
+//! etcd 3.5 and 3.7 use different libraries for this. Whatever either takes is taken here, and
+//! where they read it differently, 3.5 decides. So an unknown word for an enum is refused: 3.7
+//! would use the enum's first value, and invert a comparison.
 //!
 //! Source:     api-v3.md 8; golang/protobuf 1.5 `jsonpb`; `protojson`; Go `encoding/json`.
 

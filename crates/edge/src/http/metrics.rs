@@ -199,7 +199,7 @@ impl Metrics {
         figures.add_to(&mut families);
         counted::add_counted(&mut families, counters);
         families.counter(
-            "etcd_network_client_requests_refused_total",
+            "etcd_http_requests_refused_total",
             "Requests that were refused as malformed HTTP, or for a limit of their connection.",
             &[],
             super::process::as_f64(inbound::refused_requests()),

@@ -167,6 +167,7 @@ async fn every_metric_of_etcd_exists_or_is_excused() {
         "etcd_disk_repairs_total",
         "etcd_disk_scrub_bytes_total",
         "etcd_disk_scrub_passes_total",
+        "etcd_http_requests_refused_total",
         "etcd_mvcc_value_memory_bytes",
         "etcd_mvcc_value_memory_limit_bytes",
         "etcd_server_quota_backend_warning",

@@ -1,8 +1,8 @@
 //! Sends generated and mutated JSON to Go's gateway and to ours, and compares the replies.
 //!
 //! We take what either 3.5 or 3.7 takes. Where Go's release does not know a spelling, it gets one
-//! with the same meaning. `ETCH_DIFFERENTIAL_SEED` and `ETCH_DIFFERENTIAL_OPERATIONS` change the run,
-//! and `GO_ETCD_351_DIR` may also name a directory with the `etcd` of 3.7.
+//! with the same meaning. `ETCH_DIFFERENTIAL_SEED` and `ETCH_DIFFERENTIAL_OPERATIONS` change the
+//! run, and `GO_ETCD_351_DIR` may also name a directory with the `etcd` of 3.7.
 
 use std::net::SocketAddr;
 

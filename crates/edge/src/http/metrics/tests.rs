@@ -96,6 +96,7 @@ etcd_disk_repairs_total 0
 etcd_disk_scrub_bytes_total 0
 etcd_disk_scrub_passes_total 0
 etcd_disk_wal_write_bytes_total 0
+etcd_http_requests_refused_total 0
 etcd_mvcc_db_open_read_transactions 4
 etcd_mvcc_db_total_size_in_bytes 40960
 etcd_mvcc_db_total_size_in_use_in_bytes 4096
