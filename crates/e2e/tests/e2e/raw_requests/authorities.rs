@@ -51,7 +51,8 @@ impl Read for Connection {
 
 impl Connection {
     fn open(server: SocketAddr) -> Self {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.expect("a runtime");
         let socket: Box<dyn Io> = runtime.block_on(async {
             let socket = tokio::net::TcpStream::connect(server).await.expect("connect");
             socket.set_nodelay(true).expect("a socket");
