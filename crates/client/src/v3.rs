@@ -8,8 +8,8 @@
 //!             result as once.
 //! Source:     api-v3.md 1 and 7.
 //!
-//! Reading order: `config`, `client` (calls and retries), `balance` (chooses the member), then one file for each
-//! service; finally `session`, `lock` and `election`, which are built from these services.
+//! Reading order: `config`, `client` (calls and retries), `login`, `stream`, `balance` (chooses the member), then
+//! one file for each service; finally `session`, `lock` and `election`, which are built from these services.
 
 mod auth;
 mod balance;
@@ -22,10 +22,13 @@ mod keep_alive;
 mod kv;
 mod lease;
 mod lock;
+mod login;
 mod maintenance;
 mod messages;
+mod outage;
 mod search;
 mod session;
+mod stream;
 mod watch;
 
 pub use crate::srv::{SrvRecord, discover_records};
@@ -41,6 +44,7 @@ pub use messages::{
     DeleteRangeResponse, Event, PutResponse, RangeResponse, ResponseOp, TxnResponse, WatchResponse,
     response_op,
 };
+pub use outage::Condition;
 pub use proto::{authpb, etcdserverpb, mvccpb};
 pub use search::{Search, SearchRequest, SearchResponse};
 pub use session::Session;

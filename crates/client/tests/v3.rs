@@ -12,8 +12,8 @@ use client::v3::etcdserverpb::{
 };
 use client::v3::mvccpb::KeyValue;
 use client::v3::{
-    Client, Config, Error, Event, PutResponse, RangeResponse, TxnResponse, User, WatchResponse,
-    Watcher,
+    Client, Config, Error, Event, PutResponse, RangeResponse, SearchRequest, TxnResponse, User,
+    WatchResponse, Watcher,
 };
 use member::{Call, Member, Reply};
 use prost::Message as _;
@@ -266,4 +266,84 @@ async fn a_member_that_hangs_does_not_cost_the_lease() {
     let mut keep_alive = client(&[&silent.url, &member.url]).keep_alive(7);
     assert_eq!(keep_alive.renew().await.unwrap().ttl, 60);
     assert_eq!(silent.calls().len(), 1);
+}
+
+/// Starts a member that refuses the first token. It answers requests with other tokens by `answer`.
+async fn forgetful(refusal: fn() -> Reply, answer: fn() -> Vec<u8>) -> (Member, Client) {
+    let tokens = std::sync::atomic::AtomicU32::new(0);
+    let member = Member::start(move |call| match (call.method.as_str(), call.token.as_str()) {
+        ("Authenticate", _) => {
+            let token =
+                format!("token{}", tokens.fetch_add(1, std::sync::atomic::Ordering::Relaxed));
+            Reply::message(&AuthenticateResponse { token, ..Default::default() })
+        }
+        (_, "token0") => refusal(),
+        _ => Reply::Send(vec![answer()]),
+    })
+    .await;
+    let mut config = Config::new(vec![member.url.clone()]);
+    config.user = Some(User::Password { name: "u".to_owned(), password: "p".to_owned() });
+    (member, Client::new(config).expect("a client"))
+}
+
+fn canceled(reason: &str) -> Reply {
+    let cancel_reason = format!("rpc error: code = Unknown desc = etcdserver: {reason}");
+    Reply::message(&WatchResponse {
+        created: true,
+        canceled: true,
+        cancel_reason,
+        ..Default::default()
+    })
+}
+
+#[tokio::test]
+async fn every_stream_logs_in_again() {
+    let refusal = || Reply::Refuse(Code::Unauthenticated, "etcdserver: invalid auth token");
+    let (_member, client) = forgetful(refusal, Vec::new).await;
+    assert!(client.snapshot().await.unwrap().next().await.unwrap().is_some());
+    let (_member, client) = forgetful(refusal, Vec::new).await;
+    let mut search = client.search(SearchRequest::default()).await.unwrap().unwrap();
+    assert!(search.next().await.unwrap().is_some());
+    let (_member, client) = forgetful(refusal, Vec::new).await;
+    client.range_stream(RangeRequest::default()).await.unwrap();
+    let (_member, client) = forgetful(refusal, Vec::new).await;
+    client.keep_alive(7).renew().await.unwrap();
+    for refusal in [refusal, || canceled("invalid auth token"), || canceled("permission denied")] {
+        let (_member, client) = forgetful(refusal, created).await;
+        let response = client.watch(WatchCreateRequest::default()).next().await.unwrap();
+        assert!(response.created && !response.canceled, "{response:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_watch_without_permission_ends_after_a_few_logins() {
+    let member = Member::start(|call| match call.method.as_str() {
+        "Authenticate" => Reply::message(&AuthenticateResponse::default()),
+        _ => canceled("permission denied"),
+    })
+    .await;
+    let mut config = Config::new(vec![member.url.clone()]);
+    config.user = Some(User::Password { name: "u".to_owned(), password: "p".to_owned() });
+    let mut watcher = Client::new(config).unwrap().watch(WatchCreateRequest::default());
+    assert!(watcher.next().await.unwrap().canceled);
+    assert_eq!(member.methods(), ["Authenticate", "Watch"].repeat(3));
+}
+
+/// A watch that catches up may get gigabytes in one response.
+#[tokio::test]
+async fn many_fragments_are_returned_as_whole_revisions() {
+    let member = Member::start(|_| {
+        let fragment = |(mod_revision, fragment)| {
+            let kv =
+                KeyValue { mod_revision, value: vec![0; 3 << 20].into(), ..KeyValue::default() };
+            let events = vec![Event { kv: Some(kv), ..Event::default() }];
+            WatchResponse { events, fragment, ..WatchResponse::default() }.encode_to_vec()
+        };
+        let fragments = [(5, true), (6, true), (6, true), (6, true), (7, false)].map(fragment);
+        Reply::SendAndHold([&[created()], &fragments[..]].concat())
+    })
+    .await;
+    let mut watcher = client(&[&member.url]).watch(WatchCreateRequest::default());
+    assert_eq!(next_revisions(&mut watcher).await, [5]);
+    assert_eq!(next_revisions(&mut watcher).await, [6, 6, 6, 7]);
 }

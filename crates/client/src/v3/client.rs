@@ -1,8 +1,9 @@
-//! Sends requests: decides which ones are repeated, adds the auth token, and limits the time.
+//! Sends requests: decides which ones are repeated, and limits the time.
 //!
 //! Source:     api-v3.md 1.4 and 7.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::uri::PathAndQuery;
@@ -10,15 +11,15 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::time::Instant;
 use tonic::client::Grpc;
-use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
-use tonic::{Request, Status};
+use tonic::{Code, Extensions, Request, Status};
 use tonic_prost::ProstCodec;
 
 use super::balance::{Member, Members};
 use super::config::{Config, User};
 use super::error::Error;
-use super::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
+use super::login::Login;
+use super::outage::{Outage, Reporter};
 
 /// Shortest pause before the members are tried again after all of them have failed, in milliseconds.
 const PAUSE_MIN_MS: u64 = 25;
@@ -48,13 +49,13 @@ pub struct Client {
     members: Arc<Members>,
     /// Longest time for a call, including retries.
     time_limit: Option<Duration>,
+    response_max_bytes: usize,
+    reporter: Option<Reporter>,
 }
 
 struct Shared {
     config: Config,
-    token: Mutex<Option<String>>,
-    /// Lock that is held while a new token is requested, so that concurrent calls request only one.
-    renewal: tokio::sync::Mutex<()>,
+    login: Login,
 }
 
 impl Client {
@@ -64,18 +65,28 @@ impl Client {
     /// Fails if there is no endpoint, if one is invalid, or if a certificate or key file cannot be used.
     pub fn new(config: Config) -> Result<Self, Error> {
         let members = Arc::new(Members::new(&config)?);
-        let token = match &config.user {
-            Some(User::Token(token)) => Some(token.clone()),
-            Some(User::Password { .. }) | None => None,
-        };
-        let shared = Shared { config, token: Mutex::new(token), renewal: Default::default() };
-        Ok(Self { shared: Arc::new(shared), members, time_limit: None })
+        let response_max_bytes = config.response_max_bytes;
+        let shared = Arc::new(Shared { login: Login::new(config.user.as_ref()), config });
+        Ok(Self { shared, members, time_limit: None, response_max_bytes, reporter: None })
     }
 
     /// Returns a client whose calls end with [`Error::DeadlineExceeded`] after this time. Streams have no limit.
     #[must_use]
     pub fn with_time_limit(&self, limit: Option<Duration>) -> Self {
         Self { time_limit: limit, ..self.clone() }
+    }
+
+    /// Returns a client that refuses answers of more than `bytes`, before it has received them. A lower limit stays.
+    #[must_use]
+    pub fn with_response_limit(&self, bytes: usize) -> Self {
+        Self { response_max_bytes: self.response_max_bytes.min(bytes), ..self.clone() }
+    }
+
+    /// Returns a client that calls `report` when a stream, or a call without a time limit, has found
+    /// no working member for some seconds. It gets the last error, once for each outage.
+    #[must_use]
+    pub fn with_outage_report(&self, report: impl Fn(&Error) + Send + Sync + 'static) -> Self {
+        Self { reporter: Some(Arc::new(report)), ..self.clone() }
     }
 
     /// Returns a client that asks only one of its endpoints.
@@ -90,7 +101,7 @@ impl Client {
     /// See [`Client::new`].
     pub fn with_endpoints(&self, endpoints: Vec<String>) -> Result<Self, Error> {
         let client = Self::new(Config { endpoints, ..self.shared.config.clone() })?;
-        Ok(client.with_time_limit(self.time_limit))
+        Ok(Self { shared: client.shared, members: client.members, ..self.clone() })
     }
 
     /// The endpoints of the client, as the user wrote them.
@@ -116,26 +127,22 @@ impl Client {
         crate::Client::new(settings)
     }
 
-    /// Requests an auth token for the user immediately, instead of before the first request.
-    ///
-    /// # Errors
-    /// Fails if the cluster refuses the user, or if no member answers.
-    pub async fn authenticate(&self) -> Result<(), Error> {
-        if !matches!(self.user(), Some(User::Password { .. })) {
-            return Ok(());
+    pub(super) fn login(&self) -> &Login {
+        &self.shared.login
+    }
+
+    pub(super) fn report(&self, error: &Error) {
+        if let Some(report) = &self.reporter {
+            report(error);
         }
-        let mut last = None;
-        for member in self.members.in_turn() {
-            match self.token(&member).await {
-                Ok(_) => return Ok(()),
-                Err(error) if error.is_passing() => {
-                    member.set_healthy(false);
-                    last = Some(Box::new(error));
-                }
-                Err(error) => return Err(error),
-            }
+    }
+
+    /// Returns the result of `work`; `None` if it takes longer than the time limit.
+    pub(super) async fn in_time<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        match self.time_limit {
+            Some(limit) => tokio::time::timeout(limit, work).await.ok(),
+            None => Some(work.await),
         }
-        Err(Error::DeadlineExceeded { last })
     }
 
     pub(super) fn user(&self) -> Option<&User> {
@@ -170,11 +177,7 @@ impl Client {
         let deadline = self.time_limit.map(|limit| Instant::now() + limit);
         let mut last = None;
         let work = self.call_until_answered(method, repeat, request, deadline, &mut last);
-        let answer = match deadline {
-            Some(deadline) => tokio::time::timeout_at(deadline, work).await.ok(),
-            None => Some(work.await),
-        };
-        match answer {
+        match self.in_time(work).await {
             Some(answer) => answer,
             None => Err(Error::DeadlineExceeded { last: last.map(Box::new) }),
         }
@@ -192,20 +195,14 @@ impl Client {
         Q: prost::Message + Clone + 'static,
         A: prost::Message + Default + 'static,
     {
-        let mut has_new_token = false;
+        let mut outage = Outage::default();
         loop {
             let members = self.members.in_turn();
             if members.is_empty() {
                 return Err(Error::NoEndpoints);
             }
             for member in &members {
-                let mut outcome = self.call_member(member, method, request.clone(), deadline).await;
-                if !has_new_token && outcome.as_ref().is_err_and(|it| self.can_renew(it)) {
-                    has_new_token = true;
-                    self.forget_token();
-                    outcome = self.call_member(member, method, request.clone(), deadline).await;
-                }
-                match outcome {
+                match self.call_member(member, method, &request, deadline).await {
                     Ok(answer) => {
                         member.set_healthy(true);
                         return Ok(answer);
@@ -215,7 +212,16 @@ impl Client {
                         if repeat == Repeat::Unsent && !error.is_unsent() {
                             return Err(error);
                         }
+                        if deadline.is_none() {
+                            outage.record(self, &error);
+                        }
                         *last = Some(error);
+                    }
+                    // The time has run out during a repetition. The earlier error says more.
+                    Err(error)
+                        if error.code() == Some(Code::DeadlineExceeded) && last.is_some() =>
+                    {
+                        return Err(Error::DeadlineExceeded { last: last.take().map(Box::new) });
                     }
                     Err(error) => return Err(error),
                 }
@@ -229,22 +235,24 @@ impl Client {
         &self,
         member: &Member,
         method: &Method<A>,
-        request: Q,
+        request: &Q,
         deadline: Option<Instant>,
     ) -> Result<A, Error>
     where
-        Q: prost::Message + 'static,
+        Q: prost::Message + Clone + 'static,
         A: prost::Message + Default + 'static,
     {
-        let mut request = Request::new(request);
-        if let Some(deadline) = deadline {
-            request.set_timeout(deadline.saturating_duration_since(Instant::now()));
-        }
-        self.sign(member, request.metadata_mut()).await?;
-        Ok(self.exchange(member, method, request).await?)
+        let send = |metadata| async move {
+            let mut request = Request::from_parts(metadata, Extensions::new(), request.clone());
+            if let Some(deadline) = deadline {
+                request.set_timeout(deadline.saturating_duration_since(Instant::now()));
+            }
+            Ok(self.exchange(member, method, request).await?)
+        };
+        self.signed(member, |_| false, send).await
     }
 
-    async fn exchange<Q, A>(
+    pub(super) async fn exchange<Q, A>(
         &self,
         member: &Member,
         method: &Method<A>,
@@ -278,7 +286,7 @@ impl Client {
         let config = &self.shared.config;
         let mut grpc = Grpc::new(member.channel.clone())
             .max_encoding_message_size(config.request_max_bytes)
-            .max_decoding_message_size(config.response_max_bytes);
+            .max_decoding_message_size(self.response_max_bytes);
         grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
         Ok(grpc)
     }
@@ -288,64 +296,4 @@ impl Client {
     pub fn members_in_turn(&self) -> Vec<Arc<Member>> {
         self.members.in_turn()
     }
-
-    /// Adds the auth token to a request. If there is none yet, it is requested first.
-    pub(super) async fn sign(
-        &self,
-        member: &Member,
-        metadata: &mut tonic::metadata::MetadataMap,
-    ) -> Result<(), Error> {
-        if let Some(token) = self.token(member).await? {
-            let token = MetadataValue::try_from(token)
-                .map_err(|_| Status::invalid_argument("the token is no header value"))?;
-            metadata.insert("token", token);
-        }
-        Ok(())
-    }
-
-    async fn token(&self, member: &Member) -> Result<Option<String>, Error> {
-        let Some(User::Password { name, password }) = self.user() else { return Ok(self.known()) };
-        if let Some(token) = self.known() {
-            return Ok(Some(token));
-        }
-        let _one_at_a_time = self.shared.renewal.lock().await;
-        if let Some(token) = self.known() {
-            return Ok(Some(token));
-        }
-        let request = AuthenticateRequest { name: name.clone(), password: password.clone() };
-        let method = &Method { path: "/etcdserverpb.Auth/Authenticate", append: None };
-        let answer: Result<AuthenticateResponse, _> =
-            self.exchange(member, method, Request::new(request)).await;
-        match answer {
-            Ok(answer) => {
-                self.keep_token(Some(answer.token.clone()));
-                Ok(Some(answer.token))
-            }
-            // If auth is disabled, requests of a user need no token.
-            Err(status) if is_without_auth(&status) => Ok(None),
-            Err(status) => Err(status.into()),
-        }
-    }
-
-    fn known(&self) -> Option<String> {
-        self.shared.token.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    fn keep_token(&self, token: Option<String>) {
-        *self.shared.token.lock().unwrap_or_else(PoisonError::into_inner) = token;
-    }
-
-    /// Discards the token, so that the next call requests a new one.
-    pub(super) fn forget_token(&self) {
-        self.keep_token(None);
-    }
-
-    pub(super) fn can_renew(&self, error: &Error) -> bool {
-        error.asks_for_token() && matches!(self.user(), Some(User::Password { .. }))
-    }
-}
-
-fn is_without_auth(status: &Status) -> bool {
-    status.message() == "etcdserver: authentication is not enabled"
-        || status.code() == tonic::Code::Unimplemented
 }

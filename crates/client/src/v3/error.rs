@@ -9,10 +9,22 @@ use tonic::{Code, Status};
 use crate::error::Failure;
 
 /// The error texts with which a member asks for a new auth token.
-const TOKEN_TEXTS: [&str; 3] = [
+pub(super) const TOKEN_TEXTS: [&str; 3] = [
     "etcdserver: invalid auth token",
     "etcdserver: revision of auth store is old",
     "etcdserver: user name is empty",
+];
+
+/// The error text of a member without a leader.
+pub(super) const NO_LEADER: &str = "etcdserver: no leader";
+
+/// Parts of the error texts of members, of Go's gRPC library and of tonic for messages that are too large.
+const SIZE_TEXTS: [&str; 5] = [
+    "etcdserver: request is too large",
+    "etcdserver: response is too large",
+    "etcdserver: too many operations in txn request",
+    "message larger than max",
+    "message length too large",
 ];
 
 /// Start of the message when a connection broke before the answer was complete.
@@ -84,9 +96,26 @@ impl Error {
         }
     }
 
-    /// Whether the request may succeed at another member, or at the same member a little later.
-    pub(crate) fn is_passing(&self) -> bool {
+    /// Whether the request may succeed at another member, or at the same member a little later. It may have been
+    /// carried out all the same.
+    #[must_use]
+    pub fn is_passing(&self) -> bool {
         self.code() == Some(Code::Unavailable) || matches!(self, Self::Unsent(_))
+    }
+
+    /// Whether a stream should be opened again after this error. Go's client does so after the status
+    /// code `Internal`, too. Many clients that log in at once may be too many for a member.
+    pub(crate) fn is_passing_for_stream(&self) -> bool {
+        self.is_passing()
+            || self.code() == Some(Code::Internal)
+            || self.is_text("etcdserver: too many requests")
+    }
+
+    /// Whether the request or its answer was refused for its size. A smaller one may succeed.
+    #[must_use]
+    pub fn is_too_large(&self) -> bool {
+        let Self::Refused(status) = self else { return false };
+        SIZE_TEXTS.iter().any(|text| status.message().contains(text))
     }
 
     pub(crate) fn asks_for_token(&self) -> bool {

@@ -5,34 +5,28 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::uri::PathAndQuery;
-use tokio::sync::mpsc;
-use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Status, Streaming};
-use tonic_prost::ProstCodec;
+use tonic::Status;
 
 use super::balance::Member;
 use super::client::Client;
 use super::error::Error;
 use super::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+use super::outage::Outage;
+use super::stream::{Opening, Stream, ended};
 
 /// Pause after a member has failed to renew the lease, before another one is tried.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long to wait for the first member's answer. The time doubles with each further member, so that a cluster in
 /// which all members are slow can answer, too.
 const ANSWER_TIME: Duration = Duration::from_secs(2);
+/// Longest time to wait for one member's answer.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(32);
 
 /// Renews a lease. It uses the same stream as long as the member answers.
 pub struct KeepAlive {
     client: Client,
     id: i64,
-    stream: Option<Stream>,
-}
-
-struct Stream {
-    member: Arc<Member>,
-    requests: mpsc::Sender<LeaseKeepAliveRequest>,
-    responses: Streaming<LeaseKeepAliveResponse>,
+    stream: Option<(Arc<Member>, Stream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>)>,
 }
 
 impl Client {
@@ -49,24 +43,30 @@ impl KeepAlive {
     /// # Errors
     /// Fails if the cluster refuses the request. If members fail, this tries others until the caller cancels it.
     pub async fn renew(&mut self) -> Result<LeaseKeepAliveResponse, Error> {
-        let (mut has_new_token, mut time) = (false, ANSWER_TIME);
+        let (mut outage, mut time) = (Outage::default(), ANSWER_TIME);
         loop {
-            let tried = tokio::time::timeout(time, self.try_renew()).await;
-            match tried.unwrap_or_else(|_| Err(Status::unavailable("no answer in time").into())) {
-                Ok(response) => return Ok(response),
-                Err(error) if !has_new_token && self.client.can_renew(&error) => {
-                    has_new_token = true;
-                    self.client.forget_token();
+            let was_open = self.stream.is_some();
+            let error = match tokio::time::timeout(time, self.try_renew()).await {
+                Ok(Ok(response)) => return Ok(response),
+                Ok(Err(error)) => error,
+                Err(_) => {
+                    time = ANSWER_TIME_MAX.min(time * 2);
+                    Status::unavailable("no answer in time").into()
                 }
-                Err(error) if error.is_passing() => {
-                    time *= 2;
-                    tokio::time::sleep(PAUSE).await;
-                }
-                Err(error) => return Err(error),
+            };
+            let stream = self.stream.take();
+            // The token of a stream cannot be replaced. Opening another stream logs in again.
+            if was_open && self.client.can_renew(&error) {
+                continue;
             }
-            if let Some(stream) = self.stream.take() {
-                stream.member.set_healthy(false);
+            if !error.is_passing_for_stream() {
+                return Err(error);
             }
+            if let Some((member, _)) = stream {
+                member.set_healthy(false);
+            }
+            outage.record(&self.client, &error);
+            tokio::time::sleep(PAUSE).await;
         }
     }
 
@@ -99,12 +99,12 @@ impl KeepAlive {
     }
 
     async fn try_renew(&mut self) -> Result<LeaseKeepAliveResponse, Error> {
-        let ended = || Status::unavailable("the stream has ended");
         let request = LeaseKeepAliveRequest { id: self.id };
-        let stream = match &mut self.stream {
-            Some(stream) => {
-                stream.requests.send(request).await.map_err(|_| ended())?;
-                stream
+        let (_, stream) = match &mut self.stream {
+            Some(open) => {
+                // If the stream has ended, its responses say why.
+                open.1.send(request);
+                open
             }
             None => {
                 let member = self.client.members_in_turn().into_iter().next();
@@ -112,30 +112,13 @@ impl KeepAlive {
                 // The member counts as failed until it answers. If it never does, other members are tried first the
                 // next time.
                 member.set_healthy(false);
-                let stream = open(&self.client, &member, request).await?;
+                let opening = Opening::new("/etcdserverpb.Lease/LeaseKeepAlive", request);
+                let opening = Opening { has_more_requests: true, ..opening };
+                let stream = self.client.open_at(&member, &opening).await?;
                 member.set_healthy(true);
-                self.stream.insert(stream)
+                self.stream.insert((member, stream))
             }
         };
-        Ok(stream.responses.message().await?.ok_or_else(ended)?)
+        stream.next().await?.ok_or_else(ended)
     }
-}
-
-/// Opens a stream for renewing the lease. Sends the first request at once, because Go's servers do not even send
-/// headers before they have received a request.
-async fn open(
-    client: &Client,
-    member: &Arc<Member>,
-    first: LeaseKeepAliveRequest,
-) -> Result<Stream, Error> {
-    let (requests, queue) = mpsc::channel(1);
-    // Queueing the first request cannot fail, because the queue is still empty.
-    let _ = requests.try_send(first);
-    let mut request = Request::new(ReceiverStream::new(queue));
-    client.sign(member, request.metadata_mut()).await?;
-    let mut grpc = client.ready(member).await?;
-    let path = PathAndQuery::from_static("/etcdserverpb.Lease/LeaseKeepAlive");
-    let codec = ProstCodec::<LeaseKeepAliveRequest, LeaseKeepAliveResponse>::default();
-    let responses = grpc.streaming(request, path, codec).await?.into_inner();
-    Ok(Stream { member: Arc::clone(member), requests, responses })
 }

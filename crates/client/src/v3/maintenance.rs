@@ -2,11 +2,6 @@
 //!
 //! Source:     api-v3.md 6.
 
-use http::uri::PathAndQuery;
-use tonic::{Request, Streaming};
-use tonic_prost::ProstCodec;
-
-use super::balance::Member;
 use super::client::{Client, Repeat};
 use super::config::User;
 use super::error::Error;
@@ -15,6 +10,7 @@ use super::etcdserverpb::{
     DowngradeResponse, HashKvRequest, HashKvResponse, MoveLeaderRequest, MoveLeaderResponse,
     SnapshotRequest, SnapshotResponse, StatusRequest, StatusResponse,
 };
+use super::stream::{Opening, Stream};
 
 impl Client {
     /// Lists, raises or disarms alarms.
@@ -77,37 +73,15 @@ impl Client {
     /// # Errors
     /// Fails if no member answers, or if one refuses the request.
     pub async fn snapshot(&self) -> Result<Snapshot, Error> {
-        let mut last = Error::NoEndpoints;
-        for member in self.members_in_turn() {
-            match self.snapshot_of(&member).await {
-                Ok(responses) => {
-                    return Ok(Snapshot { endpoint: member.name.clone(), responses });
-                }
-                Err(error) if error.is_passing() => {
-                    member.set_healthy(false);
-                    last = error;
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Err(last)
-    }
-
-    async fn snapshot_of(&self, member: &Member) -> Result<Streaming<SnapshotResponse>, Error> {
-        let mut request = Request::new(SnapshotRequest {});
-        self.sign(member, request.metadata_mut()).await?;
+        let mut opening = Opening::new("/etcdserverpb.Maintenance/Snapshot", SnapshotRequest {});
         if let Some(User::Password { name, password }) = self.user() {
             // The database also contains the v2 keys. The v2 API has no auth tokens, so the member needs the user's
             // name and password to check whether the user may read these keys.
             let header = crate::exchange::basic_auth(name, password);
-            if let Some(header) = header.to_str().ok().and_then(|text| text.parse().ok()) {
-                request.metadata_mut().insert("authorization", header);
-            }
+            opening.metadata.extend(header.to_str().map(|text| ("authorization", text.to_owned())));
         }
-        let mut grpc = self.ready(member).await?;
-        let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Snapshot");
-        let codec = ProstCodec::<SnapshotRequest, SnapshotResponse>::default();
-        Ok(grpc.server_streaming(request, path, codec).await?.into_inner())
+        let (endpoint, stream) = self.open(&opening).await?;
+        Ok(Snapshot { endpoint, stream })
     }
 }
 
@@ -115,7 +89,7 @@ impl Client {
 pub struct Snapshot {
     /// The endpoint of the member that sends the database.
     pub endpoint: String,
-    responses: Streaming<SnapshotResponse>,
+    stream: Stream<SnapshotRequest, SnapshotResponse>,
 }
 
 impl Snapshot {
@@ -124,6 +98,6 @@ impl Snapshot {
     /// # Errors
     /// Fails if the connection breaks or the member fails. The download then has to start again.
     pub async fn next(&mut self) -> Result<Option<SnapshotResponse>, Error> {
-        Ok(self.responses.message().await?)
+        self.stream.next().await
     }
 }

@@ -2,15 +2,13 @@
 //!
 //! Source:     stored.md 3.
 
-use http::uri::PathAndQuery;
-use tonic::{Code, Request, Streaming};
-use tonic_prost::ProstCodec;
+use tonic::Code;
 
-use super::balance::Member;
 use super::client::Client;
 use super::error::Error;
 use super::etcdserverpb::ResponseHeader;
 use super::mvccpb::KeyValue;
+use super::stream::{Opening, Stream};
 
 pub use proto::etch::SearchRequest;
 
@@ -37,38 +35,17 @@ impl Client {
     /// # Errors
     /// Fails if no member answers, or if one refuses the request.
     pub async fn search(&self, request: SearchRequest) -> Result<Option<Search>, Error> {
-        let mut last = Error::NoEndpoints;
-        for member in self.members_in_turn() {
-            match self.search_on(&member, request.clone()).await {
-                Ok(responses) => return Ok(Some(Search { responses })),
-                Err(error) if error.code() == Some(Code::Unimplemented) => return Ok(None),
-                Err(error) if error.is_passing() => {
-                    member.set_healthy(false);
-                    last = error;
-                }
-                Err(error) => return Err(error),
-            }
+        match self.open(&Opening::new("/etch.Search/Search", request)).await {
+            Ok((_, stream)) => Ok(Some(Search { stream })),
+            Err(error) if error.code() == Some(Code::Unimplemented) => Ok(None),
+            Err(error) => Err(error),
         }
-        Err(last)
-    }
-
-    async fn search_on(
-        &self,
-        member: &Member,
-        request: SearchRequest,
-    ) -> Result<Streaming<SearchResponse>, Error> {
-        let mut request = Request::new(request);
-        self.sign(member, request.metadata_mut()).await?;
-        let mut grpc = self.ready(member).await?;
-        let path = PathAndQuery::from_static("/etch.Search/Search");
-        let codec = ProstCodec::<SearchRequest, SearchResponse>::default();
-        Ok(grpc.server_streaming(request, path, codec).await?.into_inner())
     }
 }
 
 /// A running search. Dropping it stops the search.
 pub struct Search {
-    responses: Streaming<SearchResponse>,
+    stream: Stream<SearchRequest, SearchResponse>,
 }
 
 impl Search {
@@ -77,6 +54,6 @@ impl Search {
     /// # Errors
     /// Fails if the connection breaks or the member fails.
     pub async fn next(&mut self) -> Result<Option<SearchResponse>, Error> {
-        Ok(self.responses.message().await?)
+        self.stream.next().await
     }
 }

@@ -5,46 +5,40 @@
 
 use std::time::Duration;
 
-use http::uri::PathAndQuery;
-use tokio::sync::mpsc;
-use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
-use tonic::metadata::MetadataValue;
-use tonic::{Code, Request, Status, Streaming};
-use tonic_prost::ProstCodec;
+use prost::Message as _;
+use tonic::Status;
 
-use super::balance::Member;
 use super::client::Client;
-use super::error::Error;
+use super::error::{Error, NO_LEADER, TOKEN_TEXTS};
 use super::etcdserverpb::watch_request::RequestUnion;
 use super::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest};
 use super::messages::{Event, WatchResponse};
+use super::outage::Outage;
+use super::stream::{Opening, Stream, ended};
 
 /// Pause before the members are tried again after all of them have failed.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Greatest number of requests that wait to be sent: the one that creates the watch, and requests for progress.
-const QUEUED_MAX: usize = 16;
+/// When the fragments of a response have reached this size, the revisions that are complete are returned.
+const FRAGMENTS_MAX_BYTES: usize = 8 << 20;
 
 /// A watch of one range of keys.
 pub struct Watcher {
     client: Client,
     /// The request with which the watch continues on another member.
     request: WatchCreateRequest,
-    stream: Option<Stream>,
-    has_new_token: bool,
-}
-
-struct Stream {
-    requests: mpsc::Sender<WatchRequest>,
-    responses: Streaming<WatchResponse>,
+    stream: Option<Stream<WatchRequest, WatchResponse>>,
     /// Events received so far of a response that arrives in several messages.
     received: Vec<Event>,
+    received_bytes: usize,
+    outage: Outage,
 }
 
 impl Client {
     /// Prepares a watch. No request is sent before the first call of [`Watcher::next`].
     #[must_use]
     pub fn watch(&self, request: WatchCreateRequest) -> Watcher {
-        Watcher { client: self.clone(), request, stream: None, has_new_token: false }
+        let (client, received, outage) = (self.clone(), Vec::new(), Outage::default());
+        Watcher { client, request, stream: None, received, received_bytes: 0, outage }
     }
 }
 
@@ -57,31 +51,26 @@ impl Watcher {
     /// response with `canceled`, there are no more responses.
     pub async fn next(&mut self) -> Result<WatchResponse, Error> {
         loop {
-            let stream = match &mut self.stream {
-                Some(stream) => stream,
-                None => {
-                    let stream = self.open().await?;
-                    self.stream.insert(stream)
-                }
-            };
-            let status = match stream.responses.message().await {
-                Ok(Some(response)) if may_go_on(&response) => {
-                    Status::unavailable(response.cancel_reason)
-                }
-                Ok(Some(mut response)) => {
-                    stream.received.append(&mut response.events);
-                    if response.fragment {
-                        continue;
+            let was_open = self.stream.is_some();
+            let error = match self.receive().await {
+                // The token of a stream cannot be replaced. Opening another stream logs in again.
+                Ok(response) if was_open && self.has_lost_token(&response) => ended(),
+                Err(error) if was_open && self.client.can_renew(&error) => ended(),
+                Ok(response) if has_lost_leader(&response) => Status::unavailable(NO_LEADER).into(),
+                Ok(response) => match self.assemble(response) {
+                    Some(response) => {
+                        self.remember(&response);
+                        return Ok(response);
                     }
-                    response.events = std::mem::take(&mut stream.received);
-                    self.remember(&response);
-                    return Ok(response);
-                }
-                Ok(None) => Status::unavailable("the stream has ended"),
-                Err(status) => status,
+                    None => continue,
+                },
+                Err(error) => error,
             };
-            self.stream = None;
-            self.accept(status.into())?;
+            (self.stream, self.received, self.received_bytes) = (None, Vec::new(), 0);
+            if !error.is_passing_for_stream() {
+                return Err(error);
+            }
+            self.outage.record(&self.client, &error);
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -93,16 +82,39 @@ impl Watcher {
     pub fn request_progress(&self) -> Result<(), Error> {
         let request = RequestUnion::ProgressRequest(WatchProgressRequest {});
         let request = WatchRequest { request_union: Some(request) };
-        let sent = self.stream.as_ref().map(|stream| stream.requests.try_send(request));
-        match sent {
-            Some(Ok(())) => Ok(()),
-            _ => Err(Status::unavailable("the watch has no connection").into()),
+        if self.stream.as_ref().is_some_and(|stream| stream.send(request)) {
+            return Ok(());
         }
+        Err(Status::unavailable("the watch has no connection").into())
+    }
+
+    /// Joins fragments. Returns `None` while there is nothing to return yet.
+    fn assemble(&mut self, mut response: WatchResponse) -> Option<WatchResponse> {
+        if response.fragment {
+            self.received_bytes += response.encoded_len();
+        }
+        self.received.append(&mut response.events);
+        let mut rest = Vec::new();
+        if response.fragment {
+            if self.received_bytes < FRAGMENTS_MAX_BYTES {
+                return None;
+            }
+            let revision = |event: &Event| event.kv.as_ref().map(|pair| pair.mod_revision);
+            let last = revision(self.received.last()?);
+            let complete = self.received.partition_point(|event| revision(event) < last);
+            if complete == 0 {
+                return None;
+            }
+            rest = self.received.split_off(complete);
+        }
+        self.received_bytes = rest.iter().map(Event::encoded_len).sum();
+        let events = std::mem::replace(&mut self.received, rest);
+        Some(WatchResponse { events, fragment: false, ..response })
     }
 
     /// Updates the start revision with which another member would have to continue.
     fn remember(&mut self, response: &WatchResponse) {
-        self.has_new_token = false;
+        self.outage = Outage::default();
         let revision = response.header.as_ref().map_or(0, |header| header.revision);
         let seen = response.events.iter().filter_map(|event| Some(event.kv.as_ref()?.mod_revision));
         if let Some(last) = seen.max() {
@@ -112,58 +124,46 @@ impl Watcher {
         }
     }
 
-    /// Returns the given error if it makes no sense to start the watch again.
-    fn accept(&mut self, error: Error) -> Result<(), Error> {
-        if !self.has_new_token && self.client.can_renew(&error) {
-            self.has_new_token = true;
-            self.client.forget_token();
-            return Ok(());
-        }
-        // Go's client also starts the watch again after the status code `Internal`.
-        let is_passing = error.is_passing() || error.code() == Some(Code::Internal);
-        if is_passing { Ok(()) } else { Err(error) }
+    fn has_lost_token(&self, response: &WatchResponse) -> bool {
+        asks_for_token(response) && self.client.has_password()
     }
 
-    async fn open(&mut self) -> Result<Stream, Error> {
-        loop {
-            let members = self.client.members_in_turn();
-            if members.is_empty() {
-                return Err(Error::NoEndpoints);
+    /// Returns the next message. Opens a stream first if there is none.
+    async fn receive(&mut self) -> Result<WatchResponse, Error> {
+        let stream = match &mut self.stream {
+            Some(stream) => stream,
+            None => {
+                let create = RequestUnion::CreateRequest(self.request.clone());
+                let opening = Opening {
+                    path: "/etcdserverpb.Watch/Watch",
+                    request: WatchRequest { request_union: Some(create) },
+                    // With this header, a member that loses its leader cancels the watch. Otherwise the watch would
+                    // just receive no more events.
+                    metadata: vec![("hasleader", "true".to_owned())],
+                    has_more_requests: true,
+                    is_refusal: may_ask_for_token,
+                };
+                self.stream.insert(self.client.open(&opening).await?.1)
             }
-            for member in members {
-                match self.open_at(&member).await {
-                    Ok(stream) => return Ok(stream),
-                    Err(error) => {
-                        member.set_healthy(false);
-                        self.accept(error)?;
-                    }
-                }
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
-
-    async fn open_at(&self, member: &Member) -> Result<Stream, Error> {
-        let (requests, queue) = mpsc::channel(QUEUED_MAX);
-        let create = RequestUnion::CreateRequest(self.request.clone());
-        // Queueing the request cannot fail, because the queue of the new stream is empty.
-        let _ = requests.try_send(WatchRequest { request_union: Some(create) });
-        let mut request = Request::new(ReceiverStream::new(queue));
-        self.client.sign(member, request.metadata_mut()).await?;
-        // With the header `hasleader`, a member that loses its leader cancels the watch. Otherwise the watch would just
-        // receive no more events.
-        request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-        let mut grpc = self.client.ready(member).await?;
-        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
-        let codec = ProstCodec::<WatchRequest, WatchResponse>::default();
-        let responses = grpc.streaming(request, path, codec).await?.into_inner();
-        Ok(Stream { requests, responses, received: Vec::new() })
+        };
+        stream.next().await?.ok_or_else(ended)
     }
 }
 
+fn is_canceled_with(response: &WatchResponse, text: &str) -> bool {
+    response.canceled && response.compact_revision == 0 && response.cancel_reason.contains(text)
+}
+
 /// Whether the watch was cancelled for a reason that does not affect other members.
-fn may_go_on(response: &WatchResponse) -> bool {
-    response.canceled
-        && response.compact_revision == 0
-        && response.cancel_reason.contains("etcdserver: no leader")
+fn has_lost_leader(response: &WatchResponse) -> bool {
+    is_canceled_with(response, NO_LEADER)
+}
+
+fn asks_for_token(response: &WatchResponse) -> bool {
+    TOKEN_TEXTS.iter().any(|text| is_canceled_with(response, text))
+}
+
+/// Older servers of Go refuse a watch with an invalid token as if the user had no permission.
+fn may_ask_for_token(response: &WatchResponse) -> bool {
+    asks_for_token(response) || is_canceled_with(response, "etcdserver: permission denied")
 }

@@ -1,0 +1,95 @@
+//! Tells the client's owner why a stream, or a call without a time limit, keeps waiting, and finds
+//! out why a call has run out of time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tonic::Request;
+use tonic::metadata::MetadataValue;
+
+use super::balance::Member;
+use super::client::{Client, Method};
+use super::error::{Error, NO_LEADER};
+use super::etcdserverpb::{StatusRequest, StatusResponse};
+
+/// How long members have to fail before that is reported. An election or a restart is often over sooner.
+const UNREPORTED: Duration = Duration::from_secs(2);
+
+/// A function that is called with the last error of an outage.
+pub(super) type Reporter = Arc<dyn Fn(&Error) + Send + Sync>;
+
+/// A series of failed attempts. It is reported once.
+#[derive(Default)]
+pub(super) struct Outage {
+    since: Option<Instant>,
+    is_reported: bool,
+}
+
+impl Outage {
+    /// Records an attempt that has failed and will be repeated.
+    pub(super) fn record(&mut self, client: &Client, error: &Error) {
+        if !self.is_reported && self.since.get_or_insert_with(Instant::now).elapsed() >= UNREPORTED
+        {
+            self.is_reported = true;
+            client.report(error);
+        }
+    }
+}
+
+/// The state in which [`Client::probe`] has found a member.
+#[derive(Clone, Debug)]
+pub enum Condition {
+    /// The member answers and has a leader.
+    HasLeader,
+    /// The member answers, but has no leader.
+    NoLeader,
+    /// Nothing has answered in time.
+    Silent,
+    /// The connection has failed, or the endpoint is not the client URL of a member.
+    Failed(Error),
+}
+
+impl Client {
+    /// Asks all endpoints at once whether they have a leader, and waits for at most `limit`. This
+    /// needs no login, which would need a leader itself.
+    pub async fn probe(&self, limit: Duration) -> Vec<(String, Condition)> {
+        let deadline = Instant::now() + limit;
+        let mut probes = tokio::task::JoinSet::new();
+        for member in self.members_in_turn() {
+            let client = self.clone();
+            probes.spawn(async move {
+                (member.name.clone(), client.condition(&member, deadline).await)
+            });
+        }
+        let mut found = probes.join_all().await;
+        found.sort_by(|one, other| one.0.cmp(&other.0));
+        found
+    }
+
+    async fn condition(&self, member: &Member, deadline: Instant) -> Condition {
+        let method =
+            Method::<StatusResponse> { path: "/etcdserverpb.Maintenance/Status", append: None };
+        let ask =
+            |request| tokio::time::timeout_at(deadline, self.exchange(member, &method, request));
+        let mut request = Request::new(StatusRequest {});
+        match ask(Request::new(StatusRequest {})).await {
+            Err(_) => return Condition::Silent,
+            Ok(Ok(status)) if status.leader == 0 => return Condition::NoLeader,
+            Ok(Ok(_)) => return Condition::HasLeader,
+            Ok(Err(status)) if !status.message().starts_with("etcdserver: ") => {
+                return Condition::Failed(status.into());
+            }
+            // The member wants a login. It checks this header before the user.
+            Ok(Err(_)) => {
+                request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"))
+            }
+        };
+        match ask(request).await {
+            Ok(Err(status)) if status.message() == NO_LEADER => Condition::NoLeader,
+            // The member waits for an election.
+            Err(_) => Condition::NoLeader,
+            Ok(_) => Condition::HasLeader,
+        }
+    }
+}

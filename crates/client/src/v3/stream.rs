@@ -1,0 +1,134 @@
+//! Opens streams.
+//!
+//! Invariants: a stream counts as open only when its first response has arrived. A refusal may
+//!             follow the headers: Go's servers always send it that way if they use TLS.
+
+use http::uri::PathAndQuery;
+use tokio::sync::mpsc;
+use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
+use tonic::metadata::MetadataMap;
+use tonic::{Extensions, Request, Status, Streaming};
+use tonic_prost::ProstCodec;
+
+use super::balance::Member;
+use super::client::Client;
+use super::error::Error;
+
+/// Greatest number of requests of a stream that wait to be sent. All but the first are a few bytes.
+const QUEUED_MAX: usize = 16;
+
+/// How a stream is opened.
+pub(super) struct Opening<Q, A> {
+    pub(super) path: &'static str,
+    /// The first request. It is sent at once, because Go's servers send nothing before it.
+    pub(super) request: Q,
+    /// Metadata besides the auth token.
+    pub(super) metadata: Vec<(&'static str, String)>,
+    /// Whether more requests follow the first one.
+    pub(super) has_more_requests: bool,
+    /// Whether the first response says that the member may have refused the auth token.
+    pub(super) is_refusal: fn(&A) -> bool,
+}
+
+impl<Q, A> Opening<Q, A> {
+    /// Describes a stream with a single request.
+    pub(super) fn new(path: &'static str, request: Q) -> Self {
+        let metadata = Vec::new();
+        Self { path, request, metadata, has_more_requests: false, is_refusal: |_| false }
+    }
+}
+
+/// An open stream.
+pub(super) struct Stream<Q, A> {
+    requests: Option<mpsc::Sender<Q>>,
+    first: Option<A>,
+    responses: Streaming<A>,
+}
+
+impl<Q, A> Stream<Q, A> {
+    /// Returns the next response; `None` at the end of the stream.
+    pub(super) async fn next(&mut self) -> Result<Option<A>, Error> {
+        match self.first.take() {
+            Some(first) => Ok(Some(first)),
+            None => Ok(self.responses.message().await?),
+        }
+    }
+
+    /// Queues a request. Returns `false` if the stream has ended or too many requests are waiting.
+    pub(super) fn send(&self, request: Q) -> bool {
+        self.requests.as_ref().is_some_and(|requests| requests.try_send(request).is_ok())
+    }
+}
+
+/// The error for a stream that should have gone on.
+pub(super) fn ended() -> Error {
+    Status::unavailable("the stream has ended").into()
+}
+
+impl Client {
+    /// Opens a stream at the first member that answers. Returns the member's endpoint, too.
+    pub(super) async fn open<Q, A>(
+        &self,
+        opening: &Opening<Q, A>,
+    ) -> Result<(String, Stream<Q, A>), Error>
+    where
+        Q: prost::Message + Clone + 'static,
+        A: prost::Message + Default + 'static,
+    {
+        let mut last = Error::NoEndpoints;
+        for member in self.members_in_turn() {
+            match self.open_at(&member, opening).await {
+                Ok(stream) => return Ok((member.name.clone(), stream)),
+                Err(error) if error.is_passing() => {
+                    member.set_healthy(false);
+                    last = error;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Err(last)
+    }
+
+    /// Opens a stream at one member.
+    pub(super) async fn open_at<Q, A>(
+        &self,
+        member: &Member,
+        opening: &Opening<Q, A>,
+    ) -> Result<Stream<Q, A>, Error>
+    where
+        Q: prost::Message + Clone + 'static,
+        A: prost::Message + Default + 'static,
+    {
+        let is_refusal =
+            |stream: &Stream<Q, A>| stream.first.as_ref().is_some_and(opening.is_refusal);
+        self.signed(member, is_refusal, |metadata| self.open_with(member, opening, metadata)).await
+    }
+
+    async fn open_with<Q, A>(
+        &self,
+        member: &Member,
+        opening: &Opening<Q, A>,
+        mut metadata: MetadataMap,
+    ) -> Result<Stream<Q, A>, Error>
+    where
+        Q: prost::Message + Clone + 'static,
+        A: prost::Message + Default + 'static,
+    {
+        for (name, value) in &opening.metadata {
+            if let Ok(value) = value.parse() {
+                metadata.insert(*name, value);
+            }
+        }
+        let (requests, queue) = mpsc::channel(QUEUED_MAX);
+        // Queueing the request cannot fail, because the queue of the new stream is empty.
+        let _ = requests.try_send(opening.request.clone());
+        let requests = opening.has_more_requests.then_some(requests);
+        let request = Request::from_parts(metadata, Extensions::new(), ReceiverStream::new(queue));
+        let mut grpc = self.ready(member).await?;
+        let (path, codec) =
+            (PathAndQuery::from_static(opening.path), ProstCodec::<Q, A>::default());
+        let mut responses = grpc.streaming(request, path, codec).await?.into_inner();
+        let first = responses.message().await?;
+        Ok(Stream { requests, first, responses })
+    }
+}
