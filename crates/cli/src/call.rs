@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::grammar::{Command, Flag, Kind};
 use crate::parse::Value;
+use crate::stop::Stop;
 
 /// A call of a command.
 #[derive(Clone, Debug, Default)]
@@ -37,6 +38,27 @@ impl Call {
     #[must_use]
     pub fn bytes(&self, place: usize) -> &[u8] {
         self.arguments.get(place).map(|word| word.as_bytes()).unwrap_or_default()
+    }
+
+    /// Adds a hint to the error of this call for each flag whose value is not among its fixed values.
+    #[must_use]
+    pub fn with_choices(&self, stop: Stop) -> Stop {
+        stop.with_hints(self.flags.wrong_choices().chain(self.globals.wrong_choices()))
+    }
+
+    /// The words with which the command is called, such as `member add`.
+    #[must_use]
+    pub fn name(&self) -> String {
+        self.path.iter().map(|command| command.name).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Returns a hint that shows the arguments of the command.
+    #[must_use]
+    pub fn usage(&self, program: &str) -> String {
+        let name = self.name();
+        let arguments = self.path.last().map_or("", |command| command.arguments);
+        let usage = format!("{program} {name} {arguments}");
+        format!("usage: {}; `{program} {name} --help` says more", usage.trim_end())
     }
 }
 
@@ -138,6 +160,15 @@ impl Flags {
             Some(Value::Time(time)) => format!("{time:?}"),
             None => self.default(name).to_owned(),
         }
+    }
+
+    fn wrong_choices(&self) -> impl Iterator<Item = String> {
+        self.table.iter().filter_map(|flag| {
+            let (Kind::Choice(values), name) = (flag.kind, flag.names[0]) else { return None };
+            let given = self.text(name)?;
+            let is_wrong = !values.iter().any(|value| given.eq_ignore_ascii_case(value));
+            is_wrong.then(|| format!("--{name} is one of: {}", values.join(", ")))
+        })
     }
 
     pub(crate) fn last(&self, name: &str) -> Option<&Value> {

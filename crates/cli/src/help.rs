@@ -94,8 +94,7 @@ fn push_flags(out: &mut String, title: &str, flags: &[Flag], with_help: bool) {
 pub(crate) fn row(flag: &Flag) -> (String, String) {
     let value = match flag.kind {
         Kind::Switch => "",
-        Kind::Text | Kind::Texts => " value",
-        Kind::Choice(_) => " format",
+        Kind::Text | Kind::Texts | Kind::Choice(_) => " value",
         Kind::Path => " path",
         Kind::Number => " number",
         Kind::Time => " time",
@@ -105,7 +104,11 @@ pub(crate) fn row(flag: &Flag) -> (String, String) {
         "" => String::new(),
         default => format!(" (default: {default})"),
     };
-    (names.join(", "), format!("{}{default}", flag.help))
+    let values = match flag.kind {
+        Kind::Choice(values) => format!(" (one of: {})", values.join(", ")),
+        _ => String::new(),
+    };
+    (names.join(", "), format!("{}{values}{default}", flag.help))
 }
 
 fn width(rows: &[(String, String)]) -> usize {

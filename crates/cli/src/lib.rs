@@ -9,11 +9,13 @@
 //!
 //! Reading order: `grammar` (the types of the tables), `program` (finds the command), `parse`, `call` (the parsed flags
 //! and arguments), `environment`, `stop` (errors and exit codes), `output`; then `help`, `completion`, `man`, `table`,
-//! `progress`.
+//! `progress`; `suggest` and `advice` (hints after an error), `escape`.
 
+mod advice;
 mod call;
 mod completion;
 mod environment;
+mod escape;
 mod grammar;
 mod help;
 mod man;
@@ -24,14 +26,17 @@ mod program;
 mod progress;
 mod size;
 mod stop;
+mod suggest;
 mod table;
 
+pub use advice::{TlsFlags, connection_hint};
 pub use call::{Call, Flags};
 pub use completion::{SHELLS, script};
 pub use environment::Leftovers;
+pub use escape::{escape, escape_lines};
 pub use grammar::{Action, Command, Flag, Kind};
 pub use man::pages;
-pub use output::{note, print, print_bytes};
+pub use output::{hint, note, print, print_bytes};
 pub use password::{ask as ask_password, leave_signals};
 pub use program::{Program, Request, Style};
 pub use progress::ProgressBar;

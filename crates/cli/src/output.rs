@@ -5,7 +5,8 @@ use std::io::{ErrorKind, Write as _};
 use signal_hook::consts::SIGPIPE;
 use signal_hook::low_level::emulate_default_handler;
 
-use crate::stop::Stop;
+use crate::escape::escape_lines;
+use crate::stop::{Stop, hint_line};
 
 /// Prints text and flushes it, so that a reader sees each event immediately.
 ///
@@ -35,8 +36,13 @@ pub fn print_bytes(bytes: &[u8]) -> Result<(), Stop> {
     })
 }
 
-/// Prints a line on standard error. Errors are ignored.
+/// Prints a line on standard error, with control characters escaped. Errors are ignored.
 pub fn note(line: &str) {
     // A closed standard error must not make the command fail.
-    let _ = writeln!(std::io::stderr(), "{line}");
+    let _ = writeln!(std::io::stderr(), "{}", escape_lines(line.as_bytes()));
+}
+
+/// Prints a line on standard error that gives the cause or the cure of the line before it.
+pub fn hint(text: &str) {
+    note(&hint_line(text));
 }

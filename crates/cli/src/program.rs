@@ -11,6 +11,7 @@ use crate::help;
 use crate::output::print;
 use crate::parse::{go_flag, posix};
 use crate::stop::Stop;
+use crate::suggest;
 
 /// How a program's flags are written, and the style of its error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,14 +63,15 @@ impl Program {
     pub fn run(&'static self, words: &[OsString]) -> Result<(), Stop> {
         match self.read(words)? {
             Request::Print(text) => print(&text),
-            Request::Run(run, call) => run(&call),
+            Request::Run(run, call) => run(&call).map_err(|stop| call.with_choices(stop)),
         }
     }
 
     /// Parses the words without running anything.
     ///
     /// # Errors
-    /// Fails if the command does not exist or its flags are wrong.
+    /// Fails if the command does not exist or its flags are wrong. The exit code is 0 for an unknown
+    /// command in a group of a program in the style [`Style::Posix`].
     pub fn read(&'static self, words: &[OsString]) -> Result<Request, Stop> {
         match self.style {
             Style::GoFlag => self.read_go_flag(words),
@@ -83,9 +85,22 @@ impl Program {
         find(self.commands, name).is_some()
     }
 
+    /// Returns a hint that names the commands which are near the first of the words.
+    #[must_use]
+    pub fn suggest(&self, words: &[OsString]) -> Option<String> {
+        suggest::command(self.commands, words)
+    }
+
+    /// Returns a hint for the error text of a parser about one of the program's own flags.
+    #[must_use]
+    pub fn suggest_flag(&self, mistake: &str) -> Option<String> {
+        suggest::flag(mistake, &[self.globals])
+    }
+
     fn read_go_flag(&'static self, words: &[OsString]) -> Result<Request, Stop> {
-        let globals = go_flag::leading(self.globals, words)
-            .map_err(|error| misuse(&error, ". ", &help::program(self)))?;
+        let globals = go_flag::leading(self.globals, words).map_err(|error| {
+            misuse(&error, ". ", &help::program(self)).with_hints(self.suggest_flag(&error))
+        })?;
         if globals.flags.is("help") {
             return Ok(Request::Print(help::program(self)));
         }
@@ -110,7 +125,7 @@ impl Program {
         if name == "help" || name == "h" {
             return self.help_of(commands, &call.path, rest);
         }
-        let command = find(commands, name).ok_or_else(|| no_topic(name))?;
+        let command = find(commands, name).ok_or_else(|| no_topic(commands, words))?;
         self.dispatch(command, call, rest)
     }
 
@@ -125,7 +140,9 @@ impl Program {
         match command.action {
             Action::Run(run) => {
                 let parsed = go_flag::anywhere(command.flags, words).map_err(|error| {
-                    misuse(&error, ": ", &usage).followed_by(&self.place_of(&error, command))
+                    let place = self.place_of(&error, command);
+                    let hint = suggest::flag(&error, &[command.flags]).filter(|_| place.is_empty());
+                    misuse(&error, ": ", &usage).followed_by(&place).with_hints(hint)
                 })?;
                 if parsed.flags.is("help") {
                     return Ok(Request::Print(usage));
@@ -136,8 +153,9 @@ impl Program {
                 Ok(Request::Run(run, call))
             }
             Action::Group(members) => {
-                let parsed = go_flag::leading(command.flags, words)
-                    .map_err(|error| misuse(&error, ". ", &usage))?;
+                let parsed = go_flag::leading(command.flags, words).map_err(|error| {
+                    misuse(&error, ". ", &usage).followed_by(&self.place_of(&error, command))
+                })?;
                 if parsed.flags.is("help") {
                     return Ok(Request::Print(usage));
                 }
@@ -166,7 +184,7 @@ impl Program {
         let Some((word, rest)) = words.split_first() else {
             return Ok(Request::Print(help::of(self, path)));
         };
-        let found = find(commands, word).ok_or_else(|| no_topic(word))?;
+        let found = find(commands, word).ok_or_else(|| no_topic(commands, words))?;
         self.help_of(found.members(), &[path, &[found]].concat(), rest)
     }
 
@@ -177,14 +195,26 @@ impl Program {
         }
         let (path, words) = self.find_posix(words)?;
         let call = posix::parse(self.globals, &path, &words).map_err(|error| {
-            let (stop, help) = (Stop::error(1, error), help::of(self, &path));
-            if self.has_help_on_stdout { stop.with_help(help) } else { stop.followed_by(&help) }
+            let own = path.last().map_or(&[][..], |command| command.flags);
+            let (stop, help) = (Stop::error(1, &error), help::of(self, &path));
+            let stop = if self.has_help_on_stdout {
+                stop.with_help(help)
+            } else {
+                stop.followed_by(&help)
+            };
+            stop.with_hints(suggest::flag(&error, &[own, self.globals]))
         })?;
         if call.flags.is("help") {
             return help(&path);
         }
         match path.last().map(|command| command.action) {
             Some(Action::Run(run)) => Ok(Request::Run(run, call)),
+            // Like Go's tools, prints the help and succeeds if a group has no such command.
+            Some(Action::Group(members)) if !call.arguments.is_empty() => {
+                let unknown = format!("`{}` has no command {:?}", call.name(), call.word(0));
+                let stop = Stop::silent(0).with_help(help::of(self, &path)).with_hint(&unknown);
+                Err(stop.with_hints(suggest::command(members, &call.arguments)))
+            }
             Some(Action::Group(_)) | None => help(&path),
         }
     }
@@ -213,7 +243,13 @@ impl Program {
                     path.push(command);
                     commands = command.members();
                 }
-                None if path.is_empty() => return Err(self.unknown(word)),
+                None if path.is_empty() => {
+                    // A mistyped switch has taken the command for its value.
+                    let mistake = posix::parse(self.globals, &[], &others).err();
+                    let flag = mistake.and_then(|mistake| self.suggest_flag(&mistake));
+                    let hint = flag.or_else(|| suggest::command(commands, rest));
+                    return Err(self.unknown(word).with_hints(hint));
+                }
                 None => break,
             }
             rest = after;
@@ -255,6 +291,8 @@ fn misuse(mistake: &str, separator: &str, help: &str) -> Stop {
 }
 
 /// Makes the error for an unknown command after `help`. The v2 commands of etcdctl exit with code 3 in this case.
-fn no_topic(name: &OsStr) -> Stop {
-    Stop::new(3, format!("No help topic for '{}'\n", name.to_string_lossy()))
+fn no_topic(commands: &[Command], words: &[OsString]) -> Stop {
+    let name = words.first().map(|name| name.to_string_lossy()).unwrap_or_default();
+    Stop::new(3, format!("No help topic for '{name}'\n"))
+        .with_hints(suggest::command(commands, words))
 }

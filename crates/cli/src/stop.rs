@@ -3,7 +3,15 @@
 use std::fmt::Display;
 use std::io::Write as _;
 
+use crate::escape::{escape, escape_lines};
 use crate::output::print;
+
+/// Start of a line with a hint.
+const HINT: &str = "hint: ";
+
+pub(crate) fn hint_line(text: &str) -> String {
+    format!("{HINT}{}", escape(text.as_bytes()))
+}
 
 /// The exit code and error text with which a program ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +61,40 @@ impl Stop {
         self
     }
 
+    /// Adds a line that gives the cause or the cure, unless the text has it already. The lines of Go's
+    /// tools stay as they are, because scripts search for them.
+    #[must_use]
+    pub fn with_hint(mut self, text: &str) -> Self {
+        let line = hint_line(text);
+        if !self.text.lines().any(|known| known == line) {
+            if !self.text.is_empty() && !self.text.ends_with('\n') {
+                self.text.push('\n');
+            }
+            self.text.extend([line.as_str(), "\n"]);
+        }
+        self
+    }
+
+    /// Like [`Self::with_hint`], for any number of hints.
+    #[must_use]
+    pub fn with_hints(self, hints: impl IntoIterator<Item = String>) -> Self {
+        hints.into_iter().fold(self, |stop, text| stop.with_hint(&text))
+    }
+
+    /// Moves the hints in front of the other lines.
+    #[must_use]
+    pub fn with_hints_first(self) -> Self {
+        let (hints, others): (Vec<_>, Vec<_>) =
+            self.text.split_inclusive('\n').partition(|line| line.starts_with(HINT));
+        Self { text: [hints, others].concat().concat(), ..self }
+    }
+
+    /// Whether the text has a hint.
+    #[must_use]
+    pub fn has_hint(&self) -> bool {
+        self.text.lines().any(|line| line.starts_with(HINT))
+    }
+
     /// Also prints help on standard output.
     #[must_use]
     pub(crate) fn with_help(self, help: String) -> Self {
@@ -71,14 +113,14 @@ impl Stop {
         &self.text
     }
 
-    /// Prints the texts and returns the exit code.
+    /// Prints the texts, with control characters escaped, and returns the exit code.
     #[must_use]
     pub fn report(self) -> i32 {
         if let Err(stop) = print(&self.help) {
             return stop.report();
         }
         // If standard error cannot be written, there is no other place to report that.
-        let _ = std::io::stderr().write_all(self.text.as_bytes());
+        let _ = std::io::stderr().write_all(escape_lines(self.text.as_bytes()).as_bytes());
         self.code
     }
 }

@@ -1,9 +1,13 @@
 //! Formats tables like Go's tools: column heads are centred and in capitals, cells are aligned to
 //! the right.
 
-/// Formats a table with borders. Each row must have as many cells as there are column heads.
+use crate::escape::escape;
+
+/// Formats a table with borders, and escapes its cells. Each row must have as many cells as there are column heads.
 #[must_use]
 pub fn table(heads: &[&str], rows: &[Vec<String>]) -> String {
+    let escaped = |row: &Vec<String>| row.iter().map(|cell| escape(cell.as_bytes())).collect();
+    let rows: &Vec<Vec<String>> = &rows.iter().map(escaped).collect();
     let chars = |text: &str| text.chars().count();
     let widths: Vec<usize> = heads
         .iter()

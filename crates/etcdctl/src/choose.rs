@@ -7,13 +7,14 @@
 //! Source:     decision 0042.
 
 use std::ffi::{OsStr, OsString};
+use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use cli::{Call, Request, Stop, note, print};
 use client::v3::Client;
 use client::v3::etcdserverpb::RangeRequest;
 
-use crate::{v2, v3};
+use crate::{other_api, v2, v3};
 
 /// Time limit for asking the cluster which store has a key. If there is no answer in time, v3 is used.
 const TIME_MAX: Duration = Duration::from_secs(1);
@@ -37,21 +38,27 @@ enum Choice {
 /// Runs a command line with the right API.
 pub(crate) fn run(words: &[OsString]) -> Result<(), Stop> {
     let variable = of_variable(&std::env::var_os("ETCDCTL_API").unwrap_or_default())?;
-    if variable == Some(Api::V2) {
-        return v2::PROGRAM.run(words);
-    }
     let (new, old) = (v3::PROGRAM.read(words), v2::PROGRAM.read(words));
     let api = match choose(variable, words, &new, &old) {
         Choice::Is(api) => api,
         Choice::Ask(key) => ask(&new, key),
     };
     let request = match api {
-        Api::V2 => old?,
-        Api::V3 => new?,
+        Api::V2 => old.map_err(|stop| other_api::for_v2(words, stop))?,
+        Api::V3 => new.map_err(|stop| other_api::for_v3(words, stop))?,
     };
     match request {
         Request::Print(text) => print(&text),
-        Request::Run(run, call) => run(&call),
+        Request::Run(run, call) => run(&call).map_err(|stop| {
+            // `lock` ends without a text, with the exit code of the command that it has run.
+            let is_misuse = stop.code() == v3::session::BAD_ARGUMENTS && !stop.text().is_empty();
+            let stop = call.with_choices(stop);
+            let usage = (is_misuse && !stop.has_hint()).then(|| call.usage("etcdctl"));
+            let stop = stop.with_hints(usage);
+            // Go's v3 commands log before their error, so scripts take the last line.
+            let is_for_script = api == Api::V3 && !std::io::stderr().is_terminal();
+            if is_for_script { stop.with_hints_first() } else { stop }
+        }),
     }
 }
 
@@ -62,7 +69,8 @@ fn of_variable(value: &OsStr) -> Result<Option<Api>, Stop> {
         Some("3") => Ok(Some(Api::V3)),
         _ => {
             let value = value.to_string_lossy();
-            Err(Stop::plain(format_args!("unsupported API version {value}")))
+            let stop = Stop::plain(format_args!("unsupported API version {value}"));
+            Err(stop.with_hint("set ETCDCTL_API to 2 or 3, or unset it"))
         }
     }
 }
@@ -79,7 +87,7 @@ fn names_v2_command(words: &[OsString]) -> bool {
 
 /// Whether all words are valid in v2. A flag that v2 does not know counts as an argument there, so any argument that
 /// looks like a flag belongs to v3.
-fn is_plain(call: &Call) -> bool {
+pub(crate) fn is_plain(call: &Call) -> bool {
     let end = call.separator.unwrap_or(call.arguments.len());
     !call.arguments[..end].iter().any(|word| word.len() > 1 && word.as_encoded_bytes()[0] == b'-')
 }
@@ -92,8 +100,11 @@ fn choose(
     old: &Result<Request, Stop>,
 ) -> Choice {
     match (new, old) {
+        _ if variable == Some(Api::V2) => Choice::Is(Api::V2),
         // A command that exists only in v2 is run with v2, even if `ETCDCTL_API` says v3.
         _ if names_v2_command(words) => Choice::Is(Api::V2),
+        // A group of v3 has no such command, and prints its help.
+        (Err(stop), _) if stop.code() == 0 => Choice::Is(Api::V3),
         (Err(_), Ok(Request::Print(_))) => Choice::Is(Api::V2),
         _ if variable.is_some() => Choice::Is(Api::V3),
         (Ok(Request::Run(_, call)), Ok(Request::Run(_, old))) => choose_by_arguments(call, old),
@@ -135,10 +146,9 @@ fn ask(request: &Result<Request, Stop>, key: Option<Vec<u8>>) -> Api {
         Ok(())
     });
     if api == Api::V2 {
-        let path: Vec<&str> = call.path.iter().map(|command| command.name).collect();
         note(&format!(
             "the v2 API answers, since v3 has nothing there; ETCDCTL_API=3 asks v3 ({})",
-            path.join(" ")
+            call.name()
         ));
     }
     api
@@ -183,7 +193,7 @@ mod tests {
             assert_eq!(of_variable(OsStr::new(value)), Ok(expected));
         }
         let refused = of_variable(OsStr::new("4")).unwrap_err();
-        assert_eq!(refused, Stop::plain("unsupported API version 4"));
+        assert!(refused.text().starts_with("unsupported API version 4\n"), "{refused:?}");
     }
 
     /// Returns the decision for a command line if `ETCDCTL_API` is not set.

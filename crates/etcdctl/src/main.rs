@@ -13,6 +13,7 @@ mod completion;
 mod io_text;
 mod lone_member;
 mod man;
+mod other_api;
 mod runtime;
 mod v2;
 mod v3;

@@ -6,6 +6,7 @@
 //!             etcdctl 3.4 is clearly wrong, are in decision 0034.
 //! Source:     api-v2.md 6.
 
+mod advice;
 mod auth;
 mod backup;
 mod cluster_health;
@@ -35,7 +36,7 @@ const GLOBAL: &[Flag] = &[
         names: &["output", "o"],
         kind: Kind::Choice(format::FORMATS),
         default: "simple",
-        help: "format of the output: simple, extended or json",
+        help: "format of the output",
     },
     Flag::new(&["discovery-srv", "D"], Kind::Text, "domain whose SRV records name the endpoints"),
     Flag::new(

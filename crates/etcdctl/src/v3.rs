@@ -8,6 +8,7 @@
 //! Reading order: `session` (reads the flags and creates the client), `show` (formats the answers),
 //! then any command.
 
+mod advice;
 mod alarm;
 mod auth;
 mod check;

@@ -14,11 +14,13 @@ fn etcdctl(api: &str, words: &[&str]) -> Command {
     command
 }
 
-/// Checks the exit code and standard error, and that standard output contains `stdout`.
+/// Checks the exit code and standard error without its hints, and that standard output contains `stdout`.
 #[track_caller]
 fn check(api: &str, words: &[&str], code: i32, stdout: &str, stderr: &str) {
     let output = etcdctl(api, words).output().expect("it was built");
     let (found, error) = texts(&output);
+    let error: String =
+        error.split_inclusive('\n').filter(|it| !it.starts_with("hint: ")).collect();
     assert_eq!((output.status.code(), error.as_str()), (Some(code), stderr), "{words:?}");
     assert!(found.contains(stdout), "{words:?}: {found}");
     assert_eq!(found.is_empty(), stdout.is_empty(), "{words:?}: {found}");

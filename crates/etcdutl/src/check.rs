@@ -5,7 +5,7 @@ mod findings;
 
 use std::path::{Path, PathBuf};
 
-use cli::{Call, Command, Flag, Kind, Stop, print};
+use cli::{Call, Command, Flag, Kind, Stop, TlsFlags, connection_hint, escape, print};
 use client::v3::{Client, Config, User};
 use membership::{ClusterVersion, Release};
 use tls::ClientSettings;
@@ -56,17 +56,25 @@ fn run(call: &Call) -> Result<(), Stop> {
             .ok_or_else(|| Stop::error(FAILED, format!("--to is one of {}", TARGETS.join(", "))))?,
     };
     let path = Path::new(subject);
-    let facts = if !path.exists() && call.word(0).contains(':') {
+    let is_cluster = !path.exists() && call.word(0).contains(':');
+    let facts = if is_cluster {
         ask_cluster(call)
     } else {
         Facts::of_directory(path, call.flags.text("wal-dir").map(Path::new))
     };
-    let facts = facts.map_err(|error| Stop::error(FAILED, format!("{error:#}")))?;
+    let facts = facts.map_err(|error| {
+        let text = format!("{error:#}");
+        let hint = connection_hint(&text, TlsFlags::V3).filter(|_| is_cluster);
+        Stop::error(FAILED, text).with_hints(hint)
+    })?;
     let findings = findings::of(&facts, target);
     let to = target.go_minor().map_or("etch".to_owned(), |it| format!("etcd {}", short(it)));
     let mut report = facts.to_string();
-    report.extend(findings.effects.iter().map(|text| format!("note: {text}\n")));
-    report.extend(findings.obstacles.iter().map(|text| format!("obstacle: {text}\n")));
+    report
+        .extend(findings.effects.iter().map(|text| format!("note: {}\n", escape(text.as_bytes()))));
+    report.extend(
+        findings.obstacles.iter().map(|text| format!("obstacle: {}\n", escape(text.as_bytes()))),
+    );
     report += &match findings.obstacles.len() {
         0 => format!("{to} can take over\n"),
         count => format!("{to} cannot take over yet; obstacles: {count}\n"),

@@ -26,7 +26,7 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
-use cli::{Call, Command, Stop, print};
+use cli::{Call, Command, Stop, TlsFlags, connection_hint, print};
 
 use self::arguments::{Arguments, FLAGS};
 use self::cluster::Cluster;
@@ -51,7 +51,12 @@ fn run(call: &Call) -> Result<(), Stop> {
         .context("start threads")
         .and_then(|runtime| runtime.block_on(transfer(&arguments, &mut report)));
     print(&report)?;
-    done.map_err(|error| Stop::error(1, format!("{error:#}").trim_end()))
+    done.map_err(|error| {
+        let text = format!("{error:#}");
+        let hint =
+            arguments.data_dir.is_none().then(|| connection_hint(&text, TlsFlags::V3)).flatten();
+        Stop::error(1, text.trim_end()).with_hints(hint)
+    })
 }
 
 /// Moves the keys. The report is written to `text`, even if moving the keys fails.

@@ -11,6 +11,8 @@
 //! `ETCH_BLESS=1 cargo test -p e2e --features real --test e2e -- etcdctl_v3::` writes the current
 //! outputs into the transcripts. Check the diff afterwards.
 
+mod hard_cases;
+mod mistakes;
 mod normal;
 mod transcript;
 

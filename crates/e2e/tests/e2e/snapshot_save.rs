@@ -54,7 +54,8 @@ fn item_137_a_database_is_saved_completely_or_not_at_all() {
         }),
     ] {
         let refused = run(endpoints, arguments);
-        assert_eq!((refused.exit, refused.stderr), (Exit::Code(code), expected), "{arguments:?}");
+        let stderr = e2e::mask::without_hints(&refused.stderr);
+        assert_eq!((refused.exit, stderr), (Exit::Code(code), expected), "{arguments:?}");
     }
     assert!(!part.exists());
     assert!(std::fs::read(&file).expect("the file") == before, "a failed save changed the file");

@@ -129,6 +129,7 @@ pub(super) fn show(call: &Call, response: Result<Response, Error>) -> Result<(),
         Ok(text) => print(&text),
         Err(complaint) => {
             note(&complaint);
+            cli::hint(&format!("--output is one of: {}", format::FORMATS.join(", ")));
             Ok(())
         }
     }

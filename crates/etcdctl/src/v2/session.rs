@@ -49,7 +49,7 @@ pub(crate) fn run(
         note(&hint);
     }
     let call = Call { call: call.clone(), user: OnceCell::new() };
-    crate::runtime::run(work(&call))
+    crate::runtime::run(work(&call)).map_err(|stop| super::advice::explain(&call, stop))
 }
 
 /// Returns a hint if an argument probably does not mean what the user intended. Etcdctl 3.4 has no such hints.
@@ -180,7 +180,12 @@ impl Call {
         config.credentials = self.user()?;
         config.trace =
             self.globals.is("debug").then_some(|line| note(&format!("cURL Command: {line}")));
-        Client::new(config).map_err(Stop::plain)
+        Client::new(config).map_err(|error| match error {
+            Error::Tls(_) => Stop::plain(error).with_hint(
+                "--ca-file and --cert-file name PEM files with certificates, --key-file one with the key of --cert-file",
+            ),
+            _ => Stop::plain(error),
+        })
     }
 
     /// Returns the endpoints. If they come from SRV records, also returns the domain that their certificates must name.

@@ -2,7 +2,7 @@
 //!
 //! Source:     api-v2.md 6.3, 6.4.
 
-use cli::Stop;
+use cli::{Stop, escape};
 use client::Error;
 
 /// Exit code for wrong arguments, for a client that cannot be created, and for all errors of
@@ -22,7 +22,10 @@ pub(crate) fn argument(text: &str) -> Stop {
 
 /// The error for a failed request of a key command.
 pub(crate) fn failed(code: i32, error: &Error) -> Stop {
-    let mut text = format!("Error:  {error}\n");
+    let mut text = match error {
+        Error::Key(error) => format!("Error:  {}\n", escape(error.to_string().as_bytes())),
+        _ => format!("Error:  {error}\n"),
+    };
     if let Error::Unavailable(unavailable) = error {
         text.push_str(&unavailable.detail());
         text.push('\n');

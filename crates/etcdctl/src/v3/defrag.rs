@@ -24,7 +24,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         return offline::defragment(Path::new(data_dir));
     }
     session::run(call, async |session: Session| {
-        let mut has_failed = false;
+        let mut failures = Vec::new();
         for endpoint in session.endpoints().await? {
             let done = match session.at(&endpoint) {
                 Ok(client) => client.defragment(DefragmentRequest {}).await,
@@ -33,11 +33,14 @@ fn run(call: &Call) -> Result<(), Stop> {
             match done {
                 Ok(_) => print(&format!("Finished defragmenting etcd member[{endpoint}]\n"))?,
                 Err(error) => {
-                    has_failed = true;
                     note(&format!("Failed to defragment etcd member[{endpoint}] ({error})"));
+                    failures.push((endpoint, error.to_string()));
                 }
             }
         }
-        if has_failed { Err(Stop::silent(FAILED)) } else { Ok(()) }
+        if failures.is_empty() {
+            return Ok(());
+        }
+        Err(session.explain(Stop::silent(FAILED), failures).await)
     })
 }

@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 use std::fmt::Write as _;
 
-use cli::{Call, Command, Flag, Kind, Stop, human_size};
+use cli::{Call, Command, Flag, Kind, Stop, escape, human_size};
 use client::v3::etcdserverpb::RangeRequest;
 use client::v3::prefix_end;
 use gojson::{Object, push_list, replace_broken};
@@ -17,6 +17,8 @@ use super::stored::Pages;
 /// Greatest number of subtrees that are printed. Smaller ones are only counted, so that a store with millions of keys
 /// in one level does not fill the memory.
 const PARTS_MAX: usize = 10_000;
+/// Greatest size of the names of the subtrees that are printed.
+const NAMES_MAX_BYTES: usize = 16 << 20;
 
 const FLAGS: &[Flag] = &[
     Flag::number(&["depth"], "number of levels to show below the prefix").or("1"),
@@ -80,6 +82,8 @@ struct Usage {
     /// The last subtree of each level, which can still grow.
     open: Vec<Part>,
     closed: Vec<Part>,
+    /// Size of the names in `closed`.
+    closed_bytes: usize,
     total: Part,
     left_out: u64,
 }
@@ -87,13 +91,14 @@ struct Usage {
 impl Usage {
     fn new(prefix: usize, depth: usize, separator: Vec<u8>) -> Self {
         let (open, closed, total) = (Vec::new(), Vec::new(), Part::default());
-        Self { prefix, depth, separator, open, closed, total, left_out: 0 }
+        Self { prefix, depth, separator, open, closed, closed_bytes: 0, total, left_out: 0 }
     }
 
     fn add(&mut self, key: &[u8], bytes: u64) {
         let ends = self.ends(key);
         let is_same = |(part, end): &(&Part, &usize)| part.name == key[..**end];
         let same = self.open.iter().zip(&ends).take_while(is_same).count();
+        self.closed_bytes += self.open[same..].iter().map(|part| part.name.len()).sum::<usize>();
         self.closed.extend(self.open.drain(same..));
         for end in &ends[same..] {
             self.open.push(Part { name: key[..*end].to_vec(), ..Part::default() });
@@ -102,7 +107,7 @@ impl Usage {
             part.keys += 1;
             part.bytes += bytes;
         }
-        if self.closed.len() > PARTS_MAX * 2 {
+        if self.closed.len() > PARTS_MAX * 2 || self.closed_bytes > NAMES_MAX_BYTES * 2 {
             self.keep_largest();
         }
     }
@@ -134,8 +139,17 @@ impl Usage {
         self.closed.sort_by(|one, other| {
             Reverse(one.bytes).cmp(&Reverse(other.bytes)).then_with(|| one.name.cmp(&other.name))
         });
-        self.left_out += self.closed.len().saturating_sub(PARTS_MAX) as u64;
-        self.closed.truncate(PARTS_MAX);
+        let mut kept = 0;
+        self.closed_bytes = 0;
+        for part in self.closed.iter().take(PARTS_MAX) {
+            if self.closed_bytes + part.name.len() > NAMES_MAX_BYTES {
+                break;
+            }
+            self.closed_bytes += part.name.len();
+            kept += 1;
+        }
+        self.left_out += (self.closed.len() - kept) as u64;
+        self.closed.truncate(kept);
     }
 
     fn finish(mut self) -> Sizes {
@@ -159,7 +173,7 @@ impl Sizes {
         let row =
             |part: &Part, name: String| vec![human_size(part.bytes), part.keys.to_string(), name];
         let mut rows: Vec<_> =
-            self.parts.iter().map(|part| row(part, replace_broken(&part.name))).collect();
+            self.parts.iter().map(|part| row(part, escape(&part.name))).collect();
         if self.left_out > 0 {
             let name = format!("({} smaller parts)", self.left_out);
             rows.push(vec![String::new(), String::new(), name]);
@@ -256,6 +270,15 @@ mod tests {
                 expected.iter().map(|(name, bytes)| ((*name).to_owned(), *bytes)).collect();
             assert_eq!(sizes(prefix, depth, &keys), expected, "{prefix} {depth}");
         }
+    }
+
+    #[test]
+    fn long_names_are_bounded_by_their_bytes() {
+        let mut usage = Usage::new(0, 1, b"/".to_vec());
+        let part = |number| Part { name: vec![number; NAMES_MAX_BYTES / 4], keys: 1, bytes: 1 };
+        usage.closed = (0..6).map(part).collect();
+        let sizes = usage.finish();
+        assert_eq!((sizes.parts.len(), sizes.left_out), (4, 2));
     }
 
     #[test]

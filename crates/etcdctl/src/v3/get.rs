@@ -3,11 +3,13 @@
 //! Source:     etcdctl-v3.md 3.1.
 
 use std::ffi::OsStr;
+use std::io::IsTerminal as _;
 
-use cli::{Call, Command, Flag, Kind, Stop, print, print_bytes};
+use cli::{Call, Command, Flag, Kind, Stop, escape, escape_lines, print, print_bytes};
 use client::v3::RangeResponse;
 use client::v3::etcdserverpb::RangeRequest;
 use client::v3::etcdserverpb::range_request::{SortOrder, SortTarget};
+use client::v3::mvccpb::KeyValue;
 
 use super::range::{self, Range};
 use super::session::{self, BAD_ARGUMENTS, BAD_FEATURE, Session, failed};
@@ -80,6 +82,7 @@ fn run(call: &Call) -> Result<(), Stop> {
             // In the format `simple`, keys and values can be printed as they arrive. In the other
             // formats, the whole answer is one text.
             if kind == show::Kind::Simple {
+                let kvs = if session.format.is_hex { kvs } else { escaped(kvs) };
                 return show(&session, &RangeResponse { kvs, ..RangeResponse::default() });
             }
             kept.extend(kvs);
@@ -88,6 +91,18 @@ fn run(call: &Call) -> Result<(), Stop> {
         let answer = stored::search(&session.client, &text, request, &mut found).await?;
         show(&session, &RangeResponse { kvs: kept, ..answer })
     })
+}
+
+/// Escapes the keys that a search has found. Their values stay as they are, unless a terminal gets them.
+fn escaped(mut kvs: Vec<KeyValue>) -> Vec<KeyValue> {
+    let is_terminal = std::io::stdout().is_terminal();
+    for pair in &mut kvs {
+        pair.key = escape(&pair.key).into();
+        if is_terminal {
+            pair.value = escape_lines(&pair.value).into();
+        }
+    }
+    kvs
 }
 
 fn show(session: &Session, answer: &RangeResponse) -> Result<(), Stop> {

@@ -5,20 +5,31 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cli::{Call, Command, Flag, Kind, Stop, print};
+use cli::{Call, Command, Flag, Kind, Stop, TlsFlags, escape, hint, print};
 use client::HttpProxy;
 use client::v3::etcdserverpb::request_op::Request;
 use client::v3::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
 };
 use client::v3::mvccpb::event::EventType;
-use client::v3::{Client, Config, Event, prefix_end};
+use client::v3::{Client, Config, Error, Event, prefix_end};
+use prost::Message as _;
 use tls::ClientSettings;
 
+use super::advice;
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
+use super::stored::Pages;
 
-/// Number of keys that are read with one request.
-const PAGE_KEYS: i64 = 1000;
+/// Greatest size of a transaction of the first copy. It is well below the default of a member's `--max-request-bytes`.
+const COPY_MAX_BYTES: usize = 1 << 20;
+/// Greatest size of a transaction with the changes of one revision. Those of most revisions have fit in one request.
+const REVISION_MAX_BYTES: usize = 2_000_000;
+/// How often a transaction is sent if the destination fails while it has it.
+const ATTEMPTS_MAX: usize = 10;
+/// Pause before a transaction is sent again. By then the cluster has applied or lost the earlier one.
+const ATTEMPT_PAUSE: Duration = Duration::from_secs(2);
+const DESTINATION_TLS: TlsFlags =
+    TlsFlags { ca: "--dest-cacert", cert: "--dest-cert", key: "--dest-key" };
 /// Time between two lines that tell how much was copied.
 const REPORT_PAUSE: Duration = Duration::from_secs(30);
 
@@ -100,7 +111,11 @@ fn destination(call: &Call) -> Result<Client, Stop> {
     config.is_tls_default = !call.flags.is("dest-insecure-transport");
     config.http_proxy = HttpProxy::from_environment();
     config.user = session::user(call, "dest-", "Destination Password: ")?;
-    Client::new(config).map_err(|error| Stop::error(BAD_ARGUMENTS, error))
+    // The destination decides how large a value may be.
+    config.request_max_bytes = usize::MAX;
+    let client = Client::new(config)
+        .map_err(|error| session::unusable(BAD_ARGUMENTS, &error, DESTINATION_TLS))?;
+    Ok(advice::with_outage_hints(&client, DESTINATION_TLS))
 }
 
 struct Mirror {
@@ -140,6 +155,7 @@ impl Mirror {
             key: key.into(),
             range_end: range_end.into(),
             start_revision,
+            fragment: true,
             ..WatchCreateRequest::default()
         };
         let mut watcher = self.source.watch(request);
@@ -155,47 +171,79 @@ impl Mirror {
             }
             let revision = |event: &Event| event.kv.as_ref().map_or(0, |pair| pair.mod_revision);
             for events in response.events.chunk_by(|one, next| revision(one) == revision(next)) {
-                self.write(events.iter().filter_map(|event| self.change(event)).collect()).await?;
+                self.write(
+                    events.iter().filter_map(|event| self.change(event)),
+                    REVISION_MAX_BYTES,
+                )
+                .await?;
             }
         }
     }
 
     /// Copies all keys at one revision. Returns that revision.
     async fn copy(&self) -> Result<i64, Stop> {
-        let (mut key, range_end) = self.range();
-        let mut revision = 0;
-        loop {
-            let request = RangeRequest {
-                key: key.clone().into(),
-                range_end: range_end.clone().into(),
-                limit: PAGE_KEYS,
-                revision,
-                ..RangeRequest::default()
-            };
-            let page = self.source.range(request).await.map_err(failed)?;
-            if revision == 0 {
-                revision = page.header.map_or(0, |header| header.revision);
-            }
-            let Some(last) = page.kvs.last() else { return Ok(revision) };
-            // The next request starts at the lowest key that can follow the last key: the last key
-            // with a zero byte at its end.
-            key = [&last.key[..], &[0]].concat();
+        let (key, range_end) = self.range();
+        let range = RangeRequest {
+            key: key.into(),
+            range_end: range_end.into(),
+            ..RangeRequest::default()
+        };
+        let (mut pages, mut revision) = (Pages::new(self.source.clone(), range), None);
+        while let Some(page) = pages.next().await.map_err(failed)? {
+            revision = revision.or(page.header.map(|header| header.revision));
             let puts = page.kvs.iter().map(|pair| self.put(&pair.key, pair.value.clone()));
-            self.write(puts.collect()).await?;
-            if !page.more {
-                return Ok(revision);
-            }
+            self.write(puts, COPY_MAX_BYTES).await?;
         }
+        Ok(revision.unwrap_or(0))
     }
 
-    /// Writes operations, in as few transactions as possible.
-    async fn write(&self, operations: Vec<Request>) -> Result<(), Stop> {
-        for some in operations.chunks(self.operations_max) {
-            let success = some.iter().map(|it| RequestOp { request: Some(it.clone()) }).collect();
-            let request = TxnRequest { success, ..TxnRequest::default() };
-            self.destination.txn(request).await.map_err(failed)?;
-            self.copied.fetch_add(some.len() as u64, Ordering::Relaxed);
+    /// Writes operations in as few transactions as possible. An operation of more than `bytes_max` gets its own.
+    async fn write(
+        &self,
+        requests: impl Iterator<Item = Request>,
+        bytes_max: usize,
+    ) -> Result<(), Stop> {
+        let operations: Vec<_> = requests.map(|it| RequestOp { request: Some(it) }).collect();
+        let (mut rest, mut count_max) = (&operations[..], self.operations_max);
+        while !rest.is_empty() {
+            let mut bytes = 0;
+            let fitting = rest.iter().take(count_max).take_while(|operation| {
+                bytes += operation.encoded_len();
+                bytes <= bytes_max
+            });
+            let (batch, behind) = rest.split_at(fitting.count().max(1));
+            match self.commit(batch).await {
+                Ok(()) => rest = behind,
+                // The destination has lower limits than the default.
+                Err(error) if error.is_too_large() && batch.len() > 1 => {
+                    count_max = batch.len() / 2
+                }
+                Err(error) => return Err(refused(error, batch)),
+            }
         }
+        Ok(())
+    }
+
+    /// Writes one transaction. It is sent again after a failure, because it has the same result each time.
+    async fn commit(&self, batch: &[RequestOp]) -> Result<(), Error> {
+        let mut attempts = 1;
+        loop {
+            let request = TxnRequest { success: batch.to_vec(), ..TxnRequest::default() };
+            match self.destination.txn(request).await {
+                Ok(_) => break,
+                Err(error) if error.is_passing() && attempts < ATTEMPTS_MAX => {
+                    if attempts == 1 {
+                        hint(&format!(
+                            "a write to the destination has failed, and is sent again: {error}"
+                        ));
+                    }
+                    attempts += 1;
+                    tokio::time::sleep(ATTEMPT_PAUSE).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        self.copied.fetch_add(batch.len() as u64, Ordering::Relaxed);
         Ok(())
     }
 
@@ -228,4 +276,20 @@ impl Mirror {
             (self.prefix.clone(), prefix_end(&self.prefix))
         }
     }
+}
+
+/// Makes the error for a transaction that the destination has not carried out.
+fn refused(error: Error, batch: &[RequestOp]) -> Stop {
+    let key = match batch.first().and_then(|operation| operation.request.as_ref()) {
+        Some(Request::RequestPut(put)) => escape(&put.key),
+        Some(Request::RequestDeleteRange(delete)) => escape(&delete.key),
+        _ => String::new(),
+    };
+    let text = error.to_string();
+    let cure = advice::of_refusal(&text).or_else(|| cli::connection_hint(&text, DESTINATION_TLS));
+    let cure =
+        cure.map(|cure| cure.replace("--user", "--dest-user").replace(", or set ETCDCTL_USER", ""));
+    failed(error)
+        .with_hint(&format!("the destination has failed, at the key {key}"))
+        .with_hints(cure)
 }

@@ -22,6 +22,9 @@ pub(crate) const COMMAND: Command = Command::new("put", "<key> [value]", "write 
          A value that begins with a dash needs `--` in front of it: put key -- -1.",
     );
 
+/// Greatest size of a value on standard input, which may be endless. Members take 1.5 MiB by default.
+const INPUT_MAX_BYTES: usize = 256 << 20;
+
 const ARGUMENTS: &str = "put command needs 1 argument and input from stdin or 2 arguments";
 
 fn run(call: &Call) -> Result<(), Stop> {
@@ -66,7 +69,10 @@ pub(super) fn request(
 /// Reads a value from standard input. It must not be empty.
 fn input() -> Result<Vec<u8>, Stop> {
     let mut value = Vec::new();
-    match std::io::stdin().lock().read_to_end(&mut value) {
+    match std::io::stdin().lock().take(INPUT_MAX_BYTES as u64 + 1).read_to_end(&mut value) {
+        Ok(bytes) if bytes > INPUT_MAX_BYTES => {
+            Err(Stop::error(BAD_ARGUMENTS, format!("value is larger than {INPUT_MAX_BYTES} bytes")))
+        }
         Ok(1..) => Ok(value),
         Ok(0) | Err(_) => no_input(),
     }

@@ -5,12 +5,13 @@
 use std::future::Future;
 use std::time::Duration;
 
-use cli::{Call, Stop, note};
+use cli::{Call, Stop, TlsFlags, connection_hint, note};
 use client::HttpProxy;
 use client::v3::{Client, Config, Error, User};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use tls::ClientSettings;
 
+use super::advice;
 use super::show::{Format, Show};
 
 /// Exit code if a server returns an error or no member can be reached.
@@ -54,9 +55,26 @@ where
 {
     let call = with_environment(call)?;
     crate::runtime::run(async {
-        let session = Session::open(call).await?;
-        work(session).await
+        let session = Session::open(call.clone()).await.map_err(|stop| call.with_choices(stop))?;
+        let (client, limit) = (session.client.clone(), dial_timeout(&call));
+        let done = async {
+            let login = client
+                .with_time_limit(call.globals.time("command-timeout").map(|time| time + limit));
+            login.authenticate().await.map_err(|error| stop(BAD_CONNECTION, error))?;
+            work(session).await
+        };
+        match done.await {
+            Err(stop) if !stop.has_hint() => {
+                let hints = advice::explain(&client, limit, stop.text()).await;
+                Err(stop.with_hints(hints))
+            }
+            done => done,
+        }
     })
+}
+
+fn dial_timeout(call: &Call) -> Duration {
+    call.globals.time("dial-timeout").unwrap_or(Duration::from_secs(2))
 }
 
 /// Adds the values of `ETCDCTL_*` variables to the flags of a call.
@@ -115,11 +133,13 @@ impl Session {
         let format = Format::of(&call)?;
         let config = config(&call).await?;
         let client = Client::new(config).map_err(|error| match &error {
-            Error::NoEndpoints => Stop::error(BAD_CONNECTION, error),
-            Error::Endpoint(_) => Stop::error(FAILED, error),
-            _ => Stop::error(BAD_ARGUMENTS, error),
+            Error::NoEndpoints => {
+                Stop::error(BAD_CONNECTION, error).with_hint("name one with --endpoints")
+            }
+            Error::Endpoint(_) => unusable(FAILED, &error, TlsFlags::V3),
+            _ => unusable(BAD_ARGUMENTS, &error, TlsFlags::V3),
         })?;
-        client.authenticate().await.map_err(|error| stop(BAD_CONNECTION, error))?;
+        let client = advice::with_outage_hints(&client, TlsFlags::V3);
         let client = client.with_time_limit(call.globals.time("command-timeout"));
         Ok(Self { client, format, call })
     }
@@ -148,6 +168,16 @@ impl Session {
         Ok(found.members.into_iter().flat_map(|member| member.client_urls).collect())
     }
 
+    /// Adds the causes and cures to the error of a command that has asked each member. `failures` has
+    /// the endpoint and the error text of each member that has failed.
+    pub(crate) async fn explain(&self, stop: Stop, failures: Vec<(String, String)>) -> Stop {
+        let (endpoints, errors): (Vec<String>, Vec<String>) = failures.into_iter().unzip();
+        let Ok(client) = self.client.with_endpoints(endpoints) else { return stop };
+        stop.with_hints(
+            advice::explain(&client, dial_timeout(&self.call), &errors.join("\n")).await,
+        )
+    }
+
     /// Returns a client for a single endpoint. The endpoint may come from the member list.
     pub(crate) fn at(&self, endpoint: &str) -> Result<Client, Error> {
         if self.client.endpoints().iter().any(|known| known == endpoint) {
@@ -169,8 +199,22 @@ pub(crate) fn stop(code: i32, error: Error) -> Stop {
         Some(failure) if failure != error.to_string() => {
             stop.after(&format!("no member could be reached: {failure}\n"))
         }
-        _ => stop,
+        Some(failure) => stop.with_hints(connection_hint(&failure, TlsFlags::V3)),
+        None => stop,
     }
+}
+
+/// Makes the error for endpoints or TLS files with which no client can be created.
+pub(crate) fn unusable(code: i32, error: &Error, flags: TlsFlags) -> Stop {
+    let TlsFlags { ca, cert, key } = flags;
+    let hint = connection_hint(&error.to_string(), flags).unwrap_or_else(|| match error {
+        Error::Tls(_) => format!(
+            "{ca} and {cert} name PEM files with certificates, {key} one with the key of {cert}"
+        ),
+        _ => "write endpoints as http://HOST:2379 or https://HOST:2379, separated by commas"
+            .to_owned(),
+    });
+    Stop::error(code, error).with_hint(&hint)
 }
 
 /// Creates the settings of the client from the flags of the program.
@@ -185,7 +229,7 @@ async fn config(call: &Call) -> Result<Config, Stop> {
     let (endpoints, domain) = endpoints(call).await?;
     let seconds = |name, default| flags.time(name).unwrap_or(Duration::from_secs(default));
     let mut config = Config::new(endpoints);
-    config.dial_timeout = seconds("dial-timeout", 2);
+    config.dial_timeout = dial_timeout(call);
     config.keep_alive_time = seconds("keepalive-time", 2);
     config.keep_alive_timeout = seconds("keepalive-timeout", 6);
     if let Ok(bytes @ 1..) = usize::try_from(flags.number("max-request-bytes")) {

@@ -13,7 +13,7 @@ pub(crate) use cluster::{Added, Changed, Hashes, Health, Healths, Members, Statu
 pub(crate) use keys::{kind, line};
 pub(crate) use lease::Remaining;
 
-use cli::{Call, Stop, print, print_bytes};
+use cli::{Call, Stop, escape, print, print_bytes};
 use client::v3::etcdserverpb::ResponseHeader;
 use prost::Message as _;
 
@@ -118,7 +118,7 @@ struct HeaderAlone {
 
 impl Show for Done {
     fn simple(&self, _: bool) -> Vec<u8> {
-        format!("{}\n", self.text).into()
+        (escape(self.text.as_bytes()) + "\n").into()
     }
 
     fn fields(&self) -> Option<String> {

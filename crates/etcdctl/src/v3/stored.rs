@@ -11,16 +11,3 @@ pub(super) use pages::Pages;
 pub(super) use search::{SEARCH, search};
 pub(super) use table::table;
 pub(super) use yaml::yaml;
-
-/// Converts bytes to text in one line, without characters that control a terminal.
-fn one_line(bytes: &[u8]) -> String {
-    let mut out = String::new();
-    for c in String::from_utf8_lossy(bytes).chars() {
-        if c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') {
-            out.extend(c.escape_default());
-        } else {
-            out.push(c);
-        }
-    }
-    out
-}

@@ -8,12 +8,13 @@ mod interactive;
 use std::ffi::OsString;
 use std::process;
 
-use cli::{Call, Command, Flag, Kind, Stop, note, print};
+use cli::{Call, Command, Flag, Kind, Stop, hint, note, print};
 use client::v3::etcdserverpb::WatchCreateRequest;
 use client::v3::{Event, WatchResponse, Watcher};
 use gojson::quote;
 
 use self::arguments::{Arguments, Variables};
+use super::advice;
 use super::range::PREFIX;
 use super::session::{self, FAILED, INTERRUPTED, Session, failed};
 use super::show::{Format, kind};
@@ -80,6 +81,9 @@ async fn tell(response: WatchResponse, format: Format, command: &[OsString]) -> 
     }
     if response.canceled {
         note(&format!("watch was canceled ({})", reason(&response)));
+        if let Some(text) = advice::of_refusal(reason(&response)) {
+            hint(&text);
+        }
     }
     let revision = response.header.map_or(0, |header| header.revision);
     if response.is_progress() {

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::io::IsTerminal as _;
 
-use cli::{ProgressBar, note};
+use cli::{ProgressBar, escape, note};
 
 use super::plan::Plan;
 use super::transfer::{Outcome, Progress, Survey};
@@ -78,10 +78,10 @@ impl Report {
     pub(crate) fn text(&self) -> String {
         let mut text = String::new();
         for (name, value) in &self.lines {
-            let _ = writeln!(text, "{name}: {value}");
+            let _ = writeln!(text, "{name}: {}", escape(value.as_bytes()));
         }
         for path in self.empty_directories.iter().take(NAMED_MAX) {
-            let _ = writeln!(text, "empty directory: {path}");
+            let _ = writeln!(text, "empty directory: {}", escape(path.as_bytes()));
         }
         if self.empty_directories.len() > NAMED_MAX {
             text.push_str("empty directory: ...\n");

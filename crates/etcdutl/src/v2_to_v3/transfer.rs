@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::future::Future;
 
 use bytes::Bytes;
+use cli::escape;
 use prost::Message as _;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest, request_op};
@@ -157,15 +158,11 @@ impl Survey {
 }
 
 fn replaced(keys: &[Bytes]) -> TransferError {
-    let mut named: Vec<_> = keys.iter().take(NAMED_MAX).map(|key| printable(key)).collect();
+    let mut named: Vec<_> = keys.iter().take(NAMED_MAX).map(|key| escape(key)).collect();
     if keys.len() > NAMED_MAX {
         named.push("...".to_owned());
     }
     TransferError::Different { count: keys.len(), named: named.join(" ") }
-}
-
-fn printable(key: &[u8]) -> String {
-    String::from_utf8_lossy(key).into_owned()
 }
 
 /// The numbers of a finished transfer.
@@ -184,10 +181,11 @@ pub(crate) struct Outcome {
 /// # Errors
 /// Fails if the target cannot be read.
 pub(crate) async fn survey(target: &impl Target, plan: &Plan) -> Result<Survey, TransferError> {
-    let places: Vec<usize> = (0..plan.pairs.len()).collect();
-    let mut survey = Survey::default();
-    for places in places.chunks(BATCH_OPS_MAX) {
-        look(target, plan, places, &mut survey).await?;
+    let (mut survey, mut first) = (Survey::default(), 0);
+    while first < plan.pairs.len() {
+        let end = first + batch_len(plan.pairs[first..].iter());
+        look(target, plan, &Vec::from_iter(first..end), &mut survey).await?;
+        first = end;
     }
     Ok(survey)
 }
@@ -230,7 +228,8 @@ pub(crate) async fn write(
     let mut granted = BTreeSet::new();
     let mut rest = survey.todo.as_slice();
     while !rest.is_empty() {
-        let (batch, behind) = rest.split_at(batch_len(plan, rest));
+        let (batch, behind) =
+            rest.split_at(batch_len(rest.iter().map(|(place, _)| &plan.pairs[*place])));
         grant(target, plan, batch, &mut granted, &now_unix_seconds).await?;
         outcome.written += match commit(target, plan, batch, overwrite).await {
             // A lease that was granted for an earlier batch may have expired, and this batch needs it, too. It is
@@ -270,10 +269,9 @@ async fn grant(
 }
 
 /// Returns how many of the next pairs fit in a transaction.
-fn batch_len(plan: &Plan, todo: &[(usize, i64)]) -> usize {
+fn batch_len<'a>(pairs: impl Iterator<Item = &'a Pair>) -> usize {
     let mut bytes = 0;
-    let fits = todo.iter().take(BATCH_OPS_MAX).take_while(|(place, _)| {
-        let pair = &plan.pairs[*place];
+    let fits = pairs.take(BATCH_OPS_MAX).take_while(|pair| {
         bytes += 2 * pair.key.len() + pair.value.len();
         bytes <= BATCH_BYTES_MAX
     });
@@ -291,7 +289,7 @@ async fn commit(
     let mut batch = batch.to_vec();
     for _ in 0..ATTEMPTS {
         let Some((first, _)) = batch.first() else { return Ok(0) };
-        let what = || format!("write {}", printable(&plan.pairs[*first].key));
+        let what = || format!("write {}", escape(&plan.pairs[*first].key));
         let done = target.commit(request(plan, &batch)).await;
         if done.map_err(|source| failed(what(), source))? {
             return Ok(batch.len());
@@ -304,7 +302,7 @@ async fn commit(
         }
         batch = again.todo;
     }
-    let key = batch.first().map(|(place, _)| printable(&plan.pairs[*place].key));
+    let key = batch.first().map(|(place, _)| escape(&plan.pairs[*place].key));
     Err(TransferError::Contended { key: key.unwrap_or_default() })
 }
 

@@ -53,6 +53,7 @@ fn check_with_input(
     let words: Vec<String> = words.iter().map(|word| case.fill(word)).collect();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let found = client(case).run_with_input(&words, input);
+    let found = Finished { stderr: e2e::mask::without_hints(&found.stderr), ..found };
     let (stdout, stderr) = (case.fill(stdout), case.fill(stderr));
     assert_eq!(found, Finished { exit: Exit::Code(code), stdout, stderr }, "{words:?}");
 }

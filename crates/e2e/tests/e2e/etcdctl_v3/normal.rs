@@ -6,7 +6,7 @@
 
 use std::fmt::Write as _;
 
-use e2e::mask::after;
+use e2e::mask::{after, without_hints};
 
 /// A number that follows one of these texts differs from run to run.
 const NUMBERS: &[&str] = &[
@@ -59,13 +59,13 @@ impl Normal {
     pub(super) fn stdout(&mut self, bytes: &[u8]) -> String {
         let is_message = bytes.iter().any(|byte| *byte < b'\t');
         let message = is_message.then(|| message(bytes)).flatten();
-        self.text(
-            message.unwrap_or_else(|| String::from_utf8_lossy(bytes).replace(NEWER_FIELDS, "")),
-        )
+        self.text(message.unwrap_or_else(|| {
+            without_hints(&String::from_utf8_lossy(bytes)).replace(NEWER_FIELDS, "")
+        }))
     }
 
     pub(super) fn stderr(&mut self, bytes: &[u8]) -> String {
-        let text = String::from_utf8_lossy(bytes);
+        let text = without_hints(&String::from_utf8_lossy(bytes));
         let mut lines: Vec<&str> = Vec::new();
         let told = text.lines().take_while(|line| !line.starts_with(STACK));
         for line in told.filter(|line| !NOISE.iter().any(|noise| line.starts_with(noise))) {

@@ -1,7 +1,7 @@
 //! Replaces the parts of a command's output that may differ between two clusters.
 
 use e2e::etcdctl::Finished;
-use e2e::mask::after;
+use e2e::mask::{after, without_hints};
 
 /// Texts in the output. The number that follows such a text may differ.
 const NUMBERS: &[&str] = &[
@@ -76,7 +76,7 @@ pub(super) fn normalise(words: &[String], finished: Finished, picked: &AssignedI
         text = after(text, &["isLeader="], char::is_alphabetic);
         by_command(&words.join(" "), either_deadline(text))
     };
-    Finished { exit, stdout: clean(stdout), stderr: clean(stderr) }
+    Finished { exit, stdout: clean(stdout), stderr: clean(without_hints(&stderr)) }
 }
 
 /// Replaces the error texts that report an exceeded deadline. Client and server have the same

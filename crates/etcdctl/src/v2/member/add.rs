@@ -4,7 +4,7 @@
 
 use cli::{Command, Stop, note, print};
 
-use super::peer_urls;
+use super::{peer_urls, refusal};
 use crate::lone_member;
 use crate::v2::session::{self, Call};
 
@@ -23,7 +23,10 @@ async fn run(call: &Call) -> Result<(), Stop> {
     if call.in_time(client.members()).await.is_ok_and(|members| members.len() == 1) {
         note(&lone_member::warning(&name, &urls));
     }
-    let added = call.in_time(client.add_member(&urls)).await.map_err(Stop::plain)?;
+    let added = match call.in_time(client.add_member(&urls)).await {
+        Ok(added) => added,
+        Err(error) => return Err(refusal(call, &client, error, |error| Stop::plain(error)).await),
+    };
     print(&format!("Added member named {name} with ID {} to cluster\n", added.id))?;
     let members = call.in_time(client.members()).await.map_err(Stop::plain)?;
     let cluster: Vec<String> = members

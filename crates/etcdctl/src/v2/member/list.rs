@@ -2,7 +2,7 @@
 //!
 //! Source:     api-v2.md 6.9.
 
-use cli::{Command, Stop, print};
+use cli::{Command, Stop, escape, print};
 use client::Member;
 
 use crate::v2::session::{self, Call};
@@ -21,7 +21,8 @@ async fn run(call: &Call) -> Result<(), Stop> {
     let leader = call.in_time(client.leader()).await;
     let leader =
         leader.map_err(|error| Stop::plain(format_args!("Failed to get leader:  {error}")))?;
-    let lines: Vec<String> = members.iter().map(|member| line(member, &leader)).collect();
+    let lines: Vec<String> =
+        members.iter().map(|member| escape(line(member, &leader).as_bytes()) + "\n").collect();
     print(&lines.concat())
 }
 
@@ -29,10 +30,8 @@ fn line(member: &Member, leader: &Member) -> String {
     let Member { id, name, peer_urls, client_urls } = member;
     let peer_urls = peer_urls.join(",");
     if name.is_empty() {
-        return format!("{id}[unstarted]: peerURLs={peer_urls}\n");
+        return format!("{id}[unstarted]: peerURLs={peer_urls}");
     }
     let (client_urls, is_leader) = (client_urls.join(","), *id == leader.id);
-    format!(
-        "{id}: name={name} peerURLs={peer_urls} clientURLs={client_urls} isLeader={is_leader}\n"
-    )
+    format!("{id}: name={name} peerURLs={peer_urls} clientURLs={client_urls} isLeader={is_leader}")
 }

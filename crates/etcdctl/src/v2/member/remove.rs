@@ -3,8 +3,9 @@
 //! Source:     api-v2.md 6.9.
 
 use cli::{Command, Stop, print};
-use client::Member;
+use client::{Error, Member};
 
+use super::refusal;
 use crate::v2::session::{self, Call};
 
 pub(crate) const COMMAND: Command =
@@ -26,9 +27,12 @@ async fn run(call: &Call) -> Result<(), Stop> {
         let missing = format!("Couldn't find a member in the cluster with an ID of {id}.");
         return Err(Stop::plain(missing).after(&hints.collect::<String>()));
     }
-    call.in_time(client.remove_member(&id)).await.map_err(|error| {
-        Stop::new(1, format!("Received an error trying to remove member {id}: {error}"))
-    })?;
+    if let Err(error) = call.in_time(client.remove_member(&id)).await {
+        let text = |error: &Error| {
+            Stop::new(1, format!("Received an error trying to remove member {id}: {error}"))
+        };
+        return Err(refusal(call, &client, error, text).await);
+    }
     print(&format!("Removed member {id} from cluster\n"))
 }
 

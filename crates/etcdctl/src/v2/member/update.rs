@@ -5,7 +5,7 @@
 use cli::{Command, Stop, print};
 use client::Error;
 
-use super::peer_urls;
+use super::{peer_urls, refusal};
 use crate::v2::session::{self, Call};
 
 pub(crate) const COMMAND: Command = Command::new(
@@ -27,6 +27,8 @@ async fn run(call: &Call) -> Result<(), Stop> {
     let urls = peer_urls(&list.split(',').collect::<Vec<_>>())?;
     let client = call.connect().await?;
     let updated: Result<(), Error> = call.in_time(client.update_member(&id, &urls)).await;
-    updated.map_err(Stop::plain)?;
+    if let Err(error) = updated {
+        return Err(refusal(call, &client, error, |error| Stop::plain(error)).await);
+    }
     print(&format!("Updated member with ID {id} in cluster\n"))
 }

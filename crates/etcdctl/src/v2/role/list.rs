@@ -2,7 +2,7 @@
 //!
 //! Source:     api-v2.md 6.10.
 
-use cli::{Command, Stop, print};
+use cli::{Command, Stop, escape, print};
 
 use crate::v2::session::{self, Call};
 
@@ -15,5 +15,5 @@ async fn run(call: &Call) -> Result<(), Stop> {
     }
     let client = call.connect_for_auth().await?;
     let roles = call.in_time(client.roles()).await.map_err(Stop::plain)?;
-    print(&roles.iter().map(|role| format!("{}\n", role.name)).collect::<String>())
+    print(&roles.iter().map(|role| escape(role.name.as_bytes()) + "\n").collect::<String>())
 }

@@ -2,7 +2,7 @@
 //!
 //! Source:     api-v2.md 6.10.
 
-use cli::{Command, Stop, print};
+use cli::{Command, Stop, escape, print};
 
 use super::client_and_name;
 use crate::v2::session::{self, Call};
@@ -15,5 +15,6 @@ async fn run(call: &Call) -> Result<(), Stop> {
     let user = call.in_time(client.user(&name)).await.map_err(Stop::plain)?;
     // The list of roles is indented by one space per role. Scripts may rely on these columns.
     let padding = " ".repeat(user.roles.len());
-    print(&format!("User: {}\nRoles: {padding}{}\n", user.name, user.roles.join(" ")))
+    let (name, roles) = (escape(user.name.as_bytes()), escape(user.roles.join(" ").as_bytes()));
+    print(&format!("User: {name}\nRoles: {padding}{roles}\n"))
 }

@@ -2,7 +2,7 @@
 //!
 //! Source:     api-v2.md 6.10.
 
-use cli::{Command, Stop, print};
+use cli::{Command, Stop, escape, print};
 
 use crate::v2::session::{self, Call};
 
@@ -15,5 +15,5 @@ async fn run(call: &Call) -> Result<(), Stop> {
     }
     let client = call.connect_for_auth().await?;
     let users = call.in_time(client.users()).await.map_err(Stop::plain)?;
-    print(&users.iter().map(|user| format!("{user}\n")).collect::<String>())
+    print(&users.iter().map(|user| escape(user.as_bytes()) + "\n").collect::<String>())
 }

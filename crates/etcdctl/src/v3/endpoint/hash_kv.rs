@@ -17,7 +17,7 @@ pub(super) const COMMAND: Command =
 fn run(call: &Call) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
         let revision = session.call.flags.number("rev");
-        let (mut found, mut last) = (Vec::new(), None);
+        let (mut found, mut failures) = (Vec::new(), Vec::new());
         for endpoint in session.endpoints().await? {
             let hash = match session.at(&endpoint) {
                 Ok(client) => client.hash_kv(HashKvRequest { revision }).await,
@@ -27,11 +27,12 @@ fn run(call: &Call) -> Result<(), Stop> {
                 Ok(hash) => found.push((endpoint, hash)),
                 Err(error) => {
                     note(&format!("Failed to get the hash of endpoint {endpoint} ({error})"));
-                    last = Some(error);
+                    failures.push((endpoint, error.to_string()));
                 }
             }
         }
         session.show(&Hashes(found))?;
-        last.map_or(Ok(()), |error| Err(Stop::error(FAILED, error)))
+        let Some((_, last)) = failures.last() else { return Ok(()) };
+        Err(session.explain(Stop::error(FAILED, last), failures).await)
     })
 }

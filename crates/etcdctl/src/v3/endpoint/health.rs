@@ -30,9 +30,13 @@ fn run(call: &Call) -> Result<(), Stop> {
         while let Some(Ok(health)) = asked.join_next().await {
             found.push(health);
         }
-        let is_healthy = found.iter().all(|health| health.error.is_empty());
+        let sick = found.iter().filter(|health| !health.error.is_empty());
+        let failures: Vec<_> = sick.map(|it| (it.endpoint.clone(), it.error.clone())).collect();
         session.show(&Healths(found))?;
-        if is_healthy { Ok(()) } else { Err(Stop::error(FAILED, "unhealthy cluster")) }
+        if failures.is_empty() {
+            return Ok(());
+        }
+        Err(session.explain(Stop::error(FAILED, "unhealthy cluster"), failures).await)
     })
 }
 

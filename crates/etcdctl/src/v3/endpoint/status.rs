@@ -15,7 +15,7 @@ pub(super) const COMMAND: Command =
 
 fn run(call: &Call) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
-        let (mut found, mut has_failed) = (Vec::new(), false);
+        let (mut found, mut failures) = (Vec::new(), Vec::new());
         for endpoint in session.endpoints().await? {
             let status = match session.at(&endpoint) {
                 Ok(client) => client.status(StatusRequest {}).await,
@@ -24,12 +24,15 @@ fn run(call: &Call) -> Result<(), Stop> {
             match status {
                 Ok(status) => found.push((endpoint, status)),
                 Err(error) => {
-                    has_failed = true;
                     note(&format!("Failed to get the status of endpoint {endpoint} ({error})"));
+                    failures.push((endpoint, error.to_string()));
                 }
             }
         }
         session.show(&Statuses(found))?;
-        if has_failed { Err(Stop::silent(FAILED)) } else { Ok(()) }
+        if failures.is_empty() {
+            return Ok(());
+        }
+        Err(session.explain(Stop::silent(FAILED), failures).await)
     })
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use cli::escape;
 use client::v3::authpb::{Permission, permission::Type};
 use client::v3::etcdserverpb::{
     AuthRoleGetResponse, AuthRoleListResponse, AuthStatusResponse, AuthUserGetResponse,
@@ -21,7 +22,7 @@ pub(crate) struct RoleOf<'a> {
 
 impl Show for RoleOf<'_> {
     fn simple(&self, _: bool) -> Vec<u8> {
-        let mut out = format!("Role {}\n", self.name).into_bytes();
+        let mut out = format!("Role {}\n", escape(self.name.as_bytes())).into_bytes();
         for (title, only) in [("KV Read:\n", Type::Read), ("KV Write:\n", Type::Write)] {
             out.extend_from_slice(title.as_bytes());
             let allows =
@@ -60,16 +61,15 @@ impl Show for RoleOf<'_> {
 /// Formats the range of a permission: as a key, a range, or a prefix if it contains all keys with
 /// that prefix.
 fn range(permission: &Permission) -> Vec<u8> {
-    let (key, end) = (&permission.key[..], &permission.range_end[..]);
-    let remark = match prefix_end(key) == *end {
-        true => [b" (prefix ", key, b")"].concat(),
-        false => Vec::new(),
-    };
-    match end {
-        [] => [b"\t", key, b"\n"].concat(),
-        [0] => [b"\t[", key, b", <open ended>", &remark, b"\n"].concat(),
-        _ => [b"\t[", key, b", ", end, b")", &remark, b"\n"].concat(),
+    let (key, end) = (escape(&permission.key), escape(&permission.range_end));
+    let is_prefix = prefix_end(&permission.key) == permission.range_end[..];
+    let remark = if is_prefix { format!(" (prefix {key})") } else { String::new() };
+    match permission.range_end[..] {
+        [] => format!("\t{key}\n"),
+        [0] => format!("\t[{key}, <open ended>{remark}\n"),
+        _ => format!("\t[{key}, {end}){remark}\n"),
     }
+    .into()
 }
 
 /// The roles of a user.
@@ -80,8 +80,9 @@ pub(crate) struct UserOf<'a> {
 
 impl Show for UserOf<'_> {
     fn simple(&self, _: bool) -> Vec<u8> {
-        let roles: String = self.answer.roles.iter().map(|role| format!(" {role}")).collect();
-        format!("User: {}\nRoles:{roles}\n", self.name).into()
+        let roles: String =
+            self.answer.roles.iter().map(|role| format!(" {}", escape(role.as_bytes()))).collect();
+        format!("User: {}\nRoles:{roles}\n", escape(self.name.as_bytes())).into()
     }
 
     fn json(&self, _: bool) -> String {
@@ -98,7 +99,7 @@ impl Show for UserOf<'_> {
 
 impl Show for AuthRoleListResponse {
     fn simple(&self, _: bool) -> Vec<u8> {
-        self.roles.iter().map(|role| format!("{role}\n")).collect::<String>().into()
+        self.roles.iter().map(|role| escape(role.as_bytes()) + "\n").collect::<String>().into()
     }
 
     fn fields(&self) -> Option<String> {
@@ -121,7 +122,7 @@ impl Show for AuthRoleListResponse {
 
 impl Show for AuthUserListResponse {
     fn simple(&self, _: bool) -> Vec<u8> {
-        self.users.iter().map(|user| format!("{user}\n")).collect::<String>().into()
+        self.users.iter().map(|user| escape(user.as_bytes()) + "\n").collect::<String>().into()
     }
 
     fn json(&self, _: bool) -> String {

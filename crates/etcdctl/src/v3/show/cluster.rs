@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use cli::{human_size, note, table};
+use cli::{escape, human_size, note, table};
 use client::v3::etcdserverpb::{
     AlarmResponse, AlarmType, HashKvResponse, Member, MemberAddResponse, MemberListResponse,
     StatusResponse,
@@ -380,7 +380,7 @@ pub(crate) fn alarm_name(alarm: AlarmType) -> &'static str {
 }
 
 fn lines(rows: &[Vec<String>]) -> String {
-    rows.iter().map(|row| row.join(", ") + "\n").collect()
+    rows.iter().map(|row| escape(row.join(", ").as_bytes()) + "\n").collect()
 }
 
 /// Formats a JSON list of objects in one line.

@@ -3,6 +3,7 @@
 
 use std::fmt::Write as _;
 
+use cli::escape;
 use client::v3::etcdserverpb::{
     LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse,
     ResponseHeader,
@@ -87,7 +88,9 @@ impl Show for Remaining {
                 .into_bytes();
         if self.with_keys {
             let keys: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
-            out.extend([b", attached keys([", &keys.join(&b' ')[..], b"])"].concat());
+            out.extend(
+                [b", attached keys([", escape(&keys.join(&b' ')).as_bytes(), b"])"].concat(),
+            );
         }
         out.push(b'\n');
         out

@@ -6,6 +6,10 @@ use client::v3::{Client, Error, RangeResponse};
 /// Intended size of a page. It is small enough to keep several pages in memory, and large enough that the round trips
 /// do not matter.
 const PAGE_BYTES: usize = 4 << 20;
+/// Greatest size of a page with more than one key. A larger page is not received, but requested again with fewer keys.
+const PAGE_MAX_BYTES: usize = 16 << 20;
+/// By how much the number of keys is divided after a page that was too large.
+const SHRINKAGE: i64 = 8;
 /// Number of keys in the first page, when the size of the values is not known yet.
 const FIRST_PAGE_KEYS: i64 = 100;
 /// Greatest number of keys in a page. Kubernetes has the same limit.
@@ -26,8 +30,16 @@ impl Pages {
 
     /// Returns the next page; `None` after the last one.
     pub(in crate::v3) async fn next(&mut self) -> Result<Option<RangeResponse>, Error> {
-        let Some(request) = self.next.take() else { return Ok(None) };
-        let page = self.client.range(request.clone()).await?;
+        let Some(mut request) = self.next.take() else { return Ok(None) };
+        let page = loop {
+            let bytes_max = if request.limit > 1 { PAGE_MAX_BYTES } else { usize::MAX };
+            match self.client.with_response_limit(bytes_max).range(request.clone()).await {
+                Err(error) if error.is_too_large() && request.limit > 1 => {
+                    request.limit = (request.limit / SHRINKAGE).max(1);
+                }
+                page => break page?,
+            }
+        };
         if let Some(last) = page.kvs.last().filter(|_| page.more) {
             let header = page.header.unwrap_or_default();
             let bytes = page.kvs.iter().map(|pair| pair.key.len() + pair.value.len()).sum();

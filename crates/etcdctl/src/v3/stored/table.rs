@@ -1,11 +1,10 @@
 //! Formats key-value pairs as tables. Kubernetes objects are shown by kind and name, other values by their first
 //! characters.
 
+use cli::escape;
 use client::v3::RangeResponse;
 use client::v3::mvccpb::KeyValue;
 use kubernetes::{Stored, Value};
-
-use super::one_line;
 
 /// Number of characters of a value that are shown.
 const VALUE_CHARS: usize = 40;
@@ -19,7 +18,7 @@ pub(in crate::v3) fn table(answer: &RangeResponse) -> String {
     let (mut objects, mut others) = (Vec::new(), Vec::new());
     for pair in &answer.kvs {
         let [size, revision, lease] = figures(pair);
-        let key = one_line(&pair.key);
+        let key = escape(&pair.key);
         match object(&pair.value) {
             Some((kind, name)) => objects.push(vec![key, kind, name, size, revision, lease]),
             None => others.push(vec![key, short(&pair.value), size, revision, lease]),
@@ -51,7 +50,7 @@ fn object(value: &[u8]) -> Option<(String, String)> {
         }
         Stored::Damaged(_) | Stored::Text(_) | Stored::Bytes => return None,
     };
-    let text = |path: &[&str]| object.text_at(path).map(|text| one_line(text.as_bytes()));
+    let text = |path: &[&str]| object.text_at(path).map(|text| escape(text.as_bytes()));
     let (kind, name) = (text(&["kind"])?, text(&["metadata", "name"]).unwrap_or_default());
     let namespace = text(&["metadata", "namespace"]).map(|it| it + "/").unwrap_or_default();
     matches!(object, Value::Map(_)).then(|| (kind, namespace + &name))
@@ -61,7 +60,7 @@ fn short(value: &[u8]) -> String {
     // A character has at most four bytes in UTF-8, so the shown characters are within these first
     // bytes.
     let head = &value[..value.len().min(VALUE_CHARS * 4 + 4)];
-    let text = one_line(head);
+    let text = escape(head);
     match text.char_indices().nth(VALUE_CHARS) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text,

@@ -4,11 +4,10 @@ use std::fmt::Write as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use cli::escape;
 use client::v3::RangeResponse;
 use client::v3::mvccpb::KeyValue;
 use kubernetes::{Stored, Value};
-
-use super::one_line;
 
 /// Makes one document for each key-value pair. If only the keys were requested, makes a list of keys; if only their
 /// number was requested, returns this number.
@@ -29,7 +28,7 @@ fn document(pair: &KeyValue) -> String {
     let KeyValue { key, create_revision, mod_revision, version, value, lease } = pair;
     let mut out = format!(
         "# {}\n# revision {mod_revision}, created at {create_revision}, version {version}, {} bytes",
-        one_line(key),
+        escape(key),
         value.len()
     );
     if *lease != 0 {

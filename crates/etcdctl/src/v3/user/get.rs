@@ -1,6 +1,6 @@
 //! `user get`: prints the roles of a user.
 
-use cli::{Call, Command, Flag, Kind, Stop, print};
+use cli::{Call, Command, Flag, Kind, Stop, escape, print};
 use client::v3::etcdserverpb::{AuthRoleGetRequest, AuthUserGetRequest};
 
 use crate::v3::session::{self, BAD_ARGUMENTS, Session, failed};
@@ -24,7 +24,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         if !session.call.flags.is("detail") {
             return session.show(&UserOf { name: &name, answer });
         }
-        print(&format!("User: {name}\n"))?;
+        print(&format!("User: {}\n", escape(name.as_bytes())))?;
         for role in answer.roles {
             print("\n")?;
             let request = AuthRoleGetRequest { role: role.clone() };

@@ -68,14 +68,18 @@ async fn follow(
     format: Format,
     command: &[OsString],
 ) -> Result<(), Stop> {
+    let mut is_created = false;
     loop {
         let response = tokio::select! {
             response = watcher.next() => response.map_err(failed)?,
-            Ok(()) = progress.changed() => {
-                watcher.request_progress().map_err(failed)?;
+            Ok(()) = progress.changed(), if is_created => {
+                if let Err(error) = watcher.request_progress() {
+                    note(&format!("no progress can be requested now ({error})"));
+                }
                 continue;
             }
         };
+        is_created = true;
         let is_last = response.canceled;
         tell(response, format, command).await?;
         if is_last {

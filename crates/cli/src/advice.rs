@@ -1,0 +1,88 @@
+//! The cause and the cure of a failed connection. All tools report these failures in the words of
+//! Go's libraries, which name neither.
+
+/// The names of the flags with which a command sets up TLS.
+#[derive(Clone, Copy, Debug)]
+pub struct TlsFlags {
+    /// The flag for the trusted CA certificates.
+    pub ca: &'static str,
+    /// The flag for the client's certificate.
+    pub cert: &'static str,
+    /// The flag for the client's private key.
+    pub key: &'static str,
+}
+
+impl TlsFlags {
+    /// The flags of the v3 commands.
+    pub const V3: Self = Self { ca: "--cacert", cert: "--cert", key: "--key" };
+    /// The flags of the v2 commands.
+    pub const V2: Self = Self { ca: "--ca-file", cert: "--cert-file", key: "--key-file" };
+}
+
+/// Parts of error texts, and the hint for them. The first row that matches counts.
+const HINTS: &[(&[&str], &str)] = &[
+    (
+        &["connection refused"],
+        "nothing listens at that address: start the member, or name its client URL (port 2379 by default)",
+    ),
+    (&["dial unix"], "no member listens at that socket: check its path and its permissions"),
+    (&["no such host"], "the name has no address: check its spelling, and the DNS of this machine"),
+    (
+        &["i/o timeout", "no route to host", "network is unreachable"],
+        "the machine does not answer: check the address, and firewalls on the way",
+    ),
+    (
+        &["proxyconnect"],
+        "the proxy of HTTP_PROXY or HTTPS_PROXY refuses: add the member's host to NO_PROXY",
+    ),
+    (
+        &["does not look like a TLS handshake"],
+        "that port has no TLS: write http:// in front of the endpoint",
+    ),
+    (
+        &["x509: certificate signed by unknown authority"],
+        "the server's certificate is from a CA that is not trusted: name that CA's certificate with {ca}",
+    ),
+    (
+        &[
+            "x509: certificate is valid for",
+            "IP SANs",
+            "not valid for any names",
+            "legacy Common Name",
+        ],
+        "the server's certificate is for other names: use one of them in the endpoint, or add this one to the \
+         certificate",
+    ),
+    (
+        &["x509: certificate has expired"],
+        "the server's certificate or its CA is not valid now: renew it, or correct this machine's clock",
+    ),
+    (&["x509: "], "the server's certificate cannot be accepted: check it, and the CA in {ca}"),
+    (
+        &["tls: certificate required", "alert: CertificateRequired"],
+        "the server demands a client certificate: name one with {cert} and {key}",
+    ),
+    (
+        &["remote error: tls: ", "received fatal alert"],
+        "the server has refused the handshake, and its log says why: {cert} and {key} must name a valid client \
+         certificate from a CA in its --trusted-ca-file",
+    ),
+    (&["KeyFile and CertFile must both be present"], "{cert} and {key} are needed together"),
+    (
+        &["unsupported protocol scheme", ": invalid host", ": invalid port"],
+        "write endpoints as http://HOST:2379 or https://HOST:2379, separated by commas",
+    ),
+    (
+        &["malformed HTTP response", "error reading from server", "connection reset", "EOF"],
+        "the member has stopped, or the endpoint is wrong: it needs https:// if the member has TLS and http:// if \
+         not, and the port for clients (2379 by default), not that for peers (2380)",
+    ),
+];
+
+/// Returns the hint for the text of an error, if the text is that of a failed connection.
+#[must_use]
+pub fn connection_hint(error: &str, flags: TlsFlags) -> Option<String> {
+    let (_, hint) =
+        HINTS.iter().find(|(parts, _)| parts.iter().any(|part| error.contains(part)))?;
+    Some(hint.replace("{ca}", flags.ca).replace("{cert}", flags.cert).replace("{key}", flags.key))
+}

@@ -1,0 +1,60 @@
+//! Makes keys, names and other texts of users safe to print: they can neither control a terminal nor
+//! pass for further lines.
+
+use std::fmt::Write as _;
+
+/// Converts bytes to text in one line. Control characters become `\n`, `\0`, `\u{1b}` and so on, and
+/// bytes that are not UTF-8 become `\xff`. Escaping the result again changes nothing.
+#[must_use]
+pub fn escape(bytes: &[u8]) -> String {
+    escape_except(bytes, &[])
+}
+
+/// Like [`escape`], but keeps line ends and tabs.
+#[must_use]
+pub fn escape_lines(bytes: &[u8]) -> String {
+    escape_except(bytes, &['\n', '\t'])
+}
+
+fn escape_except(bytes: &[u8], kept: &[char]) -> String {
+    let mut out = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            match letter {
+                '\0' => out.push_str("\\0"),
+                _ if is_control(letter) && !kept.contains(&letter) => {
+                    out.extend(letter.escape_default());
+                }
+                _ => out.push(letter),
+            }
+        }
+        for byte in chunk.invalid() {
+            let _ = write!(out, "\\x{byte:02x}");
+        }
+    }
+    out
+}
+
+/// Includes Unicode's line separators, and the characters that change the direction of a text.
+fn is_control(letter: char) -> bool {
+    letter.is_control() || matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_a_terminal_would_obey_is_escaped() {
+        for (bytes, expected) in [
+            ("/a b/\"ü\"\\".as_bytes(), "/a b/\"ü\"\\"),
+            (b"\x1b[2J\r\n\t\0\x7f", r"\u{1b}[2J\r\n\t\0\u{7f}"),
+            ("\u{9b}\u{202e}".as_bytes(), r"\u{9b}\u{202e}"),
+            (b"\x9b\xff", r"\x9b\xff"),
+        ] {
+            assert_eq!(escape(bytes), expected);
+            assert_eq!(escape(expected.as_bytes()), expected);
+        }
+        assert_eq!(escape_lines(b"a\r\n\tb"), "a\\r\n\tb");
+    }
+}

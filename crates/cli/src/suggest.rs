@@ -1,0 +1,150 @@
+//! Guesses what the user meant by a command or flag that does not exist.
+
+use std::ffi::OsString;
+
+use crate::grammar::{Command, Flag, HELP, Kind};
+use crate::parse::go_flag;
+
+/// Greatest number of suggestions for one mistake.
+const SUGGESTIONS_MAX: usize = 5;
+/// Longer words are not compared, because no name is near them.
+const WORD_MAX_BYTES: usize = 64;
+/// Commands that mean the same. Each group has only one of a row.
+const SYNONYMS: &[&[&str]] = &[
+    &["del", "delete", "remove", "rm", "revoke"],
+    &["list", "ls"],
+    &["add", "create", "grant"],
+    &["save", "backup"],
+    &["timetolive", "ttl"],
+];
+
+/// Returns a hint for the unknown command with which `words` begin.
+pub(crate) fn command(commands: &[Command], words: &[OsString]) -> Option<String> {
+    let word = words.first()?.to_string_lossy();
+    let names = || commands.iter().map(|command| command.name);
+    // The word may be a command of a group, which was left out or typed behind it.
+    let has_it = |group: &&Command| group.members().iter().any(|member| member.name == word);
+    let mut groups: Vec<&str> = commands.iter().filter(has_it).map(|group| group.name).collect();
+    if let Some(next) = groups.iter().find(|group| words.get(1).is_some_and(|next| next == **group))
+    {
+        return did_you_mean(&[format!("{next} {word}")]);
+    }
+    let synonyms = SYNONYMS.iter().find(|row| row.contains(&&*word)).copied().unwrap_or_default();
+    let mut found: Vec<String> =
+        names().filter(|name| synonyms.contains(name)).map(str::to_owned).collect();
+    if found.is_empty() && groups.is_empty() {
+        found = nearest(&word, names()).into_iter().map(str::to_owned).collect();
+    }
+    groups.truncate(SUGGESTIONS_MAX);
+    found.extend(groups.iter().map(|group| format!("{group} {word}")));
+    did_you_mean(&found)
+}
+
+/// Returns a hint for the error text of one of the parsers.
+pub(crate) fn flag(mistake: &str, tables: &[&'static [Flag]]) -> Option<String> {
+    let flags = || tables.iter().copied().flatten().chain([&HELP]);
+    let unknown = mistake
+        .strip_prefix("unknown flag: --")
+        .or_else(|| mistake.strip_prefix(go_flag::UNDEFINED))
+        .or_else(|| Some(mistake.strip_prefix("unknown shorthand flag: ")?.split_once(" in -")?.1));
+    let Some(unknown) = unknown else {
+        let is_named = |flag: &&Flag| flag.names.iter().any(|name| names_flag(mistake, name));
+        return value(flags().find(is_named)?);
+    };
+    if unknown.starts_with(|letter: char| letter.is_ascii_digit()) {
+        return Some("put `--` in front of arguments that begin with a dash".to_owned());
+    }
+    let unknown = unknown.split('=').next().unwrap_or_default();
+    let names = flags().flat_map(|flag| flag.names).copied().filter(|name| name.len() > 1);
+    let found: Vec<String> =
+        nearest(unknown, names).iter().map(|name| format!("--{name}")).collect();
+    did_you_mean(&found)
+}
+
+/// Whether an error text about a missing or invalid value names this flag.
+fn names_flag(mistake: &str, name: &str) -> bool {
+    mistake.ends_with(&format!("-{name}"))
+        || [":", "\" flag"].iter().any(|end| mistake.contains(&format!("-{name}{end}")))
+}
+
+/// Says which values a flag takes.
+fn value(flag: &Flag) -> Option<String> {
+    let name = flag.spellings().next()?;
+    match flag.kind {
+        Kind::Time => Some(format!("{name} takes a time with its unit, such as 500ms, 10s or 1m")),
+        Kind::Number => Some(format!("{name} takes a whole number, without a unit")),
+        Kind::Switch => Some(format!("{name} takes no value, or =true or =false")),
+        Kind::Choice(values) => Some(format!("{name} is one of: {}", values.join(", "))),
+        Kind::Text | Kind::Texts | Kind::Path => None,
+    }
+}
+
+fn did_you_mean(found: &[String]) -> Option<String> {
+    let quoted: Vec<String> = found.iter().map(|name| format!("`{name}`")).collect();
+    (!found.is_empty()).then(|| format!("did you mean {}?", quoted.join(" or ")))
+}
+
+/// Returns the names that differ least from a word, if they are near it at all.
+fn nearest<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    if word.len() < 2 || word.len() > WORD_MAX_BYTES {
+        return Vec::new();
+    }
+    let word = word.to_ascii_lowercase();
+    let edits_max = if word.len() < 6 { 1 } else { 2 };
+    let rank = |name: &'a str| {
+        let edits = edits(word.as_bytes(), name.as_bytes());
+        let is_part = name.starts_with(&word)
+            || word.starts_with(name)
+            || name.split('-').any(|part| part == word);
+        // A name of which only a part was typed comes after names with a typing error.
+        (edits <= edits_max || is_part).then_some((edits.min(edits_max + 1), name))
+    };
+    let ranked: Vec<(usize, &str)> = names.filter_map(rank).collect();
+    let best = ranked.iter().map(|(rank, _)| *rank).min();
+    let best = ranked.into_iter().filter(|(rank, _)| Some(*rank) == best);
+    best.map(|(_, name)| name).take(SUGGESTIONS_MAX).collect()
+}
+
+/// Counts the insertions, deletions, replacements and swaps of neighbours that turn one word into another.
+fn edits(from: &[u8], to: &[u8]) -> usize {
+    let mut counts = vec![vec![0; to.len() + 1]; from.len() + 1];
+    for row in 0..=from.len() {
+        for column in 0..=to.len() {
+            if row == 0 || column == 0 {
+                counts[row][column] = row + column;
+                continue;
+            }
+            let replaced =
+                counts[row - 1][column - 1] + usize::from(from[row - 1] != to[column - 1]);
+            let mut count =
+                replaced.min(counts[row - 1][column] + 1).min(counts[row][column - 1] + 1);
+            if row > 1 && column > 1 && from[row - 2..row] == [to[column - 1], to[column - 2]] {
+                count = count.min(counts[row - 2][column - 2] + 1);
+            }
+            counts[row][column] = count;
+        }
+    }
+    counts[from.len()][to.len()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn near_names() {
+        let names = ["get", "del", "defrag", "endpoints", "keys-only", "count-only"];
+        for (word, expected) in [
+            ("gte", &["get"][..]),
+            ("GET", &["get"]),
+            ("endpiont", &["endpoints"]),
+            ("keys_only", &["keys-only"]),
+            ("only", &["keys-only", "count-only"]),
+            ("defragment", &["defrag"]),
+            ("bogus", &[]),
+            ("g", &[]),
+        ] {
+            assert_eq!(nearest(word, names.into_iter()), expected, "{word}");
+        }
+    }
+}

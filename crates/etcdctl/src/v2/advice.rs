@@ -1,0 +1,55 @@
+//! The cause and the cure of a failed v2 command, as hints behind the error text of Go's etcdctl.
+//!
+//! Source:     decision 0055.
+
+use cli::{Call, Stop, TlsFlags, connection_hint};
+
+const LOG_IN: &str = "auth is enabled: put --username NAME:PASSWORD in front of the command, with a user whose \
+                      roles allow this";
+const NO_ANSWER: &str = "the member is slow, or its cluster has no majority: `etcdctl cluster-health` shows \
+                         which members run, and --timeout and --total-timeout give more time";
+const NO_V2: &str = "the endpoint does not serve the v2 API: name a client URL (port 2379 by default, not 2380) \
+                     of a member with --enable-v2, or use the v3 commands";
+
+/// Parts of error texts, and the hint for each. The first row that matches counts.
+const HINTS: &[(&str, &str)] = &[
+    ("Insufficient credentials", LOG_IN),
+    ("unexpected status code 401", LOG_IN),
+    ("exceeded header timeout", NO_ANSWER),
+    ("context deadline exceeded", NO_ANSWER),
+    (
+        "has no leader",
+        "a cluster has a leader only while a majority of its members runs: `etcdctl cluster-health` shows which \
+         do; if all do, the member's log has the reason",
+    ),
+    ("response is invalid json", NO_V2),
+    ("unexpected status code 404", NO_V2),
+    (
+        "unexpected status code 400",
+        "if the member has TLS, write https:// in front of the endpoint",
+    ),
+    ("No root user available", "create it first: `etcdctl user add root`"),
+    ("Couldn't find a member", "`etcdctl member list` shows the IDs"),
+    ("No such member", "`etcdctl member list` shows the IDs"),
+];
+
+/// Parts of the texts for missing or surplus arguments.
+const MISUSES: &[&str] =
+    &[" required\n", "Provide a", "Please provide a", "No arguments accepted", "URL scheme"];
+
+/// Adds a hint to the error of a command, unless it has one.
+pub(super) fn explain(call: &Call, stop: Stop) -> Stop {
+    let text = stop.text();
+    // An error of the keys API tells its cause, and ends with a key, which may contain any text.
+    let is_about_key = text.starts_with("Error:  1") && !text.starts_with("Error:  110");
+    if stop.has_hint() || is_about_key {
+        return stop;
+    }
+    let known =
+        HINTS.iter().find(|(part, _)| text.contains(part)).map(|(_, hint)| (*hint).to_owned());
+    let usage = || MISUSES.iter().any(|part| text.contains(part)).then(|| call.usage("etcdctl"));
+    let hints = [connection_hint(text, TlsFlags::V2), known];
+    let hints: Vec<String> = hints.into_iter().flatten().collect();
+    let usage = if hints.is_empty() { usage() } else { None };
+    stop.with_hints(hints).with_hints(usage)
+}

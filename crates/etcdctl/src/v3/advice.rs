@@ -1,0 +1,212 @@
+//! The cause and the cure of a failed v3 request, as hints behind the error text of Go's etcdctl.
+//!
+//! Source:     decision 0055.
+
+use std::time::Duration;
+
+use cli::{TlsFlags, connection_hint, hint};
+use client::v3::{Client, Condition, Error};
+
+const NO_LEADER: &str = "a cluster has a leader only while a majority of its members runs and is connected: \
+                         start the others, or mend the network between their peer URLs";
+const NO_GRPC: &str = "something else than a member's client port answers there: name a client URL (port 2379 \
+                       by default), not a peer URL (2380), the port for metrics or a v2 proxy";
+
+/// Parts of the texts of errors that do not tell their cause. The endpoints are asked for it.
+const UNCLEAR: &[&str] = &[
+    "deadline exceeded",
+    "etcdserver: request timed out",
+    "etcdserver: no leader",
+    "etcdserver: leader changed",
+    "etcdserver: server stopped",
+    "Error: connect to ",
+    "rpc error: code = Un",
+    "rpc error: code = Internal",
+];
+
+/// Parts of the texts of refusals, and the hint for each. The first row that matches counts.
+const REFUSALS: &[(&str, &str)] = &[
+    (
+        "user name is empty",
+        "auth is enabled: log in with --user NAME:PASSWORD, or set ETCDCTL_USER",
+    ),
+    (
+        "invalid user ID or password",
+        "check the name and the password; root can set a new one with `etcdctl user passwd NAME`",
+    ),
+    (
+        "given for no password user",
+        "this user logs in with a client certificate: --cert and --key, without --user",
+    ),
+    (
+        "invalid auth token",
+        "the token has expired or is from another cluster: log in with --user NAME:PASSWORD",
+    ),
+    (
+        "etcdserver: permission denied",
+        "no role of the user allows this: use --user root, or let root run `etcdctl role grant-permission`",
+    ),
+    ("root user does not exist", "create it first: `etcdctl user add root`"),
+    ("does not have root role", "grant it first: `etcdctl user grant-role root root`"),
+    (
+        "invalid auth management",
+        "while auth is enabled, the user root and its role root have to stay",
+    ),
+    (
+        "user name not found",
+        "`etcdctl user list` shows the users, and `etcdctl user add NAME` creates one",
+    ),
+    (
+        "role name not found",
+        "`etcdctl role list` shows the roles, and `etcdctl role add NAME` creates one",
+    ),
+    ("user name already exists", "`etcdctl user passwd NAME` changes its password"),
+    ("role is not granted", "`etcdctl user get NAME` shows the roles of the user"),
+    (
+        "permission is not granted",
+        "name the range exactly as it was granted; `etcdctl role get NAME` shows it",
+    ),
+    (
+        "revision has been compacted",
+        "the history up to there is gone: name a later revision; `etcdctl get KEY -w fields` shows the present one",
+    ),
+    ("is a future revision", "`etcdctl get KEY -w fields` shows the present revision"),
+    ("database space exceeded", NO_SPACE),
+    ("Alarm(s): NOSPACE", NO_SPACE),
+    ("corrupt cluster", CORRUPT),
+    ("Alarm(s): CORRUPT", CORRUPT),
+    (
+        "requested lease not found",
+        "the lease has expired, or its ID is not in hexadecimal digits; `etcdctl lease list` shows the leases",
+    ),
+    ("etcdserver: key not found", "--ignore-value and --ignore-lease need a key that exists"),
+    ("key is not provided", "a key cannot be empty; `\"\" --prefix` stands for all keys"),
+    ("request is too large", TOO_LARGE),
+    ("received message larger than max", TOO_LARGE),
+    (
+        "send message larger than max",
+        "send less, or raise --max-request-bytes, both of etcdctl and of the members",
+    ),
+    ("message length too large", "ask for fewer keys with --limit, or raise --max-recv-bytes"),
+    ("too many operations", "split the transaction, or raise --max-txn-ops of the members"),
+    ("duplicate key given", "a transaction may write each key only once"),
+    ("too many requests", "the member is overloaded: try again later, or check its disk"),
+    (
+        "etcdserver: unhealthy cluster",
+        "members are down or connected for less than 5 s, so the change would risk the majority: start or remove \
+         them first; `etcdctl endpoint health --cluster` shows which",
+    ),
+    (
+        "not enough started members",
+        "too few members would be running: start or remove those that `etcdctl member list` shows as unstarted",
+    ),
+    ("member not found", "`etcdctl member list` shows the IDs in its first column"),
+    (
+        "Peer URLs already exists",
+        "another member has this peer URL; `etcdctl member list` shows which",
+    ),
+    ("in sync with leader", "start the learner, and try again when it has caught up"),
+    ("can only promote a learner", "this member votes already"),
+    (
+        "too many learner members",
+        "promote or remove a learner first, or raise --max-learners of the members",
+    ),
+    (
+        "not supported for learner",
+        "a learner serves only `endpoint status` and serializable reads: ask another member",
+    ),
+    (
+        "bad leader transferee",
+        "name a member that is no learner; `etcdctl member list` shows the IDs",
+    ),
+    (
+        "no leader endpoint given",
+        "add the leader to --endpoints; `etcdctl endpoint status --cluster -w table` shows it",
+    ),
+    ("unknown method RangeStream", "this server is too old for --stream: leave the flag out"),
+    (
+        "not supported as output format",
+        "the request has been carried out; -w simple and -w json work everywhere",
+    ),
+];
+
+const NO_SPACE: &str = "the database has reached its quota: delete keys, then run `etcdctl compaction REVISION`, \
+                        `etcdctl defrag --cluster` and `etcdctl alarm disarm`; or raise --quota-backend-bytes";
+const CORRUPT: &str = "the data of a member differs from that of the others: `etcdctl alarm list` names it, and \
+                       `etcdctl member replace` replaces it";
+const TOO_LARGE: &str = "send less, or raise --max-request-bytes of the members";
+
+/// Returns the hint for the text of a refusal.
+pub(super) fn of_refusal(error: &str) -> Option<String> {
+    REFUSALS.iter().find(|(part, _)| error.contains(part)).map(|(_, text)| (*text).to_owned())
+}
+
+/// Returns the hints for the text of an error. If the text does not tell the cause, asks the
+/// endpoints of `client`, for at most `limit`.
+pub(super) async fn explain(client: &Client, limit: Duration, error: &str) -> Vec<String> {
+    let mut hints: Vec<String> = of_refusal(error).into_iter().collect();
+    if !error.lines().any(|line| is_unclear(line) && of_refusal(line).is_none()) {
+        return hints;
+    }
+    let (mut cures, mut is_any_working) = (Vec::new(), false);
+    for (endpoint, condition) in client.probe(limit).await {
+        match condition {
+            Condition::HasLeader => is_any_working = true,
+            Condition::NoLeader => {
+                hints.push(format!("{endpoint} runs, but has no leader"));
+                cures.push(NO_LEADER.to_owned());
+            }
+            Condition::Silent => {
+                hints.push(format!("{endpoint} does not answer"));
+                cures.push(
+                    "check the address, firewalls on the way, and whether the member hangs"
+                        .to_owned(),
+                );
+            }
+            Condition::Failed(failure) => {
+                let cause = cause(&failure);
+                if !error.contains(&cause) {
+                    hints.push(format!("{endpoint}: {cause}"));
+                }
+                cures.push(cure(&failure, TlsFlags::V3));
+            }
+        }
+    }
+    if is_any_working && !error.contains("code = Unimplemented") {
+        cures.push(
+            "the cluster has a leader now, but was changing it or is slow: try again, with a longer \
+             --command-timeout; a write may have been carried out all the same"
+                .to_owned(),
+        );
+    }
+    [hints, cures].concat()
+}
+
+fn is_unclear(line: &str) -> bool {
+    UNCLEAR.iter().any(|part| line.contains(part))
+}
+
+/// Returns a client that says why it keeps waiting, if it does.
+pub(super) fn with_outage_hints(client: &Client, flags: TlsFlags) -> Client {
+    let endpoints = client.endpoints().join(", ");
+    client.with_outage_report(move |error| {
+        hint(&format!("waiting for {endpoints}: {}", cause(error)));
+        hint(&cure(error, flags));
+    })
+}
+
+fn cause(error: &Error) -> String {
+    error.connection_failure().unwrap_or_else(|| error.to_string())
+}
+
+/// Returns the cure for a member that cannot be used at all.
+fn cure(error: &Error, flags: TlsFlags) -> String {
+    let cause = cause(error);
+    let otherwise = match error {
+        _ if error.is_text("etcdserver: no leader") => NO_LEADER,
+        _ if error.is_passing() => "check the endpoint, and the member's log",
+        _ => NO_GRPC,
+    };
+    let known = connection_hint(&cause, flags).or_else(|| of_refusal(&cause));
+    known.unwrap_or_else(|| otherwise.to_owned())
+}
