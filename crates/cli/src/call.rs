@@ -40,7 +40,8 @@ impl Call {
         self.arguments.get(place).map(|word| word.as_bytes()).unwrap_or_default()
     }
 
-    /// Adds a hint to the error of this call for each flag whose value is not among its fixed values.
+    /// Adds a hint to the error of this call for each flag whose value is not among its fixed
+    /// values.
     #[must_use]
     pub fn with_choices(&self, stop: Stop) -> Stop {
         stop.with_hints(self.flags.wrong_choices().chain(self.globals.wrong_choices()))

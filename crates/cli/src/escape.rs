@@ -1,10 +1,10 @@
-//! Makes keys, names and other texts of users safe to print: they can neither control a terminal nor
-//! pass for further lines.
+//! Makes keys, names and other texts of users safe to print: they can neither control a terminal
+//! nor pass for further lines.
 
 use std::fmt::Write as _;
 
-/// Converts bytes to text in one line. Control characters become `\n`, `\0`, `\u{1b}` and so on, and
-/// bytes that are not UTF-8 become `\xff`. Escaping the result again changes nothing.
+/// Converts bytes to text in one line. Control characters become `\n`, `\0`, `\u{1b}` and so on,
+/// and bytes that are not UTF-8 become `\xff`. Escaping the result again changes nothing.
 #[must_use]
 pub fn escape(bytes: &[u8]) -> String {
     escape_except(bytes, &[])

@@ -70,8 +70,8 @@ impl Program {
     /// Parses the words without running anything.
     ///
     /// # Errors
-    /// Fails if the command does not exist or its flags are wrong. The exit code is 0 for an unknown
-    /// command in a group of a program in the style [`Style::Posix`].
+    /// Fails if the command does not exist or its flags are wrong. The exit code is 0 for an
+    /// unknown command in a group of a program in the style [`Style::Posix`].
     pub fn read(&'static self, words: &[OsString]) -> Result<Request, Stop> {
         match self.style {
             Style::GoFlag => self.read_go_flag(words),

@@ -61,8 +61,8 @@ impl Stop {
         self
     }
 
-    /// Adds a line that gives the cause or the cure, unless the text has it already. The lines of Go's
-    /// tools stay as they are, because scripts search for them.
+    /// Adds a line that gives the cause or the cure, unless the text has it already. The lines of
+    /// Go's tools stay as they are, because scripts search for them.
     #[must_use]
     pub fn with_hint(mut self, text: &str) -> Self {
         let line = hint_line(text);

@@ -105,7 +105,8 @@ fn nearest<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str>
     best.map(|(_, name)| name).take(SUGGESTIONS_MAX).collect()
 }
 
-/// Counts the insertions, deletions, replacements and swaps of neighbours that turn one word into another.
+/// Counts the insertions, deletions, replacements and swaps of neighbours that turn one word into
+/// another.
 fn edits(from: &[u8], to: &[u8]) -> usize {
     let mut counts = vec![vec![0; to.len() + 1]; from.len() + 1];
     for row in 0..=from.len() {

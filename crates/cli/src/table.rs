@@ -3,7 +3,8 @@
 
 use crate::escape::escape;
 
-/// Formats a table with borders, and escapes its cells. Each row must have as many cells as there are column heads.
+/// Formats a table with borders, and escapes its cells. Each row must have as many cells as there
+/// are column heads.
 #[must_use]
 pub fn table(heads: &[&str], rows: &[Vec<String>]) -> String {
     let escaped = |row: &Vec<String>| row.iter().map(|cell| escape(cell.as_bytes())).collect();

@@ -8,8 +8,9 @@
 //!             result as once.
 //! Source:     api-v3.md 1 and 7.
 //!
-//! Reading order: `config`, `client` (calls and retries), `login`, `stream`, `balance` (chooses the member), then
-//! one file for each service; finally `session`, `lock` and `election`, which are built from these services.
+//! Reading order: `config`, `client` (calls and retries), `login`, `stream`, `balance` (chooses the
+//! member), then one file for each service; finally `session`, `lock` and `election`, which are
+//! built from these services.
 
 mod auth;
 mod balance;

@@ -14,7 +14,8 @@ fn etcdctl(api: &str, words: &[&str]) -> Command {
     command
 }
 
-/// Checks the exit code and standard error without its hints, and that standard output contains `stdout`.
+/// Checks the exit code and standard error without its hints, and that standard output contains
+/// `stdout`.
 #[track_caller]
 fn check(api: &str, words: &[&str], code: i32, stdout: &str, stderr: &str) {
     let output = etcdctl(api, words).output().expect("it was built");

@@ -76,14 +76,15 @@ impl Client {
         Self { time_limit: limit, ..self.clone() }
     }
 
-    /// Returns a client that refuses answers of more than `bytes`, before it has received them. A lower limit stays.
+    /// Returns a client that refuses answers of more than `bytes`, before it has received them. A
+    /// lower limit stays.
     #[must_use]
     pub fn with_response_limit(&self, bytes: usize) -> Self {
         Self { response_max_bytes: self.response_max_bytes.min(bytes), ..self.clone() }
     }
 
-    /// Returns a client that calls `report` when a stream, or a call without a time limit, has found
-    /// no working member for some seconds. It gets the last error, once for each outage.
+    /// Returns a client that calls `report` when a stream, or a call without a time limit, has
+    /// found no working member for some seconds. It gets the last error, once for each outage.
     #[must_use]
     pub fn with_outage_report(&self, report: impl Fn(&Error) + Send + Sync + 'static) -> Self {
         Self { reporter: Some(Arc::new(report)), ..self.clone() }

@@ -18,7 +18,8 @@ pub(super) const TOKEN_TEXTS: [&str; 3] = [
 /// The error text of a member without a leader.
 pub(super) const NO_LEADER: &str = "etcdserver: no leader";
 
-/// Parts of the error texts of members, of Go's gRPC library and of tonic for messages that are too large.
+/// Parts of the error texts of members, of Go's gRPC library and of tonic for messages that are too
+/// large.
 const SIZE_TEXTS: [&str; 5] = [
     "etcdserver: request is too large",
     "etcdserver: response is too large",
@@ -96,15 +97,15 @@ impl Error {
         }
     }
 
-    /// Whether the request may succeed at another member, or at the same member a little later. It may have been
-    /// carried out all the same.
+    /// Whether the request may succeed at another member, or at the same member a little later. It
+    /// may have been carried out all the same.
     #[must_use]
     pub fn is_passing(&self) -> bool {
         self.code() == Some(Code::Unavailable) || matches!(self, Self::Unsent(_))
     }
 
-    /// Whether a stream should be opened again after this error. Go's client does so after the status
-    /// code `Internal`, too. Many clients that log in at once may be too many for a member.
+    /// Whether a stream should be opened again after this error. Go's client does so after the
+    /// status code `Internal`, too. Many clients that log in at once may be too many for a member.
     pub(crate) fn is_passing_for_stream(&self) -> bool {
         self.is_passing()
             || self.code() == Some(Code::Internal)

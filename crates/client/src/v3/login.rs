@@ -1,7 +1,8 @@
-//! Logs the user in, and again whenever a member refuses the auth token. Every call and every stream
-//! goes through [`Client::signed`].
+//! Logs the user in, and again whenever a member refuses the auth token. Every call and every
+//! stream goes through [`Client::signed`].
 //!
-//! Invariants: a member that refuses a token has not carried the request out, so any request may be repeated.
+//! Invariants: a member that refuses a token has not carried the request out, so any request may be
+//!             repeated.
 //! Source:     api-v3.md 7.
 
 use std::future::Future;

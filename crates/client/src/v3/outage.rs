@@ -13,7 +13,8 @@ use super::client::{Client, Method};
 use super::error::{Error, NO_LEADER};
 use super::etcdserverpb::{StatusRequest, StatusResponse};
 
-/// How long members have to fail before that is reported. An election or a restart is often over sooner.
+/// How long members have to fail before that is reported. An election or a restart is often over
+/// sooner.
 const UNREPORTED: Duration = Duration::from_secs(2);
 
 /// A function that is called with the last error of an outage.

@@ -18,7 +18,8 @@ use super::stream::{Opening, Stream, ended};
 
 /// Pause before the members are tried again after all of them have failed.
 const PAUSE: Duration = Duration::from_millis(100);
-/// When the fragments of a response have reached this size, the revisions that are complete are returned.
+/// When the fragments of a response have reached this size, the revisions that are complete are
+/// returned.
 const FRAGMENTS_MAX_BYTES: usize = 8 << 20;
 
 /// A watch of one range of keys.
@@ -137,8 +138,8 @@ impl Watcher {
                 let opening = Opening {
                     path: "/etcdserverpb.Watch/Watch",
                     request: WatchRequest { request_union: Some(create) },
-                    // With this header, a member that loses its leader cancels the watch. Otherwise the watch would
-                    // just receive no more events.
+                    // With this header, a member that loses its leader cancels the watch. Otherwise
+                    // the watch would just receive no more events.
                     metadata: vec![("hasleader", "true".to_owned())],
                     has_more_requests: true,
                     is_refusal: may_ask_for_token,

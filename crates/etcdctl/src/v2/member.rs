@@ -32,8 +32,9 @@ fn peer_urls(texts: &[&str]) -> Result<Vec<String>, Stop> {
 
 /// Makes the error for a change of the members that has failed. `text` formats its first line.
 ///
-/// A member answers with status 500 if the change would risk the majority. Go's client takes that status for a missing
-/// leader. If there is a leader, the error gets the text for other server errors, and hints name the members that are down.
+/// A member answers with status 500 if the change would risk the majority. Go's client takes that
+/// status for a missing leader. If there is a leader, the error gets the text for other server
+/// errors, and hints name the members that are down.
 async fn refusal(
     call: &Call,
     client: &Client,

@@ -93,7 +93,8 @@ fn run(call: &Call) -> Result<(), Stop> {
     })
 }
 
-/// Escapes the keys that a search has found. Their values stay as they are, unless a terminal gets them.
+/// Escapes the keys that a search has found. Their values stay as they are, unless a terminal gets
+/// them.
 fn escaped(mut kvs: Vec<KeyValue>) -> Vec<KeyValue> {
     let is_terminal = std::io::stdout().is_terminal();
     for pair in &mut kvs {

@@ -20,13 +20,16 @@ use super::advice;
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
 use super::stored::Pages;
 
-/// Greatest size of a transaction of the first copy. It is well below the default of a member's `--max-request-bytes`.
+/// Greatest size of a transaction of the first copy. It is well below the default of a member's
+/// `--max-request-bytes`.
 const COPY_MAX_BYTES: usize = 1 << 20;
-/// Greatest size of a transaction with the changes of one revision. Those of most revisions have fit in one request.
+/// Greatest size of a transaction with the changes of one revision. Those of most revisions have
+/// fit in one request.
 const REVISION_MAX_BYTES: usize = 2_000_000;
 /// How often a transaction is sent if the destination fails while it has it.
 const ATTEMPTS_MAX: usize = 10;
-/// Pause before a transaction is sent again. By then the cluster has applied or lost the earlier one.
+/// Pause before a transaction is sent again. By then the cluster has applied or lost the earlier
+/// one.
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(2);
 const DESTINATION_TLS: TlsFlags =
     TlsFlags { ca: "--dest-cacert", cert: "--dest-cert", key: "--dest-key" };
@@ -197,7 +200,8 @@ impl Mirror {
         Ok(revision.unwrap_or(0))
     }
 
-    /// Writes operations in as few transactions as possible. An operation of more than `bytes_max` gets its own.
+    /// Writes operations in as few transactions as possible. An operation of more than `bytes_max`
+    /// gets its own.
     async fn write(
         &self,
         requests: impl Iterator<Item = Request>,
@@ -224,7 +228,8 @@ impl Mirror {
         Ok(())
     }
 
-    /// Writes one transaction. It is sent again after a failure, because it has the same result each time.
+    /// Writes one transaction. It is sent again after a failure, because it has the same result
+    /// each time.
     async fn commit(&self, batch: &[RequestOp]) -> Result<(), Error> {
         let mut attempts = 1;
         loop {

@@ -22,7 +22,8 @@ pub(crate) const COMMAND: Command = Command::new("put", "<key> [value]", "write 
          A value that begins with a dash needs `--` in front of it: put key -- -1.",
     );
 
-/// Greatest size of a value on standard input, which may be endless. Members take 1.5 MiB by default.
+/// Greatest size of a value on standard input, which may be endless. Members take 1.5 MiB by
+/// default.
 const INPUT_MAX_BYTES: usize = 256 << 20;
 
 const ARGUMENTS: &str = "put command needs 1 argument and input from stdin or 2 arguments";

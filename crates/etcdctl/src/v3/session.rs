@@ -168,8 +168,8 @@ impl Session {
         Ok(found.members.into_iter().flat_map(|member| member.client_urls).collect())
     }
 
-    /// Adds the causes and cures to the error of a command that has asked each member. `failures` has
-    /// the endpoint and the error text of each member that has failed.
+    /// Adds the causes and cures to the error of a command that has asked each member. `failures`
+    /// has the endpoint and the error text of each member that has failed.
     pub(crate) async fn explain(&self, stop: Stop, failures: Vec<(String, String)>) -> Stop {
         let (endpoints, errors): (Vec<String>, Vec<String>) = failures.into_iter().unzip();
         let Ok(client) = self.client.with_endpoints(endpoints) else { return stop };

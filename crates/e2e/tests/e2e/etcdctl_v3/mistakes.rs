@@ -97,7 +97,8 @@ fn shell(directory: &TempDir, endpoints: &str) -> Shell {
     Shell::new(directory.join("home"), Program::OurEtcdctl, endpoints)
 }
 
-/// Runs a command line. Returns what is wrong with its answer. `None` stands for any exit code but 0.
+/// Runs a command line. Returns what is wrong with its answer. `None` stands for any exit code but
+/// 0.
 fn judge(
     shell: &Shell,
     line: &str,
