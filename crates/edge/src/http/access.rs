@@ -73,19 +73,23 @@ pub(crate) fn is_from_other_origin(parts: &Parts) -> bool {
 }
 
 /// Returns the host that a request names, without the port.
-pub(crate) fn host_of(parts: &Parts) -> &str {
+fn host_of(parts: &Parts) -> &str {
     without_port(authority_of(parts))
 }
 
 fn authority_of(parts: &Parts) -> &str {
     let named = parts.headers.get(header::HOST).and_then(|value| value.to_str().ok());
-    named.or_else(|| parts.uri.authority().map(|authority| authority.as_str())).unwrap_or_default()
+    // As in Go, the target's authority counts before the header.
+    parts.uri.authority().map(|authority| authority.as_str()).or(named).unwrap_or_default()
 }
 
 /// Removes the port from a host as Go's `net.SplitHostPort` does; a host without a port stays
-/// unchanged.
+/// unchanged, and so does a list such as `localhost:1,other`.
 fn without_port(host: &str) -> &str {
-    let Some((name, _)) = host.rsplit_once(':') else { return host };
+    let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
+    let Some((name, _)) = host.rsplit_once(':').filter(|(_, port)| is_port(port)) else {
+        return host;
+    };
     match name.strip_prefix('[').and_then(|name| name.strip_suffix(']')) {
         Some(address) => address,
         None if name.contains([':', '[', ']']) => host,
@@ -114,6 +118,8 @@ mod tests {
         for (host, is_refused) in [
             ("foo", false),
             ("foo:99", false),
+            ("foo:99,bar", true),
+            ("foo:99/", true),
             ("bar", true),
             ("foo.bar", true),
             ("[::1]:2379", false),
