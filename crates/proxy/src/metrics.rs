@@ -8,7 +8,8 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use prometheus::core::Collector;
 use prometheus::{
-    Encoder as _, HistogramOpts, HistogramVec, IntCounterVec, Opts, Registry, TextEncoder,
+    Encoder as _, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry,
+    TextEncoder,
 };
 
 /// Content type of the text format.
@@ -98,7 +99,13 @@ impl Metrics {
     /// Returns all metrics in the text format.
     pub(crate) fn text(&self) -> Result<Vec<u8>, prometheus::Error> {
         let mut text = Vec::new();
-        TextEncoder::new().encode(&self.registry.gather(), &mut text)?;
+        let refused = IntCounter::new(
+            "etcd_proxy_requests_refused_total",
+            "Requests that were refused as malformed HTTP, or for a limit of their connection.",
+        )?;
+        refused.inc_by(inbound::refused_requests());
+        TextEncoder::new()
+            .encode(&[self.registry.gather(), refused.collect()].concat(), &mut text)?;
         Ok(text)
     }
 }

@@ -119,7 +119,7 @@ impl Proxy {
             false => Input::http1(Vec::new(), slot.clone(), HEAD_TIMEOUT),
         };
         let (front, request_hook) = (Arc::clone(&self.front), input.request_hook());
-        let stream = ClientStream::new(input, stream);
+        let stream = ClientStream::new(input, stream).with_client(client);
         let service = service_fn(move |mut request: Request<Incoming>| {
             request_hook.receive(&mut request);
             let (front, busy) = (Arc::clone(&front), slot.busy());
@@ -148,6 +148,9 @@ impl Proxy {
             }
         };
         if let Err(error) = ended {
+            if let Some(error) = error.downcast_ref() {
+                inbound::note_http1_error(error, client);
+            }
             tracing::debug!(%error, ?client, "client connection ended");
         }
     }

@@ -135,7 +135,7 @@ fn v2_proxy(cluster: &Cluster) -> (Etcd, SocketAddr) {
     let members = cluster.member(0).spec().setting("initial-cluster").expect("a setting");
     let proxy = Etcd::builder(Program::Ours)
         .member("p", host, cluster.directory().path())
-        .set("listen-client-urls", format!("https://{host}:{TLS_PORT}"))
+        .set("listen-client-urls", format!("http://{host}:2379,https://{host}:{TLS_PORT}"))
         .set("initial-cluster", members)
         .set("proxy", "on")
         .set("auto-tls", "true")
@@ -213,6 +213,22 @@ fn refused_requests_are_counted_and_logged_once() {
         let lines: Vec<_> = log.lines().filter(|line| line.contains(WARNING)).collect();
         assert!(lines.len() == 1 && lines[0].contains("PROTOCOL_ERROR"), "{lines:?}");
     }
+}
+
+#[test]
+fn the_v2_proxy_counts_refused_requests() {
+    let cluster = start("authorities-v2", Program::Ours, "*");
+    let (proxy, secure) = v2_proxy(&cluster);
+    let plain = SocketAddr::new(secure.ip(), 2379);
+    assert_eq!(Connection::open(secure).ask(b"a\x01", "/version"), None);
+    let mut old = http::connect(plain).expect("connect");
+    old.write_all(b"GET / HTTP/1.1\r\nno colon\r\n\r\n").expect("send");
+    assert_eq!(http::read_response(&mut old).expect("a reply").status, 400);
+    eventually("2 refusals", PATIENCE, || {
+        let metrics = http::get(plain, "/metrics").ok()?.body;
+        metrics.contains("etcd_proxy_requests_refused_total 2\n").then_some(())
+    });
+    proxy.wait_log("refused an HTTP request", PATIENCE);
 }
 
 #[cfg(feature = "real")]
