@@ -75,6 +75,6 @@ fn run(words: &[OsString]) -> Result<(), Stop> {
     });
     match request? {
         Request::Print(text) => print(&text),
-        Request::Run(run, call) => run(&call),
+        Request::Run(run, call) => run(&call).map_err(|stop| call.with_choices(stop)),
     }
 }
