@@ -92,7 +92,7 @@ fn only_argument(call: &Call) -> Result<String, Stop> {
 }
 
 /// Describes the whole program. The process ends after using this, so nothing is freed.
-fn with_server_flags() -> &'static Program {
+pub(crate) fn with_server_flags() -> &'static Program {
     let convert = |flag: &'static flags::Flag| {
         let kind = match flag.kind {
             flags::Kind::Bool => Kind::Switch,

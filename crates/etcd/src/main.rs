@@ -193,6 +193,10 @@ fn report_bad_settings(error: &ConfigError, format: Format) -> ExitCode {
     match error {
         ConfigError::Syntax(_) | ConfigError::NotSupported { .. } => {
             let _ = writeln!(std::io::stderr(), "{}", text.trim_end());
+            let mistake = text.lines().next().unwrap_or_default();
+            if let Some(hint) = commands::with_server_flags().suggest_flag(mistake) {
+                cli::hint(&hint);
+            }
         }
         ConfigError::Shadowed { variable } => {
             let fields = [("environment-variable", Value::from(variable.as_str()))];

@@ -77,6 +77,11 @@ const MUST_ADVERTISE: &str =
     "--advertise-client-urls is required when --listen-client-urls is set explicitly";
 
 #[test]
+fn a_mistyped_flag_gets_a_suggestion() {
+    check(&[(&["--data-dri=d"], &[], 2, "hint: did you mean `--data-dir`?\n")]);
+}
+
+#[test]
 fn syntax_mistakes_exit_with_2_and_usage() {
     // [R] All rows of this table also pass with Go etcd 3.5.1.
     let rows: &[Row] = &[
