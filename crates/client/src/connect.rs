@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use gonet::{Address, DialError};
 use http::Uri;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::client::legacy::connect::{Connected, Connection};
@@ -115,23 +116,15 @@ impl Dialer {
     }
 
     async fn tcp(&self, host: &str, port: u16) -> Result<TcpStream, Failure> {
-        let host = host.trim_matches(['[', ']']);
-        let found = tokio::net::lookup_host((host, port)).await;
-        let addresses = found.map_err(|_| network_text::lookup(host))?;
-        let mut failure = None;
-        for address in addresses {
-            match self.in_time(TcpStream::connect(address)).await {
-                Ok(stream) => {
-                    tune(&stream);
-                    return Ok(stream);
-                }
-                Err(error) => {
-                    let text = || network_text::dial("tcp", &address.to_string(), &error);
-                    failure.get_or_insert_with(text);
-                }
+        let dialer = gonet::Dialer { timeout: Some(self.timeout), local: None };
+        let stream = dialer.connect(&address(host, port)).await.map_err(|error| match error {
+            DialError::Lookup(error) => Failure::Dial(format!("dial tcp: {error}")),
+            DialError::Connect { address, error } => {
+                network_text::dial("tcp", &address.to_string(), &error)
             }
-        }
-        Err(failure.unwrap_or_else(|| network_text::lookup(host)))
+        })?;
+        tune(&stream);
+        Ok(stream)
     }
 
     async fn unix(&self, host: &str) -> Result<Box<dyn Io>, Failure> {
@@ -158,8 +151,8 @@ impl Dialer {
             return Ok(Stream { io: TokioIo::new(io), is_proxied, sent_ahead: 0 });
         }
         let connector = self.tls.connector().map_err(Failure::Tls)?;
-        // A name from a DNS record may end with a dot, but names in certificates never do.
-        let shaken = connector.connect(host.trim_end_matches('.'), io);
+        let server = address(host, 0);
+        let shaken = connector.connect(server.server_name(), io);
         let stream = self.in_time(shaken).await;
         let stream = stream.map_err(|error| Failure::Tls(tls::words(&error)))?;
         if self.tls.alpn == Alpn::Http1 {
@@ -168,6 +161,11 @@ impl Dialer {
         let stream = greet(stream).await.map_err(|error| Failure::Tls(tls::words(&error)))?;
         Ok(Stream { io: TokioIo::new(Box::new(stream)), is_proxied, sent_ahead: PREFACE.len() })
     }
+}
+
+/// Returns the address of a host that is spelled as in a URL.
+fn address(host: &str, port: u16) -> Address {
+    Address { host: gonet::host_of_url(host), port }
 }
 
 /// Sends the preface of HTTP/2 and waits for the server's first bytes. With TLS 1.3, a server refuses the client's

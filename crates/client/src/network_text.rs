@@ -16,11 +16,6 @@ pub(crate) fn dial(network: &str, address: &str, error: &io::Error) -> Failure {
     Failure::Dial(format!("dial {network} {address}: connect: {}", system(error)))
 }
 
-/// The error for a host name that has no address.
-pub(crate) fn lookup(host: &str) -> Failure {
-    Failure::Dial(format!("dial tcp: lookup {host}: no such host"))
-}
-
 /// The error of a request that failed after the connection was opened.
 pub(crate) fn exchange(endpoint: &str, error: &(dyn StdError + 'static)) -> Failure {
     let mut cause = Some(error);

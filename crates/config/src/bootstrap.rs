@@ -7,8 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs as _};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
+
+use gonet::{Address, LookupError};
 
 use crate::settings::{ClusterState, Config};
 use crate::url::{EndpointUrl, UrlError, join};
@@ -19,7 +21,7 @@ pub type InitialCluster = Vec<(String, Vec<EndpointUrl>)>;
 /// Resolves a host and port to addresses; see [`system_resolver`].
 pub type Resolve<'a> = &'a mut dyn FnMut(&str, u16) -> io::Result<Vec<SocketAddr>>;
 
-/// How long etcd tries to resolve names.
+/// How long a name is tried before it counts as unknown.
 pub const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
 const RESOLVE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -225,8 +227,7 @@ fn resolved(urls: &[EndpointUrl], resolve: Resolve<'_>) -> Result<Vec<(String, S
 fn address_of(url: &EndpointUrl, resolve: Resolve<'_>) -> Result<SocketAddr, String> {
     let fail = |reason: String| format!("failed to resolve {:?} ({reason})", url.as_str());
     let addresses = resolve(url.host(), url.port()).map_err(|error| fail(error.to_string()))?;
-    let preferred = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first());
-    preferred.copied().ok_or_else(|| fail("no address".to_owned()))
+    gonet::preferred(&addresses).ok_or_else(|| fail("no address".to_owned()))
 }
 
 fn quoted(urls: &[EndpointUrl]) -> String {
@@ -234,18 +235,21 @@ fn quoted(urls: &[EndpointUrl]) -> String {
     format!("[{}]", texts.join(" "))
 }
 
-/// Returns a function that resolves names through the system, and retries every second until
-/// `timeout` has passed since its creation. It blocks. Retries are needed because a container's
-/// name often becomes resolvable only after its start.
+/// Returns a function that resolves names through the system. It blocks, and retries every second,
+/// because a container's name often becomes resolvable only after its start. Each name has
+/// `timeout` to itself, and has it once.
 pub fn system_resolver(timeout: Duration) -> impl FnMut(&str, u16) -> io::Result<Vec<SocketAddr>> {
-    let deadline = Instant::now() + timeout;
+    let mut failed = BTreeMap::<String, LookupError>::new();
     move |host, port| {
+        let deadline = Instant::now() + timeout;
         loop {
-            match (host, port).to_socket_addrs() {
-                Ok(addresses) => return Ok(addresses.collect()),
-                Err(_) if host == LOCALHOST => return Ok(vec![loopback(port)]),
+            if let Some(error) = failed.get(host) {
+                return Err(error.clone().into());
+            }
+            match Address::new(host, port).resolve_blocking() {
+                Ok(addresses) => return Ok(addresses),
                 Err(error) if Instant::now() + RESOLVE_RETRY_INTERVAL >= deadline => {
-                    return Err(error);
+                    failed.insert(host.to_owned(), error);
                 }
                 Err(_) => std::thread::sleep(RESOLVE_RETRY_INTERVAL),
             }
@@ -253,11 +257,7 @@ pub fn system_resolver(timeout: Duration) -> impl FnMut(&str, u16) -> io::Result
     }
 }
 
-/// The name that always means this machine (RFC 6761), even on a system that does not resolve it, such
-/// as a container without `/etc/hosts`.
-pub const LOCALHOST: &str = "localhost";
-
-/// Returns the address that [`LOCALHOST`] stands for where the system cannot resolve it.
+/// Returns the IPv4 loopback address with a port.
 #[must_use]
 pub fn loopback(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()

@@ -181,6 +181,7 @@ impl Reader<'_> {
             retention: retention::parse(
                 self.text("auto-compaction-mode"),
                 self.text("auto-compaction-retention"),
+                notes,
             )
             .or_else(verify)?,
             checkpoints_leases: gates.is_on("LeaseCheckpoint"),
@@ -270,7 +271,7 @@ impl Reader<'_> {
         );
         let min_time = self.nanos("grpc-keepalive-min-time")?;
         Ok(Serving {
-            origins: serving::origins(self.text("cors")),
+            origins: self.value("cors", |list| crate::origins::parse(list).ok())?,
             hosts: serving::hosts(self.text("host-whitelist")),
             max_concurrent_streams: serving::concurrent_streams(
                 self.unsigned("max-concurrent-streams")?,
@@ -371,11 +372,7 @@ fn source_of(reader: &Reader<'_>, name: &str) -> Source {
 }
 
 fn verify_urls(reader: &Reader<'_>, config: &Config) -> Result<(), ConfigError> {
-    check_bound(&config.listen_peer_urls)?;
-    check_bound(&config.listen_client_urls)?;
-    check_bound(&config.listen_client_http_urls)?;
-    check_bound(&config.listen_metrics_urls)?;
-    check_bound(&config.console.listen_urls)?;
+    config.listen_urls().into_iter().try_for_each(|(_, urls)| check_bound(urls))?;
     if !config.console.is_enabled && !config.console.listen_urls.is_empty() {
         return verify("--listen-console-urls contradicts --enable-console=false".to_owned());
     }

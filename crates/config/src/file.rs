@@ -16,12 +16,18 @@ use crate::load::{ConfigError, Note};
 /// Limit for the size of the file. Real ones have a few kilobytes.
 const BYTES_MAX: usize = 1 << 20;
 
+/// The message of the warning about a file without any setting.
+pub const SETS_NOTHING: &str =
+    "the configuration file sets nothing; add lines such as `data-dir: /var/lib/etcd`";
+const REPEATED: &str = "repeated key in the configuration file; the last one counts";
+
 /// One key of the file with its value.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 struct Setting {
     line: usize,
     key: String,
-    value: String,
+    /// `None` for `null`. The error says, after the key, why a map or list is wrong here.
+    value: Result<Option<String>, &'static str>,
 }
 
 /// A line, counted from 1, and what is wrong with it.
@@ -38,6 +44,9 @@ pub(crate) fn read(path: &str, notes: &mut Vec<Note>) -> Result<Flags, ConfigErr
         Ok(len) if len > BYTES_MAX => Err(format!("{path} has more than {BYTES_MAX} bytes")),
         Ok(_) => parse(&bytes, notes).map_err(|(line, why)| format!("{path}, line {line}: {why}")),
     };
+    if parsed.as_ref().is_ok_and(Vec::is_empty) {
+        notes.push(Note::warn(SETS_NOTHING));
+    }
     parsed.map_err(ConfigError::Verify)
 }
 
@@ -51,38 +60,53 @@ pub fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Flags, Mistake> {
         return Err((at + 1, "this is not text; save the file as UTF-8".to_owned()));
     }
     let is_yaml = !variables::is_used_in(&text);
-    let mut flags = Flags::new();
-    for mut setting in if is_yaml { yaml::settings(&text)? } else { variables::settings(&text)? } {
-        let note = |message| {
-            Note::warn(message).with("key", &setting.key).with("line", setting.line.to_string())
-        };
-        let found =
-            if is_yaml { yaml::flag_of(&setting.key) } else { variables::flag_of(&setting.key) };
+    let settings =
+        if is_yaml { yaml::settings(&text, notes)? } else { variables::settings(&text)? };
+    let mut last: Vec<(&'static Flag, Setting)> = Vec::new();
+    for setting in settings {
+        let Setting { line, key, value } = &setting;
+        let found = if is_yaml { yaml::flag_of(key) } else { variables::flag_of(key) };
         let Some(flag) = found.filter(|flag| !["config-file", "version"].contains(&flag.name))
         else {
-            let note = note("unknown key in the configuration file; ignoring it");
-            notes.push(
-                nested_key(&setting.key)
-                    .into_iter()
-                    .fold(note, |it, key| it.with("use-instead", key)),
-            );
+            // Sample files list keys of other releases without a value.
+            if !is_yaml || !value.as_ref().is_ok_and(|it| it.as_ref().is_none_or(String::is_empty))
+            {
+                let note = remark("unknown key in the configuration file; ignoring it", key, *line);
+                notes.push(
+                    nested_key(key).into_iter().fold(note, |it, key| it.with("use-instead", key)),
+                );
+            }
             continue;
         };
-        if flags.extract_if(.., |(earlier, _)| earlier.name == flag.name).count() > 0 {
-            notes.push(note("repeated key in the configuration file; the last one counts"));
+        if last.extract_if(.., |(earlier, _)| earlier.name == flag.name).count() > 0 && !is_yaml {
+            notes.push(remark(REPEATED, key, *line));
         }
-        if is_yaml {
-            setting.value = yaml::as_flag_value(flag, setting.value);
+        last.push((flag, setting));
+    }
+    let mut flags = Flags::new();
+    for (flag, Setting { line, key, value }) in last {
+        let Some(value) = value.map_err(|why| (line, format!("{key} {why}")))? else { continue };
+        // An empty value means the default. The token is the exception, because the IDs of members
+        // follow from it, and Go's members take it as it is.
+        if value.is_empty() && !(is_yaml && flag.name == "initial-cluster-token") {
+            continue;
         }
-        if !setting.value.is_empty() {
-            check(flag, &setting)?;
-            flags.push((flag, setting.value));
+        check(flag, &key, &value).map_err(|why| (line, why))?;
+        if value.contains("{{") || value.contains("${") {
+            let message =
+                "value in the configuration file looks like a placeholder; using it as it is";
+            notes.push(remark(message, &key, line));
         }
+        flags.push((flag, value));
     }
     Ok(flags)
 }
 
-fn check(flag: &Flag, Setting { line, key, value }: &Setting) -> Result<(), Mistake> {
+fn remark(message: &'static str, key: &str, line: usize) -> Note {
+    Note::warn(message).with("key", key).with("line", line.to_string())
+}
+
+fn check(flag: &Flag, key: &str, value: &str) -> Result<(), String> {
     let why = match (flag.check(value), flag.kind) {
         _ if value.contains(char::REPLACEMENT_CHARACTER) => "save the file as UTF-8".to_owned(),
         _ if value.contains(|it: char| it.is_control() && !it.is_whitespace()) => {
@@ -91,12 +115,14 @@ fn check(flag: &Flag, Setting { line, key, value }: &Setting) -> Result<(), Mist
         _ if value.starts_with(['“', '‘', '„']) => "use straight quotes".to_owned(),
         (Ok(()), _) => return Ok(()),
         (_, Kind::Bool) => "expected true or false".to_owned(),
-        (_, Kind::Unsigned | Kind::Signed) => "expected a whole number".to_owned(),
+        (_, Kind::Signed) => "expected a whole number, without a unit".to_owned(),
+        (_, Kind::Unsigned) => "expected a whole number from 0, without a unit".to_owned(),
+        (_, Kind::Unsigned32) => format!("expected a whole number from 0 to {}", u32::MAX),
         (_, Kind::Duration) => "expected a duration such as 500ms or 5m".to_owned(),
         (_, Kind::Choice(words)) => format!("expected one of {}", words.join(", ")),
         (Err(why), _) => why,
     };
-    Err((*line, format!("invalid value {:?} for {key}: {why}", flag.loggable(value))))
+    Err(format!("invalid value {:?} for {key}: {why}", flag.loggable(value)))
 }
 
 /// Decodes UTF-8 or UTF-16, with the line ends of any system.

@@ -172,10 +172,8 @@ impl Flag {
             Kind::Signed => parse_signed(value).map(drop).ok_or_else(parse_error),
             Kind::Duration => duration::parse_nanos(value).map(drop).ok_or_else(parse_error),
             Kind::Urls if value.is_empty() => Ok(()),
-            Kind::Origins if value == crate::serving::ANY => Ok(()),
-            Kind::Urls | Kind::Origins => {
-                EndpointUrl::parse_list(value).map(drop).map_err(|e| e.to_string())
-            }
+            Kind::Urls => EndpointUrl::parse_list(value).map(drop).map_err(|e| e.to_string()),
+            Kind::Origins => crate::origins::parse(value).map(drop).map_err(|e| e.to_string()),
             Kind::Choice(words) if words.contains(&value) => Ok(()),
             Kind::Choice(_) => Err("invalid value".to_owned()),
             // For invalid log levels and formats, Go etcd panics and exits with 2; the text is the

@@ -1,7 +1,7 @@
 //! Parses the command line and the environment of the `etcd` binary into a checked [`Config`].
 //!
 //! Owns:       the flag table, its defaults, and all error texts for wrong settings.
-//! Uses:       `tls` for the names of TLS versions and cipher suites.
+//! Uses:       `tls` for the names of TLS versions and cipher suites; `gonet` for hosts.
 //! Never:      logging (it returns the messages to log instead); opening sockets, or files except
 //!             in [`datadir`] and [`mod@file`]; name resolution except through a function that the
 //!             caller passes.
@@ -33,6 +33,7 @@ mod args;
 mod build;
 mod environment;
 mod log_choice;
+mod origins;
 mod peer_links;
 mod retention;
 mod security;

@@ -5,9 +5,14 @@ use std::time::Duration;
 use duties::Retention;
 
 use crate::duration::parse_nanos;
+use crate::load::Note;
 
 /// Returns how much history is kept, or `None` for all of it.
-pub(crate) fn parse(mode: &str, amount: &str) -> Result<Option<Retention>, String> {
+pub(crate) fn parse(
+    mode: &str,
+    amount: &str,
+    notes: &mut Vec<Note>,
+) -> Result<Option<Retention>, String> {
     let is_periodic = match mode {
         "periodic" | "" => true,
         "revision" => false,
@@ -25,7 +30,16 @@ pub(crate) fn parse(mode: &str, amount: &str) -> Result<Option<Retention>, Strin
         Some(nanos @ 1..) if is_periodic => {
             Ok(Some(Retention::Period(Duration::from_nanos(nanos.unsigned_abs()))))
         }
-        Some(revisions @ 1..) => Ok(Some(Retention::Revisions(revisions))),
+        Some(revisions @ 1..) => {
+            if amount.parse::<i64>().is_err() {
+                let message = "--auto-compaction-mode=revision keeps one revision for each \
+                               nanosecond of a duration, so it may never compact; give a \
+                               number of revisions, or use --auto-compaction-mode=periodic";
+                let note = Note::warn(message).with("auto-compaction-retention", amount);
+                notes.push(note.with("revisions-kept", revisions.to_string()));
+            }
+            Ok(Some(Retention::Revisions(revisions)))
+        }
         _ => Err(format!("error parsing CompactionRetention: time: invalid duration {amount:?}")),
     }
 }
@@ -44,11 +58,14 @@ mod tests {
             ("periodic", "", None),
             ("revision", "1000", Some(Retention::Revisions(1000))),
             ("revision", "0", None),
+            ("revision", "1h", Some(Retention::Revisions(3_600_000_000_000))),
         ] {
-            assert_eq!(parse(mode, amount), Ok(expected), "{mode} {amount}");
+            let mut notes = Vec::new();
+            assert_eq!(parse(mode, amount, &mut notes), Ok(expected), "{mode} {amount}");
+            assert_eq!(notes.len(), usize::from(amount == "1h"), "{mode} {amount}");
         }
         for (mode, amount) in [("daily", "1"), ("periodic", "1d"), ("revision", "-1")] {
-            assert!(parse(mode, amount).is_err(), "{mode} {amount}");
+            assert!(parse(mode, amount, &mut Vec::new()).is_err(), "{mode} {amount}");
         }
     }
 }

@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::load::Note;
-use crate::url::EndpointUrl;
 
 /// Settings for serving clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,13 +114,4 @@ pub(crate) const ANY: &str = "*";
 pub(crate) fn hosts(list: &str) -> Option<BTreeSet<String>> {
     let hosts: BTreeSet<String> = list.split(',').map(str::to_owned).collect();
     Some(hosts).filter(|hosts| !hosts.contains(ANY))
-}
-
-/// Parses a list of origins, whose syntax has been checked.
-pub(crate) fn origins(list: &str) -> Option<BTreeSet<String>> {
-    if list == ANY {
-        return None;
-    }
-    let urls = EndpointUrl::parse_list(list).unwrap_or_default();
-    Some(urls.iter().map(|url| url.as_str().to_owned()).collect())
 }

@@ -139,6 +139,18 @@ impl Config {
         }
     }
 
+    /// Returns the URLs of all listeners, by the names of their flags.
+    #[must_use]
+    pub fn listen_urls(&self) -> [(&'static str, &[EndpointUrl]); 5] {
+        [
+            ("listen-peer-urls", &self.listen_peer_urls),
+            ("listen-client-urls", &self.listen_client_urls),
+            ("listen-client-http-urls", &self.listen_client_http_urls),
+            ("listen-metrics-urls", &self.listen_metrics_urls),
+            ("listen-console-urls", &self.console.listen_urls),
+        ]
+    }
+
     /// Returns the election timeout as a number of heartbeat intervals; at least 5.
     #[must_use]
     pub fn election_ticks(&self) -> u64 {

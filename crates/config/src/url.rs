@@ -137,7 +137,7 @@ impl EndpointUrl {
         Ok(Self {
             text: format!("{}://{authority}", scheme.as_str()),
             scheme,
-            host: host.to_owned(),
+            host: gonet::host_of_url(host),
             port,
             socket_path: String::new(),
         })
@@ -298,6 +298,9 @@ fn split_host_port(authority: &str) -> Result<(&str, u16), AuthorityError> {
     };
     if !authority.starts_with('[') && host.contains(':') {
         return Err(AuthorityError::NoPort);
+    }
+    if host.contains(['[', ']']) || (host.contains('%') && !authority.starts_with('[')) {
+        return Err(other("invalid character in host name"));
     }
     let is_numeric = digits.bytes().all(|byte| byte.is_ascii_digit());
     let port = if digits.is_empty() { Some(0) } else { digits.parse().ok() };

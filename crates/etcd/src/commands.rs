@@ -4,10 +4,8 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use cli::{Call, Command, Flag, Kind, Program, Stop, Style, note, print};
+use cli::{Call, Command, Flag, Kind, Program, Stop, Style, print};
 use config::flags::{self, Group};
-use config::{NoteLevel, Outcome};
-use types::with_causes;
 
 pub(crate) static PROGRAM: Program = Program {
     name: "etcd",
@@ -48,28 +46,7 @@ pub(crate) fn run_if_named(words: &[OsString]) -> Option<ExitCode> {
 }
 
 fn check_config(call: &Call) -> Result<(), Stop> {
-    let flag = format!("--config-file={}", only_argument(call)?);
-    let outcome = config::parse(&[flag], &[], &crate::default_route_host).map_err(Stop::plain)?;
-    let Outcome::Run { config, notes } = outcome else { return Ok(()) };
-    for warning in notes.iter().filter(|note| note.level == NoteLevel::Warn) {
-        let fields = warning.fields.iter().map(|(key, value)| format!(" {key}={value:?}"));
-        note(&format!("warning: {}{}", warning.message, fields.collect::<String>()));
-    }
-    server::check_files(&config).map_err(|error| Stop::plain(with_causes(&error)))?;
-    // Only a first start needs the list, and its names may resolve only on the member's machine.
-    if !config.initial_cluster.is_empty() && config.proxy.mode == config::ProxyMode::Off {
-        let resolve = &mut config::bootstrap::system_resolver(std::time::Duration::ZERO);
-        if let Err(error) = config::bootstrap::verify(&config, resolve) {
-            note(&format!("warning: a first start would fail: {error}"));
-        }
-    }
-    let is_set =
-        |(name, value): &&(&str, String)| flags::find(name).is_some_and(|it| !it.is_default(value));
-    config
-        .effective
-        .iter()
-        .filter(is_set)
-        .try_for_each(|(name, value)| print(&format!("--{name}={value:?}\n")))
+    crate::check_config::run(&only_argument(call)?)
 }
 
 fn completion(call: &Call) -> Result<(), Stop> {

@@ -7,6 +7,7 @@
 //!             stopped by a signal ends itself with the same signal.
 //! Source:     reference/server-config.md 1 and 11.
 
+mod check_config;
 mod commands;
 mod local_cluster;
 mod logging;

@@ -165,11 +165,20 @@ fn match_members(
     let mut resolve = system_resolver(RESOLVE_TIMEOUT);
     let mut left: Vec<&Member> = members.iter().collect();
     let mut local = None;
-    for (entry, urls) in cluster {
-        let position = left.iter().position(|member| {
-            let theirs: Result<Vec<EndpointUrl>, _> =
-                member.peer_urls.iter().map(|url| EndpointUrl::parse(url)).collect();
-            theirs.is_ok_and(|theirs| urls_match(&theirs, urls, &mut resolve).is_ok())
+    // URLs that are equal as text come first, so that the name of a dead member is not looked up.
+    let is_spelled = |member: &Member, urls: &[EndpointUrl]| {
+        member.peer_urls.len() == urls.len()
+            && texts(urls).iter().all(|url| member.peer_urls.contains(url))
+    };
+    let mut entries: Vec<_> = cluster.iter().collect();
+    entries.sort_by_key(|(_, urls)| !members.iter().any(|member| is_spelled(member, urls)));
+    for (entry, urls) in entries {
+        let position = left.iter().position(|member| is_spelled(member, urls)).or_else(|| {
+            left.iter().position(|member| {
+                let theirs: Result<Vec<EndpointUrl>, _> =
+                    member.peer_urls.iter().map(|url| EndpointUrl::parse(url)).collect();
+                theirs.is_ok_and(|theirs| urls_match(&theirs, urls, &mut resolve).is_ok())
+            })
         });
         let Some(position) = position else {
             let urls = texts(urls).join(",");

@@ -1,13 +1,12 @@
 //! Connections to members, with TLS if their URLs require it.
 //!
-//! Uses:       `transport` to connect, `tls` for encryption.
+//! Uses:       `gonet` and `transport` to connect, `tls` for encryption.
 
 use std::io;
 use std::net::IpAddr;
 
 use config::Config;
 use tls::{Alpn, ClientSettings, TlsError};
-use tokio::net::TcpSocket;
 use tokio::sync::OnceCell;
 use transport::{BoxFuture, BoxedIo, Connector, PeerUrl, PlainConnector, Scheme};
 
@@ -22,11 +21,16 @@ pub(crate) struct Dialer {
     local: Option<IpAddr>,
 }
 
+/// Reads the certificate files named in `settings`; `None` if there are none.
+pub(crate) fn connector(settings: &ClientSettings) -> Result<Option<tls::Connector>, TlsError> {
+    let has_files = settings.ca.is_some() || settings.cert.is_some() || settings.key.is_some();
+    has_files.then(|| tls::client(settings, Alpn::Http1)).transpose()
+}
+
 impl Dialer {
     /// Creates a dialer and reads the certificate files named in `settings`.
     pub(crate) fn new(settings: &ClientSettings) -> Result<Self, TlsError> {
-        let has_files = settings.ca.is_some() || settings.cert.is_some() || settings.key.is_some();
-        let tls = has_files.then(|| tls::client(settings, Alpn::Http1)).transpose()?;
+        let tls = connector(settings)?;
         if let Some(tls) = tls.clone() {
             renewal::regularly(move || {
                 let tls = tls.clone();
@@ -45,15 +49,11 @@ impl Dialer {
     }
 
     async fn connect_plain(&self, url: &PeerUrl) -> io::Result<BoxedIo> {
-        let Some(local) = self.local.filter(|_| url.scheme() == Scheme::Http) else {
+        if url.scheme() != Scheme::Http {
             return PlainConnector.connect(url).await;
-        };
-        let remote = tokio::net::lookup_host(url.address())
-            .await?
-            .find(|it| it.is_ipv4() == local.is_ipv4());
-        let socket = if local.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        socket.bind((local, 0).into())?;
-        let stream = socket.connect(remote.ok_or(io::ErrorKind::AddrNotAvailable)?).await?;
+        }
+        let dialer = gonet::Dialer { local: self.local, timeout: None };
+        let stream = dialer.connect(&url.tcp_address()?).await?;
         transport::set_socket_options(&stream)?;
         Ok(Box::new(stream))
     }
@@ -66,11 +66,11 @@ impl Connector for Dialer {
             let stream = self.connect_plain(&plain).await?;
             let host = match url.scheme() {
                 Scheme::Http | Scheme::Unix => return Ok(stream),
-                Scheme::Https => plain.address().rsplit_once(':').map_or("", |(host, _)| host),
-                Scheme::Unixs => "localhost",
+                Scheme::Https => url.tcp_address()?.server_name().to_owned(),
+                Scheme::Unixs => "localhost".to_owned(),
             };
             let tls = self.tls.get_or_try_init(async || tls::client(&self.settings, Alpn::Http1));
-            let secure = tls.await.map_err(io::Error::other)?.connect(host, stream).await;
+            let secure = tls.await.map_err(io::Error::other)?.connect(&host, stream).await;
             let secure = secure.map_err(|error| io::Error::other(tls::words(&error)))?;
             Ok(Box::new(tls::Worded(secure)) as BoxedIo)
         })

@@ -50,6 +50,15 @@ pub(crate) async fn join(
     search.wait(seen).await
 }
 
+/// Checks the URLs and certificates of the discovery service, without sending a request.
+///
+/// # Errors
+/// As [`join`].
+pub(crate) fn check(config: &Config) -> Result<(), DiscoveryError> {
+    config.discovery.as_ref().map(Registry::new).transpose()?;
+    config.v3_discovery.as_ref().map(v3::connect).transpose().map(drop)
+}
+
 /// Returns whether this process becomes a proxy after discovery has failed with `error`. If not,
 /// logs how to solve the problem.
 pub(crate) fn falls_back(config: &Config, error: &DiscoveryError) -> bool {

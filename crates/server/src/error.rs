@@ -15,10 +15,19 @@ pub enum StartError {
         /// The error of the operating system. The message already contains its text, so `source()`
         /// does not return it again.
         error: io::Error,
-        /// The process that already uses the address, with a separator in front so that it can be
-        /// appended to the message. Empty if the address is not in use.
+        /// The process that already uses the address, or another hint, with a separator in front so
+        /// that it can be appended to the message. May be empty.
         user: String,
     },
+    /// Two listen URLs, which the text names, cannot both be bound.
+    #[error("{0} need the same address; give one of them another port")]
+    SameAddress(String),
+    /// A member should join a cluster, and knows no other member.
+    #[error(
+        "--initial-cluster-state=existing needs the other members in --initial-cluster; copy the \
+         list that `etcdctl member add` printed, or use --initial-cluster-state=new"
+    )]
+    NobodyToJoin,
     /// The TLS files cannot be used.
     #[error(transparent)]
     Tls(#[from] tls::TlsError),
@@ -114,11 +123,13 @@ impl StartError {
             | Self::AlreadyBootstrapped(_)
             | Self::OtherCluster { .. }
             | Self::NoClusterInfo
+            | Self::NobodyToJoin
             | Self::PeerUrls { .. }
             | Self::Incompatible
             | Self::Discovery(_)
             | Self::DiscoveryOfExisting => true,
             Self::Listen { .. }
+            | Self::SameAddress(_)
             | Self::Tls(_)
             | Self::TokenKeyFile { .. }
             | Self::TokenKeys(_)

@@ -11,6 +11,7 @@
 mod address;
 mod api_options;
 mod bootstrap;
+mod check;
 mod clients;
 mod descriptors;
 mod dial;
@@ -31,6 +32,7 @@ mod secure;
 mod shutdown;
 mod waiting;
 
+pub use check::{check_cluster, check_listeners};
 pub use discovery::DiscoveryError;
 pub use error::StartError;
 pub use node::before_abort;

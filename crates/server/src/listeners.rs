@@ -1,17 +1,14 @@
 //! Binds the listen URLs.
 
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::os::unix::net::UnixListener;
 
-use config::EndpointUrl;
-use config::bootstrap::{LOCALHOST, loopback};
+use config::{Config, EndpointUrl};
+use gonet::ListenOptions;
 
 use crate::error::StartError;
 use crate::port_user::port_user;
-
-/// Limit for connections that wait in the kernel to be accepted.
-const BACKLOG: u32 = 1024;
 
 /// A bound socket that is not registered with any async runtime yet.
 pub(crate) enum Bound {
@@ -20,7 +17,7 @@ pub(crate) enum Bound {
 }
 
 /// Binds a socket to a listen URL.
-pub(crate) fn bind(url: &EndpointUrl, reuses_port: bool) -> Result<Bound, StartError> {
+pub(crate) fn bind(url: &EndpointUrl, config: &Config) -> Result<Bound, StartError> {
     let network = if url.scheme().is_unix() { "unix" } else { "tcp" };
     let failed = |error, user| {
         let address = url.address().to_owned();
@@ -31,35 +28,27 @@ pub(crate) fn bind(url: &EndpointUrl, reuses_port: bool) -> Result<Bound, StartE
         return bound.map_err(|error| failed(error, String::new()));
     }
     let address = resolve(url).map_err(|error| failed(error, String::new()))?;
-    bind_tcp(address, reuses_port).map(Bound::Tcp).map_err(|error| {
+    let keeps_to_family = shares_port(address, config);
+    let options = ListenOptions { reuses_port: config.reuses_ports, keeps_to_family };
+    gonet::listen(address, options).map(Bound::Tcp).map_err(|error| {
         let is_in_use = error.kind() == io::ErrorKind::AddrInUse;
         let user = if is_in_use { format!("; {}", port_user(address)) } else { String::new() };
         failed(error, user)
     })
 }
 
-fn resolve(url: &EndpointUrl) -> io::Result<SocketAddr> {
-    let mut found: Vec<SocketAddr> = match (url.host(), url.port()).to_socket_addrs() {
-        Ok(found) => found.collect(),
-        Err(_) if url.host() == LOCALHOST => vec![loopback(url.port())],
-        Err(error) => return Err(error),
-    };
-    found.sort_by_key(SocketAddr::is_ipv6);
-    found.first().copied().ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
+/// Returns the address on which the listener for a TCP URL is bound.
+pub(crate) fn resolve(url: &EndpointUrl) -> io::Result<SocketAddr> {
+    let found = gonet::Address::new(url.host(), url.port()).resolve_blocking()?;
+    gonet::preferred(&found).ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
 }
 
-/// Sets `SO_REUSEADDR`, like Go: a restart need not wait until old connections have timed out,
-/// while a second listener is still refused.
-fn bind_tcp(address: SocketAddr, reuses_port: bool) -> io::Result<std::net::TcpListener> {
-    let socket = if address.is_ipv4() {
-        tokio::net::TcpSocket::new_v4()?
-    } else {
-        tokio::net::TcpSocket::new_v6()?
-    };
-    socket.set_reuseaddr(true)?;
-    socket.set_reuseport(reuses_port)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)?.into_std()
+/// Whether another listen URL has the same port in the other family, as in
+/// `http://0.0.0.0:2379,http://[::1]:2379`.
+fn shares_port(address: SocketAddr, config: &Config) -> bool {
+    let urls = config.listen_urls().into_iter().flat_map(|(_, urls)| urls);
+    urls.filter(|url| url.port() != 0 && url.port() == address.port())
+        .any(|url| resolve(url).is_ok_and(|other| other.is_ipv4() != address.is_ipv4()))
 }
 
 /// Replaces a socket file left by a process that has ended, but not one that is in use.

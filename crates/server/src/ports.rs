@@ -45,7 +45,7 @@ pub(crate) fn for_peers(config: &Config) -> Result<Vec<PeerPort>, StartError> {
     let mut ports = Vec::new();
     for url in &config.listen_peer_urls {
         let handshake = tls.clone().filter(|_| url.scheme().is_tls());
-        ports.push(PeerPort { bound: bind(url, config.reuses_ports)?, handshake });
+        ports.push(PeerPort { bound: bind(url, config)?, handshake });
     }
     tracing::info!(kind = "peer", urls = ?texts(&config.listen_peer_urls), "configured listeners");
     Ok(ports)
@@ -67,7 +67,7 @@ pub(crate) fn for_clients(config: &Config) -> Result<Vec<ClientPort>, StartError
             };
             let needs_users = scope == Scope::Console && urls.iter().any(is_wider);
             let scope = if needs_users { Scope::ConsoleForUsers } else { scope };
-            ports.push(ClientPort { bound: bind(url, config.reuses_ports)?, protocol, scope });
+            ports.push(ClientPort { bound: bind(url, config)?, protocol, scope });
         }
         if !urls.is_empty() {
             tracing::info!(kind, urls = ?texts(urls), "configured listeners");

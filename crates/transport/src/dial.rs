@@ -2,7 +2,7 @@
 //! and HTTP/1.1 client connections.
 //!
 //! Owns:       the opened connections, and the task that drives each of them.
-//! Uses:       `tokio`, `hyper`.
+//! Uses:       `gonet`, `tokio`, `hyper`.
 //! Never:      follows redirects, reuses connections or retries.
 //! Invariants: dropping a [`Connection`] closes its socket.
 //! Source:     peer-protocol.md 1.
@@ -48,7 +48,7 @@ impl Connector for PlainConnector {
         Box::pin(async move {
             match url.scheme {
                 Scheme::Http => {
-                    let stream = TcpStream::connect(url.socket_address()).await?;
+                    let stream = gonet::Dialer::default().connect(&url.tcp_address()?).await?;
                     set_socket_options(&stream)?;
                     Ok(Box::new(stream) as BoxedIo)
                 }
@@ -138,6 +138,14 @@ impl PeerUrl {
             Scheme::Https => Self { scheme: Scheme::Http, address: self.socket_address() },
             Scheme::Unixs => Self { scheme: Scheme::Unix, address: self.address.clone() },
         }
+    }
+
+    /// Returns host and port of a URL whose scheme uses TCP.
+    ///
+    /// # Errors
+    /// The address is not `host:port`.
+    pub fn tcp_address(&self) -> io::Result<gonet::Address> {
+        Ok(gonet::Address::parse_authority(&self.socket_address())?)
     }
 
     /// Returns `host:port`, with the default port of the scheme if the URL has none.

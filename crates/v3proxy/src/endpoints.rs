@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use cli::Flags;
 use client::v3::{SrvRecord, discover_records};
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use futures_util::future::join_all;
+use gonet::{Address, Dialer};
+use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use crate::StartError;
@@ -33,12 +35,11 @@ pub(crate) async fn find(
         return Err(StartError::Setting("no endpoints found".into()));
     }
     let own = own.local_addr().map_err(StartError::Process)?;
-    for SrvRecord { url, .. } in &found {
-        if leads_to(url, own).await {
-            return Err(StartError::Setting(format!(
-                "endpoint {url} is the proxy's own address {own}"
-            )));
-        }
+    let is_own = join_all(found.iter().map(|it| leads_to(&it.url, own))).await;
+    if let Some((SrvRecord { url, .. }, _)) = found.iter().zip(is_own).find(|(_, it)| *it) {
+        return Err(StartError::Setting(format!(
+            "endpoint {url} is the proxy's own address {own}"
+        )));
     }
     Ok(found)
 }
@@ -51,15 +52,14 @@ pub(crate) fn address(url: &str) -> &str {
 
 /// Whether a connection to `url` would arrive at the listener `own`.
 pub(crate) async fn leads_to(url: &str, own: SocketAddr) -> bool {
-    let Ok(Ok(mut found)) = timeout(CHECK_TIMEOUT, lookup_host(address(url))).await else {
-        return false;
-    };
+    let Ok(address) = Address::parse_authority(address(url)) else { return false };
+    let Ok(Ok(found)) = timeout(CHECK_TIMEOUT, address.resolve()).await else { return false };
     // Only the addresses of this machine can be bound.
     let is_own = |ip| {
         ip == own.ip()
             || (own.ip().is_unspecified() && UdpSocket::bind(SocketAddr::new(ip, 0)).is_ok())
     };
-    found.any(|it| it.port() == own.port() && is_own(it.ip()))
+    found.iter().any(|it| it.port() == own.port() && is_own(it.ip()))
 }
 
 async fn discover(flags: &Flags, ca_flag: &str) -> Result<Vec<SrvRecord>, StartError> {
@@ -76,8 +76,9 @@ async fn discover(flags: &Flags, ca_flag: &str) -> Result<Vec<SrvRecord>, StartE
     let settings = tls::ClientSettings { ca: path(flags, ca_flag), ..Default::default() };
     let connector = tls::client(&settings, tls::Alpn::Http1)?;
     let mut valid = Vec::new();
-    for record in found {
-        match validate(&connector, &record.url, &domain).await {
+    let checked = join_all(found.iter().map(|it| validate(&connector, &it.url, &domain))).await;
+    for (record, checked) in found.into_iter().zip(checked) {
+        match checked {
             Ok(()) => valid.push(record),
             Err(error) => tracing::warn!(
                 endpoint = record.url,
@@ -93,7 +94,8 @@ async fn discover(flags: &Flags, ca_flag: &str) -> Result<Vec<SrvRecord>, StartE
 async fn validate(connector: &tls::Connector, url: &str, domain: &str) -> Result<(), String> {
     let address = url.strip_prefix("https://").ok_or("no TLS; see --insecure-discovery")?;
     let handshake = async {
-        connector.connect(domain.trim_end_matches('.'), TcpStream::connect(address).await?).await
+        let stream = Dialer::default().connect(&Address::parse_authority(address)?).await?;
+        connector.connect(domain.trim_end_matches('.'), stream).await
     };
     let outcome = timeout(CHECK_TIMEOUT, handshake).await.map_err(|_| "no answer")?;
     outcome.map(drop).map_err(|error| tls::words(&error))

@@ -1,16 +1,16 @@
 //! The gateway: joins each TCP connection to one member, without looking at the bytes.
 
-use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cli::Flags;
 use client::v3::SrvRecord;
+use gonet::{Address, Dialer};
 use tokio::net::TcpStream;
 
 use crate::{StartError, endpoints, listen};
 
-/// After this time without a connection, the next member is tried.
+/// Time limit for the lookup of a member's name, and for each of its addresses.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs the gateway until SIGINT or SIGTERM. Calls `ready` when clients can connect.
@@ -22,7 +22,7 @@ pub fn run(flags: &Flags, ready: fn()) -> Result<(), StartError> {
         let listener = listen::bind(&flags.string("listen-addr")).await?;
         let found = endpoints::find(flags, "trusted-ca-file", &listener).await?;
         let targets = found.iter().map(Target::new).collect::<Result<Vec<_>, _>>()?;
-        let endpoints: Vec<_> = targets.iter().map(|it| it.address.clone()).collect();
+        let endpoints: Vec<_> = targets.iter().map(|it| it.address.to_string()).collect();
         let retry_delay = flags.time("retry-delay").unwrap_or_default();
         let gateway = Arc::new(Gateway { targets: Mutex::new(targets), retry_delay });
         let stop = listen::stop_signal()?;
@@ -35,7 +35,7 @@ pub fn run(flags: &Flags, ready: fn()) -> Result<(), StartError> {
 }
 
 struct Target {
-    address: String,
+    address: Address,
     priority: u16,
     weight: i64,
     /// Grows by the weight at each turn. The target with the most is chosen, and pays for all.
@@ -45,16 +45,11 @@ struct Target {
 
 impl Target {
     fn new(record: &SrvRecord) -> Result<Self, StartError> {
-        let address = endpoints::address(&record.url).to_owned();
-        if address
-            .rsplit_once(':')
-            .is_none_or(|(host, port)| host.is_empty() || port.parse::<u16>().is_err())
-        {
-            return Err(StartError::Setting(format!(
-                "error parsing endpoint {:?}: expected host:port",
-                record.url
-            )));
-        }
+        let address = Address::parse_authority(endpoints::address(&record.url)).ok();
+        let address = address.filter(|it| it.port != 0).ok_or_else(|| {
+            let url = &record.url;
+            StartError::Setting(format!("error parsing endpoint {url:?}: expected host:port"))
+        })?;
         Ok(Self {
             address,
             priority: record.priority,
@@ -75,11 +70,10 @@ impl Gateway {
         let mut tried = Vec::new();
         while let Some((place, address)) = self.choose(&tried) {
             tried.push(place);
-            let dialed = tokio::time::timeout(DIAL_TIMEOUT, TcpStream::connect(&address)).await;
-            match dialed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+            match (Dialer { timeout: Some(DIAL_TIMEOUT), local: None }).connect(&address).await {
                 Ok(mut member) => {
                     if self.targets()[place].failed_at.take().is_some() {
-                        tracing::info!(address, "activated");
+                        tracing::info!(%address, "activated");
                     }
                     listen::tune(&member);
                     // Each side learns of a failure of the other when its connection closes.
@@ -88,7 +82,7 @@ impl Gateway {
                 }
                 Err(error) => {
                     if self.targets()[place].failed_at.replace(Instant::now()).is_none() {
-                        tracing::warn!(address, %error, "deactivated endpoint");
+                        tracing::warn!(%address, %error, "deactivated endpoint");
                     }
                 }
             }
@@ -96,7 +90,7 @@ impl Gateway {
     }
 
     /// Chooses by priority, then by weight. Targets that failed recently are the last resort.
-    fn choose(&self, tried: &[usize]) -> Option<(usize, String)> {
+    fn choose(&self, tried: &[usize]) -> Option<(usize, Address)> {
         let now = Instant::now();
         let rank =
             |it: &Target| (it.failed_at.is_some_and(|at| now - at < self.retry_delay), it.priority);

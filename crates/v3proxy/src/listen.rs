@@ -1,9 +1,11 @@
 //! Accepts connections until a signal ends the process.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gonet::{Address, ListenOptions};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
@@ -47,14 +49,12 @@ pub(crate) fn stop_signal() -> Result<impl Future<Output = ()>, StartError> {
 
 /// Listens on `host:port`. Without a host, listens on all addresses.
 pub(crate) async fn bind(address: &str) -> Result<TcpListener, StartError> {
-    let bound = match address.strip_prefix(':').and_then(|port| port.parse().ok()) {
-        Some(port) => {
-            let all = [SocketAddr::from(([0_u16; 8], port)), SocketAddr::from(([0_u8; 4], port))];
-            TcpListener::bind(&all[..]).await
-        }
-        None => TcpListener::bind(address).await,
+    let bound = async {
+        let found = Address::parse(address)?.resolve().await?;
+        let chosen = gonet::preferred(&found).ok_or(io::ErrorKind::AddrNotAvailable)?;
+        TcpListener::from_std(gonet::listen(chosen, ListenOptions::default())?)
     };
-    bound.map_err(|error| StartError::Listen(address.to_owned(), error))
+    bound.await.map_err(|error| StartError::Listen(address.to_owned(), error))
 }
 
 /// Serves each connection in a task of its own.
@@ -68,7 +68,7 @@ where
         match listener.accept().await {
             Ok((stream, remote)) => {
                 tune(&stream);
-                let served = serve(stream, remote);
+                let served = serve(stream, gonet::canonical(remote));
                 tokio::spawn(async move {
                     served.await;
                     drop(place);

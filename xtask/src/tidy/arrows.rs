@@ -47,6 +47,7 @@ const LAYERS: &[(&str, Kind)] = &[
     ("backend", Kind::Shell),
     ("member", Kind::Shell),
     ("osdisk", Kind::Shell),
+    ("gonet", Kind::Shell),
     ("tls", Kind::Shell),
     ("inbound", Kind::Shell),
     ("transport", Kind::Shell),

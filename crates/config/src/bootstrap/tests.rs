@@ -115,5 +115,5 @@ fn joining_member_need_not_advertise_what_the_map_says() {
 fn system_resolver_knows_literals_and_gives_up_in_time() {
     let mut resolve = system_resolver(Duration::ZERO);
     assert_eq!(resolve("10.0.0.1", 7).unwrap(), ["10.0.0.1:7".parse().unwrap()]);
-    assert!(resolve("a b", 7).is_err());
+    assert!(resolve("010.0.0.1", 7).is_err());
 }

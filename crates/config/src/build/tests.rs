@@ -312,7 +312,7 @@ fn hosts_and_origins() {
     assert_eq!(words("--cors=http://b:1,http://a:2").1, Some("http://a:2 http://b:1".to_owned()));
     for (value, reason) in [
         ("x", "URL scheme must be http, https, unix, or unixs: x"),
-        ("http://a", "URL address does not have the form \"host:port\": http://a"),
+        ("http://a:1/b", "URL must not contain a path: http://a:1/b"),
         ("http://a:1,*", "URL scheme must be http, https, unix, or unixs: *"),
     ] {
         let error = run(&format!("--cors={value}"), &[]).unwrap_err().to_string();

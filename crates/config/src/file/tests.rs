@@ -40,6 +40,17 @@ fn what_only_files_have() {
             "corrupt-check-time=5000ns scrub-interval=5m",
         ),
         ("name: a\nname: b", "name=b [name] [2]"),
+        ("name: a\n---\nname: b", "name=a [3]"),
+        ("name: '{{ a }}'", "name={{ a }} [name] [1]"),
+        (
+            "name: 1e3\nquota-backend-bytes: 8.589934592e+09",
+            "name=1e3 quota-backend-bytes=8589934592",
+        ),
+        ("log-outputs: [\na,\n'b\nc'#d\n]", "log-outputs=a,b c"),
+        (
+            "peer-transport-security: {client-cert-auth: y}\npeer-transport-security: {}",
+            "peer-client-cert-auth=true [peer-transport-security] [2]",
+        ),
         ("cert-file: c", "[cert-file] [1] [client-transport-security.cert-file]"),
         (
             "client-transport-security: &t {key-file: k}\npeer-transport-security: {<<: *t}",
@@ -54,7 +65,7 @@ fn what_only_files_have() {
 fn bad_files_name_line_and_cause() {
     let doubling = (0..40).map(|n| format!("a{}: &a{} [*a{n}, *a{n}], ", n + 1, n + 1));
     let doubling = format!("{{a: &a0 x, {}}}", doubling.collect::<String>());
-    let cases: [(&[u8], usize, &str); 16] = [
+    let cases: [(&[u8], usize, &str); 25] = [
         (b"name: a\nelection-timeout: 1s", 2, "election-timeout: expected a whole number"),
         (b"pre-vote: maybe", 1, "expected true or false"),
         (b"\nlisten-peer-urls: http://a", 2, "host:port"),
@@ -63,7 +74,16 @@ fn bad_files_name_line_and_cause() {
         (b"wal-dir:\n  data-dir: b", 2, "check the indentation"),
         (b"--name a", 1, "expected `key: value`"),
         (b"peer-transport-security:\n  cert-file:c", 2, "below peer-transport-security"),
-        (b"name: a\n---\nname: b", 3, "only one document"),
+        (b"name: a\ndata-dir: {{ etcd_data_dir }}", 2, "render the template"),
+        (b"data-dir: {{ root }}/etcd", 1, "render the template"),
+        (b"{% if tls %}\nname: a", 1, "render the template"),
+        (b"peer-transport-security:\n  allowed-cn: [~]", 2, "only empty items"),
+        (b"data-dir: {}", 1, "data-dir takes a value"),
+        (b"\ndata-dir: [a, b]", 2, "data-dir takes one value"),
+        (b"log-outputs:\n- a: b", 2, "a list of plain values"),
+        (b"discovery-config:\n  client: []", 2, "below discovery-config.client"),
+        (b"quota-backend-bytes: 1.5", 1, "whole number"),
+        (b"snapshot-count: -1", 1, "from 0"),
         (br#"{"name": "a\u0000"}"#, 1, "control character"),
         (b"data-dir: caf\xe9", 1, "UTF-8"),
         ("ETCD_NAME=“a”".as_bytes(), 1, "straight quotes"),

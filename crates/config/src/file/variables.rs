@@ -22,7 +22,7 @@ pub(super) fn settings(text: &str) -> Result<Vec<Setting>, Mistake> {
         }
         let (key, value) = assignment(&whole).ok_or((line, "expected NAME=value".to_owned()))?;
         let value = unquote(value).map_err(|why| (line, format!("{key}: {why}")))?;
-        settings.push(Setting { line, key: key.to_owned(), value });
+        settings.push(Setting { line, key: key.to_owned(), value: Ok(Some(value)) });
     }
     Ok(settings)
 }

@@ -1,14 +1,32 @@
 //! YAML and JSON files. Keys of nested maps are joined by dots, and lists by commas.
 
-use std::collections::BTreeMap;
+mod scalar;
+mod tree;
 
-use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
+use std::collections::BTreeSet;
+use std::rc::Rc;
 
-use super::{BYTES_MAX, Mistake, Setting};
+use self::tree::{Node, Value};
+use super::{Mistake, Setting, remark};
 use crate::flags::{Flag, Kind, find};
+use crate::load::Note;
 
-/// Limit for the nesting of maps and lists. etcd's keys have up to four levels.
-const DEPTH_MAX: usize = 8;
+/// The flags of the kind `Text` whose values are lists with commas.
+const LISTS: &[&str] = &[
+    "auth-token",
+    "cipher-suites",
+    "client-cert-allowed-cn",
+    "client-cert-allowed-hostname",
+    "discovery-endpoints",
+    "feature-gates",
+    "host-whitelist",
+    "initial-cluster",
+    "log-output",
+    "log-outputs",
+    "log-package-levels",
+    "peer-cert-allowed-cn",
+    "peer-cert-allowed-hostname",
+];
 
 /// The keys that differ from their flags. As in etcd, the names of these flags are no keys.
 const NESTED: &[(&str, &str)] = &[
@@ -64,112 +82,91 @@ pub fn nested_key(flag: &str) -> Option<&'static str> {
     NESTED.iter().find(|row| row.1 == flag).map(|row| row.0)
 }
 
-/// Converts the spellings that only files have.
-pub(super) fn as_flag_value(flag: &Flag, value: String) -> String {
-    match (flag.kind, &*value.to_lowercase()) {
-        (Kind::Bool, "yes" | "y" | "on") => "true".to_owned(),
-        (Kind::Bool, "no" | "n" | "off") => "false".to_owned(),
-        (Kind::Duration, _) if value.parse::<i64>().is_ok() => value + "ns",
-        _ => value,
+/// Returns the settings in the order in which a later one overrides an earlier one.
+pub(super) fn settings(text: &str, notes: &mut Vec<Note>) -> Result<Vec<Setting>, Mistake> {
+    let (root, further) = tree::parse(text)?;
+    if let Some(line) = further {
+        let message = "further document in the configuration file; ignoring it; remove the `---`";
+        notes.push(Note::warn(message).with("line", line.to_string()));
     }
-}
-
-pub(super) fn settings(text: &str) -> Result<Vec<Setting>, Mistake> {
-    // YAML forbids tabs where people use them to indent and align.
-    let untab = |line: &str| {
-        let (indent, rest) = line.split_at(line.len() - line.trim_start().len());
-        indent.replace('\t', "        ") + &rest.replacen(":\t", ": ", 1) + "\n"
-    };
-    let text: String = text.lines().map(untab).collect();
-    let (parser, anchors) = (Parser::new_from_str(&text), BTreeMap::new());
-    let (mut reader, mut all) = (Reader { parser, anchors, bytes_left: 8 * BYTES_MAX }, Vec::new());
-    while let Some(document) = reader.node(0)? {
-        let document: Vec<_> = document.into_iter().filter(|it| !it.value.is_empty()).collect();
-        match document.first() {
-            Some(first) if first.key.is_empty() => {
-                return Err((first.line, "expected `key: value`".to_owned()));
-            }
-            Some(first) if !all.is_empty() => {
-                return Err((first.line, "expected only one document".to_owned()));
-            }
-            _ => all.extend(document),
-        }
-    }
-    let is_block = |key: &str| NESTED.iter().any(|row| row.0.split('.').next() == Some(key));
-    for Setting { line, key, .. } in &all {
-        if is_block(key) {
-            return Err((*line, format!("expected lines of `key: value` below {key}")));
-        }
-        if let Some(flag) = key.split_once('.').and_then(|(outer, _)| find(outer)) {
-            return Err((*line, format!("{} takes a value; check the indentation", flag.name)));
-        }
-    }
-    Ok(all)
+    let mut reader = Reader { settings: Vec::new(), notes };
+    root.map_or(Ok(()), |root| reader.block("", &root))?;
+    Ok(reader.settings)
 }
 
 struct Reader<'a> {
-    parser: Parser<'a, StrInput<'a>>,
-    anchors: BTreeMap<usize, Vec<Setting>>,
-    /// Aliases can make a small file very large.
-    bytes_left: usize,
+    settings: Vec<Setting>,
+    notes: &'a mut Vec<Note>,
 }
 
 impl Reader<'_> {
-    /// Reads the next node; `None` at the end of a list, a map or the file. A scalar or a list is one
-    /// setting without a key.
-    fn node(&mut self, depth: usize) -> Result<Option<Vec<Setting>>, Mistake> {
-        let Some(next) = self.parser.next() else { return Ok(None) };
-        let (event, span) = next.map_err(|it| (it.marker().line(), it.info().to_owned()))?;
-        let line = span.start.line();
-        let single = |value: &str| vec![Setting { line, key: String::new(), value: value.into() }];
-        let (anchor, node) = match event {
-            _ if depth > DEPTH_MAX => return Err((line, "too deeply nested".to_owned())),
-            Event::Scalar(text, style, anchor, _) => {
-                let is_null =
-                    style == ScalarStyle::Plain && ["~", "null"].contains(&&*text.to_lowercase());
-                (anchor, single(if is_null { "" } else { text.trim_end_matches('\n') }))
-            }
-            Event::Alias(anchor) => (0, self.anchors.get(&anchor).cloned().unwrap_or_default()),
-            Event::SequenceStart(anchor, _) => (anchor, single(&self.list(depth + 1)?)),
-            Event::MappingStart(anchor, _) => (anchor, self.map(depth + 1)?),
-            Event::SequenceEnd | Event::MappingEnd | Event::StreamEnd => return Ok(None),
-            _ => return self.node(depth),
+    /// Reads the map below the key `outer`, which is empty at the top.
+    fn block(&mut self, outer: &str, node: &Node) -> Result<(), Mistake> {
+        let entries = match &node.value {
+            Value::Map(entries) => entries,
+            _ if node.is_empty() => return Ok(()),
+            _ if outer.is_empty() => return Err((node.line, "expected `key: value`".to_owned())),
+            _ => return Err((node.line, format!("expected lines of `key: value` below {outer}"))),
         };
-        node.iter().try_for_each(|setting| self.count(setting))?;
-        if anchor != 0 {
-            self.anchors.insert(anchor, node.clone());
-        }
-        Ok(Some(node))
-    }
-
-    fn list(&mut self, depth: usize) -> Result<String, Mistake> {
-        let mut values = Vec::new();
-        while let Some(item) = self.node(depth)? {
-            values.extend(item.into_iter().map(|setting| setting.value));
-        }
-        Ok(values.join(","))
-    }
-
-    fn map(&mut self, depth: usize) -> Result<Vec<Setting>, Mistake> {
-        let mut settings = Vec::new();
-        while let Some(mut key) = self.node(depth)? {
-            let outer = key.pop().unwrap_or_default().value.to_lowercase();
-            for mut setting in self.node(depth)?.unwrap_or_default() {
-                // This key merges another map into this one.
-                if outer != "<<" {
-                    let dot = if setting.key.is_empty() { "" } else { "." };
-                    setting.key = format!("{outer}{dot}{}", setting.key);
-                }
-                self.count(&setting)?;
-                settings.push(setting);
+        let mut seen = BTreeSet::new();
+        for (name, value) in entries {
+            let key = if outer.is_empty() { name.clone() } else { format!("{outer}.{name}") };
+            if name == "<<" {
+                merged(value).iter().rev().try_for_each(|map| self.block(outer, map))?;
+                continue;
+            }
+            if !seen.insert(name) {
+                let message = if is_block(&key) { REPEATED_BLOCK } else { super::REPEATED };
+                self.notes.push(remark(message, &key, value.line));
+            }
+            if is_block(&key) {
+                self.block(&key, value)?;
+            } else {
+                self.settings.push(setting(key, value));
             }
         }
-        Ok(settings)
-    }
-
-    fn count(&mut self, Setting { line, key, value }: &Setting) -> Result<(), Mistake> {
-        let left = self.bytes_left.checked_sub(size_of::<Setting>() + key.len() + value.len());
-        self.bytes_left = left.ok_or_else(|| (*line, "too many settings".to_owned()))?;
         Ok(())
     }
+}
+
+/// Go drops the earlier block, and with it perhaps `client-cert-auth`.
+const REPEATED_BLOCK: &str = "repeated block in the configuration file; the keys of both count";
+
+/// Returns the maps that the key `<<` merges into its own. The first takes precedence.
+fn merged(value: &Rc<Node>) -> &[Rc<Node>] {
+    match &value.value {
+        Value::List(maps) => maps,
+        _ => std::slice::from_ref(value),
+    }
+}
+
+fn is_block(key: &str) -> bool {
+    NESTED.iter().any(|row| row.0.strip_prefix(key).is_some_and(|rest| rest.starts_with('.')))
+}
+
+fn setting(key: String, node: &Node) -> Setting {
+    let flag = flag_of(&key);
+    let kind = flag.map_or(Kind::Text, |flag| flag.kind);
+    let takes_list = matches!(kind, Kind::Urls | Kind::Origins)
+        || flag.is_some_and(|flag| LISTS.contains(&flag.name));
+    let item = |item: &Rc<Node>| match &item.value {
+        Value::Scalar(scalar) => Ok(scalar.text.clone()),
+        _ => Err("takes a list of plain values; put an item with `: ` in quotes"),
+    };
+    let value = match &node.value {
+        Value::Scalar(scalar) if scalar.is_null => Ok(None),
+        Value::Scalar(scalar) => Ok(Some(scalar.as_flag_value(kind))),
+        // Such a list of allowed names would allow everybody.
+        Value::List(items) if !items.is_empty() && items.iter().all(|item| item.is_empty()) => {
+            Err("has only empty items; fill them in, or remove them")
+        }
+        Value::List(items) if takes_list => {
+            items.iter().map(item).collect::<Result<Vec<_>, _>>().map(|it| Some(it.join(",")))
+        }
+        Value::List(_) => Err("takes one value, not a list; remove the `-` or the brackets"),
+        Value::Map(_) => {
+            Err("takes a value; check the indentation, or put a text with braces in quotes")
+        }
+    };
+    Setting { line: node.line, key, value }
 }

@@ -40,6 +40,7 @@ fn refused_urls_carry_gos_text() {
         ("http://a:70000", "parse \"http://a:70000\": invalid port \":70000\" after host"),
         ("http://a b:1", "parse \"http://a b:1\": invalid character \" \" in host name"),
         ("http://[::1:1", "parse \"http://[::1:1\": missing ']' in host"),
+        ("http://%H:1", "parse \"http://%H:1\": invalid character in host name"),
         ("http://a:1/", "URL must not contain a path: http://a:1/"),
         ("http://a:1?x", "URL must not contain user info, a query or a fragment: http://a:1?x"),
         ("http://u@a:1", "URL must not contain user info, a query or a fragment: http://u@a:1"),

@@ -4,9 +4,10 @@
 
 use std::time::Duration;
 
-use config::bootstrap::{system_resolver, urls_match};
 use config::{Config, EndpointUrl, SrvDiscovery};
-use tokio::time::{Instant, sleep, timeout_at};
+use gonet::{Address, preferred};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
 
 use super::DiscoveryError;
 
@@ -21,18 +22,16 @@ pub(crate) async fn find_cluster(
     local: Option<&Config>,
 ) -> Result<String, DiscoveryError> {
     let deadline = Instant::now() + PATIENCE;
-    let mut error = format!("no answer from DNS for {} within {PATIENCE:?}", records.domain);
-    while Instant::now() < deadline
-        && let Ok(found) = timeout_at(deadline, look_up(records, local)).await
-    {
-        match found {
+    loop {
+        // The resolver's own limits end each attempt.
+        let error = match look_up(records, local).await {
             Ok(cluster) => return Ok(cluster),
-            Err(reason) => error = reason,
-        }
+            Err(error) if Instant::now() >= deadline => return Err(DiscoveryError::Records(error)),
+            Err(error) => error,
+        };
         tracing::warn!(error, "failed to resolve during SRV discovery; retrying");
         sleep(PAUSE).await;
     }
-    Err(DiscoveryError::Records(error))
 }
 
 async fn look_up(
@@ -41,27 +40,53 @@ async fn look_up(
 ) -> Result<String, String> {
     let found = client::discover_service("_etcd-server", domain, name).await;
     let found = found.map_err(|error| error.to_string())?;
-    let (mut cluster, mut has_local) = (Vec::new(), false);
-    for (number, text) in found.iter().enumerate() {
-        // The IDs follow from the URLs, which etcd writes without the dot of the root.
-        let url =
-            EndpointUrl::parse(&text.replace(".:", ":")).map_err(|error| error.to_string())?;
-        let own =
-            local.filter(|config| tokio::task::block_in_place(|| is_advertised(config, &url)));
-        has_local |= own.is_some();
-        cluster
-            .push(format!("{}={url}", own.map_or(format!("srv-{number}"), |it| it.name.clone())));
+    // The IDs follow from the URLs, which etcd writes without the dot of the root.
+    let urls = found.iter().map(|text| EndpointUrl::parse(&text.replace(".:", ":")));
+    let urls = urls.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
+    let mut names: Vec<String> = (0..urls.len()).map(|number| format!("srv-{number}")).collect();
+    if let Some(Config { name, initial_advertise_peer_urls: advertised, .. }) = local {
+        let own = own_places(&urls, advertised).await;
+        if own.is_empty() {
+            return Err(format!(
+                "cannot find local etcd member {name:?} in SRV records: none of {found:?} is in \
+                 --initial-advertise-peer-urls"
+            ));
+        }
+        own.into_iter().for_each(|place| names[place].clone_from(name));
     }
-    match local.filter(|_| !has_local) {
-        None => Ok(cluster.join(",")),
-        Some(Config { name, .. }) => Err(format!(
-            "cannot find local etcd member {name:?} in SRV records: none of {found:?} is in \
-             --initial-advertise-peer-urls"
-        )),
-    }
+    let pairs = names.iter().zip(&urls).map(|(name, url)| format!("{name}={url}"));
+    Ok(pairs.collect::<Vec<_>>().join(","))
 }
 
-fn is_advertised(config: &Config, url: &EndpointUrl) -> bool {
-    let (url, resolve) = (std::slice::from_ref(url), &mut system_resolver(Duration::ZERO));
-    config.initial_advertise_peer_urls.chunks(1).any(|own| urls_match(own, url, resolve).is_ok())
+/// Returns the places in `urls` of those that lead to an advertised URL. Names are looked up only
+/// if the texts differ, and all at once, so that those of other members cause no delay.
+async fn own_places(urls: &[EndpointUrl], advertised: &[EndpointUrl]) -> Vec<usize> {
+    let (mut own, mut comparisons) = (Vec::new(), JoinSet::new());
+    for wanted in advertised {
+        if let Some(place) = urls.iter().position(|url| url == wanted) {
+            own.push(place);
+            continue;
+        }
+        for (place, url) in urls.iter().enumerate() {
+            let same = is_same(url.clone(), wanted.clone());
+            comparisons.spawn(async move { same.await.then_some(place) });
+        }
+    }
+    while own.len() < advertised.len()
+        && let Some(compared) = comparisons.join_next().await
+    {
+        own.extend(compared.ok().flatten());
+    }
+    own
+}
+
+async fn is_same(left: EndpointUrl, right: EndpointUrl) -> bool {
+    if (left.scheme(), left.port()) != (right.scheme(), right.port()) {
+        return false;
+    }
+    let [left, right] = [left, right].map(|url| Address::new(url.host(), url.port()));
+    match tokio::join!(left.resolve(), right.resolve()) {
+        (Ok(left), Ok(right)) => preferred(&left) == preferred(&right),
+        _ => false,
+    }
 }

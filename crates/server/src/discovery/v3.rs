@@ -74,7 +74,7 @@ async fn wait(
     }
 }
 
-fn connect(service: &V3Discovery) -> Result<Client, DiscoveryError> {
+pub(super) fn connect(service: &V3Discovery) -> Result<Client, DiscoveryError> {
     let client = Client::new(client::v3::Config {
         is_tls_default: service.is_tls_default,
         user: service.user.clone().map(|(name, password)| User::Password { name, password }),

@@ -1,5 +1,6 @@
 //! Tests what operators do with a cluster over the years, and what goes wrong meanwhile.
 
+mod check_config;
 mod distributions;
 #[cfg(feature = "real")]
 mod dns;

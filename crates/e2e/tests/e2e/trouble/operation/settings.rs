@@ -70,7 +70,7 @@ fn bad_files_are_refused_with_their_cause() {
         (&yaml, "listen-metrics-urls: http://a", "host:port"),
         (&yaml, "initial-cluster-state: old", "expected one of new, existing"),
         (&yaml, "wal-dir:\n  data-dir: b", "line 5: wal-dir takes a value; check the indentation"),
-        (&yaml, "---\nname: b", "line 5: expected only one document"),
+        (&yaml, "data-dir: {{ etcd_data_dir }}", "line 4: {{ … }} is a placeholder"),
         (&yaml, "heartbeat-interval: 500", "should be at least as 5 times"),
         (&yaml, "feature-gates: Faster=true", "unrecognized feature gate: Faster"),
         (&variables, "ETCD_NAME=\"a", "line 4: ETCD_NAME: the closing quote is missing"),

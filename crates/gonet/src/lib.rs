@@ -1,0 +1,19 @@
+//! Reads addresses, resolves names, listens and connects as Go's package `net` does.
+//!
+//! Owns:       the lookups of names that are in progress.
+//! Uses:       the system's resolver for addresses; `hickory-resolver` for other records.
+//! Never:      caches an answer; knows of TLS, HTTP or unix sockets.
+//! Invariants: a name or address that does not answer leaves the others their time.
+//! Source:     docs/decisions/0054-addresses-and-names.md.
+
+mod address;
+mod dial;
+mod listen;
+mod names;
+mod records;
+
+pub use address::{Address, AddressError, canonical, host_of_url};
+pub use dial::{DialError, Dialer};
+pub use listen::{ListenOptions, listen};
+pub use names::{LookupError, leads_to, preferred};
+pub use records::{Service, names_of, services};

@@ -1,0 +1,129 @@
+//! Finds out whether a start would fail, without starting and without writing anything.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use config::bootstrap::{BootstrapError, parse_initial_cluster, system_resolver, verify};
+use config::datadir::DataOwner;
+use config::{ClusterState, Config, EndpointUrl};
+use gonet::ListenOptions;
+
+use crate::error::StartError;
+use crate::{discovery, listeners, proxy_mode};
+
+/// Checks that the listeners can be bound together on this machine. A port that is in use is no
+/// mistake, because the member may be running.
+///
+/// # Errors
+/// Why a start would fail.
+pub fn check_listeners(config: &Config) -> Result<(), StartError> {
+    let mut earlier: Vec<(&str, &EndpointUrl, Option<SocketAddr>)> = Vec::new();
+    for (flag, urls) in config.listen_urls() {
+        for url in urls {
+            let address = probe(url).map_err(|error| StartError::Listen {
+                network: if url.scheme().is_unix() { "unix" } else { "tcp" },
+                address: url.address().to_owned(),
+                error,
+                user: format!("; correct {flag}, or check the file on the member's machine"),
+            })?;
+            let collides = |(other_flag, other, at): &&(&str, &EndpointUrl, Option<SocketAddr>)| {
+                let is_same = other.address() == url.address();
+                let Some((left, right)) = at.zip(address) else { return is_same };
+                // Except for peers, one listener serves `http` and `https`.
+                let is_shared = is_same && *other_flag == flag && flag != "listen-peer-urls";
+                !is_shared && !config.reuses_ports && overlap(left, right)
+            };
+            if let Some((other_flag, other, _)) = earlier.iter().find(collides) {
+                let both = format!("{other} in {other_flag} and {url} in {flag}");
+                return Err(StartError::SameAddress(both));
+            }
+            earlier.push((flag, url, address));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the address of a TCP URL, if this machine has it.
+fn probe(url: &EndpointUrl) -> io::Result<Option<SocketAddr>> {
+    if url.scheme().is_unix() {
+        std::os::unix::net::SocketAddr::from_pathname(url.socket_path())?;
+        let folder = Path::new(url.socket_path()).parent().filter(|it| *it != Path::new(""));
+        return folder.map_or(Ok(None), |folder| folder.metadata().map(|_| None));
+    }
+    let address = listeners::resolve(url)?;
+    if !address.ip().is_unspecified() {
+        gonet::listen(SocketAddr::new(address.ip(), 0), ListenOptions::default())?;
+    }
+    Ok(Some(address))
+}
+
+fn overlap(left: SocketAddr, right: SocketAddr) -> bool {
+    let is_any = left.ip().is_unspecified() || right.ip().is_unspecified();
+    left.port() != 0
+        && (left.port(), left.is_ipv4()) == (right.port(), right.is_ipv4())
+        && (is_any || left.ip() == right.ip())
+}
+
+/// Checks how the process finds its cluster. Returns a warning if the mistake does not prevent the
+/// next start for certain: the directory of `owner` has data already, or a name may resolve later.
+///
+/// # Errors
+/// Why a start would fail.
+pub fn check_cluster(
+    config: &Config,
+    owner: Option<DataOwner>,
+) -> Result<Option<String>, StartError> {
+    let (mut system, mut has_unknown_name) = (system_resolver(Duration::ZERO), false);
+    let resolve =
+        &mut |host: &str, port| system(host, port).inspect_err(|_| has_unknown_name = true);
+    // Clients of discovery services need a runtime to be created, but it never runs.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime =
+        runtime.map_err(|source| StartError::System { operation: "start runtime", source })?;
+    let _entered = runtime.enter();
+    let (checked, has_data) = if proxy_mode::is_wanted(config, owner) {
+        crate::dial::connector(&config.proxy.tls)?;
+        (check_proxy(config), owner.is_some())
+    } else {
+        let has_log = match std::fs::read_dir(config.wal_path()) {
+            Ok(mut files) => files.next().is_some(),
+            Err(error) => error.kind() == ErrorKind::PermissionDenied,
+        };
+        (check_member(config, resolve), has_log)
+    };
+    match checked {
+        Ok(()) => Ok(None),
+        Err(error) if has_data || has_unknown_name => {
+            Ok(Some(format!("a first start would fail: {}", types::with_causes(&error))))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+fn check_proxy(config: &Config) -> Result<(), StartError> {
+    if config.discovery.is_some() || config.srv_discovery.is_some() {
+        return Ok(discovery::check(config)?);
+    }
+    let members = parse_initial_cluster(&config.initial_cluster).map_err(BootstrapError::Map)?;
+    if members.is_empty() { Err(BootstrapError::Unset.into()) } else { Ok(()) }
+}
+
+fn check_member(
+    config: &Config,
+    resolve: config::bootstrap::Resolve<'_>,
+) -> Result<(), StartError> {
+    let joins = config.initial_cluster_state == ClusterState::Existing;
+    if config.discovery.is_some() || config.v3_discovery.is_some() {
+        return if joins {
+            Err(StartError::DiscoveryOfExisting)
+        } else {
+            Ok(discovery::check(config)?)
+        };
+    }
+    if config.srv_discovery.is_none() && verify(config, resolve)?.len() == 1 && joins {
+        return Err(StartError::NobodyToJoin);
+    }
+    Ok(())
+}
