@@ -58,10 +58,15 @@ impl Store {
         let due = rows.iter().filter(|(revision, ..)| revision.main <= at);
         due.filter_map(|(revision, tombstone, key)| {
             let mut is_kept = false;
-            self.index.retain(key, |entry| {
-                is_kept = entry.kept_by_compaction(at) == Some(*revision);
-                is_kept || entry.forget(*revision)
-            });
+            if key.is_empty() && !tombstone {
+                is_kept = self.raise_at(at) == Some(*revision);
+                self.raises.retain(|raise| is_kept || raise != revision);
+            } else {
+                self.index.retain(key, |entry| {
+                    is_kept = entry.kept_by_compaction(at) == Some(*revision);
+                    is_kept || entry.forget(*revision)
+                });
+            }
             (!is_kept).then(|| Op::delete(Bucket::Key, row_key(*revision, *tombstone)))
         })
         .collect()
@@ -72,6 +77,12 @@ impl Store {
     pub fn compaction_keeps(&self, key: &[u8], revision: RevKey, at: i64) -> bool {
         revision.main > at
             || self.index.get(key).and_then(|entry| entry.kept_by_compaction(at)) == Some(revision)
+            || key.is_empty() && self.raise_at(at) == Some(revision)
+    }
+
+    /// The newest row without a key up to revision `at`, which a compaction there keeps.
+    pub(crate) fn raise_at(&self, at: i64) -> Option<RevKey> {
+        self.raises.iter().rfind(|raise| raise.main <= at).copied()
     }
 
     /// Records that the compaction at revision `at` has deleted all its rows. Returns the database

@@ -73,25 +73,70 @@ impl Store {
             return Err(EtcdError::FutureRev);
         }
         let revision = if revision == 0 { self.current_revision } else { revision };
-        Ok(self.plan_between(revision, self.compacted_revision))
-    }
-
-    /// Plans the hash of a compaction at `revision` that has not deleted any row yet. The one before
-    /// it was at `previous`. Returns `None` if no key exists at `revision`, where etcd's hash differs.
-    #[must_use]
-    pub fn compaction_hash_plan(&self, revision: i64, previous: i64) -> Option<HashPlan> {
-        let has_key = self.index.iter().any(|entry| entry.visible_at(revision).is_some());
-        (has_key && previous < revision).then(|| self.plan_between(revision, previous))
-    }
-
-    fn plan_between(&self, revision: i64, compacted: i64) -> HashPlan {
+        let compacted = self.compacted_revision;
         let kept = self.index.iter().filter_map(|entry| {
             entry.visible_at(revision).map(|position| entry.change(position).revision())
         });
+        let kept = kept.chain(self.raise_at(revision));
         let mut keep: Vec<_> = kept.filter(|kept| kept.main <= compacted).collect();
         keep.sort_unstable();
-        HashPlan { revision, compacted, keep }
+        Ok(HashPlan { revision, compacted, keep })
     }
+}
+
+/// Computes, from the rows that a compaction reads anyway, the hash that its revision had before.
+#[derive(Clone, Copy, Debug)]
+pub struct CompactionHash {
+    reply: HashReply,
+    /// Whether a key exists at the revision.
+    has_key: bool,
+}
+
+impl CompactionHash {
+    /// Begins the hash of a compaction at `revision` that has not deleted any row yet. The one
+    /// before it was at `previous`.
+    #[must_use]
+    pub fn new(revision: i64, previous: i64) -> Self {
+        let reply =
+            HashReply { hash: first_hash(), compact_revision: previous, hash_revision: revision };
+        Self { reply, has_key: false }
+    }
+
+    /// Whether the hash includes the next row. Ask before the compaction deletes the row.
+    pub fn covers(&mut self, store: &Store, revision: RevKey, tombstone: bool, key: &[u8]) -> bool {
+        let is_new = revision.main > self.reply.compact_revision;
+        if is_new && self.has_key {
+            return true;
+        }
+        let is_kept = !tombstone && store.compaction_keeps(key, revision, self.reply.hash_revision);
+        self.has_key |= is_kept;
+        is_new || is_kept
+    }
+
+    /// Adds the next row that the hash covers.
+    pub fn add(&mut self, revision: RevKey, tombstone: bool, value: &[u8]) {
+        self.reply.hash = with_row(self.reply.hash, revision, tombstone, value);
+    }
+
+    /// Returns the hash of the rows so far.
+    #[must_use]
+    pub fn reply(&self) -> HashReply {
+        self.reply
+    }
+
+    /// Whether etcd is sure to have the same hash. It may differ if no key exists at the revision.
+    #[must_use]
+    pub fn is_comparable(&self) -> bool {
+        self.has_key
+    }
+}
+
+fn first_hash() -> u32 {
+    crc32c::crc32c(b"key")
+}
+
+fn with_row(hash: u32, revision: RevKey, tombstone: bool, value: &[u8]) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c_append(hash, &row_key(revision, tombstone)), value)
 }
 
 impl HashPlan {
@@ -101,14 +146,13 @@ impl HashPlan {
     ///
     /// If the rows cannot be read.
     pub fn run(&self, history: &dyn History) -> Result<HashReply, HistoryFault> {
-        let mut hash = crc32c::crc32c(b"key");
+        let mut hash = first_hash();
         let mut feed = |revision: RevKey, tombstone: bool, value: &Bytes| {
             if revision.main > self.revision {
                 return ControlFlow::Break(());
             }
             if self.covers(revision) {
-                hash = crc32c::crc32c_append(hash, &row_key(revision, tombstone));
-                hash = crc32c::crc32c_append(hash, value);
+                hash = with_row(hash, revision, tombstone, value);
             }
             ControlFlow::Continue(())
         };

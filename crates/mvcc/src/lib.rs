@@ -7,7 +7,7 @@
 //!             through [`History`], and leases through [`LeaseView`]. Changes to leases are returned
 //!             to the caller.
 //! Invariants: [`Store::check_invariants`]. A revision is in the index exactly if its row is in
-//!             the `key` bucket. A failed request changes nothing.
+//!             the `key` bucket and has a key. A failed request changes nothing.
 //! Source:     api-v3.md 2, peer-protocol.md 15 and 16, disk-formats.md 7.
 
 mod history;
@@ -37,7 +37,7 @@ mod restore;
 pub mod watch;
 
 pub use check::{check_delete, check_put, check_range, check_txn};
-pub use hash::{HashPlan, HashReply};
+pub use hash::{CompactionHash, HashPlan, HashReply};
 pub use history::{History, HistoryFault, LeaseView, Metered, NoHistory};
 pub use latest::Latest;
 pub use limits::Limits;

@@ -54,6 +54,8 @@ pub struct Restorer {
 #[derive(Debug)]
 pub struct Run {
     bounds: Option<(RevKey, RevKey)>,
+    /// The revisions of the rows without a key.
+    raises: Vec<RevKey>,
     /// Chunks that are already sorted by key, followed by unsorted entries.
     items: Vec<Item>,
     sorted: usize,
@@ -127,6 +129,7 @@ impl Restorer {
             return Err(out_of_order(first, before));
         }
         self.store.current_revision = self.store.current_revision.max(last.main);
+        self.store.raises.extend(&run.raises);
         self.runs.push(run);
         Ok(())
     }
@@ -163,6 +166,7 @@ impl Run {
     pub fn new(bytes_max: usize) -> Self {
         Self {
             bounds: None,
+            raises: Vec::new(),
             items: Vec::new(),
             sorted: 0,
             prefix: None,
@@ -195,6 +199,10 @@ impl Run {
             .map_err(|error| HistoryFault(format!("row {revision:?}: {error}")))?;
         let first = self.bounds.map_or(revision, |(first, _)| first);
         self.bounds = Some((first, revision));
+        if view.key.is_empty() && !tombstone {
+            self.raises.push(revision);
+            return Ok(());
+        }
         self.names_leases |= view.lease != 0;
         let prefix_len = common_len(self.prefix.get_or_insert_with(|| view.key.to_vec()), view.key);
         self.shorten_prefix(prefix_len);

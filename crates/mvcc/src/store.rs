@@ -8,7 +8,7 @@
 
 use std::ops::Bound;
 
-use types::KeyRange;
+use types::{KeyRange, RevKey};
 
 use crate::deletion::Deletion;
 use crate::key_entry::KeyEntry;
@@ -26,6 +26,10 @@ pub(crate) const NEVER_COMPACTED: i64 = -1;
 #[derive(Clone, Debug)]
 pub struct Store {
     pub(crate) index: Tree<KeyEntry>,
+    /// The revisions of the rows without a key, ascending. A restore that raises the revision writes
+    /// one. etcd compacts and hashes them as changes of the empty key, and so does this store; but
+    /// they are not in the index, so no read can find them.
+    pub(crate) raises: Vec<RevKey>,
     pub(crate) current_revision: i64,
     pub(crate) compacted_revision: i64,
     pub(crate) finished_compaction: i64,
@@ -42,6 +46,7 @@ pub struct Store {
 impl PartialEq for Store {
     fn eq(&self, other: &Self) -> bool {
         self.index.iter().eq(other.index.iter())
+            && self.raises == other.raises
             && self.current_revision == other.current_revision
             && self.compacted_revision == other.compacted_revision
             && self.finished_compaction == other.finished_compaction
@@ -60,6 +65,7 @@ impl Store {
     pub fn new() -> Self {
         Self {
             index: Tree::default(),
+            raises: Vec::new(),
             current_revision: FIRST_REVISION,
             compacted_revision: NEVER_COMPACTED,
             finished_compaction: NEVER_COMPACTED,
@@ -91,6 +97,12 @@ impl Store {
     #[must_use]
     pub fn compacted_revision(&self) -> i64 {
         self.compacted_revision
+    }
+
+    /// The revision of the last compaction that has deleted all its rows, or -1.
+    #[must_use]
+    pub fn finished_compaction(&self) -> i64 {
+        self.finished_compaction
     }
 
     /// The number of keys in the index, including deleted ones that still have old revisions.

@@ -4,13 +4,14 @@
 
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use backend::Reader;
 use consensus::Input;
 use crc32c::crc32c_append;
 use member::history::fault;
 use member::message::{Message, ToFlush};
+use mvcc::HashReply;
 use tokio::sync::oneshot;
 use types::{Bucket, EtcdError, NodeId};
 
@@ -21,6 +22,8 @@ use crate::reads::settle;
 const UNHASHED_ROWS: [&[u8]; 3] = [b"consistent_index", b"term", b"storageVersion"];
 /// Buckets that the hash leaves out, because Go members do not have them.
 const UNHASHED_BUCKETS: [Bucket; 3] = [Bucket::V2, Bucket::V2Events, Bucket::V2Meta];
+/// How long a request for the hash at the revision of a running compaction waits for its end.
+const COMPACTION_PATIENCE: Duration = Duration::from_secs(1);
 
 impl Handle {
     /// Waits until the scrub has found damage. Only one task may wait.
@@ -34,8 +37,9 @@ impl Handle {
         self.inner().shared.state.view().check().is_err_and(|error| error.is_damage())
     }
 
-    /// Returns the free pages of the database file to the file system, while reads and writes go
-    /// on. It waits for snapshots that are being sent, and has no time limit.
+    /// Packs the pages of the database and shortens its file, while reads and writes go on. It
+    /// waits for a compaction in progress and for snapshots that are being sent, has no time limit,
+    /// and continues if the caller gives up.
     ///
     /// # Errors
     /// `Stopped` when the server stops.
@@ -52,6 +56,24 @@ impl Handle {
         shared.counters.defragments.observe(took);
         tracing::info!(size_before, size, ?took, "finished defragmenting the database");
         Ok(())
+    }
+
+    /// Like [`Handle::hash_kv`], but the revision of a recent compaction keeps the hash that it had
+    /// before, as in etcd.
+    ///
+    /// # Errors
+    /// As [`Handle::hash_kv`].
+    pub async fn hash_for_clients(&self, revision: i64) -> Result<(HashReply, i64), EtcdError> {
+        let (pending, current) = self.with_machine(|machine| {
+            (machine.store().pending_compaction(), machine.store().current_revision())
+        });
+        if pending == Some(revision) {
+            let _ = tokio::time::timeout(COMPACTION_PATIENCE, self.wait_compacted(revision)).await;
+        }
+        match self.inner().shared.compaction_hashes.at(revision).filter(|_| revision > 0) {
+            Some(hash) => Ok((hash, current)),
+            None => self.hash_kv(revision).await,
+        }
     }
 
     /// Returns the CRC-32C of etcd's buckets in the database, and the revision that they have.

@@ -75,7 +75,7 @@ pub(crate) async fn hash_kv(
     call: &mut Call,
     request: pb::HashKvRequest,
 ) -> Result<pb::HashKvResponse> {
-    let (hash, current) = call.handle().hash_kv(request.revision).await?;
+    let (hash, current) = call.handle().hash_for_clients(request.revision).await?;
     Ok(pb::HashKvResponse {
         header: Some(call.header(current)),
         hash: hash.hash,

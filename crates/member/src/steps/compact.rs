@@ -9,17 +9,22 @@ use std::time::{Duration, Instant};
 
 use backend::{EngineError, View};
 use bytes::Bytes;
+use mvcc::CompactionHash;
 use tokio::sync::watch;
 use types::{Bucket, RevKey};
 
 use super::{Fault, Next, Step};
-use crate::compaction_hashes;
 use crate::host::Host;
 use crate::message::{ApplyJob, CaptureFor, HistoryRows, Message, ToCompact};
 use crate::shared::Shared;
 
 /// How often a compaction checks whether the reads that it waits for have ended.
 const READERS_POLL: Duration = Duration::from_millis(10);
+/// A batch ends with the row that takes it over this size, however few rows it has.
+const BATCH_BYTES_MAX: usize = 8 << 20;
+/// After rows of this size, a compaction waits for a commit. A deletion is small in the overlay,
+/// but its commit reads the row and rewrites those that share a page with it.
+const UNCOMMITTED_BYTES_MAX: usize = 32 << 20;
 
 /// Reads the rows of compactions in batches, and passes them to apply, which deletes them.
 pub struct Compact {
@@ -31,8 +36,10 @@ pub struct Compact {
     is_waiting: bool,
     began: Instant,
     finished: watch::Sender<i64>,
-    /// The hash of the compaction in progress.
-    hash: Option<mvcc::HashReply>,
+    /// The hash of the compaction in progress, as long as it has seen every row.
+    hash: Option<CompactionHash>,
+    /// The size of the rows that were read since this step last waited for a commit.
+    uncommitted_bytes: usize,
     /// Up to this revision, rows may have been deleted before they could be hashed.
     resumed: i64,
 }
@@ -59,6 +66,7 @@ impl Compact {
             began: shared.clock.now(),
             finished: watch::Sender::new(0),
             hash: None,
+            uncommitted_bytes: 0,
             resumed: 0,
         }
     }
@@ -74,6 +82,36 @@ impl Compact {
         host.send(request.into());
         self.is_waiting = true;
         then
+    }
+
+    /// Reads and hashes the next rows of the compaction at `at`, and has them deleted.
+    fn next_batch(&mut self, host: &dyn Host, from: RevKey, at: i64) -> Result<Stage, EngineError> {
+        let view = self.shared.state.view();
+        let rows_max = self.shared.options.compaction.batch_rows;
+        let Batch { rows, values, bytes, next } = Batch::read(view.as_ref(), from, at, rows_max)?;
+        let previous = finished_compaction(view.as_ref())?;
+        if from == RevKey::default() {
+            self.hash = (previous < at).then(|| CompactionHash::new(at, previous));
+        }
+        // A snapshot may have replaced the database in the meantime.
+        self.hash.take_if(|hash| hash.reply().compact_revision != previous);
+        if let Some(hash) = &mut self.hash {
+            let covered: Vec<bool> = {
+                let published = self.shared.state.read();
+                let store = published.machine.store();
+                rows.iter().map(|row| hash.covers(store, row.0, row.1, &row.2)).collect()
+            };
+            for ((row, value), _) in rows.iter().zip(&values).zip(covered).filter(|it| it.1) {
+                hash.add(row.0, row.1, value);
+            }
+        }
+        self.uncommitted_bytes += bytes;
+        let then = next.map_or(Stage::RecordEnd, |next| Stage::Pause { next });
+        Ok(if rows.is_empty() {
+            then
+        } else {
+            self.ask(host, ApplyJob::CompactRows(rows, at), then)
+        })
     }
 }
 
@@ -102,34 +140,31 @@ impl Step for Compact {
                 return Ok(Next::At(now + READERS_POLL));
             }
             Stage::AwaitReaders => {
-                self.began = now;
-                if self.shared.options.policies.compaction_hash_check.is_some() {
-                    let hash = compaction_hashes::compute(&self.shared.state, at);
-                    self.hash = hash.map_err(Fault::during("hash compaction"))?;
-                }
-                Stage::Read { from: RevKey::new(0, 0), not_before: now }
+                (self.began, self.uncommitted_bytes) = (now, 0);
+                Stage::Read { from: RevKey::default(), not_before: now }
             }
             Stage::Read { not_before, .. } if now < not_before => return Ok(Next::At(not_before)),
             Stage::Read { from, .. } => {
-                let view = self.shared.state.view();
-                let (rows, next) = read_batch(view.as_ref(), from, at, budget.batch_rows)
-                    .map_err(Fault::during("compact database"))?;
-                let then = next.map_or(Stage::RecordEnd, |next| Stage::Pause { next });
-                if rows.is_empty() {
-                    then
-                } else {
-                    self.ask(host, ApplyJob::CompactRows(rows, at), then)
-                }
+                self.next_batch(host, from, at).map_err(Fault::during("compact database"))?
+            }
+            Stage::Pause { .. } if self.uncommitted_bytes >= UNCOMMITTED_BYTES_MAX => {
+                self.uncommitted_bytes = 0;
+                self.ask(host, CaptureFor::Compaction, self.stage)
             }
             Stage::Pause { next } => Stage::Read { from: next, not_before: now + budget.pause },
-            Stage::RecordEnd => self.ask(host, ApplyJob::CompactFinish(at), Stage::CommitEnd),
+            Stage::RecordEnd => {
+                if let Some(hash) = self.hash.take().filter(|_| at > self.resumed) {
+                    let is_compared = self.shared.options.policies.compaction_hash_check.is_some();
+                    self.shared
+                        .compaction_hashes
+                        .add(hash.reply(), is_compared && hash.is_comparable());
+                }
+                self.ask(host, ApplyJob::CompactFinish(at), Stage::CommitEnd)
+            }
             // Otherwise a restart could resume a compaction that the client was told is done.
             Stage::CommitEnd => self.ask(host, CaptureFor::Compaction, Stage::Report),
             Stage::Report => {
                 self.shared.counters.compactions.observe(now - self.began);
-                if let Some(hash) = self.hash.take().filter(|_| at > self.resumed) {
-                    self.shared.compaction_hashes.add(hash);
-                }
                 self.finished.send_replace(at);
                 tracing::info!(revision = at, "finished scheduled compaction");
                 self.scheduled.pop_front();
@@ -140,31 +175,70 @@ impl Step for Compact {
     }
 }
 
-/// Reads the next rows from revision `from` up to the compacted revision `at`. Also returns where
-/// to continue, or `None` after the last row.
-fn read_batch(
-    view: &dyn View,
-    from: RevKey,
-    at: i64,
-    rows_max: usize,
-) -> Result<(HistoryRows, Option<RevKey>), EngineError> {
-    let mut rows = Vec::new();
-    let mut next = None;
-    view.scan(Bucket::Key, &from.to_live(), &mut |key, value| {
-        let Some((revision, tombstone)) = RevKey::parse(key) else {
-            return ControlFlow::Continue(());
-        };
-        if revision.main > at {
-            return ControlFlow::Break(());
+/// Returns the revision of the last compaction that has ended in this view, or -1.
+fn finished_compaction(view: &dyn View) -> Result<i64, EngineError> {
+    let row = view.get(Bucket::Meta, b"finishedCompactRev")?;
+    Ok(row.and_then(|row| RevKey::parse(&row)).map_or(-1, |(key, _)| key.main))
+}
+
+/// Consecutive rows up to a compacted revision.
+#[derive(Default)]
+struct Batch {
+    rows: HistoryRows,
+    /// The value of each row.
+    values: Vec<Bytes>,
+    bytes: usize,
+    /// Where to continue, or `None` after the last row.
+    next: Option<RevKey>,
+}
+
+impl Batch {
+    /// Reads the next rows from revision `from` up to the compacted revision `at`.
+    fn read(view: &dyn View, from: RevKey, at: i64, rows_max: usize) -> Result<Self, EngineError> {
+        let mut batch = Self::default();
+        view.scan(Bucket::Key, &from.to_live(), &mut |key, value| {
+            let Some((revision, tombstone)) = RevKey::parse(key) else {
+                return ControlFlow::Continue(());
+            };
+            if revision.main > at {
+                return ControlFlow::Break(());
+            }
+            if batch.rows.len() == rows_max || batch.bytes >= BATCH_BYTES_MAX {
+                batch.next = Some(revision);
+                return ControlFlow::Break(());
+            }
+            let value = Bytes::copy_from_slice(value);
+            if let Ok(user_key) = mvcc::kv::key_of(&value) {
+                batch.rows.push((revision, tombstone, user_key));
+                batch.bytes += value.len();
+                batch.values.push(value);
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(batch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use backend::{Engine as _, MemoryEngine, Rows};
+    use prost::Message as _;
+    use proto::mvccpb::KeyValue;
+    use types::Op;
+
+    use super::*;
+
+    #[test]
+    fn a_batch_of_large_rows_ends_by_its_size() {
+        let pair =
+            KeyValue { key: "k".into(), value: vec![0; 1 << 20].into(), ..Default::default() };
+        let (row, mut rows) = (Bytes::from(pair.encode_to_vec()), Rows::default());
+        for main in 1..=20 {
+            rows.push(Op::put(Bucket::Key, RevKey::new(main, 0).to_live().to_vec(), row.clone()));
         }
-        if rows.len() == rows_max {
-            next = Some(revision);
-            return ControlFlow::Break(());
-        }
-        if let Ok(user_key) = mvcc::kv::key_of(&Bytes::copy_from_slice(value)) {
-            rows.push((revision, tombstone, user_key));
-        }
-        ControlFlow::Continue(())
-    })?;
-    Ok((rows, next))
+        let mut engine = MemoryEngine::new();
+        engine.commit(&rows.to_batch()).unwrap();
+        let batch = Batch::read(&engine, RevKey::default(), 20, 1000).unwrap();
+        assert_eq!((batch.rows.len(), batch.next), (8, Some(RevKey::new(9, 0))));
+    }
 }

@@ -1,7 +1,8 @@
 //! Tests of the hash over the `key` bucket (peer-protocol.md 16); `go_transcript.rs` has more
 //! cases.
 
-use mvcc::HashReply;
+use bytes::Bytes;
+use mvcc::{CompactionHash, HashReply};
 use types::{EtcdError, RevKey};
 
 use crate::rows::Fixture;
@@ -72,4 +73,62 @@ fn a_completely_compacted_store_hashes_like_an_empty_one() {
     fixture.rows.write(&ops);
     assert_eq!(fixture.rows.key.len(), 1);
     assert_eq!(hash(&fixture, 0).unwrap().hash, empty, "with the tombstone");
+}
+
+/// Gives a store the row and the mark of a restore that raises the revision.
+fn raise(fixture: &mut Fixture, to: i64) {
+    fixture.rows.key.insert(RevKey::new(to, 0), (false, Bytes::new()));
+    fixture.rows.scheduled = Some(to);
+    fixture.store = fixture.rows.restore().store;
+}
+
+#[test]
+fn the_row_of_a_raise_is_hashed_and_compacted_as_in_etcd_but_is_no_key() {
+    let mut fixture = Fixture::default();
+    fixture.put("a", "1");
+    for to in [100, 200] {
+        raise(&mut fixture, to);
+        let at = fixture.put("b", "1");
+        fixture.compact_fully(at);
+        let kept = [2, to, at].map(|main| RevKey::new(main, 0));
+        assert!(fixture.rows.key.keys().eq(&kept));
+        let rows =
+            fixture.rows.key.iter().flat_map(|(key, row)| [key.to_live().to_vec(), row.1.to_vec()]);
+        let all = [b"key".to_vec()].into_iter().chain(rows).collect::<Vec<_>>().concat();
+        assert_eq!(hash(&fixture, 0).unwrap().hash, crc32c::crc32c(&all));
+        assert_eq!(fixture.store, fixture.rows.restore().store);
+        let mut keys = Vec::new();
+        fixture.store.scan_latest(b"", None, 9, |pair| keys.push(pair.view().key.to_vec()));
+        assert_eq!((keys, fixture.store.key_count()), (vec![b"a".to_vec(), b"b".to_vec()], 2));
+        assert_eq!(fixture.store.changes_of(b"", i64::MAX, 9), []);
+    }
+}
+
+#[test]
+fn a_compaction_computes_the_hash_that_its_revision_had() {
+    let history = || {
+        let mut fixture = Fixture::default();
+        for round in 0..3 {
+            for key in ["a", "b", "a", "c"].into_iter().skip(round) {
+                fixture.put(key, "v");
+            }
+            fixture.delete(["b", "a", "a"][round], ["", "z", ""][round]);
+        }
+        fixture
+    };
+    let last = history().store.current_revision();
+    for (previous, at) in (1..last).flat_map(|one| (one + 1..=last).map(move |at| (one, at))) {
+        let mut fixture = history();
+        fixture.compact_fully(previous);
+        let before = hash(&fixture, at).unwrap();
+        fixture.compact(at).unwrap();
+        let mut computed = CompactionHash::new(at, previous);
+        for row in fixture.rows.batch(RevKey::default(), at, usize::MAX) {
+            if computed.covers(&fixture.store, row.0, row.1, &row.2) {
+                computed.add(row.0, row.1, &fixture.rows.key[&row.0].1);
+            }
+            fixture.rows.write(&fixture.store.compact_step(&[row], at));
+        }
+        assert_eq!(computed.reply(), before, "at {at} after {previous}");
+    }
 }

@@ -3,6 +3,7 @@
 use e2e::{Etcd, Exit, Program};
 
 use super::{RAISED_BY, Site, etcdctl, has_v2, keys, put_v2};
+use crate::calls::Caller;
 
 /// Starts a member, writes keys with both APIs, and saves a snapshot of the member to the file
 /// `saved.db`. Returns the member.
@@ -16,6 +17,20 @@ fn saved(site: &Site) -> Etcd {
     let file = site.directory.join("saved.db");
     let _ = etcdctl(&etcd, &["snapshot", "save", &file.to_string_lossy()]);
     etcd
+}
+
+/// The row that raises the revision has no key, and the console's reads begin before the first key.
+#[track_caller]
+fn assert_only_saved_keys(etcd: &Etcd) {
+    let member = Caller::new(etcd.client());
+    assert_eq!(member.ok("etch/summary", "{}")["keys"], "5");
+    for read in ["etch/children", "etch/find"] {
+        let page = member.ok(read, "{}");
+        assert_eq!(page["entries"].as_array().map(Vec::len), Some(5), "{read}: {page}");
+    }
+    assert!(member.call("etch/history", "{}")["changes"].is_null());
+    let metrics = e2e::http::get(etcd.client(), "/metrics").expect("metrics").body;
+    assert!(metrics.contains("\netcd_debugging_mvcc_keys_total 5\n"));
 }
 
 #[test]
@@ -53,6 +68,7 @@ fn watchers_notice_a_restore_unless_revisions_are_kept() {
         let mut restored = restored.start();
         assert_eq!(keys(&restored), (raised, count));
         assert!(has_v2(&restored, "/old/key"));
+        assert_only_saved_keys(&restored);
         let _ = etcdctl(&restored, &["put", "k0", "new"]);
         assert_eq!(keys(&restored), (raised + 1, count));
         let old = format!("--rev={revision}");
