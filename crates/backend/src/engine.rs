@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
-use bolt::{Bolt, BoltError, Scrubber, SortedBatch};
+use bolt::{Bolt, BoltError, Defragmenter, Progress, Scrubber, SortedBatch};
 use bytes::Bytes;
 use disk::Disk;
 use types::Bucket;
@@ -53,23 +53,12 @@ pub trait Engine: Send {
     /// Returns the current size of the database.
     fn sizes(&self) -> Sizes;
 
-    /// Makes one step towards a shorter file, which moves about `pages` pages. The rows stay the
-    /// same, but the caller must replace its view before the next step.
+    /// Makes one step of a defragmentation. The rows stay the same, but the caller must replace its
+    /// view before the next step.
     ///
     /// # Errors
     /// As [`Engine::commit`].
-    fn shrink_step(&mut self, pages: usize) -> Result<Shrink, EngineError>;
-}
-
-/// The result of [`Engine::shrink_step`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shrink {
-    /// Another step may gain more.
-    Progress,
-    /// Nothing can be gained until the readers of older views have finished.
-    Blocked,
-    /// The file is as short as it can be.
-    Done,
+    fn defragment(&mut self, at: &mut Defragmenter) -> Result<Progress, EngineError>;
 }
 
 /// A callback for reading rows. It gets the key and the value of each row in ascending order, until
@@ -201,14 +190,8 @@ impl Engine for BoltEngine {
         Sizes { total_bytes: sizes.total_bytes, in_use_bytes: sizes.in_use_bytes }
     }
 
-    fn shrink_step(&mut self, pages: usize) -> Result<Shrink, EngineError> {
-        // A view may be dropped during the step, so this is read first.
-        let had_old_views = self.bolt.has_old_views();
-        Ok(match self.bolt.shrink_step(pages)? {
-            0 if had_old_views => Shrink::Blocked,
-            0 => Shrink::Done,
-            _ => Shrink::Progress,
-        })
+    fn defragment(&mut self, at: &mut Defragmenter) -> Result<Progress, EngineError> {
+        Ok(at.advance(&mut self.bolt)?)
     }
 }
 

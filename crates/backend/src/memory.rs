@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use bolt::SortedBatch;
+use bolt::{Defragmenter, Progress, SortedBatch};
 use bytes::Bytes;
 use types::Bucket;
 
-use crate::engine::{Engine, EngineError, Shrink, Sizes, View, Visit};
+use crate::engine::{Engine, EngineError, Sizes, View, Visit};
 
 type Table = BTreeMap<Bytes, Bytes>;
 
@@ -45,8 +45,8 @@ impl Engine for MemoryEngine {
         Arc::new(self.clone())
     }
 
-    fn shrink_step(&mut self, _pages: usize) -> Result<Shrink, EngineError> {
-        Ok(Shrink::Done)
+    fn defragment(&mut self, _: &mut Defragmenter) -> Result<Progress, EngineError> {
+        Ok(Progress::Done)
     }
 
     fn sizes(&self) -> Sizes {

@@ -20,11 +20,11 @@ use crate::engine::Options;
 use crate::error::BoltError;
 use crate::merge::inline_bucket;
 use crate::meta::{Meta, NO_FREELIST};
-use crate::node::{Child, Item, Node, Weigh};
+use crate::node::{Child, DenseLeaf, Item, Node, Weigh};
 use crate::page::{ELEMENTS_MAX, HEADER_BYTES, ITEM_BUCKET, PageId, bucket_header, is_page_size};
 use crate::store::FIRST_PAGE;
 
-/// How full pages are made, in percent. etcd uses the same value when it copies a database.
+/// How full branches are made, in percent.
 const FILL_PERCENT: usize = 90;
 /// Size of the write buffer in bytes.
 const BUFFER_BYTES: usize = 1 << 20;
@@ -155,37 +155,34 @@ fn require_greater(
 /// A tree that is being written. It has at most one incomplete page per level.
 #[derive(Default)]
 struct Tree {
-    leaf: Open<Item>,
+    leaf: Vec<Item>,
+    fill: DenseLeaf,
     /// The incomplete pages of the branch levels, starting with the level just above the leaves.
-    branches: Vec<Open<Child>>,
+    branches: Vec<OpenBranch>,
     last_key: Option<Bytes>,
 }
 
-/// The elements of a page that is not complete yet.
-struct Open<T> {
-    elements: Vec<T>,
+/// The children of a branch that is not complete yet.
+#[derive(Default)]
+struct OpenBranch {
+    children: Vec<Child>,
     bytes: usize,
 }
 
-impl<T> Default for Open<T> {
-    fn default() -> Open<T> {
-        Open { elements: Vec::new(), bytes: 0 }
-    }
-}
-
-impl<T: Weigh> Open<T> {
-    /// Adds an element to the page. If the page was already full, returns its previous elements,
-    /// and starts a new page with the new element.
-    fn push(&mut self, element: T, page_size: usize) -> Option<Vec<T>> {
-        let bytes = element.bytes();
+impl OpenBranch {
+    /// Adds a child. If the branch was already full, returns its children and starts a new one. The
+    /// last child goes along, because bbolt cannot shrink a tree where a branch has a single child.
+    fn push(&mut self, child: Child, page_size: usize) -> Option<Vec<Child>> {
         let target = (page_size - HEADER_BYTES) * FILL_PERCENT / 100;
-        let full = self.bytes + bytes > target || self.elements.len() == ELEMENTS_MAX;
-        let done = (full && self.elements.len() >= T::MIN_PER_PAGE).then(|| {
-            self.bytes = 0;
-            std::mem::take(&mut self.elements)
+        let count = self.children.len();
+        let full = self.bytes + child.bytes() > target || count == ELEMENTS_MAX;
+        let done = (full && count > Child::MIN_PER_PAGE).then(|| {
+            let done = self.children.drain(..count - 1).collect();
+            self.bytes = self.children.iter().map(Weigh::bytes).sum();
+            done
         });
-        self.bytes += bytes;
-        self.elements.push(element);
+        self.bytes += child.bytes();
+        self.children.push(child);
         done
     }
 }
@@ -193,17 +190,19 @@ impl<T: Weigh> Open<T> {
 impl Tree {
     fn put(&mut self, item: Item, out: &mut Output) -> Result<(), BoltError> {
         self.last_key = Some(item.key.clone());
-        match self.leaf.push(item, out.page_size) {
-            None => Ok(()),
-            Some(items) => self.add_page(0, &Node::leaf(items), out),
+        if self.fill.add(item.bytes(), out.page_size) && !self.leaf.is_empty() {
+            let full = Node::leaf(std::mem::take(&mut self.leaf));
+            self.add_page(0, &full, out)?;
         }
+        self.leaf.push(item);
+        Ok(())
     }
 
     /// Writes a page to the file, and adds a reference to it at branch level `level`.
     fn add_page(&mut self, level: usize, node: &Node, out: &mut Output) -> Result<(), BoltError> {
         let child = Child { key: node.first_key(), page: out.write(node)? };
         if level == self.branches.len() {
-            self.branches.push(Open::default());
+            self.branches.push(OpenBranch::default());
         }
         match self.branches[level].push(child, out.page_size) {
             None => Ok(()),
@@ -217,19 +216,19 @@ impl Tree {
         if !self.branches.is_empty() {
             return None;
         }
-        inline_bucket(&self.leaf.elements, 0, page_size)
+        inline_bucket(&self.leaf, 0, page_size)
     }
 
     /// Writes the remaining pages of the tree, and returns its root page.
     fn finish(mut self, out: &mut Output) -> Result<PageId, BoltError> {
-        let leaf = Node::leaf(std::mem::take(&mut self.leaf.elements));
+        let leaf = Node::leaf(std::mem::take(&mut self.leaf));
         if self.branches.is_empty() {
             return out.write(&leaf);
         }
         self.add_page(0, &leaf, out)?;
         let mut level = 0;
         loop {
-            let children = std::mem::take(&mut self.branches[level].elements);
+            let children = std::mem::take(&mut self.branches[level].children);
             self.branches[level].bytes = 0;
             let top = level + 1 == self.branches.len();
             match children.as_slice() {

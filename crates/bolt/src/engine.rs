@@ -17,7 +17,7 @@ use disk::Disk;
 use crate::batch::{Ops, SortedBatch};
 use crate::create::{Metas, open_locked, read_metas};
 use crate::error::BoltError;
-use crate::merge::{Op, PageWrites, Tx};
+use crate::merge::{Moves, Op, PageWrites, Tx};
 use crate::meta::{Meta, NO_FREELIST};
 use crate::page::{ITEM_BUCKET, PageId, is_page_size};
 use crate::pageset::PageSet;
@@ -273,7 +273,7 @@ impl Bolt {
     /// Returns the transaction number of the next commit. bbolt writes the meta data of a commit to
     /// page `txid % 2`, which must not be the page with the newest meta data. After a database was
     /// copied, it may be that page; in this case one number is skipped.
-    fn next_txid(&self) -> u64 {
+    pub(crate) fn next_txid(&self) -> u64 {
         let next = self.meta.txid + 1;
         if next % 2 == self.slot { next + 1 } else { next }
     }
@@ -283,12 +283,11 @@ impl Bolt {
         result.map_err(|DoubleFree(page)| double_free(&self.store, page))
     }
 
-    /// Builds the pages that a batch of changes needs. Pages in `moved` are rewritten at another
-    /// position even if they do not change.
+    /// Builds the pages that a batch of changes needs.
     pub(crate) fn merge(
         &mut self,
         buckets: &[(Bytes, Ops)],
-        moved: Option<&PageSet>,
+        moves: Option<Moves<'_>>,
     ) -> Result<(PageId, PageWrites), BoltError> {
         let txid = self.next_txid();
         let pinned = !self.store.pins().is_empty();
@@ -296,7 +295,7 @@ impl Bolt {
         let (root, limit) = (self.meta.root, self.meta.high_water);
         let space = &mut self.space;
         let mut tx =
-            Tx { store: &store, limit, space, txid, pinned, moved, writes: PageWrites::default() };
+            Tx { store: &store, limit, space, txid, pinned, moves, writes: PageWrites::default() };
         let mut root_ops: Vec<Op> = Vec::with_capacity(buckets.len());
         for (name, ops) in buckets {
             let old = store.find(root, limit, name)?;
@@ -355,7 +354,7 @@ impl Bolt {
 
     /// Enlarges the file before any page is written, so that a full disk causes an error before the
     /// database has changed.
-    fn grow(&mut self) -> Result<(), BoltError> {
+    pub(crate) fn grow(&mut self) -> Result<(), BoltError> {
         let needed = self.store.offset(self.space.high_water);
         if needed > self.file_bytes {
             let bytes = file_bytes_for(needed);

@@ -7,6 +7,7 @@
 //!             runs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::page::PageId;
 
@@ -96,6 +97,24 @@ impl FreeSet {
             self.remove_run(start, len);
         }
         is_tail.then_some(start)
+    }
+
+    /// Returns the first page from `page` on that is not free.
+    pub(crate) fn skip_free(&self, page: PageId) -> PageId {
+        let run = self.by_start.range(..=page).next_back();
+        run.map_or(page, |(start, len)| page.max(start + len))
+    }
+
+    /// Returns the first free page.
+    pub(crate) fn first(&self) -> Option<PageId> {
+        self.by_start.keys().next().copied()
+    }
+
+    /// Removes the runs that start within `pages`, and returns their first pages and lengths.
+    pub(crate) fn take_within(&mut self, pages: Range<PageId>) -> Vec<(PageId, u64)> {
+        let runs: Vec<_> = self.by_start.range(pages).map(|(start, len)| (*start, *len)).collect();
+        runs.iter().for_each(|(start, len)| self.remove_run(*start, *len));
+        runs
     }
 
     fn add_run(&mut self, start: PageId, len: u64) {

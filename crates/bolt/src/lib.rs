@@ -10,13 +10,14 @@
 //!
 //! Reading order: `page`, `checksum` and `meta` (byte layout), `node` (items in memory), `store` (file access),
 //! `walk` (validation), `freeset` and `space` (free pages), `merge` (applies a sorted batch to a
-//! tree), `engine` (commit), `shrink`, `view`, `onlooker`, `bulk`.
+//! tree), `engine` (commit), `shrink`, `pack` and `defragment` (giving space back), `view`, `onlooker`, `bulk`.
 
 mod batch;
 pub mod bulk;
 mod check;
 mod checksum;
 mod create;
+mod defragment;
 mod engine;
 mod error;
 mod freeset;
@@ -24,6 +25,7 @@ mod merge;
 mod meta;
 mod node;
 mod onlooker;
+mod pack;
 mod page;
 mod pageset;
 mod parts;
@@ -36,6 +38,7 @@ mod walk;
 
 pub use crate::batch::{Ops, SortedBatch};
 pub use crate::check::{CheckReport, check};
+pub use crate::defragment::{Defragmenter, Progress};
 pub use crate::engine::{Bolt, Options, Sizes, Unchecked};
 pub use crate::error::BoltError;
 pub use crate::onlooker::Onlooker;

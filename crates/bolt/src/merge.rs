@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 use crate::checksum;
 use crate::error::BoltError;
-use crate::node::{Body, Child, Fill, Item, Node, Weigh, cut, leaf_items};
+use crate::node::{Body, Child, Fill, Item, Node, Weigh, cut, dense_leaves, leaf_items};
 use crate::page::{
     BUCKET_HEADER_BYTES, BucketRoot, DEPTH_MAX, Fault, HEADER_BYTES, ITEM_BUCKET, Kind, Page,
     PageId, bucket_header,
@@ -34,6 +34,15 @@ pub(crate) struct PageWrites {
     pub(crate) sum_change: u32,
 }
 
+/// Pages that a transaction writes at another position although their rows do not change.
+#[derive(Clone, Copy)]
+pub(crate) struct Moves<'a> {
+    /// The pages and their ancestors.
+    pub(crate) pages: &'a PageSet,
+    /// Whether the elements of neighbouring pages are packed into as few pages as possible.
+    pub(crate) packs: bool,
+}
+
 /// A transaction whose changed pages are being built in memory.
 pub(crate) struct Tx<'a> {
     pub(crate) store: &'a Store,
@@ -43,9 +52,7 @@ pub(crate) struct Tx<'a> {
     pub(crate) txid: u64,
     /// Whether any view of the database exists.
     pub(crate) pinned: bool,
-    /// Pages that must be written at another position even if their contents do not change. The
-    /// ancestors of these pages are included.
-    pub(crate) moved: Option<&'a PageSet>,
+    pub(crate) moves: Option<Moves<'a>>,
     /// The pages that the transaction will write.
     pub(crate) writes: PageWrites,
 }
@@ -152,7 +159,7 @@ impl Tx<'_> {
     }
 
     fn must_move(&self, page: PageId) -> bool {
-        self.moved.is_some_and(|moved| moved.contains(page))
+        self.moves.is_some_and(|moves| moves.pages.contains(page))
     }
 
     /// Merges changes into a subtree. Returns its new nodes, or `None` if the subtree stays
@@ -185,7 +192,11 @@ impl Tx<'_> {
         if unchanged && !self.must_move(spot.page) {
             return Ok(None);
         }
-        let nodes = self.cut_leaf(merged, spot.page, spot.rightmost)?;
+        let nodes = match merged {
+            // A move must not undo a packing.
+            Ok(merged) if unchanged => dense_leaves(merged.items, self.store.page_size),
+            merged => self.cut_leaf(merged, spot.page, spot.rightmost)?,
+        };
         self.free(page);
         Ok(Some(nodes))
     }
@@ -233,6 +244,10 @@ impl Tx<'_> {
         }
         if first_change.is_none() && !self.must_move(spot.page) {
             return Ok(None);
+        }
+        if self.moves.is_some_and(|moves| moves.packs) {
+            slots = pack(slots, self.store.page_size);
+            lost |= slots.len() < count;
         }
         lost |= self.join_sparse(&mut slots)?;
         let children: Vec<Child> = slots.into_iter().map(|slot| self.settle(slot)).collect();
@@ -390,9 +405,8 @@ fn child_at(page: &Page, index: usize) -> Result<Child, Fault> {
     Ok(Child { key: page.key_bytes(index)?, page: page.child(index)? })
 }
 
-/// Combines the elements of neighbouring nodes into one node, or into several nodes of about equal
-/// size.
-fn join(nodes: Vec<Node>, kind: Kind, page_size: usize) -> Vec<Node> {
+/// Returns the elements of neighbouring nodes. Neighbours are all leaves or all branches.
+fn elements(nodes: impl IntoIterator<Item = Node>) -> (Vec<Item>, Vec<Child>) {
     let (mut items, mut children) = (Vec::new(), Vec::new());
     for node in nodes {
         match node.body {
@@ -400,6 +414,27 @@ fn join(nodes: Vec<Node>, kind: Kind, page_size: usize) -> Vec<Node> {
             Body::Branch(more) => children.extend(more),
         }
     }
+    (items, children)
+}
+
+/// Replaces each sequence of new nodes by as few nodes as their elements need.
+fn pack(slots: Vec<Slot>, page_size: usize) -> Vec<Slot> {
+    let mut packed = Vec::with_capacity(slots.len());
+    let mut slots = slots.into_iter().peekable();
+    while slots.peek().is_some() {
+        let new = std::iter::from_fn(|| slots.next_if(|slot| matches!(slot, Slot::New(_)))?.node());
+        let (items, children) = elements(new);
+        let branches = cut(children, page_size, Fill::Append).into_iter().map(Node::branch);
+        packed.extend(dense_leaves(items, page_size).into_iter().chain(branches).map(Slot::New));
+        packed.extend(slots.next());
+    }
+    packed
+}
+
+/// Combines the elements of neighbouring nodes into one node, or into several nodes of about equal
+/// size.
+fn join(nodes: Vec<Node>, kind: Kind, page_size: usize) -> Vec<Node> {
+    let (items, children) = elements(nodes);
     let joined: Vec<Node> = match kind {
         Kind::Leaf => cut(items, page_size, Fill::Even).into_iter().map(Node::leaf).collect(),
         Kind::Branch => {

@@ -20,6 +20,8 @@ use crate::page::{
 const APPEND_FILL_PERCENT: usize = 90;
 /// A node that fills less than this percentage of a page is merged with a neighbour.
 const SMALL_PERCENT: usize = 25;
+/// Rows share a node of at most this many pages, because reading one of them reads the whole node.
+const SHARED_RUN_PAGES_MAX: usize = 16;
 
 /// An element of a leaf: a row, or a bucket in the tree of buckets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,6 +113,52 @@ pub(crate) fn cut<T: Weigh>(items: Vec<T>, page_size: usize, fill: Fill) -> Vec<
     }
     parts.push(part);
     parts
+}
+
+/// Decides where leaves end so that their rows need as few pages as possible.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct DenseLeaf {
+    rows: usize,
+    bytes: usize,
+}
+
+impl DenseLeaf {
+    /// Adds the next row, of the size that [`Weigh`] gives. Returns whether it begins a new leaf.
+    pub(crate) fn add(&mut self, bytes: usize, page_size: usize) -> bool {
+        let pages = |bytes: usize| (HEADER_BYTES + GAP_BYTES + bytes).div_ceil(page_size);
+        let (before, joined) = (pages(self.bytes), pages(self.bytes + bytes));
+        // Two rows of a little more than a page need three pages together, and four apart.
+        let may_grow = before == 1 || self.rows == 1;
+        let saves = joined == before || may_grow && joined < before + pages(bytes);
+        let joins =
+            saves && joined <= SHARED_RUN_PAGES_MAX && (1..ELEMENTS_MAX).contains(&self.rows);
+        if !joins {
+            *self = Self::default();
+        }
+        self.rows += 1;
+        self.bytes += bytes;
+        !joins
+    }
+
+    /// Returns the number of pages of the leaf so far.
+    pub(crate) fn pages(&self, page_size: usize) -> u64 {
+        if self.rows == 0 {
+            return 0;
+        }
+        (HEADER_BYTES + GAP_BYTES + self.bytes).div_ceil(page_size) as u64
+    }
+}
+
+/// Divides rows into leaves that need as few pages as possible.
+pub(crate) fn dense_leaves(items: Vec<Item>, page_size: usize) -> Vec<Node> {
+    let (mut leaf, mut parts) = (DenseLeaf::default(), Vec::<Vec<Item>>::new());
+    for item in items {
+        match (leaf.add(item.bytes(), page_size), parts.last_mut()) {
+            (false, Some(part)) => part.push(item),
+            _ => parts.push(vec![item]),
+        }
+    }
+    parts.into_iter().map(Node::leaf).collect()
 }
 
 /// The elements of a page in memory.

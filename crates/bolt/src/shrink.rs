@@ -7,13 +7,15 @@
 //!             which a meta page or a view refers.
 //! Source:     docs/format/bolt.md 9.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use crate::batch::Ops;
 use crate::engine::{Bolt, file_bytes_for};
 use crate::error::BoltError;
 use crate::freeset::Choice;
-use crate::merge::PageWrites;
+use crate::merge::{Moves, PageWrites};
 use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, PageId};
 use crate::pageset::PageSet;
 use crate::space::TailState;
@@ -37,8 +39,7 @@ impl Bolt {
     }
 
     /// Whether a view of an earlier commit exists. The file may shrink further once it is dropped.
-    #[must_use]
-    pub fn has_old_views(&self) -> bool {
+    pub(crate) fn has_old_views(&self) -> bool {
         self.store.pins().keys().any(|txid| *txid < self.meta.txid)
     }
 
@@ -49,15 +50,35 @@ impl Bolt {
         if tail == TailState::WaitsForCommit || lower || self.cut_is_waiting() {
             // A commit without changes releases pages that were freed earlier, and removes free
             // pages from the end of the database.
-            self.publish(self.meta.root, PageWrites::default())?;
-            return Ok(1);
+            return self.commit_nothing().map(|()| 1);
         }
         // Moving pages does not shorten the file while a view of the database still reads pages at
         // its end.
         if pages == 0 || tail == TailState::WaitsForView {
             return Ok(0);
         }
-        self.move_tail(pages)
+        match self.move_tail(pages)? {
+            // The room for the move may be what the last commit has freed.
+            0 if self.space.waits_for_commit(self.older_txid) => self.commit_nothing().map(|()| 1),
+            moved => Ok(moved),
+        }
+    }
+
+    /// Replaces the older meta page, so that the pages which only it refers to become available.
+    pub(crate) fn commit_nothing(&mut self) -> Result<(), BoltError> {
+        self.publish(self.meta.root, PageWrites::default())
+    }
+
+    /// Builds the pages of a commit that changes no row, at the lowest free positions.
+    pub(crate) fn merge_moves(
+        &mut self,
+        buckets: &[(Bytes, Ops)],
+        moves: Moves<'_>,
+    ) -> Result<(PageId, PageWrites), BoltError> {
+        self.space.choice = Choice::Lowest;
+        let merged = self.merge(buckets, Some(moves));
+        self.space.choice = Choice::Quick;
+        merged
     }
 
     /// Returns whether the file could be truncated if the older meta page did not describe a longer
@@ -88,11 +109,11 @@ impl Bolt {
         let mut reach = pages as u64;
         loop {
             let bound = limit.saturating_sub(reach).max(FIRST_PAGE);
-            let mut tail = Tail::mark(&self.store, root, limit, bound)?;
+            let mut tail = Region::mark(&self.store, root, limit, bound..limit)?;
             if tail.starts.len() > pages {
                 tail.starts.sort_unstable_by(|left, right| right.cmp(left));
                 let bound = tail.starts[pages - 1];
-                tail = Tail::mark(&self.store, root, limit, bound)?;
+                tail = Region::mark(&self.store, root, limit, bound..limit)?;
             }
             if !tail.starts.is_empty() {
                 return self.rewrite(&tail);
@@ -106,22 +127,19 @@ impl Bolt {
         }
     }
 
-    fn rewrite(&mut self, tail: &Tail) -> Result<u64, BoltError> {
+    fn rewrite(&mut self, tail: &Region) -> Result<u64, BoltError> {
         // Moving a page also rewrites its ancestors. If there are only a few free pages, this would
         // just exchange the positions of pages and free nothing.
-        if self.space.free_below(tail.bound) < 2 * tail.pages {
+        if self.space.free_below(tail.range.start) < 2 * tail.pages {
             return Ok(0);
         }
         let before = self.space.clone();
-        self.space.choice = Choice::Lowest;
-        let merged = self.merge(&tail.buckets, Some(&tail.moved));
-        self.space.choice = Choice::Quick;
-        let (root, writes) = merged?;
+        let (root, writes) = self.merge_moves(&tail.buckets, tail.moves())?;
         // A large value needs adjacent pages, and there may be no such gap before `bound`. The
         // value would then be moved to a new end of the file again and again.
         let end =
             |(page, bytes): &(PageId, Vec<u8>)| page + (bytes.len() / self.store.page_size) as u64;
-        if writes.pages.iter().any(|write| end(write) > tail.bound) {
+        if writes.pages.iter().any(|write| end(write) > tail.range.start) {
             self.space = before;
             return Ok(0);
         }
@@ -130,33 +148,42 @@ impl Bolt {
     }
 }
 
-/// The pages to move away from the end of the file.
-struct Tail {
-    /// The pages to rewrite: those that start at or above the field `bound`, and their ancestors.
+/// The pages to move out of a part of the file.
+pub(crate) struct Region {
+    range: Range<PageId>,
+    /// The pages to rewrite: those that start within `range`, and their ancestors.
     moved: PageSet,
     /// The number of pages to rewrite, including overflow pages.
     pages: u64,
-    /// The first page of each node or large value that starts at or above the field `bound`.
+    /// The first page of each node or large value that starts within `range`.
     starts: Vec<PageId>,
-    bound: PageId,
     /// The buckets that contain pages to rewrite. Each one has an empty list of changes.
-    buckets: Vec<(Bytes, Ops)>,
+    pub(crate) buckets: Vec<(Bytes, Ops)>,
 }
 
-/// Searches the pages that must be moved away from the end of the file.
+/// Searches the pages that must be moved out of a part of the file.
 struct Marker<'a> {
     store: &'a Store,
     limit: PageId,
-    tail: Tail,
+    region: Region,
 }
 
-impl Tail {
-    fn mark(store: &Store, root: PageId, limit: PageId, bound: PageId) -> Result<Tail, BoltError> {
+impl Region {
+    pub(crate) fn mark(
+        store: &Store,
+        root: PageId,
+        limit: PageId,
+        range: Range<PageId>,
+    ) -> Result<Region, BoltError> {
         let moved = PageSet::new(limit);
-        let tail = Tail { moved, pages: 0, starts: Vec::new(), bound, buckets: Vec::new() };
-        let mut marker = Marker { store, limit, tail };
+        let region = Region { range, moved, pages: 0, starts: Vec::new(), buckets: Vec::new() };
+        let mut marker = Marker { store, limit, region };
         marker.root_tree(root, 0)?;
-        Ok(marker.tail)
+        Ok(marker.region)
+    }
+
+    pub(crate) fn moves(&self) -> Moves<'_> {
+        Moves { pages: &self.moved, packs: false }
     }
 }
 
@@ -168,7 +195,7 @@ impl Marker<'_> {
         }
         let page = self.store.page(id, self.limit)?;
         let fault = |fault| self.store.fault(id, fault);
-        let mut marked = id >= self.tail.bound;
+        let mut marked = self.region.range.contains(&id);
         for index in 0..page.count() {
             if page.kind == Kind::Branch {
                 let child = page.child(index).map_err(fault)?;
@@ -182,7 +209,7 @@ impl Marker<'_> {
             if let BucketRoot::Tree { root, .. } = BucketRoot::parse(&value).map_err(fault)?
                 && self.bucket_tree(root)?
             {
-                self.tail.buckets.push((name, Vec::new()));
+                self.region.buckets.push((name, Vec::new()));
                 marked = true;
             }
         }
@@ -211,7 +238,7 @@ impl Marker<'_> {
     /// rewritten. Leaves are judged by their page numbers, without reading them. Reading all leaves
     /// would take as long as copying the database.
     fn subtree(&mut self, id: PageId, levels: usize) -> Result<bool, BoltError> {
-        let mut marked = id >= self.tail.bound;
+        let mut marked = self.region.range.contains(&id);
         if levels <= 1 {
             let run = if marked { self.store.page(id, self.limit)?.run_len() } else { 1 };
             return Ok(self.note(id, run, marked));
@@ -227,10 +254,10 @@ impl Marker<'_> {
     }
 
     fn note(&mut self, id: PageId, run: u64, marked: bool) -> bool {
-        if marked && self.tail.moved.insert(id) {
-            self.tail.pages += run;
-            if id >= self.tail.bound {
-                self.tail.starts.push(id);
+        if marked && self.region.moved.insert(id) {
+            self.region.pages += run;
+            if self.region.range.contains(&id) {
+                self.region.starts.push(id);
             }
         }
         marked

@@ -10,6 +10,7 @@
 //! Source:     docs/format/bolt.md 6.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use planted::Bug;
 
@@ -67,6 +68,29 @@ impl Space {
     /// Returns the number of free pages with numbers below `bound` that may be written now.
     pub(crate) fn free_below(&self, bound: PageId) -> u64 {
         self.free.pages_below(bound)
+    }
+
+    /// Returns the pages that may be written now.
+    pub(crate) fn free(&self) -> &FreeSet {
+        &self.free
+    }
+
+    /// Keeps transaction `txid` from writing to the free runs that start within `pages`.
+    pub(crate) fn withhold(&mut self, pages: Range<PageId>, txid: u64) {
+        for (start, count) in self.free.take_within(pages) {
+            self.release_after(start, count, txid);
+        }
+    }
+
+    /// Returns the number of freed pages that a view still needs.
+    pub(crate) fn pinned_pages(&self, pins: &Pins) -> u64 {
+        self.pending.iter().filter(|freed| is_pinned(freed, pins)).map(|freed| freed.count).sum()
+    }
+
+    /// Whether one more commit would make freed pages available. Call this method after
+    /// [`Space::begin`].
+    pub(crate) fn waits_for_commit(&self, older_txid: u64) -> bool {
+        self.pending.iter().any(|freed| freed.until > older_txid)
     }
 
     /// Adds free pages that may be written at once. Used when a file is opened.

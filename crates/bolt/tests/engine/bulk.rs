@@ -56,6 +56,17 @@ fn a_bulk_written_file_can_be_changed() {
     }
 }
 
+/// A branch with a single child would make bbolt panic when it must merge pages below it.
+#[test]
+fn no_branch_has_a_single_child() {
+    for count in 1..120_u32 {
+        let disk = SimDisk::new(1).disk();
+        let row = |n: u32| (Bytes::copy_from_slice(&n.to_be_bytes()), Bytes::from(vec![0; 900]));
+        write_bulk(&*disk, 1024, [(Bytes::from("key"), (0..count).map(row).collect())].into());
+        assert_eq!(bolt::check(&*disk, db_path()).unwrap().lone_branches, 0, "{count} rows");
+    }
+}
+
 #[test]
 fn an_empty_bulk_file_is_a_valid_database() {
     let disk = SimDisk::new(1).disk();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::common::{Model, Shape, apply, assert_checked, db_path, random_batch, read_all};
-use bolt::{Bolt, BoltError};
+use bolt::{Bolt, BoltError, Defragmenter};
 use disk::Disk;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -21,13 +21,15 @@ struct Run {
 }
 
 /// Opens the database and commits random changes until an error occurs or all are done. After every
-/// third commit, makes one step towards a shorter file.
+/// third commit, makes one step towards a shorter file, and after others, steps of a
+/// defragmentation.
 fn drive(disk: &Arc<dyn Disk>, model: Model, seed: u64, shape: Shape) -> Run {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut acknowledged = model;
     let Ok(mut bolt) = Bolt::create_or_open(&**disk, db_path(), shape.options()) else {
         return Run { acknowledged, in_flight: None };
     };
+    let mut defragmenter = Defragmenter::new(32 << 10);
     for commit in 0..COMMITS {
         let batch = random_batch(&mut rng, &acknowledged, shape);
         let mut next = acknowledged.clone();
@@ -39,6 +41,9 @@ fn drive(disk: &Arc<dyn Disk>, model: Model, seed: u64, shape: Shape) -> Run {
         }
         acknowledged = next;
         if commit % 3 == 2 && bolt.shrink_step(8).is_err() {
+            break;
+        }
+        if commit % 6 == 4 && (0..3).any(|_| defragmenter.advance(&mut bolt).is_err()) {
             break;
         }
     }

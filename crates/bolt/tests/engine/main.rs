@@ -6,6 +6,7 @@ mod bulk;
 mod common;
 mod crash;
 mod damage;
+mod defragment;
 mod go_files;
 mod model;
 mod view;

@@ -1,10 +1,10 @@
 //! Applies random batches to a database and to a map, and compares the two. All pages are checked,
-//! and the database is reopened, read through old views and shrunk in between.
+//! and the database is reopened, read through old views, shrunk and defragmented in between.
 
 use crate::common::{
     Model, Shape, apply, assert_checked, assert_same, db_path, open, random_batch,
 };
-use bolt::{Bolt, BoltError, Options, SortedBatch};
+use bolt::{Bolt, BoltError, Defragmenter, Options, Progress, SortedBatch};
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -17,6 +17,7 @@ fn run(seed: u64, shape: Shape, commits: usize) {
     let mut bolt = open(&disk, shape);
     let mut model = Model::new();
     let mut pinned = Vec::new();
+    let mut defragmenter = Defragmenter::new(16 << 10);
     for commit in 0..commits {
         let what = format!("seed {seed} commit {commit} {shape:?}");
         let batch = random_batch(&mut rng, &model, shape);
@@ -45,6 +46,14 @@ fn run(seed: u64, shape: Shape, commits: usize) {
             }
             3 => {
                 bolt.shrink_step(rng.random_range(0..40)).expect("shrink");
+                assert_checked(&disk, &model, &what);
+            }
+            4..8 => {
+                for _ in 0..rng.random_range(1..12) {
+                    if defragmenter.advance(&mut bolt).expect("defragment") == Progress::Done {
+                        defragmenter = Defragmenter::new(rng.random_range(0..200_000));
+                    }
+                }
                 assert_checked(&disk, &model, &what);
             }
             _ => {}

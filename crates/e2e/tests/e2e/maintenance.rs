@@ -67,6 +67,92 @@ fn defragmenting_shrinks_the_file_while_writes_go_on() {
     );
 }
 
+/// Puts the keys `k00000`, `k00001` and so on, 50 at a time, until the quota refuses or there are
+/// `keys_max`. Then deletes every other one, and returns the revision.
+fn fill_and_halve(member: &Caller, keys_max: usize) -> Value {
+    let txn = |operation: &str, numbers: &mut dyn Iterator<Item = usize>, bytes| {
+        let request = |number| match bytes {
+            0 => format!(r#"{{"key":`k{number:05}`}}"#),
+            _ => put_request(&format!("k{number:05}"), bytes),
+        };
+        let all: Vec<_> =
+            numbers.map(|it| format!(r#"{{"{operation}":{}}}"#, request(it))).collect();
+        member.call("kv/txn", format!(r#"{{"success":[{}]}}"#, all.join(",")))
+    };
+    let firsts = (0..keys_max).step_by(50);
+    let is_put = |first: &usize| txn("request_put", &mut (*first..first + 50), 700)["code"] != 8;
+    let firsts: Vec<_> = firsts.take_while(is_put).collect();
+    for first in firsts {
+        let deleted = txn("request_delete_range", &mut (first..first + 50).step_by(2), 0);
+        assert!(deleted["code"].is_null(), "{deleted}");
+    }
+    status(member)["header"]["revision"].clone()
+}
+
+#[test]
+fn a_full_store_takes_writes_again_after_half_of_its_keys_are_deleted() {
+    let options = [("quota-backend-bytes", "2000000"), ("quota-alarm", "manual")];
+    // Without `physical`, the defragmentation has to wait for the compaction.
+    for physical in [true, false] {
+        let cluster = calls::start("half-empty", &[Program::Ours], &options);
+        let member = Caller::new(cluster.member(0).client());
+        let revision = fill_and_halve(&member, 90_000);
+        let full = member.ok("kv/range", r#"{"key":`k`,"range_end":`l`,"count_only":true}"#);
+        eventually("the alarm", PATIENCE, || status(&member).get("errors").cloned());
+        member.ok("kv/compaction", json!({"revision": revision, "physical": physical}));
+        member.ok("maintenance/defragment", "{}");
+        let after = status(&member);
+        assert!(
+            number(&after["dbSize"]) < number(&full["count"]) * 900 + 150_000,
+            "{after} {full}"
+        );
+        let id = &after["header"]["member_id"];
+        member.ok("maintenance/alarm", json!({"action": 2, "memberID": id, "alarm": 1}));
+        member.ok("kv/put", put_request("new", 100_000));
+    }
+}
+
+#[cfg(feature = "real")]
+#[test]
+fn a_defragmentation_ends_near_the_size_that_go_reaches() {
+    let [ours, go] = [Program::Ours, Program::GoEtcd351].map(|program| {
+        let cluster = calls::start("as-small-as-go", &[program], &[]);
+        let member = Caller::new(cluster.member(0).client());
+        let revision = fill_and_halve(&member, 3000);
+        member.ok("kv/compaction", json!({"revision": revision, "physical": true}));
+        member.ok("maintenance/defragment", "{}");
+        number(&status(&member)["dbSize"])
+    });
+    assert!(ours < go * 11 / 10, "{ours} bytes, with Go {go}");
+}
+
+#[test]
+fn the_revision_of_a_compaction_keeps_its_hash() {
+    let cluster = calls::start("kept-hash", &[Program::Ours], &[]);
+    let member = Caller::new(cluster.member(0).client());
+    let hash = |revision: u64| {
+        let mut reply = member.call("maintenance/hashkv", json!({ "revision": revision }));
+        reply["header"].take();
+        reply
+    };
+    let mut earlier = Vec::new();
+    for (round, physical) in [true, false, true].into_iter().enumerate() {
+        for key in ["a", "b", "a"] {
+            member.ok("kv/put", put_request(key, round + 1));
+        }
+        let at = number(&member.ok("kv/deleterange", r#"{"key":`b`}"#)["header"]["revision"]);
+        earlier.push((at, hash(at)));
+        member.ok("kv/compaction", json!({"revision": at, "physical": physical}));
+        for (revision, before) in &earlier {
+            eventually("the earlier answer", PATIENCE, || {
+                (hash(*revision) == *before).then_some(())
+            });
+        }
+        assert_eq!(hash(at - 1)["code"], 11);
+        assert_eq!(number(&hash(0)["compact_revision"]), at);
+    }
+}
+
 #[test]
 fn the_quota_warns_and_its_alarm_ends_when_there_is_space() {
     let mut cluster =

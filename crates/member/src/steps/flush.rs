@@ -8,8 +8,8 @@ mod defragment;
 use std::sync::Arc;
 use std::time::Instant;
 
-use apply::Frozen;
-use backend::{BoltEngine, Engine, EngineError, Overlay, Rows, View};
+use apply::{Frozen, Machine};
+use backend::{BoltEngine, Engine, EngineError, Overlay, Rows, Sizes, View};
 use planted::Bug;
 use types::LogIndex;
 use wal::snap::SnapStore;
@@ -78,6 +78,7 @@ impl Flush {
         if published.machine.store().unfinished_delete().is_some() {
             return;
         }
+        self.defragment.begin_if_ready(published.machine.store());
         let index = published.machine.consistent_index();
         if let Some(row) = self.shared.releases.take_change(published.machine.membership()) {
             published.overlay.extend(vec![row]);
@@ -117,8 +118,7 @@ impl Flush {
         {
             let published = &mut *shared.state.write();
             published.overlay.finish_flush();
-            shared.quota.measure(&published.machine, engine.sizes());
-            published.machine.set_storage_bytes(shared.quota.used_bytes());
+            measure(shared, &mut published.machine, engine.sizes());
         }
         if let Some((frozen, purposes)) = captured {
             purposes.into_iter().for_each(|purpose| pass_on(purpose, &frozen, &view, host));
@@ -142,6 +142,7 @@ impl Flush {
         let Some(engine) = &mut self.engine else { return Ok(()) };
         let finished = self.defragment.move_pages(engine.as_mut())?;
         self.shared.state.set_view(engine.view(), engine.sizes());
+        measure(&self.shared, &mut self.shared.state.write().machine, engine.sizes());
         self.shared.counters.defragmenting.set(u64::from(self.defragment.is_wanted()));
         for client in finished {
             let _ = client.send(());
@@ -200,8 +201,8 @@ impl Step for Flush {
         if !std::mem::take(&mut self.is_hurried) && now < self.commit_at {
             return Ok(Next::At(self.commit_at));
         }
-        self.defragment.plan_round();
         self.take_rows();
+        self.defragment.plan_round();
         Ok(if self.taken.is_some() { Next::Again } else { self.start_interval(host) })
     }
 
@@ -213,6 +214,12 @@ impl Step for Flush {
         self.take_rows();
         self.commit(host)
     }
+}
+
+/// Tells the quota what the database uses now.
+fn measure(shared: &Shared, machine: &mut Machine, sizes: Sizes) {
+    shared.quota.measure(machine, sizes);
+    machine.set_storage_bytes(shared.quota.used_bytes());
 }
 
 fn pass_on(purpose: CaptureFor, frozen: &Frozen, view: &Arc<dyn View>, host: &dyn Host) {

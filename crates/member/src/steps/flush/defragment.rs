@@ -1,67 +1,77 @@
-//! Shortens the database file in rounds, with a commit of new rows between two rounds.
+//! Defragments the database in rounds, with a commit of new rows between two rounds.
 
 use std::time::Instant;
 
-use backend::{Engine, EngineError, Shrink};
+use backend::{Engine, EngineError};
+use bolt::{Defragmenter, Progress};
 use tokio::sync::oneshot;
 
-/// Number of pages that are moved at once.
-const PAGES: usize = 2048;
-/// Minimum number of moves in a round. Each commit frees pages, and it takes a few moves until they
+/// How much of the database is rewritten at once.
+const STEP_BYTES: u64 = 8 << 20;
+/// Minimum number of steps in a round. Each commit frees pages, and it takes a few steps until they
 /// can be cut off.
-const MOVES_MIN: usize = 8;
+const STEPS_MIN: usize = 8;
 
-/// The defragmentation that clients wait for, if any.
+/// The defragmentation in progress and the next one. Both are carried out even if their clients
+/// leave, as in etcd: a large database takes longer than the default timeout of `etcdctl`.
 #[derive(Default)]
 pub(super) struct Defragment {
-    /// Clients whose earlier writes are not committed yet.
-    arrived: Vec<oneshot::Sender<()>>,
+    requested: Option<Request>,
+    running: Option<(Defragmenter, Vec<oneshot::Sender<()>>)>,
+    /// Number of steps in the current round; `None` between rounds.
+    steps: Option<usize>,
+}
+
+#[derive(Default)]
+struct Request {
     clients: Vec<oneshot::Sender<()>>,
-    /// Number of pages for the next move.
-    pages: usize,
-    /// Number of moves in the current round; `None` between rounds.
-    moves: Option<usize>,
+    /// The revision of the last compaction before the request, once it was looked up.
+    compacted: Option<i64>,
 }
 
 impl Defragment {
     pub(super) fn add(&mut self, client: oneshot::Sender<()>) {
-        self.arrived.push(client);
+        let request = self.requested.get_or_insert_default();
+        request.clients.retain(|client| !client.is_closed());
+        request.clients.push(client);
+        request.compacted = None;
     }
 
-    /// Plans a round after the commit that begins now, if clients wait.
-    pub(super) fn plan_round(&mut self) {
-        self.clients.retain(|client| !client.is_closed());
-        if self.clients.is_empty() {
-            self.pages = PAGES;
+    /// Begins the requested defragmentation if the compactions before it have deleted their rows.
+    /// All changes of `store` must be committed before the next round.
+    pub(super) fn begin_if_ready(&mut self, store: &mvcc::Store) {
+        let is_ready = |request: &mut Request| {
+            let compacted = *request.compacted.get_or_insert(store.compacted_revision());
+            self.running.is_none() && store.finished_compaction() >= compacted
+        };
+        if let Some(request) = self.requested.take_if(is_ready) {
+            self.running = Some((Defragmenter::new(STEP_BYTES), request.clients));
         }
-        self.clients.append(&mut self.arrived);
-        self.moves = self.is_wanted().then_some(0);
+    }
+
+    /// Plans a round after the commit that begins now.
+    pub(super) fn plan_round(&mut self) {
+        self.steps = self.is_wanted().then_some(0);
     }
 
     pub(super) fn is_wanted(&self) -> bool {
-        !self.clients.is_empty()
+        self.running.is_some()
     }
 
     /// Whether the round continues. It ends when the next commit is due.
     pub(super) fn is_due(&self, now: Instant, commit_at: Instant) -> bool {
-        self.moves.is_some_and(|moves| moves < MOVES_MIN || now < commit_at)
+        self.steps.is_some_and(|steps| steps < STEPS_MIN || now < commit_at)
     }
 
-    /// Moves some pages. Returns the waiting clients when the file cannot get shorter.
+    /// Makes one step. Returns the waiting clients after the last one.
     pub(super) fn move_pages(
         &mut self,
         engine: &mut dyn Engine,
     ) -> Result<Vec<oneshot::Sender<()>>, EngineError> {
-        match engine.shrink_step(self.pages)? {
-            Shrink::Progress => self.moves = self.moves.map(|moves| moves + 1),
-            Shrink::Blocked => self.moves = None,
-            // The remaining free pages may suffice for a smaller move.
-            Shrink::Done if self.pages > 1 => self.pages /= 2,
-            Shrink::Done => {
-                self.moves = None;
-                return Ok(std::mem::take(&mut self.clients));
-            }
-        }
-        Ok(Vec::new())
+        let Some((position, _)) = &mut self.running else { return Ok(Vec::new()) };
+        let progress = engine.defragment(position)?;
+        self.steps = self.steps.filter(|_| progress == Progress::Made).map(|steps| steps + 1);
+        let finished = self.running.take_if(|_| progress == Progress::Done);
+        Ok(finished.map(|(_, clients)| clients).unwrap_or_default())
     }
 }

@@ -1,0 +1,246 @@
+//! Defragments a database in bounded steps, between which other commits may follow.
+//!
+//! ```text
+//! pack sparse leaves -> shrink -> if many gaps are left: slide pages down over them -> shrink
+//! ```
+//!
+//! Owns:       the position of one defragmentation. It is not stored.
+//! Uses:       `pack`, `shrink`, `engine` (commits).
+//! Never:      changes a row; needs a second file.
+//! Invariants: every step is at most one ordinary commit, so a crash loses nothing but the
+//!             position. Every stage ends, however much is written meanwhile.
+//! Source:     docs/format/bolt.md 9; decision 0056.
+
+use std::io::ErrorKind;
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::batch::Ops;
+use crate::engine::Bolt;
+use crate::error::BoltError;
+use crate::merge::Moves;
+use crate::pack::Survey;
+use crate::page::{BucketRoot, PageId};
+use crate::shrink::Region;
+
+/// Packing reads this many pages in a step even if fewer are free, and may lengthen the file by
+/// as many.
+const PACK_PAGES_MIN: u64 = 64;
+/// Gaps are closed if they are more than one in this many pages. It is also the part of the file
+/// that one step of sliding moves at most, and so bounds how much the file grows meanwhile.
+const GAPS_ONE_IN: u64 = 16;
+/// The commits that follow need about this many free pages anyway.
+const GAP_PAGES_MIN: u64 = 32;
+/// Shrinking ends after this many steps without a new lowest size, because other commits then use
+/// up what it gains.
+const VAIN_STEPS_MAX: u32 = 32;
+
+/// The result of [`Defragmenter::advance`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// Another step may gain more.
+    Made,
+    /// Nothing can be gained until the readers of older views have finished.
+    Blocked,
+    /// The database is as small as it gets.
+    Done,
+}
+
+/// The position of one defragmentation.
+#[derive(Debug)]
+pub struct Defragmenter {
+    step_bytes: u64,
+    stage: Stage,
+    /// Whether the last step was a commit without changes.
+    has_released: bool,
+}
+
+#[derive(Debug)]
+enum Stage {
+    Pack(Packing),
+    Shrink(Shrinking),
+    /// The pages that are still to be slid down.
+    Slide(Range<PageId>),
+    Done,
+}
+
+#[derive(Debug, Default)]
+struct Packing {
+    bucket: Bytes,
+    /// The key at which to continue; `None` at the end of the bucket.
+    next: Option<Bytes>,
+    /// How many more pages of the bucket are read at most. Rows may be appended faster than that.
+    pages_left: u64,
+}
+
+#[derive(Debug)]
+struct Shrinking {
+    pages: usize,
+    lowest_high_water: PageId,
+    vain_steps: u32,
+    has_slid: bool,
+}
+
+impl Defragmenter {
+    /// Begins a defragmentation. Each step rewrites about `step_bytes`, or one larger value.
+    #[must_use]
+    pub fn new(step_bytes: u64) -> Self {
+        Self { step_bytes, stage: Stage::Pack(Packing::default()), has_released: false }
+    }
+
+    /// Makes the next step. The rows stay the same, but the caller should replace its view, because
+    /// pages that an older view needs cannot be reused.
+    ///
+    /// # Errors
+    /// Like [`Bolt::commit`]. A full disk is no error: the step then gains nothing.
+    pub fn advance(&mut self, bolt: &mut Bolt) -> Result<Progress, BoltError> {
+        bolt.require_usable()?;
+        bolt.attempt(|bolt| self.step(bolt))
+    }
+
+    fn step(&mut self, bolt: &mut Bolt) -> Result<Progress, BoltError> {
+        let pages = (self.step_bytes / bolt.store.page_size as u64).max(1);
+        if matches!(self.stage, Stage::Pack(_) | Stage::Slide(_)) {
+            // These stages write to the pages that their earlier steps have freed. Without those,
+            // the file would grow by a copy of the database.
+            bolt.begin()?;
+            if bolt.space.pinned_pages(&bolt.store.pins()) > pages {
+                return Ok(Progress::Blocked);
+            }
+            self.has_released = !self.has_released && bolt.space.waits_for_commit(bolt.older_txid);
+            if self.has_released {
+                return bolt.commit_nothing().map(|()| Progress::Made);
+            }
+        }
+        let next = match &mut self.stage {
+            Stage::Pack(packing) => packing.step(bolt, pages)?,
+            Stage::Slide(rest) => slide(bolt, rest, pages)?,
+            Stage::Shrink(shrinking) => match shrinking.step(bolt)? {
+                Progress::Done => Some(shrinking.next_stage(bolt)),
+                progress => return Ok(progress),
+            },
+            Stage::Done => None,
+        };
+        if let Some(next) = next {
+            self.stage = next;
+        }
+        Ok(if matches!(self.stage, Stage::Done) { Progress::Done } else { Progress::Made })
+    }
+}
+
+impl Packing {
+    /// Packs the next leaves. Returns the next stage after the last bucket.
+    fn step(&mut self, bolt: &mut Bolt, pages: u64) -> Result<Option<Stage>, BoltError> {
+        let Some((root, from)) = self.position(bolt)? else {
+            return Ok(Some(Shrinking::stage(pages, false)));
+        };
+        let pages_max = pages.min(bolt.space.free().pages().max(PACK_PAGES_MIN));
+        let survey = Survey::take(&bolt.store, (root, bolt.meta.high_water), &from, pages_max)?;
+        self.pages_left = self.pages_left.saturating_sub(survey.pages);
+        self.next = survey.next.filter(|_| self.pages_left > 0);
+        if survey.sparse.len() > 0 {
+            let moves = Moves { pages: &survey.sparse, packs: true };
+            commit_moves(bolt, &[(self.bucket.clone(), Ops::new())], moves)?;
+        }
+        Ok(None)
+    }
+
+    /// Returns the root page of the bucket in which to continue, and the key.
+    fn position(&mut self, bolt: &Bolt) -> Result<Option<(PageId, Bytes)>, BoltError> {
+        let view = bolt.view();
+        for bucket in view.buckets()? {
+            if bucket > self.bucket {
+                *self = Self { bucket, next: Some(Bytes::new()), pages_left: bolt.meta.high_water };
+            } else if bucket < self.bucket {
+                continue;
+            }
+            if let Some(from) = self.next.take()
+                && let Some(BucketRoot::Tree { root, .. }) = view.bucket(&self.bucket)?
+            {
+                return Ok(Some((root, from)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl Shrinking {
+    fn stage(pages: u64, has_slid: bool) -> Stage {
+        let pages = usize::try_from(pages).unwrap_or(usize::MAX);
+        Stage::Shrink(Self { pages, lowest_high_water: PageId::MAX, vain_steps: 0, has_slid })
+    }
+
+    fn step(&mut self, bolt: &mut Bolt) -> Result<Progress, BoltError> {
+        // A view may be dropped during the step, so this is read first.
+        let had_old_views = bolt.has_old_views();
+        let has_gained = bolt.shrink_step(self.pages)? > 0;
+        if bolt.meta.high_water < self.lowest_high_water {
+            (self.lowest_high_water, self.vain_steps) = (bolt.meta.high_water, 0);
+        }
+        match (has_gained, had_old_views) {
+            (false, true) => {
+                // The file may grow until the view is dropped.
+                self.lowest_high_water = PageId::MAX;
+                return Ok(Progress::Blocked);
+            }
+            (true, true) => {}
+            (true, false) => self.vain_steps += 1,
+            // The remaining free pages may suffice for a smaller move.
+            (false, false) => self.pages /= 2,
+        }
+        let is_done = self.pages == 0 || self.vain_steps >= VAIN_STEPS_MAX;
+        Ok(if is_done { Progress::Done } else { Progress::Made })
+    }
+
+    /// Many gaps remain if the values at the end of the file are larger than each of them.
+    fn next_stage(&self, bolt: &Bolt) -> Stage {
+        let (free, end) = (bolt.space.free(), bolt.space.high_water);
+        let has_gaps = free.pages() > GAP_PAGES_MIN.max(end / GAPS_ONE_IN);
+        match free.first() {
+            Some(first) if has_gaps && !self.has_slid => Stage::Slide(first..end),
+            _ => Stage::Done,
+        }
+    }
+}
+
+/// Empties the first pages of `rest`, so that the gaps between them join those before them into one
+/// that takes the pages of the next step. Returns the next stage at the end of the file.
+fn slide(
+    bolt: &mut Bolt,
+    rest: &mut Range<PageId>,
+    pages: u64,
+) -> Result<Option<Stage>, BoltError> {
+    let start = bolt.space.free().skip_free(rest.start);
+    if start >= rest.end.min(bolt.space.high_water) {
+        return Ok(Some(Shrinking::stage(pages, true)));
+    }
+    rest.start = start + pages.min(rest.end.div_ceil(GAPS_ONE_IN));
+    let region =
+        Region::mark(&bolt.store, bolt.meta.root, bolt.meta.high_water, start..rest.start)?;
+    if region.moves().pages.len() > 0 {
+        bolt.space.withhold(start..rest.start, bolt.next_txid());
+        commit_moves(bolt, &region.buckets, region.moves())?;
+    }
+    Ok(None)
+}
+
+/// Rewrites pages, unless the file would have to grow and the disk has no room for that.
+fn commit_moves(
+    bolt: &mut Bolt,
+    buckets: &[(Bytes, Ops)],
+    moves: Moves<'_>,
+) -> Result<(), BoltError> {
+    let before = bolt.space.clone();
+    let (root, writes) = bolt.merge_moves(buckets, moves)?;
+    match bolt.grow() {
+        Err(BoltError::Io { source, .. })
+            if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
+        {
+            bolt.space = before;
+            // A failed reservation may have taken the rest of the disk.
+            bolt.store.io(bolt.store.file.set_len(bolt.file_bytes))
+        }
+        grown => grown.and_then(|()| bolt.publish(root, writes)),
+    }
+}

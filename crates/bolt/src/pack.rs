@@ -1,0 +1,118 @@
+//! Finds the leaves whose rows would fit into fewer pages.
+//!
+//! Owns:       nothing.
+//! Uses:       `store`, `node` (how rows are packed).
+//! Never:      writes; `merge` packs the pages that are found here.
+//! Source:     docs/format/bolt.md 9.
+
+use bytes::Bytes;
+
+use crate::error::BoltError;
+use crate::node::{DenseLeaf, Weigh, leaf_items};
+use crate::page::{DEPTH_MAX, Kind, Page, PageId};
+use crate::pageset::PageSet;
+use crate::store::{ReadAhead, Store};
+
+/// Leaves are rewritten if that saves at least one of this many pages.
+const GAIN_ONE_IN: u64 = 16;
+
+/// The result of looking at a part of a bucket.
+pub(crate) struct Survey {
+    /// The leaves to pack, and their ancestors.
+    pub(crate) sparse: PageSet,
+    /// The number of pages of all leaves that were read.
+    pub(crate) pages: u64,
+    /// The key at which to continue, or `None` at the end of the bucket.
+    pub(crate) next: Option<Bytes>,
+}
+
+struct Surveyor<'a> {
+    store: &'a Store,
+    limit: PageId,
+    from: &'a [u8],
+    pages_max: u64,
+    survey: Survey,
+}
+
+/// Consecutive leaves of one branch.
+#[derive(Default)]
+struct Leaves {
+    ids: Vec<PageId>,
+    pages: u64,
+    /// The number of pages that the rows need when packed, without those of `last`.
+    packed_pages: u64,
+    last: DenseLeaf,
+}
+
+impl Survey {
+    /// Reads the leaves of the tree below `root` from the key `from` on, until `pages_max` pages
+    /// are reached.
+    pub(crate) fn take(
+        store: &Store,
+        (root, limit): (PageId, PageId),
+        from: &[u8],
+        pages_max: u64,
+    ) -> Result<Survey, BoltError> {
+        let survey = Survey { sparse: PageSet::new(limit), pages: 0, next: None };
+        let mut surveyor = Surveyor { store, limit, from, pages_max, survey };
+        let root = store.page(root, limit)?;
+        if root.kind == Kind::Branch {
+            surveyor.branch(&root, 0)?;
+        }
+        Ok(surveyor.survey)
+    }
+}
+
+impl Surveyor<'_> {
+    /// Returns whether a leaf below the branch is to be packed.
+    fn branch(&mut self, branch: &Page, depth: usize) -> Result<bool, BoltError> {
+        let (store, id) = (self.store, branch.header.id);
+        if depth >= DEPTH_MAX {
+            return Err(store.too_deep(id));
+        }
+        let fault = |fault| store.fault(id, fault);
+        let (mut leaves, mut ahead, mut marked) = (Leaves::default(), ReadAhead::default(), false);
+        for index in branch.child_index(self.from).map_err(fault)?..branch.count() {
+            if self.survey.pages >= self.pages_max {
+                let key = branch.key_bytes(index).map_err(fault)?;
+                self.survey.next.get_or_insert(key);
+                break;
+            }
+            store.read_ahead(branch, index, self.limit, &mut ahead)?;
+            let child =
+                store.page_behind(branch.child(index).map_err(fault)?, self.limit, &ahead)?;
+            if child.kind == Kind::Branch {
+                marked |= self.branch(&child, depth + 1)?;
+            } else {
+                self.survey.pages += child.run_len();
+                leaves.add(store, &child)?;
+            }
+        }
+        if leaves.are_sparse(store.page_size) {
+            marked = true;
+            for leaf in leaves.ids {
+                self.survey.sparse.insert(leaf);
+            }
+        }
+        Ok(marked && self.survey.sparse.insert(id))
+    }
+}
+
+impl Leaves {
+    fn add(&mut self, store: &Store, leaf: &Page) -> Result<(), BoltError> {
+        self.ids.push(leaf.header.id);
+        self.pages += leaf.run_len();
+        for item in leaf_items(leaf).map_err(|fault| store.fault(leaf.header.id, fault))? {
+            let before = self.last;
+            if self.last.add(item.bytes(), store.page_size) {
+                self.packed_pages += before.pages(store.page_size);
+            }
+        }
+        Ok(())
+    }
+
+    fn are_sparse(&self, page_size: usize) -> bool {
+        let gain = self.pages.saturating_sub(self.packed_pages + self.last.pages(page_size));
+        gain > 0 && gain * GAIN_ONE_IN >= self.pages
+    }
+}
