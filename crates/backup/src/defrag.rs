@@ -13,9 +13,8 @@ use bolt::bulk::BulkWriter;
 use bolt::{BoltError, Unchecked, View};
 use bytes::Bytes;
 use disk::{Disk, Paths};
-use osdisk::OsDisk;
 
-use crate::BackupError;
+use crate::{BackupError, disk_for_member};
 
 const COPY_NAME: &str = "db.tmp.defrag";
 /// Time to wait for the lock before the user is told about it.
@@ -37,7 +36,7 @@ pub struct Sizes {
 /// # Errors
 /// Fails if there is no database, if it is damaged, or if the copy cannot be written.
 pub fn run(data_dir: &Path, waiting: &mut dyn FnMut(&Path)) -> Result<Sizes, BackupError> {
-    run_on(&OsDisk, data_dir, waiting)
+    run_on(disk_for_member(data_dir).as_ref(), data_dir, waiting)
 }
 
 /// Like [`run`], on any disk.

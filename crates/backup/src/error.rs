@@ -59,7 +59,7 @@ pub enum BackupError {
         /// The data directory.
         path: PathBuf,
     },
-    /// The new log directory already exists.
+    /// The new log directory is not empty.
     #[error("wal-dir {:?} exists", path.display().to_string())]
     WalDirExists {
         /// The log directory.

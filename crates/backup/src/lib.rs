@@ -4,18 +4,19 @@
 //! Owns:       the rules for what a new directory takes over from a log, a snapshot and a database.
 //! Uses:       `wal`, `bolt` and `backend` for the formats, `apply` to replay a log.
 //! Never:      changes the files that it copies from; uses code of the server; prints.
-//! Invariants: a copy holds everything that its source had acknowledged. The directory `member` appears only when it is
+//! Invariants: a copy holds everything that its source had acknowledged. Its files appear only when it is
 //!             complete, so that a server never starts from a half-written one.
 //! Source:     api-v2.md 7; disk-formats.md 8 to 12; decision 0035.
 //!
 //! Reading order: `rows` (reads a database), `past` (reads snapshot and log), `tree` (builds the v2 tree from either),
-//! `place` (writes a new directory); then the commands `restore`, `v2` (backup), `recover`, `defrag`,
+//! `place` (writes a new directory), `owner`; then the commands `restore`, `v2` (backup), `recover`, `defrag`,
 //! `storage_version`, `inspect`.
 
 mod database;
 pub mod defrag;
 mod error;
 mod inspect;
+mod owner;
 mod past;
 mod place;
 pub mod recover;
@@ -29,6 +30,7 @@ pub mod v2;
 
 pub use error::{BackupError, reason_of};
 pub use inspect::{Inspection, inspect};
+pub use owner::{disk_for_copy, disk_for_member};
 pub use past::Past;
 pub use rows::hash_kv;
 pub use snapshot_file::SnapshotSummary;

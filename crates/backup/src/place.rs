@@ -1,100 +1,159 @@
 //! Creates the data directory of a member so that it appears only when it is complete.
 //!
-//! Owns:       `member.unfinished` in the directory, and the new log if it is to be outside the data directory.
-//! Never:      changes files that existed before.
-//! Invariants: `member` gets its final name only when everything in it is durable, and a log outside the data directory
-//!             gets its name after that. In this order an interruption does no harm: a server refuses a database
-//!             without a log, but with a log and no database it would start an empty cluster.
+//! Owns:       the directories whose names end with `unfinished`.
+//! Never:      changes files that existed before; renames or removes a directory that existed before, because it may be
+//!             a mount point.
+//! Invariants: files get their final names only when all are durable, and the log gets its name last. In this order an
+//!             interruption does no harm: a server refuses a database without a log, but with a log and no database it
+//!             would start an empty cluster.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use disk::Disk;
+use disk::{Disk, Paths};
 
 use crate::BackupError;
 
-/// Suffix of names that are not final yet.
-const UNFINISHED: &str = ".unfinished";
+/// Name or suffix of directories whose content is not final yet.
+const UNFINISHED: &str = "unfinished";
+/// The directory that a new file system has at its root.
+const LOST_AND_FOUND: &str = "lost+found";
 
 /// A data directory that is being written.
 pub(crate) struct Place {
     disk: Arc<dyn Disk>,
     data_dir: PathBuf,
-    /// The temporary name of the directory `member`.
-    pub(crate) unfinished: PathBuf,
-    /// The directory where `.snap` files and the database are written.
-    pub(crate) snap: PathBuf,
-    /// The directory where the log is written.
-    pub(crate) wal: PathBuf,
-    /// The final place of the log, if that is outside `member`.
-    wal_dir: Option<PathBuf>,
-    /// Parent directories that had to be created, innermost first.
+    /// The directories into which the files are written.
+    pub(crate) unfinished: Paths,
+    /// The directories in which the files end up.
+    pub(crate) finished: Paths,
+    /// In the order in which they are finished.
+    parts: Vec<Part>,
+    /// Parent directories that have to be created, innermost first.
     missing: Vec<PathBuf>,
 }
 
+/// A directory that is written under another name.
+struct Part {
+    finished: PathBuf,
+    /// Inside `finished` if that exists, and so on the same file system. Otherwise beside it.
+    unfinished: PathBuf,
+    exists: bool,
+}
+
+impl Part {
+    fn new(disk: &dyn Disk, dir: &Path) -> Self {
+        // A slash at the end would make the suffix a name of its own.
+        let finished: PathBuf = dir.components().collect();
+        let exists = disk.exists(&finished).unwrap_or(false);
+        let mut unfinished = finished.clone().into_os_string();
+        unfinished.push(format!("{}{UNFINISHED}", if exists { '/' } else { '.' }));
+        Self { finished, unfinished: unfinished.into(), exists }
+    }
+}
+
 impl Place {
-    /// Starts writing a data directory. The directory must be missing or empty.
+    /// Chooses the directories, and changes nothing yet.
+    pub(crate) fn plan(disk: &Arc<dyn Disk>, data_dir: &Path, wal_dir: Option<&Path>) -> Self {
+        let finished = Paths::new(data_dir, wal_dir);
+        let member = Part::new(disk.as_ref(), &data_dir.join("member"));
+        let mut parts = Vec::new();
+        let mut unfinished_of = |dir: &Path| match dir.strip_prefix(&member.finished) {
+            Ok(inside) if !member.exists => member.unfinished.join(inside),
+            _ => {
+                let part = Part::new(disk.as_ref(), dir);
+                let unfinished = part.unfinished.clone();
+                parts.push(part);
+                unfinished
+            }
+        };
+        let unfinished =
+            Paths { snap: unfinished_of(&finished.snap), wal: unfinished_of(&finished.wal) };
+        if !member.exists {
+            parts.insert(0, member);
+        }
+        let is_missing =
+            |dir: &&Path| !dir.as_os_str().is_empty() && !disk.exists(dir).unwrap_or(true);
+        let above = parts.iter().flat_map(|part| part.finished.ancestors().skip(1));
+        let missing = above.filter(is_missing).map(Path::to_path_buf).collect();
+        let (disk, data_dir) = (Arc::clone(disk), data_dir.to_path_buf());
+        Self { disk, data_dir, unfinished, finished, parts, missing }
+    }
+
+    /// Starts writing a data directory. It and the log's directory must be missing or empty.
     pub(crate) fn begin(
         disk: &Arc<dyn Disk>,
         data_dir: &Path,
         wal_dir: Option<&Path>,
     ) -> Result<Self, BackupError> {
-        let member = data_dir.join("member");
-        let unfinished = with_suffix(&member);
-        let inside = wal_dir.map_or(Some(Path::new("wal")), |dir| dir.strip_prefix(&member).ok());
-        let (wal, wal_dir) = match (inside, wal_dir) {
-            (None, Some(dir)) => (with_suffix(dir), Some(dir.to_path_buf())),
-            (inside, _) => (unfinished.join(inside.unwrap_or(Path::new("wal"))), None),
-        };
-        require_empty(disk.as_ref(), data_dir, &[&unfinished, &wal])?;
-        if let Some(path) = wal_dir.clone().filter(|dir| disk.exists(dir).unwrap_or(true)) {
-            return Err(BackupError::WalDirExists { path });
+        let place = Self::plan(disk, data_dir, wal_dir);
+        if !place.is_empty(&place.data_dir) {
+            return Err(BackupError::NotEmpty { path: place.data_dir });
         }
-        let is_missing =
-            |dir: &&Path| !dir.as_os_str().is_empty() && !disk.exists(dir).unwrap_or(true);
-        let dirs = [Some(data_dir), wal_dir.as_deref().and_then(Path::parent)];
-        let missing = dirs.into_iter().flatten().flat_map(Path::ancestors).filter(is_missing);
-        let missing = missing.map(Path::to_path_buf).collect();
-        let snap = unfinished.join("snap");
-        let disk = Arc::clone(disk);
-        let place = Self {
-            disk,
-            data_dir: data_dir.to_path_buf(),
-            unfinished,
-            snap,
-            wal,
-            wal_dir,
-            missing,
-        };
-        place.remove_unfinished();
-        let made = place.disk.create_dir_all(&place.unfinished);
-        let made = made.map_err(BackupError::io("mkdir", &place.unfinished));
-        made.inspect_err(|_| place.discard())?;
+        if !place.is_empty(&place.finished.wal) {
+            return Err(BackupError::WalDirExists { path: place.finished.wal });
+        }
+        place.create().map_err(BackupError::io("mkdir", &place.parts[0].unfinished))?;
         Ok(place)
     }
 
-    /// Renames everything to its final name. `made` is the temporary directory that becomes
-    /// `member`.
-    pub(crate) fn finish(&self, made: &Path) -> Result<(), BackupError> {
-        let disk = self.disk.as_ref();
-        let member = self.data_dir.join("member");
-        disk.sync_dir(made).map_err(BackupError::io("fsync", made))?;
-        self.rename(made, &member)?;
-        if let Some(wal_dir) = &self.wal_dir {
-            self.rename(&self.wal, wal_dir).inspect_err(|_| {
-                let _ = disk.remove_dir_all(&member);
-            })?;
-        }
-        Ok(())
+    /// Creates the directory for the database, after removing what an interrupted command has left.
+    pub(crate) fn create(&self) -> io::Result<()> {
+        self.remove_unfinished();
+        self.disk.create_dir_all(&self.unfinished.snap).inspect_err(|_| self.discard())
     }
 
-    fn rename(&self, from: &Path, to: &Path) -> Result<(), BackupError> {
-        let disk = self.disk.as_ref();
-        disk.rename(from, to).map_err(BackupError::io("rename", to))?;
-        // The new directory entries in newly created parent directories have to be durable, too.
-        disk::sync_names_above(disk, to, 1 + self.missing.len())
-            .map_err(BackupError::io("fsync", to))
+    fn is_empty(&self, dir: &Path) -> bool {
+        self.contents(dir).is_ok_and(|names| names.is_empty())
+    }
+
+    /// Returns the names in a directory that stand for somebody's data. These do not: `lost+found`, what an interrupted
+    /// command has left, and empty directories that the member needs, such as mount points.
+    pub(crate) fn contents(&self, dir: &Path) -> io::Result<Vec<String>> {
+        let mut names = match self.disk.list(dir) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            names => names?,
+        };
+        names.retain(|name| {
+            let path = dir.join(name);
+            let Paths { snap, wal } = &self.finished;
+            let is_needed = snap.starts_with(&path) || wal.starts_with(&path);
+            let is_left_over = self.parts.iter().any(|part| part.unfinished == path);
+            !(name == LOST_AND_FOUND || is_left_over || is_needed && self.is_empty(&path))
+        });
+        Ok(names)
+    }
+
+    /// Gives everything its final name.
+    pub(crate) fn finish(&self) -> Result<(), BackupError> {
+        let mut named = Vec::new();
+        let finished = self.parts.iter().try_for_each(|part| self.finish_part(part, &mut named));
+        if finished.is_err() {
+            for path in named.iter().rev() {
+                let _ = self.disk.remove_file(path).or_else(|_| self.disk.remove_dir_all(path));
+            }
+        }
+        self.remove_unfinished();
+        finished
+    }
+
+    fn finish_part(&self, part: &Part, named: &mut Vec<PathBuf>) -> Result<(), BackupError> {
+        let (disk, Part { finished, unfinished, exists }) = (self.disk.as_ref(), part);
+        let mut rename = |from: &Path, to: &Path| {
+            disk.rename(from, to).map_err(BackupError::io("rename", to))?;
+            named.push(to.to_path_buf());
+            // The new directory entries in newly created parent directories have to be durable, too.
+            disk::sync_names_above(disk, to, 1 + self.missing.len())
+                .map_err(BackupError::io("fsync", to))
+        };
+        disk.sync_dir(unfinished).map_err(BackupError::io("fsync", unfinished))?;
+        if !exists {
+            return rename(unfinished, finished);
+        }
+        // In this order the database comes first, and the segment without which a log cannot be opened comes last.
+        let names = disk.list(unfinished).map_err(BackupError::io("open", unfinished))?;
+        names.iter().rev().try_for_each(|name| rename(&unfinished.join(name), &finished.join(name)))
     }
 
     /// Removes what was written so far. Errors are ignored.
@@ -108,24 +167,8 @@ impl Place {
     }
 
     fn remove_unfinished(&self) {
-        let _ = self.disk.remove_dir_all(&self.unfinished);
-        if self.wal_dir.is_some() {
-            let _ = self.disk.remove_dir_all(&self.wal);
+        for part in &self.parts {
+            let _ = self.disk.remove_dir_all(&part.unfinished);
         }
     }
-}
-
-fn with_suffix(path: &Path) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(UNFINISHED);
-    PathBuf::from(name)
-}
-
-/// Fails if a directory contains anything except `leftovers`, the files of an interrupted command.
-fn require_empty(disk: &dyn Disk, dir: &Path, leftovers: &[&Path]) -> Result<(), BackupError> {
-    let is_empty = match disk.list(dir) {
-        Ok(names) => names.iter().all(|name| leftovers.contains(&dir.join(name).as_path())),
-        Err(error) => error.kind() == ErrorKind::NotFound,
-    };
-    if is_empty { Ok(()) } else { Err(BackupError::NotEmpty { path: dir.to_path_buf() }) }
 }

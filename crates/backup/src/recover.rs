@@ -20,7 +20,7 @@ use crate::past::Source;
 use crate::place::Place;
 use crate::restore::{self, Restored, has_hash};
 use crate::rows::Rows;
-use crate::v2::{self, NewCluster, is_v3};
+use crate::v2::{Backup, NewCluster, is_v3};
 use crate::{BackupError, V2State, database, replay};
 
 /// What a data directory or a saved database contains.
@@ -155,11 +155,6 @@ impl Recovery {
         Ok(Self { disk: Arc::clone(disk), place, is_finished: false })
     }
 
-    /// The temporary name of the data directory that is being written.
-    fn unfinished(&self) -> &Path {
-        &self.place.unfinished
-    }
-
     /// Copies a source into the directory, for a cluster whose only member has these peer URLs.
     ///
     /// # Errors
@@ -173,25 +168,21 @@ impl Recovery {
     ) -> Result<(), BackupError> {
         let cluster = NewCluster::new(name.to_owned(), peer_urls.to_vec());
         if from.member.is_some() {
-            let options = v2::Options {
-                data_dir: from.path.clone(),
-                wal_dir: from.wal_dir.clone(),
-                backup_dir: self.unfinished().to_path_buf(),
-                backup_wal_dir: None,
-                with_v3: true,
-            };
-            return v2::copy(&self.disk, &options, cluster, &mut |_| {}).map(drop);
+            let source = Source::new(Arc::clone(&self.disk), &from.path, from.wal_dir.as_deref());
+            let backup = Backup { disk: &self.disk, place: &self.place.unfinished, cluster };
+            return backup.make(&source, true, &mut |_| {}).map(drop);
         }
         let file = self.disk.open(&from.path, OpenMode::Read);
         let len = file.and_then(|file| file.len()).map_err(BackupError::io("stat", &from.path))?;
         let options = restore::Options {
             file: from.path.clone(),
-            data_dir: self.unfinished().to_path_buf(),
+            data_dir: PathBuf::new(),
             wal_dir: None,
             skip_hash_check: !has_hash(len),
             raise_by: 0,
         };
-        restore::run_on(&self.disk, &options, &cluster.founders(), progress).map(drop)
+        let (place, founders) = (&self.place.unfinished, cluster.founders());
+        restore::restore(&self.disk, place, &options, &founders, progress).map(drop)
     }
 
     /// Raises the revision. Log entries that are missing in the database are applied first, because their requests may
@@ -200,8 +191,8 @@ impl Recovery {
     /// # Errors
     /// Fails if the revision would exceed the maximum, or if the database cannot be changed.
     pub fn raise(&self, by: i64) -> Result<Restored, BackupError> {
-        replay::catch_up(&self.disk, self.unfinished())?;
-        let db = Paths::new(self.unfinished(), None).db();
+        replay::catch_up(&self.disk, &self.place.unfinished)?;
+        let db = self.place.unfinished.db();
         let mut database = Bolt::create_or_open(self.disk.as_ref(), &db, bolt::Options::default())?;
         let rows = Rows(database.view());
         let revision = rows.revision()?;
@@ -216,9 +207,8 @@ impl Recovery {
     /// # Errors
     /// Returns the error of the file system.
     pub fn finish(mut self) -> Result<(), BackupError> {
-        self.place.finish(&self.unfinished().join("member"))?;
+        self.place.finish()?;
         self.is_finished = true;
-        let _ = self.disk.remove_dir_all(self.unfinished());
         Ok(())
     }
 }

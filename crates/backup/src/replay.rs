@@ -5,23 +5,23 @@
 //! Never:      handles conf changes. The logs that it replays contain none.
 //! Source:     docs/format/engine-rows.md.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use apply::Machine;
 use bolt::Bolt;
 use disk::{Disk, Paths};
 
-use crate::past::Past;
+use crate::past::Source;
 use crate::rows::Rows;
 use crate::{BackupError, database, tree};
 
 /// Applies all remaining log entries to the database in a data directory. The changes are durable once the database is
 /// opened again.
-pub(crate) fn catch_up(disk: &Arc<dyn Disk>, data_dir: &Path) -> Result<(), BackupError> {
-    let past = Past::read(Arc::clone(disk), data_dir, None)?;
+pub(crate) fn catch_up(disk: &Arc<dyn Disk>, paths: &Paths) -> Result<(), BackupError> {
+    let Paths { snap, wal } = paths.clone();
+    let past = Source { disk: Arc::clone(disk), snap, wal }.read(None)?;
     let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
-    let db = Paths::new(data_dir, None).db();
+    let db = paths.db();
     let mut database = Bolt::create_or_open(disk.as_ref(), &db, options)?;
     let wal::Metadata { node_id, cluster_id } = past.metadata;
     let settings = tree::settings(node_id, cluster_id);

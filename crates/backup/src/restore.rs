@@ -16,10 +16,9 @@ use std::sync::{Arc, mpsc};
 
 use bolt::Unchecked;
 use bytes::Bytes;
-use disk::{BlockFile, Disk, OpenMode};
+use disk::{BlockFile, Disk, OpenMode, Paths};
 use membership::bootstrap::new_cluster;
 use membership::{Member, json, rows as member_rows, v2_tree};
-use osdisk::OsDisk;
 use proto::raftpb::{ConfState, Snapshot, SnapshotMetadata};
 use sha2::{Digest as _, Sha256};
 use types::{Bucket, ClusterId, NodeId, Op};
@@ -29,7 +28,7 @@ use wal::{Metadata, Wal, WalSnapshot};
 
 use crate::place::Place;
 use crate::rows::{CONSISTENT_INDEX, Rows, TERM};
-use crate::{BackupError, database, tree};
+use crate::{BackupError, database, disk_for_copy, tree};
 
 /// Default for how much the revision is raised. It has to be more than the number of writes between the snapshot and
 /// the restore; etcd's guide recommends this value.
@@ -89,7 +88,7 @@ pub fn run(
     founders: &Founders,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Restored, BackupError> {
-    run_on(&(Arc::new(OsDisk) as Arc<dyn Disk>), options, founders, progress)
+    run_on(&disk_for_copy(&options.data_dir, &options.file), options, founders, progress)
 }
 
 /// Like [`run`], on any disk.
@@ -103,20 +102,20 @@ pub fn run_on(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Restored, BackupError> {
     let place = Place::begin(disk, &options.data_dir, options.wal_dir.as_deref())?;
-    let restored = restore(disk, &place, options, founders, progress)
-        .and_then(|restored| place.finish(&place.unfinished).map(|()| restored));
+    let restored = restore(disk, &place.unfinished, options, founders, progress)
+        .and_then(|restored| place.finish().map(|()| restored));
     restored.inspect_err(|_| place.discard())
 }
 
-fn restore(
+/// Writes the files of the member into `place`, instead of the directories that `options` name.
+pub(crate) fn restore(
     disk: &Arc<dyn Disk>,
-    place: &Place,
+    place: &Paths,
     options: &Options,
     founders: &Founders,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Restored, BackupError> {
-    disk.create_dir_all(&place.snap).map_err(BackupError::io("mkdir", &place.snap))?;
-    let db = place.snap.join("db");
+    let db = place.db();
     let is_summed = copy(disk.as_ref(), options, &db, progress)?;
     let (entries, hard_state) = new_cluster(&founders.members);
     let mut voters: Vec<u64> = founders.members.iter().map(|member| member.id.0).collect();

@@ -9,9 +9,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bolt::{Bolt, BoltError};
-use disk::{Disk, Paths};
+use disk::Paths;
 use membership::{ClusterVersion, Release};
-use osdisk::OsDisk;
 use proto::entry::{EntryPayload, decode_payload};
 use proto::raftpb::{Entry, EntryType, HardState, Snapshot, SnapshotMetadata};
 use types::{Bucket, Op};
@@ -20,7 +19,7 @@ use wal::{Wal, WalSnapshot};
 
 use crate::past::{Past, Source};
 use crate::rows::Rows;
-use crate::{BackupError, database, tree};
+use crate::{BackupError, database, disk_for_member, tree};
 
 /// The oldest release whose format is supported.
 pub const OLDEST: ClusterVersion = ClusterVersion::V3_5;
@@ -74,7 +73,7 @@ pub fn migrate(
     target: ClusterVersion,
     is_forced: bool,
 ) -> Result<ClusterVersion, BackupError> {
-    let disk: Arc<dyn Disk> = Arc::new(OsDisk);
+    let disk = disk_for_member(data_dir);
     let db = Paths::new(data_dir, None).db();
     std::fs::metadata(&db).map_err(BackupError::io("stat", &db))?;
     let mut database = match Bolt::create_or_open(disk.as_ref(), &db, bolt::Options::default()) {

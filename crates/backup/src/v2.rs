@@ -12,7 +12,7 @@
 //! members. These entries increase the v2 index, and the names of in-order keys come from that index.
 //!
 //! Owns:       the backup directory.
-//! Uses:       `past`, `tree`, `database`.
+//! Uses:       `past`, `tree`, `database`, `place`.
 //! Never:      prints. What etcd's tool logs is passed to the caller as a [`Note`].
 //! Invariants: the backup gets its final name only when it is complete and durable.
 //! Source:     api-v2.md 7; decision 0035.
@@ -23,9 +23,8 @@ use std::sync::Arc;
 
 use apply::Frozen;
 use bytes::Bytes;
-use disk::Disk;
+use disk::{Disk, Paths};
 use membership::{Member, json, rows, v2_tree};
-use osdisk::OsDisk;
 use proto::entry::{EntryPayload, decode_payload};
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::raftpb::{ConfState, Entry, EntryType, HardState, Snapshot, SnapshotMetadata};
@@ -34,21 +33,22 @@ use rand::{RngCore as _, SeedableRng as _};
 use types::{Bucket, ClusterId, NodeId, Op};
 use v2store::Store;
 use wal::snap::SnapStore;
-use wal::{Metadata, Wal, WalError, WalSnapshot};
+use wal::{Metadata, Wal, WalSnapshot};
 
 use crate::error::reason_of;
 use crate::past::{Past, Source};
+use crate::place::Place;
 use crate::restore::Founders;
 use crate::rows::Rows;
-use crate::{BackupError, database, tree};
+use crate::{BackupError, database, disk_for_copy, tree};
 
 /// Name of the only member in a backup. This member does not exist: `--force-new-cluster` replaces it by a real one.
 pub(crate) const PLACEHOLDER_NAME: &str = "etcdctl-v2-backup";
 /// Peer URL of the only member in a backup. It reminds users who have forgotten `--force-new-cluster` and look for the
 /// reason in the log.
 const PLACEHOLDER_URL: &str = "http://use-flag--force-new-cluster:2080";
-/// Name of the backup's directory `member` until the backup is complete.
-const UNFINISHED: &str = "member.unfinished";
+/// The log is written whenever entries of this size are queued.
+const WRITE_BYTES: usize = 4 << 20;
 /// Size of a log segment, the same as in etcd.
 const SEGMENT_BYTES: u64 = 64_000_000;
 
@@ -107,7 +107,7 @@ pub fn log_line(unix_ns: i64, text: &dyn fmt::Display) -> String {
 /// # Errors
 /// See [`BackupError`]. After an error, there is no backup.
 pub fn run(options: &Options, note: &mut dyn FnMut(&Note)) -> Result<u64, BackupError> {
-    run_on(&(Arc::new(OsDisk) as Arc<dyn Disk>), options, note)
+    run_on(&disk_for_copy(&options.backup_dir, &options.data_dir), options, note)
 }
 
 /// Like [`run`], on any disk.
@@ -119,82 +119,58 @@ pub fn run_on(
     options: &Options,
     note: &mut dyn FnMut(&Note),
 ) -> Result<u64, BackupError> {
-    copy(disk, options, NewCluster::of_placeholder(), note)
-}
-
-/// Copies the data of a member into a directory for another cluster.
-pub(crate) fn copy(
-    disk: &Arc<dyn Disk>,
-    options: &Options,
-    cluster: NewCluster,
-    note: &mut dyn FnMut(&Note),
-) -> Result<u64, BackupError> {
-    let mut backup = Backup::prepare(disk, options, cluster)?;
+    let place = prepare(disk, options)?;
     let source = Source::new(Arc::clone(disk), &options.data_dir, options.wal_dir.as_deref());
-    if options.data_dir == options.backup_dir {
-        // At this point etcd's tool has already created the snapshot directory, so its error message names the log
-        // directory.
-        drop(disk.list(&source.wal).map_err(BackupError::io("open", &source.wal))?);
-    }
-    let made = backup.make(&source, options.with_v3, note);
-    let made = made.and_then(|index| backup.finish().map(|()| index));
-    made.inspect_err(|_| backup.discard())
+    let backup = Backup { disk, place: &place.unfinished, cluster: NewCluster::of_placeholder() };
+    let mut make = || {
+        if options.data_dir == options.backup_dir {
+            // At this point etcd's tool has already created the snapshot directory, so its error message names the log
+            // directory.
+            drop(disk.list(&source.wal).map_err(BackupError::io("open", &source.wal))?);
+        }
+        let index = backup.make(&source, options.with_v3, note)?;
+        place.finish().map(|()| index)
+    };
+    make().inspect_err(|_| place.discard())
 }
 
-/// A backup that is being written.
-struct Backup {
-    disk: Arc<dyn Disk>,
-    /// `<backup>/member`.
-    member: PathBuf,
-    unfinished: PathBuf,
-    /// The directory where the log of the backup is written.
-    wal: PathBuf,
-    /// Whether the log of the backup has been written.
-    has_log: bool,
-    cluster: NewCluster,
+/// Creates the place of a backup. Unlike that of a restore, it may contain other files.
+fn prepare(disk: &Arc<dyn Disk>, options: &Options) -> Result<Place, BackupError> {
+    let place = Place::plan(disk, &options.backup_dir, options.backup_wal_dir.as_deref());
+    let Paths { snap, wal } = &place.finished;
+    let failed = |reason| BackupError::Destination { path: snap.clone(), reason };
+    let names = place.contents(snap).unwrap_or_default();
+    if !names.is_empty() {
+        let names: Vec<String> = names.iter().map(|name| format!("{name:?}")).collect();
+        let found = names.join(" ");
+        return Err(failed(format!("expected {snap:?} to be empty, got [{found}]")));
+    }
+    if Wal::exists(disk.as_ref(), wal).map_err(BackupError::io("open", wal))? {
+        return Err(BackupError::LogExists);
+    }
+    let missing = first_missing(disk.as_ref(), &options.backup_dir);
+    let created = place.create();
+    created
+        .map_err(|error| failed(format!("mkdir {}: {}", missing.display(), reason_of(&error))))?;
+    Ok(place)
 }
 
-impl Backup {
-    fn prepare(
-        disk: &Arc<dyn Disk>,
-        options: &Options,
-        cluster: NewCluster,
-    ) -> Result<Self, BackupError> {
-        let member = options.backup_dir.join("member");
-        let snap = member.join("snap");
-        let failed = |reason| BackupError::Destination { path: snap.clone(), reason };
-        let names = disk.list(&snap).unwrap_or_default();
-        if !names.is_empty() {
-            let names: Vec<String> = names.iter().map(|name| format!("{name:?}")).collect();
-            let found = names.join(" ");
-            return Err(failed(format!("expected {snap:?} to be empty, got [{found}]")));
-        }
-        let wal = options.backup_wal_dir.clone().unwrap_or_else(|| member.join("wal"));
-        if Wal::exists(disk.as_ref(), &wal).map_err(BackupError::io("open", &wal))? {
-            return Err(BackupError::LogExists);
-        }
-        let unfinished = options.backup_dir.join(UNFINISHED);
-        // Removes what an interrupted backup left behind.
-        let _ = disk.remove_dir_all(&unfinished);
-        let missing = first_missing(disk.as_ref(), &options.backup_dir);
-        disk.create_dir_all(&unfinished.join("snap")).map_err(|error| {
-            failed(format!("mkdir {}: {}", missing.display(), reason_of(&error)))
-        })?;
-        // If the log belongs inside the backup, it gets its final name together with `member`.
-        let wal = match wal.strip_prefix(&member) {
-            Ok(inside) => unfinished.join(inside),
-            Err(_) => wal,
-        };
-        Ok(Self { disk: Arc::clone(disk), member, unfinished, wal, has_log: false, cluster })
-    }
+/// Copies the data of a member into the directories of one in another cluster.
+pub(crate) struct Backup<'a> {
+    pub(crate) disk: &'a Arc<dyn Disk>,
+    pub(crate) place: &'a Paths,
+    pub(crate) cluster: NewCluster,
+}
 
-    fn make(
-        &mut self,
+impl Backup<'_> {
+    /// Writes all files, and returns the index of the last entry.
+    pub(crate) fn make(
+        &self,
         source: &Source,
         with_v3: bool,
         note: &mut dyn FnMut(&Note),
     ) -> Result<u64, BackupError> {
-        let db = self.unfinished.join("snap").join("db");
+        let db = self.place.db();
         let mut copied = None;
         if with_v3 {
             let disk = self.disk.as_ref();
@@ -223,7 +199,7 @@ impl Backup {
     }
 
     fn write(
-        &mut self,
+        &self,
         past: &Past,
         state: Frozen,
         place: (u64, u64),
@@ -232,20 +208,15 @@ impl Backup {
         let mut rows = self.cluster.rows();
         rows.extend(state.membership.version.map(rows::version_row));
         let snapshot = self.cluster.snapshot(place, state.v2);
-        SnapStore::new(Arc::clone(&self.disk), &self.unfinished.join("snap")).save(&snapshot)?;
+        SnapStore::new(Arc::clone(self.disk), &self.place.snap).save(&snapshot)?;
         database::refound(self.disk.as_ref(), db, place, rows)?;
         self.write_log(past, &snapshot.metadata)
     }
 
-    fn write_log(&mut self, past: &Past, start: &SnapshotMetadata) -> Result<(), BackupError> {
+    fn write_log(&self, past: &Past, start: &SnapshotMetadata) -> Result<(), BackupError> {
         let options = wal::Options { segment_bytes: SEGMENT_BYTES, no_sync: false };
         let identity = self.cluster.identity;
-        let created = Wal::create(Arc::clone(&self.disk), &self.wal, identity, options);
-        let mut log = created.map_err(|error| match error {
-            WalError::AlreadyExists { .. } => BackupError::LogExists,
-            error => error.into(),
-        })?;
-        self.has_log = true;
+        let mut log = Wal::create(Arc::clone(self.disk), &self.place.wal, identity, options)?;
         let committed = |commit| HardState { term: past.term, vote: 0, commit };
         log.append(&[], Some(&committed(start.index)))?;
         log.save_snapshot(&WalSnapshot {
@@ -253,37 +224,17 @@ impl Backup {
             term: start.term,
             conf_state: Some(start.conf_state.clone()),
         })?;
-        let behind = past.entries.iter().filter(|entry| entry.index > start.index);
-        let entries: Vec<Entry> = behind.map(only_v3).collect();
-        log.append(&entries, Some(&committed(past.last_index())))?;
-        Ok(log.flush(true)?)
-    }
-
-    /// Renames the backup to its final name.
-    fn finish(&self) -> Result<(), BackupError> {
-        let disk = self.disk.as_ref();
-        // The directories `snap` and `wal` may exist and be empty, made by the user or by an
-        // earlier try.
-        for name in ["snap", "wal"] {
-            let dir = self.member.join(name);
-            if disk.list(&dir).is_ok_and(|names| names.is_empty()) {
-                disk.remove_dir_all(&dir).map_err(BackupError::io("remove", &dir))?;
+        let mut queued_bytes = 0;
+        for entry in past.entries.iter().filter(|entry| entry.index > start.index).map(only_v3) {
+            queued_bytes += size_of::<Entry>() + entry.data.len();
+            log.append(&[entry], None)?;
+            if queued_bytes >= WRITE_BYTES {
+                queued_bytes = 0;
+                log.flush(false)?;
             }
         }
-        let parent = self.member.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let parent = parent.unwrap_or(Path::new("."));
-        disk.sync_dir(&self.unfinished).map_err(BackupError::io("fsync", &self.unfinished))?;
-        disk.rename(&self.unfinished, &self.member)
-            .map_err(BackupError::io("rename", &self.member))?;
-        disk.sync_dir(parent).map_err(BackupError::io("fsync", parent))
-    }
-
-    /// Removes what was written so far. Errors are ignored.
-    fn discard(&self) {
-        let _ = self.disk.remove_dir_all(&self.unfinished);
-        if self.has_log && !self.wal.starts_with(&self.unfinished) {
-            let _ = wal::remove(self.disk.as_ref(), &self.wal);
-        }
+        log.append(&[], Some(&committed(past.last_index())))?;
+        Ok(log.flush(true)?)
     }
 }
 

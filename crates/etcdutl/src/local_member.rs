@@ -7,7 +7,6 @@
 //! Source:     docs/decisions/0035.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use apply::Response;
@@ -16,7 +15,6 @@ use bytes::Bytes;
 use membership::{ClusterVersion, Member};
 use node::boot::{self, BootError};
 use node::{Handle, Node, Options, Paths, Start};
-use osdisk::OsDisk;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest, TxnRequest};
 use tokio::runtime::Runtime;
 use types::EtcdError;
@@ -88,7 +86,11 @@ impl LocalMember {
         // The member must not report a newer version than its cluster has, because that would raise the cluster
         // version.
         let version = state.cluster_version().unwrap_or(FIRST_VERSION).max(FIRST_VERSION);
-        let mut options = Options::alone(Arc::new(OsDisk), Paths::new(data_dir, wal_dir), version);
+        let mut options = Options::alone(
+            backup::disk_for_member(data_dir),
+            Paths::new(data_dir, wal_dir),
+            version,
+        );
         options.force_new_cluster = state.owner() == Owner::Backup;
         let opening = options.clone();
         let booted = tokio::task::spawn_blocking(move || boot::open(&opening, None)).await;

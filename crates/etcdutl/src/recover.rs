@@ -48,7 +48,8 @@ fn run(call: &Call) -> Result<(), Stop> {
     let urls = EndpointUrl::parse_list(&call.flags.string("initial-advertise-peer-urls"));
     let urls: Vec<String> = urls.map_err(failed)?.iter().map(ToString::to_string).collect();
 
-    let recovery = Recovery::begin(&disk, data_dir).map_err(failed)?;
+    let recovery =
+        Recovery::begin(&backup::disk_for_copy(data_dir, &best.path), data_dir).map_err(failed)?;
     let mut bar = ProgressBar::new("copied");
     let name = call.flags.string("name");
     let written = recovery.write(best, &name, &urls, &mut |done, whole| bar.show(done, whole));

@@ -7,6 +7,8 @@
 //!             call. A lock is held exactly as long as the file on which it was taken.
 //! Source:     disk-formats.md 1 (modes 0700 and 0600, OFD locks for WAL, flock for the database).
 
+mod owner;
+
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
@@ -16,6 +18,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use disk::{BlockFile, Disk, LockKind, OpenMode};
 use nix::errno::Errno;
 use nix::fcntl::{self, FallocateFlags, FcntlArg, Flock, FlockArg, PosixFadviseAdvice};
+
+pub use owner::OwnerDisk;
 
 /// Permissions of created files. As in etcd, only the owner can read the database and the log.
 const FILE_MODE: u32 = 0o600;
@@ -41,22 +45,7 @@ pub struct OsDisk;
 
 impl Disk for OsDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn BlockFile>> {
-        let mut options = OpenOptions::new();
-        options.read(true).mode(FILE_MODE);
-        match mode {
-            OpenMode::Read => {}
-            OpenMode::ReadWrite => {
-                options.write(true);
-            }
-            OpenMode::CreateNew => {
-                options.write(true).create_new(true);
-            }
-            OpenMode::CreateOrOpen => {
-                options.write(true).create(true).truncate(false);
-            }
-        }
-        let file = options.open(path)?;
-        Ok(Arc::new(OsFile { file, path: path.to_path_buf(), flock: Mutex::new(None) }))
+        Ok(Arc::new(OsFile::open(path, mode)?))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -103,6 +92,25 @@ struct OsFile {
 }
 
 impl OsFile {
+    fn open(path: &Path, mode: OpenMode) -> io::Result<Self> {
+        let mut options = OpenOptions::new();
+        options.read(true).mode(FILE_MODE);
+        match mode {
+            OpenMode::Read => {}
+            OpenMode::ReadWrite => {
+                options.write(true);
+            }
+            OpenMode::CreateNew => {
+                options.write(true).create_new(true);
+            }
+            OpenMode::CreateOrOpen => {
+                options.write(true).create(true).truncate(false);
+            }
+        }
+        let file = options.open(path)?;
+        Ok(Self { file, path: path.to_path_buf(), flock: Mutex::new(None) })
+    }
+
     fn try_ofd_lock(&self) -> io::Result<bool> {
         let whole_file = nix::libc::flock {
             l_type: WRITE_LOCK,

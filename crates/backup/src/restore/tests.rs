@@ -1,7 +1,6 @@
 //! Restores on a simulated disk: checks what members start from, and what is left after a power loss or with a full
 //! disk.
 
-use disk::Paths;
 use membership::ClusterVersion;
 use membership::bootstrap::initial_members;
 use node::boot::{self, Booted};
@@ -74,10 +73,7 @@ fn assert_starts(sim: &SimDisk, options: &Options) {
     assert_eq!(booted.metadata.node_id, founders().local);
     let store = booted.machine.store();
     let revision = REVISION + options.raise_by;
-    assert_eq!(
-        (store.current_revision(), store.key_count()),
-        (revision, 3 + usize::from(options.raise_by > 0))
-    );
+    assert_eq!((store.current_revision(), store.key_count()), (revision, 3));
     let compacted = if options.raise_by > 0 { revision } else { -1 };
     assert_eq!(store.compacted_revision(), compacted);
     let members: Vec<_> = booted.machine.membership().members.keys().copied().collect();
@@ -111,6 +107,40 @@ fn what_is_there_is_left_alone() {
         let refused = restored(&sim, &options).unwrap_err().to_string();
         assert!(refused.starts_with(expected), "{refused}");
         assert!(sim.snapshot_files() == before && !sim.disk().exists(Path::new("/other")).unwrap());
+    }
+}
+
+/// Mount points exist before the member does, and a new file system has `lost+found`.
+fn with_volumes(volumes: &[&str]) -> SimDisk {
+    let sim = with_file();
+    for volume in volumes {
+        let dir = Path::new(volume).join("lost+found");
+        sim.disk().create_dir_all(&dir).unwrap();
+        disk::sync_names_above(sim.disk().as_ref(), &dir, usize::MAX).unwrap();
+    }
+    sim
+}
+
+#[test]
+fn any_directory_of_the_member_may_be_a_volume() {
+    for (volumes, wal_dir) in [
+        (&["/new/m"][..], None),
+        (&["/new/m/member"], None),
+        (&["/new/m/member/wal"], None),
+        (&["/new/m", "/new/m/member", "/new/m/member/snap", "/new/m/member/wal"], None),
+        (&["/new/m", "/fast"], Some("/fast")),
+        (&["/new/m/log"], Some("/new/m/log/")),
+        (&["/fast"], Some("/fast/log/")),
+    ] {
+        let (sim, wal_dir) = (with_volumes(volumes), wal_dir.map(PathBuf::from));
+        let options = Options { wal_dir, ..options(1) };
+        let _ = restored(&sim, &options).unwrap_or_else(|error| panic!("{volumes:?}: {error}"));
+        sim.crash();
+        assert_starts(&sim, &options);
+        for volume in volumes {
+            assert!(sim.disk().exists(&Path::new(volume).join("lost+found")).unwrap(), "{volume}");
+        }
+        assert!(matches!(restored(&sim, &options), Err(BackupError::NotEmpty { .. })));
     }
 }
 
@@ -158,15 +188,17 @@ fn a_full_disk_is_as_empty_as_before() {
 /// disturb the next restore.
 #[test]
 fn a_power_loss_leaves_nothing_that_starts_half() {
-    for wal_dir in [None, Some("/fast/log".into())] {
+    let volumes = ["/new/m/member/snap", "/fast/log"];
+    let elsewhere = || Some("/fast/log".into());
+    for (volumes, wal_dir) in [(&[][..], None), (&[], elsewhere()), (&volumes, elsewhere())] {
         let options = Options { wal_dir, ..options(1) };
-        let fresh = with_file();
+        let fresh = with_volumes(volumes);
         let first = fresh.write_count();
         let _ = restored(&fresh, &options).unwrap();
         let last = fresh.write_count();
         let mut whole = 0;
         for at in first + 1..=last {
-            let sim = with_file();
+            let sim = with_volumes(volumes);
             sim.crash_at_write(at);
             sim.reseed(at);
             let is_told = restored(&sim, &options).is_ok();
@@ -174,7 +206,7 @@ fn a_power_loss_leaves_nothing_that_starts_half() {
             let disk = sim.disk();
             let has = |path: &Path| disk.exists(path).unwrap();
             let paths = Paths::new(&options.data_dir, options.wal_dir.as_deref());
-            match (has(&paths.db()), has(&paths.wal)) {
+            match (has(&paths.db()), Wal::exists(disk.as_ref(), &paths.wal).unwrap()) {
                 (true, true) => {
                     assert_starts(&sim, &options);
                     whole += 1;

@@ -8,6 +8,8 @@ mod restore;
 mod words;
 
 #[cfg(feature = "real")]
+mod owners;
+#[cfg(feature = "real")]
 mod travel;
 
 use std::path::Path;

@@ -1,0 +1,25 @@
+//! Decides to whom the files belong that a command writes, so that the server can open them even if root ran it.
+//!
+//! Source:     disk-formats.md 1.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use disk::{Disk, Paths};
+use osdisk::OwnerDisk;
+
+/// Returns the file system for changing a member's data directory. New files belong to the owner of its database.
+#[must_use]
+pub fn disk_for_member(data_dir: &Path) -> Arc<dyn Disk> {
+    let paths = Paths::new(data_dir, None);
+    Arc::new(OwnerDisk::like(&[&paths.db(), &paths.snap]))
+}
+
+/// Returns the file system for writing a new data directory. Its files belong to the owner of `data_dir` if that exists,
+/// else to the owner of the member at `source`, else to that of the directory above. Root counts last.
+#[must_use]
+pub fn disk_for_copy(data_dir: &Path, source: &Path) -> Arc<dyn Disk> {
+    let data_dir = std::path::absolute(data_dir).unwrap_or_default();
+    let above = data_dir.ancestors().find(|dir| dir.exists()).unwrap_or(&data_dir);
+    Arc::new(OwnerDisk::like(&[&data_dir, &Paths::new(source, None).snap, above]))
+}

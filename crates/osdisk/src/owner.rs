@@ -1,0 +1,127 @@
+//! A file system for tools that write into a data directory while they run as another user than the
+//! server, usually as root.
+//!
+//! Never:      changes the owner of something that existed before, or of what a link points to.
+//! Invariants: a file that replaces another has its owner and mode before it has its name.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::path::Path;
+use std::sync::Arc;
+
+use disk::{BlockFile, Disk, OpenMode};
+use nix::libc::O_NOFOLLOW;
+
+use crate::{DIR_MODE, OsDisk, OsFile};
+
+/// Like [`OsDisk`], but what it creates belongs to the server's user, and a file that replaces
+/// another keeps the owner and mode of that.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnerDisk {
+    /// User and group for what is created, if these are not the caller's.
+    owner: Option<(u32, u32)>,
+}
+
+impl OwnerDisk {
+    /// Takes the owner of the first of these paths that exists and does not belong to root. Only
+    /// root can give files away; what others create is their own.
+    #[must_use]
+    pub fn like(paths: &[&Path]) -> Self {
+        let mut existing = paths.iter().filter_map(|path| fs::metadata(path).ok());
+        let owner = existing.find(|it| it.uid() != 0).map(|it| (it.uid(), it.gid()));
+        Self { owner: owner.filter(|_| nix::unistd::geteuid().is_root()) }
+    }
+
+    fn give_away(self, created: &File) -> io::Result<()> {
+        let Some((user, group)) = self.owner else { return Ok(()) };
+        match fchown(created, Some(user), Some(group)) {
+            // Some containers and network file systems do not let even root do that.
+            Err(error) if is_forbidden(&error) => Ok(()),
+            given => given,
+        }
+    }
+}
+
+fn is_forbidden(error: &io::Error) -> bool {
+    use ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
+    matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported)
+}
+
+fn open_unless_link(path: &Path) -> io::Result<File> {
+    OpenOptions::new().read(true).custom_flags(O_NOFOLLOW).open(path)
+}
+
+/// Gives the file at `path` the owner and mode of the file that it is to replace.
+fn succeed(path: &Path, old: &fs::Metadata) -> io::Result<()> {
+    let file = open_unless_link(path)?;
+    if file.metadata()?.uid() != old.uid() {
+        fchown(&file, Some(old.uid()), None).map_err(|error| {
+            let user = old.uid();
+            let text =
+                format!("the file must stay that of user {user}; run this as that user or as root");
+            io::Error::new(error.kind(), text)
+        })?;
+    }
+    // An owner need not be a member of the file's group, and some file systems have no modes.
+    for kept in [fchown(&file, None, Some(old.gid())), file.set_permissions(old.permissions())] {
+        kept.or_else(|error| if is_forbidden(&error) { Ok(()) } else { Err(error) })?;
+    }
+    file.sync_all()
+}
+
+impl Disk for OwnerDisk {
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn BlockFile>> {
+        if matches!(mode, OpenMode::Read | OpenMode::ReadWrite) {
+            return OsDisk.open(path, mode);
+        }
+        match OsFile::open(path, OpenMode::CreateNew) {
+            Ok(created) => {
+                self.give_away(&created.file)?;
+                Ok(Arc::new(created))
+            }
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => OsDisk.open(path, mode),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
+        let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
+        for dir in missing.into_iter().rev() {
+            match DirBuilder::new().mode(DIR_MODE).create(dir) {
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+                created => created.and_then(|()| self.give_away(&open_unless_link(dir)?))?,
+            }
+        }
+        // This fails if the path is not a directory.
+        OsDisk.create_dir_all(path)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        if let Some(old) = fs::metadata(to).ok().filter(fs::Metadata::is_file) {
+            succeed(from, &old)?;
+        }
+        OsDisk.rename(from, to)
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        OsDisk.remove_file(path)
+    }
+
+    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        OsDisk.remove_dir_all(path)
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        OsDisk.list(dir)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        OsDisk.sync_dir(dir)
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        OsDisk.exists(path)
+    }
+}
