@@ -92,7 +92,8 @@ pub(crate) fn cut<T: Weigh>(items: Vec<T>, page_size: usize, fill: Fill) -> Vec<
         let bytes = item.bytes();
         let full = part_bytes + bytes > room
             || part_bytes >= target
-            || fill == Fill::Append && part_bytes + bytes > target
+            // As in bbolt, a second element may use the reserve, which would else be half a page.
+            || fill == Fill::Append && part_bytes + bytes > target && part.len() > 1
             || part.len() == ELEMENTS_MAX;
         if full && part.len() >= T::MIN_PER_PAGE {
             parts.push(std::mem::take(&mut part));

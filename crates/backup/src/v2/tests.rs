@@ -305,7 +305,7 @@ fn a_member_starts_from_it_with_the_flag() {
     let mut member = Running::start();
     member.v2_put("/1/k", "v");
     backed_up(&member.sim, &to("/b", false)).unwrap();
-    let paths = disk::Paths::new(Path::new("/b"), None);
+    let paths = Paths::new(Path::new("/b"), None);
     let mut options = node::Options::alone(member.sim.disk(), paths, ClusterVersion::new(3, 4));
     options.force_new_cluster = true;
     let booted = boot::open(&options, None).unwrap();

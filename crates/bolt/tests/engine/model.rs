@@ -199,6 +199,15 @@ fn appended_rows_are_dense_and_deleted_ones_free_space() {
 }
 
 #[test]
+fn two_appended_rows_share_a_page_if_they_fit() {
+    let mut bolt = open(&SimDisk::new(1).disk(), Shape { page_size: 4096, ..Shape::small() });
+    let row = |n: u64| (Bytes::copy_from_slice(&n.to_be_bytes()), Some(vec![0; 1950].into()));
+    let buckets = vec![(Bytes::from("key"), (0..200).map(row).collect())];
+    bolt.commit(&SortedBatch { buckets }).unwrap();
+    assert!(bolt.sizes().in_use_bytes < 110 * 4096, "{:?}", bolt.sizes());
+}
+
+#[test]
 fn sparse_leaves_are_joined() {
     let sim = SimDisk::new(1);
     let disk = sim.disk();

@@ -116,12 +116,20 @@ fn a_full_store_takes_writes_again_after_half_of_its_keys_are_deleted() {
 #[test]
 fn a_defragmentation_ends_near_the_size_that_go_reaches() {
     let [ours, go] = [Program::Ours, Program::GoEtcd351].map(|program| {
-        let cluster = calls::start("as-small-as-go", &[program], &[]);
+        let mut cluster = calls::start("as-small-as-go", &[program], &[]);
         let member = Caller::new(cluster.member(0).client());
         let revision = fill_and_halve(&member, 3000);
         member.ok("kv/compaction", json!({"revision": revision, "physical": true}));
         member.ok("maintenance/defragment", "{}");
-        number(&status(&member)["dbSize"])
+        let size = number(&status(&member)["dbSize"]);
+        cluster.member_mut(0).kill9();
+        // This command runs bbolt's own check of all pages.
+        let mut check = std::process::Command::new(Program::GoEtcdutl351.path());
+        let db = cluster.specs()[0].data_dir().join("member/snap/db");
+        check.args(["snapshot", "status"]).arg(db);
+        let checked = e2e::etcdctl::run(check, "", PATIENCE);
+        assert_eq!(checked.exit, e2e::Exit::Code(0), "{checked:?}");
+        size
     });
     assert!(ours < go * 11 / 10, "{ours} bytes, with Go {go}");
 }

@@ -112,7 +112,7 @@ fn a_compaction_computes_the_hash_that_its_revision_had() {
             for key in ["a", "b", "a", "c"].into_iter().skip(round) {
                 fixture.put(key, "v");
             }
-            fixture.delete(["b", "a", "a"][round], ["", "z", ""][round]);
+            let _ = fixture.delete(["b", "a", "a"][round], ["", "z", ""][round]);
         }
         fixture
     };

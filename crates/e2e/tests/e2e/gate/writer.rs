@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
-use bolt::{Bolt, Options, SortedBatch, View};
+use bolt::{Bolt, Defragmenter, Options, Progress, SortedBatch, View};
 use bytes::Bytes;
 use osdisk::OsDisk;
 use rand::rngs::StdRng;
@@ -128,8 +128,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Sometimes reopens or shrinks the database, opens a read view of it, or closes all open read
-    /// views.
+    /// Sometimes reopens, shrinks or defragments the database, opens a read view of it, or closes
+    /// all open read views.
     fn disturb(&mut self) -> Result<(), Box<dyn Error>> {
         match self.rng.random_range(0..10) {
             0 => {
@@ -145,6 +145,10 @@ impl Writer {
                 self.pinned.push(view);
             }
             3 => self.pinned.clear(),
+            4 => {
+                let mut position = Defragmenter::new(256 << 10);
+                while position.advance(self.bolt()?)? == Progress::Made {}
+            }
             _ => {}
         }
         Ok(())
