@@ -145,7 +145,7 @@ impl Writer {
                 self.pinned.push(view);
             }
             3 => self.pinned.clear(),
-            4 => {
+            4 if self.rng.random_bool(0.25) => {
                 let mut position = Defragmenter::new(256 << 10);
                 while position.advance(self.bolt()?)? == Progress::Made {}
             }
