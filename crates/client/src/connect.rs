@@ -92,7 +92,7 @@ impl tower::Service<Uri> for Connector {
 }
 
 impl Dialer {
-    async fn connect(&self, uri: &Uri) -> Result<Stream, Failure> {
+    pub(crate) async fn connect(&self, uri: &Uri) -> Result<Stream, Failure> {
         let host = uri.host().unwrap_or_default();
         let scheme = uri.scheme_str().unwrap_or_default();
         if scheme.starts_with("unix") {
@@ -148,7 +148,7 @@ impl Dialer {
         is_proxied: bool,
     ) -> Result<Stream, Failure> {
         if !is_tls {
-            return Ok(Stream { io: TokioIo::new(io), is_proxied, sent_ahead: 0 });
+            return Ok(Stream::new(io, is_proxied, 0));
         }
         let connector = self.tls.connector().map_err(Failure::Tls)?;
         let server = address(host, 0);
@@ -156,10 +156,10 @@ impl Dialer {
         let stream = self.in_time(shaken).await;
         let stream = stream.map_err(|error| Failure::Tls(tls::words(&error)))?;
         if self.tls.alpn == Alpn::Http1 {
-            return Ok(Stream { io: TokioIo::new(Box::new(stream)), is_proxied, sent_ahead: 0 });
+            return Ok(Stream::new(Box::new(stream), is_proxied, 0));
         }
         let stream = greet(stream).await.map_err(|error| Failure::Tls(tls::words(&error)))?;
-        Ok(Stream { io: TokioIo::new(Box::new(stream)), is_proxied, sent_ahead: PREFACE.len() })
+        Ok(Stream::new(Box::new(stream), is_proxied, PREFACE.len()))
     }
 }
 
@@ -222,6 +222,14 @@ pub(crate) struct Stream {
     is_proxied: bool,
     /// How many of the next bytes to write were already sent by [`greet`].
     sent_ahead: usize,
+    /// A weak reference to this tells whether the connection still exists.
+    pub(crate) life: Arc<()>,
+}
+
+impl Stream {
+    fn new(io: Box<dyn Io>, is_proxied: bool, sent_ahead: usize) -> Self {
+        Self { io: TokioIo::new(io), is_proxied, sent_ahead, life: Arc::default() }
+    }
 }
 
 impl Connection for Stream {

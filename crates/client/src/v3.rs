@@ -17,6 +17,7 @@ mod balance;
 mod client;
 mod cluster;
 mod config;
+mod connection;
 mod election;
 mod error;
 mod keep_alive;

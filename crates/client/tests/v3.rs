@@ -347,3 +347,18 @@ async fn many_fragments_are_returned_as_whole_revisions() {
     assert_eq!(next_revisions(&mut watcher).await, [5]);
     assert_eq!(next_revisions(&mut watcher).await, [6, 6, 6, 7]);
 }
+
+/// The system accepts connections to the listener, but nothing answers the TLS handshake.
+#[tokio::test]
+async fn silent_endpoints_do_not_use_up_the_time_of_the_others() {
+    let silent = std::net::TcpListener::bind("127.94.1.2:0").unwrap();
+    let silent = format!("https://{}", silent.local_addr().unwrap());
+    let member = Member::start(works).await;
+    let mut config = Config::new(vec![silent.clone(), silent.clone(), silent, member.url.clone()]);
+    config.dial_timeout = PATIENCE;
+    let client = Client::new(config).unwrap().with_time_limit(Some(PATIENCE));
+    for _ in 0..4 {
+        client.put(PutRequest::default()).await.unwrap();
+    }
+    assert_eq!(member.calls().len(), 4);
+}

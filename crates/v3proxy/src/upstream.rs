@@ -114,7 +114,7 @@ impl Upstream {
         let began = Instant::now();
         loop {
             let (mut unsent, mut refused) = (Error::NoEndpoints, None);
-            for member in self.client().members_in_turn() {
+            for member in self.client().reachable_first().await {
                 let error = match self.open_at(&member, caller, path, mode, request.clone()).await {
                     Ok(opened) => {
                         member.set_healthy(true);

@@ -198,7 +198,7 @@ impl Client {
     {
         let mut outage = Outage::default();
         loop {
-            let members = self.members.in_turn();
+            let members = self.reachable_first().await;
             if members.is_empty() {
                 return Err(Error::NoEndpoints);
             }
@@ -296,5 +296,11 @@ impl Client {
     #[must_use]
     pub fn members_in_turn(&self) -> Vec<Arc<Member>> {
         self.members.in_turn()
+    }
+
+    /// Like [`Client::members_in_turn`], but connects to several members at once if need be, and
+    /// begins with the first that accepts.
+    pub async fn reachable_first(&self) -> Vec<Arc<Member>> {
+        self.members.reachable_first().await
     }
 }

@@ -107,7 +107,7 @@ impl KeepAlive {
                 open
             }
             None => {
-                let member = self.client.members_in_turn().into_iter().next();
+                let member = self.client.reachable_first().await.into_iter().next();
                 let member = member.ok_or(Error::NoEndpoints)?;
                 // The member counts as failed until it answers. If it never does, other members are tried first the
                 // next time.

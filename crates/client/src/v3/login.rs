@@ -62,7 +62,7 @@ impl Client {
             return Ok(());
         }
         let mut last = None;
-        for member in self.members_in_turn() {
+        for member in self.reachable_first().await {
             match self.in_time(self.token(&member)).await {
                 Some(Ok(_)) => return Ok(()),
                 Some(Err(error)) if !error.is_passing() => return Err(error),

@@ -76,7 +76,7 @@ impl Client {
         A: prost::Message + Default + 'static,
     {
         let mut last = Error::NoEndpoints;
-        for member in self.members_in_turn() {
+        for member in self.reachable_first().await {
             match self.open_at(&member, opening).await {
                 Ok(stream) => return Ok((member.name.clone(), stream)),
                 Err(error) if error.is_passing() => {
