@@ -4,16 +4,16 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::authorities::Authorities;
 use crate::error::TlsError;
 use crate::files;
 use crate::suites::{self, Version};
-use crate::verify::{ServerVerifier, Signatures};
+use crate::verify::{ServerVerifier, Signatures, no_name};
 use crate::watched::Watched;
 
 /// TLS settings of a client.
@@ -48,8 +48,15 @@ pub enum Alpn {
 /// Creates TLS connections; cheap to clone.
 #[derive(Clone)]
 pub struct Connector {
-    tls: Arc<Watched<TlsConnector>>,
+    tls: Arc<Watched<Loaded>>,
     name: Option<String>,
+}
+
+/// All that depends on the files.
+struct Loaded {
+    config: rustls::ClientConfig,
+    /// Each connection gets a copy with its host.
+    verifier: ServerVerifier,
 }
 
 /// Reads the certificate and key files of a client.
@@ -59,24 +66,24 @@ pub struct Connector {
 pub fn client(settings: &ClientSettings, alpn: Alpn) -> Result<Connector, TlsError> {
     let paths = [&settings.ca, &settings.cert, &settings.key].into_iter().flatten().cloned();
     let owned = settings.clone();
-    let tls = Watched::new(paths.collect(), move || connector(&owned, alpn))?;
+    let tls = Watched::new(paths.collect(), move || load(&owned, alpn))?;
     Ok(Connector { tls: Arc::new(tls), name: settings.server_name.clone() })
 }
 
-fn connector(settings: &ClientSettings, alpn: Alpn) -> Result<TlsConnector, TlsError> {
+fn load(settings: &ClientSettings, alpn: Alpn) -> Result<Loaded, TlsError> {
     let mut provider = files::provider();
     suites::choose(&mut Arc::make_mut(&mut provider).cipher_suites, &settings.cipher_suites);
     let (min, max) = settings.versions.unwrap_or((Version::Tls12, Version::Tls13));
-    let algorithms = provider.signature_verification_algorithms;
-    let verifier = match &settings.ca {
-        _ if settings.skip_verify => ServerVerifier::Blind(Signatures(algorithms)),
-        Some(ca) => ServerVerifier::strict(Authorities::from_file(ca, algorithms)?, &provider)?,
-        None => ServerVerifier::strict(Authorities::of_system(algorithms), &provider)?,
+    let authorities = (!settings.skip_verify).then(|| files::authorities(settings.ca.as_deref()));
+    let verifier = ServerVerifier {
+        authorities: authorities.transpose()?.map(Arc::new),
+        host: String::new(),
+        signatures: Signatures(provider.signature_verification_algorithms),
     };
     let builder = rustls::ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&Version::between(min, max))?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier));
+        .with_custom_certificate_verifier(Arc::new(verifier.clone()));
     let mut config = match (&settings.cert, &settings.key) {
         (None, None) => builder.with_no_client_auth(),
         (Some(cert), Some(key)) => {
@@ -96,7 +103,9 @@ fn connector(settings: &ClientSettings, alpn: Alpn) -> Result<TlsConnector, TlsE
         Alpn::Http1 => vec![b"http/1.1".to_vec()],
         Alpn::Http2 => vec![b"h2".to_vec()],
     };
-    Ok(TlsConnector::from(Arc::new(config)))
+    // A resumed session would outlive the certificates that it began with.
+    config.resumption = Resumption::disabled();
+    Ok(Loaded { config, verifier })
 }
 
 impl Connector {
@@ -118,9 +127,11 @@ impl Connector {
     {
         let host = self.name.as_deref().unwrap_or(host);
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        let name = ServerName::try_from(host)
-            .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-        self.tls.value().connect(name, stream).await
+        let name = ServerName::try_from(host.clone()).unwrap_or_else(|_| no_name());
+        let loaded = self.tls.value();
+        let (mut config, verifier) = (loaded.config.clone(), loaded.verifier.clone());
+        config.dangerous().set_certificate_verifier(Arc::new(ServerVerifier { host, ..verifier }));
+        TlsConnector::from(Arc::new(config)).connect(name, stream).await
     }
 }
 

@@ -11,6 +11,7 @@ use rustls::sign::CertifiedKey;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::error::TlsError;
+use crate::x509::{Authorities, Certificate};
 
 /// Reads a whole file.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
@@ -21,6 +22,33 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let bytes = read(path)?;
     Ok(CertificateDer::pem_slice_iter(&bytes).filter_map(Result::ok).collect())
+}
+
+/// Returns the trusted certificates: those of a file, or else those of the system, possibly none.
+pub(crate) fn authorities(path: Option<&Path>) -> Result<Authorities, TlsError> {
+    let parse = |all: &[CertificateDer<'_>]| -> Vec<Certificate> {
+        all.iter().filter_map(|der| Certificate::parse(der)).collect()
+    };
+    let Some(path) = path else {
+        let found = rustls_native_certs::load_native_certs();
+        for error in &found.errors {
+            tracing::debug!(%error, "failed to read certificates of the system");
+        }
+        return Ok(Authorities::new(parse(&found.certs)));
+    };
+    let found = certificates(path)?;
+    let trusted = parse(&found);
+    match (trusted.len(), found.len() - trusted.len()) {
+        (0, 0) => return Err(TlsError::NoAuthority(path.to_owned())),
+        (0, _) => return Err(TlsError::BadCertificate(path.to_owned())),
+        (_, 0) => {}
+        (_, count) => tracing::warn!(
+            path = %path.display(),
+            count,
+            "CA certificates are malformed or have unsupported keys, and are not trusted; replace them"
+        ),
+    }
+    Ok(Authorities::new(trusted))
 }
 
 /// Returns when the first of the certificates in a regular file expires.
@@ -51,12 +79,17 @@ pub(crate) fn identity(
     let key = PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|_| TlsError::NoKey)?;
     let key = provider.key_provider.load_private_key(key).map_err(|_| TlsError::BadKey)?;
     // `CertifiedKey::keys_match` does not support certificates of version 1.
-    let (_, parsed) =
-        X509Certificate::from_der(first).map_err(|_| TlsError::BadCertificate(cert.to_owned()))?;
-    if key.public_key().is_some_and(|public| public.as_ref() != parsed.public_key().raw) {
+    let own = public_key(first).ok_or_else(|| TlsError::BadCertificate(cert.to_owned()))?;
+    if key.public_key().is_some_and(|public| *public != *own) {
         return Err(TlsError::Mismatch);
     }
     Ok(CertifiedKey::new(chain, key))
+}
+
+/// Only the other side judges our own certificate, so one that we would refuse is read as well.
+fn public_key(der: &[u8]) -> Option<Vec<u8>> {
+    let leniently = || Some(X509Certificate::from_der(der).ok()?.1.public_key().raw.to_vec());
+    Certificate::parse(der).map(|parsed| parsed.key.info).or_else(leniently)
 }
 
 /// Returns the cryptography library used by all settings of this crate.

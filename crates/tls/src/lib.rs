@@ -2,14 +2,13 @@
 //!
 //! Owns:       reading of certificate, key, CA and CRL files; the rules for trusted certificates;
 //!             the error texts.
-//! Uses:       `rustls` with `aws-lc-rs`; `x509-parser` for details that `rustls` does not provide.
+//! Uses:       `rustls` with `aws-lc-rs`; `x509-parser` for revocation lists and own certificates.
 //! Never:      opens sockets; it converts one stream to another.
 //! Invariants: no connection uses a version before TLS 1.2.
 //! Source:     server-config.md 7; texts of Go 1.19 as etcd 3.4.23 and 3.5.1 show them.
 
 pub mod suites;
 
-mod authorities;
 mod client;
 mod error;
 mod files;
@@ -19,6 +18,7 @@ mod verify;
 mod watched;
 mod worded;
 mod words;
+mod x509;
 
 pub use client::{Alpn, ClientSettings, Connector, client};
 pub use error::TlsError;
@@ -26,4 +26,4 @@ pub use self_signed::self_signed;
 pub use server::{Accepted, Acceptor, ServerSettings, server};
 pub use watched::{Watched, certificate_ends, reload_failures};
 pub use worded::Worded;
-pub use words::words;
+pub use words::{is_hang_up, words};

@@ -11,20 +11,19 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::pki_types::ServerName;
+use rustls::pki_types::UnixTime;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
-use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
-use crate::authorities::Authorities;
 use crate::error::TlsError;
 use crate::files;
 use crate::suites::{self, Version};
-use crate::verify::{ClientVerifier, Revoked, revoked};
+use crate::verify::{ClientVerifier, Revoked, Signatures, revoked};
 use crate::watched::Watched;
+use crate::x509::{Certificate, is_host};
 
 /// TLS settings of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,7 +114,7 @@ struct Inner {
 /// All that depends on the CA file.
 struct Trust {
     config: Arc<rustls::ServerConfig>,
-    authorities: Option<Arc<Authorities>>,
+    verifier: Option<Arc<ClientVerifier>>,
 }
 
 /// A connection after the handshake.
@@ -132,20 +131,10 @@ impl<S> Accepted<S> {
     /// Returns the addresses and the DNS names for which the client's certificate is valid.
     pub fn client_hosts(&self) -> (Vec<IpAddr>, Vec<String>) {
         let first = self.stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let parsed = first.and_then(|der| X509Certificate::from_der(der).ok());
-        let listed = parsed.as_ref().and_then(|(_, it)| it.subject_alternative_name().ok()?);
-        let (mut addresses, mut names) = (Vec::new(), Vec::new());
-        for host in listed.iter().flat_map(|it| &it.value.general_names) {
-            match *host {
-                GeneralName::DNSName(name) => names.push(name.to_lowercase()),
-                GeneralName::IPAddress(bytes) => {
-                    addresses.extend(<[u8; 4]>::try_from(bytes).map(IpAddr::from));
-                    addresses.extend(<[u8; 16]>::try_from(bytes).map(IpAddr::from));
-                }
-                _ => {}
-            }
-        }
-        (addresses, names)
+        let parsed = first.and_then(|der| Certificate::parse(der));
+        let names = parsed.map(|it| it.extensions.names).unwrap_or_default();
+        let addresses = names.addresses.iter().map(IpAddr::to_canonical).collect();
+        (addresses, names.dns.iter().map(|name| name.to_lowercase()).collect())
     }
 }
 
@@ -174,23 +163,17 @@ fn trust(
     let versions = Version::between(settings.min, settings.max);
     let builder = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions)?;
-    let mut authorities = None;
+    let mut verifier = None;
     let builder = if settings.asks_for_certificates() {
-        let algorithms = provider.signature_verification_algorithms;
-        let trusted = Arc::new(match &settings.trusted_ca {
-            Some(path) => Authorities::from_file(path, algorithms)?,
-            None => Authorities::of_system(algorithms),
-        });
-        authorities = Some(Arc::clone(&trusted));
-        let hosts = hosts(&settings.allowed_hosts)?;
-        let verifier = ClientVerifier::new(
-            trusted,
+        let made = Arc::new(ClientVerifier::new(
+            files::authorities(settings.trusted_ca.as_deref())?,
             revoked,
-            hosts,
+            hosts(&settings.allowed_hosts)?,
             settings.allowed_names.clone(),
-            &provider,
-        )?;
-        builder.with_client_cert_verifier(Arc::new(verifier))
+            Signatures(provider.signature_verification_algorithms),
+        ));
+        verifier = Some(Arc::clone(&made));
+        builder.with_client_cert_verifier(made)
     } else {
         builder.with_no_client_auth()
     };
@@ -199,11 +182,11 @@ fn trust(
     if settings.offers_http2 {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     }
-    if authorities.is_some() {
+    if verifier.is_some() {
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
     }
-    Ok(Trust { config: Arc::new(config), authorities })
+    Ok(Trust { config: Arc::new(config), verifier })
 }
 
 fn watch_revoked(path: PathBuf) -> Result<Arc<Watched<Revoked>>, TlsError> {
@@ -211,12 +194,11 @@ fn watch_revoked(path: PathBuf) -> Result<Arc<Watched<Revoked>>, TlsError> {
     Ok(Arc::new(Watched::new(paths, move || revoked(&path))?))
 }
 
-fn hosts(names: &[String]) -> Result<Vec<ServerName<'static>>, TlsError> {
-    let read = |name: &String| {
-        ServerName::try_from(name.clone())
-            .map_err(|_| rustls::Error::General(format!("{name:?} is not a host name")).into())
-    };
-    names.iter().map(read).collect()
+fn hosts(names: &[String]) -> Result<Vec<String>, TlsError> {
+    match names.iter().find(|name| !is_host(name)) {
+        Some(name) => Err(rustls::Error::General(format!("{name:?} is not a host name")).into()),
+        None => Ok(names.to_vec()),
+    }
 }
 
 impl Acceptor {
@@ -250,7 +232,14 @@ impl Acceptor {
         let trust = self.0.trust.value();
         let stream = begun.into_stream(Arc::clone(&trust.config)).await?;
         let presented = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let names = trust.authorities.as_ref().map(|trusted| trusted.names(presented).into());
+        // The handshake does not hand out the chain that it has verified, so it is built again.
+        let names = trust.verifier.as_ref().map(|verifier| {
+            let none = rustls::Error::NoCertificatesPresented;
+            let (leaf, others) = presented.split_first().ok_or(none)?;
+            verifier.admit(leaf, others, UnixTime::now()).map(Arc::from)
+        });
+        let names =
+            names.transpose().map_err(|it| io::Error::new(io::ErrorKind::InvalidData, it))?;
         Ok(Accepted { stream, names })
     }
 

@@ -1,33 +1,58 @@
-//! Verifies the certificates of servers and clients: first with `webpki`, then with the additional
-//! rules of Go.
+//! Puts the rules of [`crate::x509`] into the handshakes of `rustls`, and adds etcd's own rules for
+//! clients: revocation lists and allowed names.
 
 use std::fmt;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
-use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature,
-    verify_tls13_signature_with_raw_key,
-};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
-use x509_parser::prelude::{
-    CertificateRevocationList, FromDer, X509Certificate, X509Version, parse_x509_pem,
-};
+use x509_parser::prelude::{CertificateRevocationList, FromDer, parse_x509_pem};
 
-use crate::authorities::{Authorities, Purpose, common_name};
 use crate::error::TlsError;
 use crate::files;
 use crate::watched::Watched;
+use crate::x509::{Authorities, Certificate, Presented, Purpose, Refusal, check_host};
 
 /// The error for a client whose name is not on the list. rustls answers it with the alert `bad
-/// certificate`, as Go does. For the name of a server, `webpki` has another variant.
+/// certificate`, as Go does.
 const NAME_NOT_ALLOWED: CertificateError = CertificateError::NotValidForName;
+
+/// Stands in where `rustls` demands a server name and none applies. It is never sent.
+pub(crate) fn no_name() -> ServerName<'static> {
+    ServerName::from(Ipv4Addr::UNSPECIFIED)
+}
+
+pub(crate) fn seconds(time: UnixTime) -> i64 {
+    i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
+}
+
+/// The variant decides which alert the other side gets; [`crate::words`] restores the text.
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Self {
+        let time = |it: i64| UnixTime::since_unix_epoch(Duration::from_secs(it.unsigned_abs()));
+        Self::InvalidCertificate(match refusal {
+            Refusal::UnknownAuthority => CertificateError::UnknownIssuer,
+            Refusal::Purpose => CertificateError::InvalidPurpose,
+            Refusal::Validity { now, bound } if now < bound => {
+                CertificateError::NotValidYetContext { time: time(now), not_before: time(bound) }
+            }
+            Refusal::Validity { now, bound: bound @ 0.. } => {
+                CertificateError::ExpiredContext { time: time(now), not_after: time(bound) }
+            }
+            // No other variant both carries a text and causes Go's alert, `bad certificate`.
+            other => CertificateError::NotValidForNameContext {
+                expected: no_name(),
+                presented: vec![other.to_string()],
+            },
+        })
+    }
+}
 
 /// Serial numbers of revoked certificates, without leading zeros. As in etcd, their issuer is
 /// ignored.
@@ -48,13 +73,12 @@ fn bare(serial: &[u8]) -> Vec<u8> {
 
 /// Verifies client certificates.
 pub(crate) struct ClientVerifier {
-    /// `None` when the CA file has only certificates that may not sign others.
-    webpki: Option<Arc<dyn ClientCertVerifier>>,
-    authorities: Arc<Authorities>,
+    authorities: Authorities,
+    issuers: Vec<DistinguishedName>,
     revoked: Option<Arc<Watched<Revoked>>>,
     /// The certificate must be valid for at least one of these names. If there are none, it may be
     /// valid for any name.
-    hosts: Vec<ServerName<'static>>,
+    hosts: Vec<String>,
     /// The common name must be one of these, unless there are none.
     names: Vec<String>,
     signatures: Signatures,
@@ -62,50 +86,44 @@ pub(crate) struct ClientVerifier {
 
 impl ClientVerifier {
     pub(crate) fn new(
-        authorities: Arc<Authorities>,
+        authorities: Authorities,
         revoked: Option<Arc<Watched<Revoked>>>,
-        hosts: Vec<ServerName<'static>>,
+        hosts: Vec<String>,
         names: Vec<String>,
-        provider: &Arc<CryptoProvider>,
-    ) -> Result<Self, TlsError> {
-        let roots = Arc::clone(authorities.store());
-        let build = || {
-            let builder = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(provider));
-            builder.build().map_err(|error| Error::General(error.to_string()))
-        };
-        let webpki = (!authorities.store().is_empty()).then(build).transpose()?;
-        let signatures = Signatures(provider.signature_verification_algorithms);
-        Ok(Self { webpki, authorities, revoked, hosts, names, signatures })
+        signatures: Signatures,
+    ) -> Self {
+        let issuers = authorities.issuers().map(|name| name.to_vec().into()).collect();
+        Self { authorities, issuers, revoked, hosts, names, signatures }
     }
 
-    fn check_revoked(&self, presented: &[&CertificateDer<'_>]) -> Result<(), Error> {
-        let Some(revoked) = &self.revoked else { return Ok(()) };
-        let revoked = revoked.value();
-        let is_revoked = |one: &&CertificateDer<'_>| {
-            let parsed = X509Certificate::from_der(one);
-            parsed.is_ok_and(|(_, parsed)| revoked.contains(&bare(parsed.raw_serial())))
-        };
-        if presented.iter().any(is_revoked) {
+    /// Verifies a client, and returns the common names in its chain. Its own comes first even if it
+    /// is empty, so that the name of a CA never counts as that of the client.
+    pub(crate) fn admit(
+        &self,
+        leaf: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<Vec<String>, Error> {
+        let presented = Presented::parse(leaf, others)?;
+        let chain = self.authorities.verify(&presented, Purpose::Client, seconds(now))?;
+        let Presented { leaf, others } = &presented;
+        if let Some(revoked) = self.revoked.as_ref().map(|list| list.value())
+            && others.iter().chain([leaf]).any(|it| revoked.contains(&it.serial))
+        {
             return Err(CertificateError::Revoked.into());
         }
-        Ok(())
-    }
-
-    fn check_host(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
-        if self.hosts.is_empty() {
-            return Ok(());
+        let has_host = self.hosts.iter().any(|host| check_host(leaf, host).is_ok());
+        let has_name = !leaf.common_name.is_empty() && self.names.contains(&leaf.common_name);
+        if !(self.hosts.is_empty() || has_host) || !(self.names.is_empty() || has_name) {
+            return Err(NAME_NOT_ALLOWED.into());
         }
-        let parsed = ParsedCertificate::try_from(certificate)?;
-        if self.hosts.iter().any(|host| verify_server_name(&parsed, host).is_ok()) {
-            return Ok(());
-        }
-        Err(NAME_NOT_ALLOWED.into())
+        Ok(chain.iter().map(|it| it.common_name.clone()).collect())
     }
 }
 
 impl ClientCertVerifier for ClientVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.webpki.as_ref().map_or(&[], |webpki| webpki.root_hint_subjects())
+        &self.issuers
     }
 
     fn verify_client_cert(
@@ -114,22 +132,7 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = match &self.webpki {
-            Some(webpki) => webpki.verify_client_cert(end_entity, intermediates, now),
-            None => Err(CertificateError::UnknownIssuer.into()),
-        };
-        if verified.is_err() && !self.authorities.accepts_like_go(end_entity, Purpose::Client, now)
-        {
-            return verified;
-        }
-        let presented: Vec<_> = std::iter::once(end_entity).chain(intermediates).collect();
-        self.check_revoked(&presented)?;
-        self.check_host(end_entity)?;
-        let name = common_name(&parse(end_entity)?.1);
-        if !self.names.is_empty() && !name.is_some_and(|name| self.names.contains(&name)) {
-            return Err(NAME_NOT_ALLOWED.into());
-        }
-        Ok(ClientCertVerified::assertion())
+        self.admit(end_entity, intermediates, now).map(|_| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -162,37 +165,14 @@ impl fmt::Debug for ClientVerifier {
 }
 
 /// Verifies server certificates.
-pub(crate) enum ServerVerifier {
-    /// Verifies servers with CA certificates. If there are none, there is no `webpki` verifier.
-    Strict {
-        webpki: Option<Arc<WebPkiServerVerifier>>,
-        authorities: Authorities,
-        signatures: Signatures,
-    },
-    /// Accepts every certificate: `--insecure-skip-tls-verify`.
-    Blind(Signatures),
-}
-
-impl ServerVerifier {
-    pub(crate) fn strict(
-        authorities: Authorities,
-        provider: &Arc<CryptoProvider>,
-    ) -> Result<Self, TlsError> {
-        let roots = Arc::clone(authorities.store());
-        let build = || {
-            let builder = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(provider));
-            builder.build().map_err(|error| Error::General(error.to_string()))
-        };
-        let webpki = (!authorities.store().is_empty()).then(build).transpose()?;
-        let signatures = Signatures(provider.signature_verification_algorithms);
-        Ok(Self::Strict { webpki, authorities, signatures })
-    }
-
-    fn signatures(&self) -> &Signatures {
-        match self {
-            Self::Strict { signatures, .. } | Self::Blind(signatures) => signatures,
-        }
-    }
+#[derive(Clone)]
+pub(crate) struct ServerVerifier {
+    /// `None` accepts every certificate: `--insecure-skip-tls-verify`.
+    pub(crate) authorities: Option<Arc<Authorities>>,
+    /// The host that the certificate must be valid for. The server name of the handshake cannot
+    /// express every host, such as `etcd.1`.
+    pub(crate) host: String,
+    pub(crate) signatures: Signatures,
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -200,22 +180,15 @@ impl ServerCertVerifier for ServerVerifier {
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
+        _name: &ServerName<'_>,
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Self::Strict { webpki, authorities, .. } = self else {
-            return Ok(ServerCertVerified::assertion());
-        };
-        let verified = match webpki {
-            Some(webpki) => webpki.verify_server_cert(end_entity, intermediates, name, ocsp, now),
-            None => Err(CertificateError::UnknownIssuer.into()),
-        };
-        if verified.is_err() && authorities.accepts_like_go(end_entity, Purpose::Server, now) {
-            verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
-            return Ok(ServerCertVerified::assertion());
+        if let Some(authorities) = &self.authorities {
+            let presented = Presented::parse(end_entity, intermediates)?;
+            authorities.verify(&presented, Purpose::Server(&self.host), seconds(now))?;
         }
-        verified
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -224,7 +197,7 @@ impl ServerCertVerifier for ServerVerifier {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures().verify_tls12(message, cert, signed)
+        self.signatures.verify_tls12(message, cert, signed)
     }
 
     fn verify_tls13_signature(
@@ -233,11 +206,11 @@ impl ServerCertVerifier for ServerVerifier {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures().verify_tls13(message, cert, signed)
+        self.signatures.verify_tls13(message, cert, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.signatures().0.supported_schemes()
+        self.signatures.0.supported_schemes()
     }
 }
 
@@ -247,7 +220,9 @@ impl fmt::Debug for ServerVerifier {
     }
 }
 
-/// Verifies the signatures of a handshake, also for certificates of version 1.
+/// Verifies the signatures of a handshake. The functions of `rustls` for this would parse the
+/// certificate by stricter rules than Go's.
+#[derive(Clone, Copy)]
 pub(crate) struct Signatures(pub(crate) WebPkiSupportedAlgorithms);
 
 impl Signatures {
@@ -257,14 +232,13 @@ impl Signatures {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let (_, parsed) = parse(cert)?;
-        if parsed.version() != X509Version::V1 {
-            return verify_tls12_signature(message, cert, signed, &self.0);
-        }
-        let key = &parsed.public_key().subject_public_key.data;
+        let key = Certificate::parse(cert).ok_or(Refusal::Malformed)?.key;
         let of_scheme = self.0.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-        let mut algorithms = of_scheme.flat_map(|(_, algorithms)| *algorithms);
-        if algorithms.any(|one| one.verify_signature(key, message, signed.signature()).is_ok()) {
+        let mut algorithms = of_scheme
+            .flat_map(|(_, algorithms)| *algorithms)
+            .filter(|one| key.is_usable() && *one.public_key_alg_id() == *key.algorithm);
+        if algorithms.any(|it| it.verify_signature(&key.bytes, message, signed.signature()).is_ok())
+        {
             return Ok(HandshakeSignatureValid::assertion());
         }
         Err(CertificateError::BadSignature.into())
@@ -276,12 +250,8 @@ impl Signatures {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let (_, parsed) = parse(cert)?;
-        let key = SubjectPublicKeyInfoDer::from(parsed.public_key().raw);
+        let key = Certificate::parse(cert).ok_or(Refusal::Malformed)?.key;
+        let key = SubjectPublicKeyInfoDer::from(key.info);
         verify_tls13_signature_with_raw_key(message, &key, signed, &self.0)
     }
-}
-
-fn parse<'a>(cert: &'a CertificateDer<'_>) -> Result<(&'a [u8], X509Certificate<'a>), Error> {
-    X509Certificate::from_der(cert).map_err(|_| CertificateError::BadEncoding.into())
 }

@@ -20,7 +20,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Worded<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_read(context, buffer).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => io::Error::new(error.kind(), words(&error)),
+            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
+                io::Error::new(error.kind(), words(&error))
+            }
             _ => error,
         })
     }

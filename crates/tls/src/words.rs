@@ -3,9 +3,10 @@
 
 use std::io;
 
-use rustls::pki_types::{ServerName, UnixTime};
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
-use x509_parser::time::ASN1Time;
+
+use crate::verify::seconds;
+use crate::x509::{Refusal, validity_text};
 
 /// Returns the text for a failed handshake or connection.
 #[must_use]
@@ -14,6 +15,21 @@ pub fn words(error: &io::Error) -> String {
         Some(error) => of_tls(error),
         None if error.kind() == io::ErrorKind::UnexpectedEof => "EOF".to_owned(),
         None => error.to_string(),
+    }
+}
+
+/// Returns whether the other side has merely closed or reset the connection. Health checks do that,
+/// and so do clients that give up a connection which they no longer need.
+#[must_use]
+pub fn is_hang_up(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+    match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
+        Some(Error::AlertReceived(alert)) => {
+            matches!(alert, AlertDescription::CloseNotify | AlertDescription::UserCanceled)
+        }
+        _ => {
+            matches!(error.kind(), UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe)
+        }
     }
 }
 
@@ -32,70 +48,23 @@ fn of_tls(error: &Error) -> String {
     }
 }
 
+/// Undoes the conversion of a [`Refusal`] into an error of `rustls`.
 fn of_certificate(error: &CertificateError) -> String {
-    let validity = |now: &UnixTime, than: &str, bound: &UnixTime| {
-        format!(
-            "x509: certificate has expired or is not yet valid: current time {} is {than} {}",
-            rfc3339(*now),
-            rfc3339(*bound)
-        )
-    };
     match error {
-        CertificateError::ExpiredContext { time, not_after } => validity(time, "after", not_after),
-        CertificateError::NotValidYetContext { time, not_before } => {
-            validity(time, "before", not_before)
+        CertificateError::ExpiredContext { time, not_after: bound }
+        | CertificateError::NotValidYetContext { time, not_before: bound } => {
+            validity_text(seconds(*time), seconds(*bound))
         }
-        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "x509: certificate signed by unknown authority".to_owned()
-        }
-        // `webpki` refuses a CA certificate that a server presents as its own. This error is
-        // returned only if the CA is unknown, because Go's rules accept such a certificate from a
-        // known CA.
-        CertificateError::Other(error) if error.to_string().contains("CaUsedAsEndEntity") => {
-            "x509: certificate signed by unknown authority".to_owned()
-        }
-        CertificateError::NotValidForNameContext { expected, presented } => {
-            of_name(expected, presented)
-        }
-        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "x509: certificate specifies an incompatible key usage".to_owned()
+        CertificateError::UnknownIssuer => Refusal::UnknownAuthority.to_string(),
+        CertificateError::InvalidPurpose => Refusal::Purpose.to_string(),
+        CertificateError::NotValidForNameContext { presented, .. } => presented.concat(),
+        CertificateError::BadSignature => {
+            "tls: invalid signature by the certificate's key".to_owned()
         }
         CertificateError::NotValidForName => "client certificate authentication failed".to_owned(),
         CertificateError::Revoked => "transport: certificate revoked".to_owned(),
         other => format!("x509: {other}"),
     }
-}
-
-/// Returns the error text for a certificate that is valid only for other names than the expected
-/// one. `webpki` formats `presented` as `DnsName("a")` or `IpAddress(1.2.3.4)`.
-fn of_name(expected: &ServerName<'_>, presented: &[String]) -> String {
-    let of_kind = |kind: &str| -> Vec<&str> {
-        let inner = presented
-            .iter()
-            .filter_map(|name| name.strip_prefix(kind)?.strip_prefix('(')?.strip_suffix(')'));
-        inner.map(|name| name.trim_matches('"')).collect()
-    };
-    let wanted = expected.to_str();
-    let is_address = matches!(expected, ServerName::IpAddress(_));
-    let valid = of_kind(if is_address { "IpAddress" } else { "DnsName" });
-    if !valid.is_empty() {
-        return format!("x509: certificate is valid for {}, not {wanted}", valid.join(", "));
-    }
-    if is_address {
-        return format!(
-            "x509: cannot validate certificate for {wanted} because it doesn't contain any IP SANs"
-        );
-    }
-    format!("x509: certificate is not valid for any names, but wanted to match {wanted}")
-}
-
-fn rfc3339(time: UnixTime) -> String {
-    let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
-    let Ok(time) = ASN1Time::from_timestamp(seconds) else { return format!("{seconds}") };
-    let time = time.to_datetime();
-    let (month, day) = (u8::from(time.month()), time.day());
-    let (hour, minute, second) = time.to_hms();
-    format!("{:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z", time.year())
 }
 
 fn of_alert(alert: AlertDescription) -> Option<&'static str> {

@@ -2,12 +2,16 @@
 //! refused certificates, with the error texts.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use e2e::{Authority, Identity, TempDir};
 use rcgen::{
     CertificateParams, CertificateRevocationListParams, ExtendedKeyUsagePurpose, KeyIdMethod,
     KeyPair, RevokedCertParams, SerialNumber, date_time_ymd,
 };
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tls::{Acceptor, Alpn, ClientSettings, Connector, ServerSettings, words};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
@@ -158,6 +162,115 @@ async fn names_are_those_of_the_verified_chain_whatever_else_is_shown() {
     let client = client(&root.ca, Some(&bob));
     let expected = names(&["bob", "middle", "root"]);
     assert_eq!(shake(&guarded, &client, HOST).await, (expected, Ok(())));
+}
+
+/// Returns a CA whose certificate is changed by `change`, and a certificate for [`HOST`] that leads
+/// to it through an intermediate.
+fn below_root(directory: &TempDir, change: fn(&mut CertificateParams)) -> (PathBuf, Identity) {
+    let named = |name: &str| {
+        let mut params = CertificateParams::new(vec![HOST.to_owned()]).expect("host");
+        params.distinguished_name.push(rcgen::DnType::CommonName, name);
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        (params, KeyPair::generate().expect("key"))
+    };
+    let [mut root, middle, mut leaf] = ["root", "middle", "leaf"].map(named);
+    change(&mut root.0);
+    leaf.0.is_ca = rcgen::IsCa::NoCa;
+    let sign = |of: &(CertificateParams, KeyPair), by: &(CertificateParams, KeyPair)| {
+        of.0.signed_by(&of.1, &rcgen::Issuer::from_params(&by.0, &by.1)).expect("sign").pem()
+    };
+    let write = |name: &str, text: String| {
+        std::fs::write(directory.join(name), text).expect("write");
+        directory.join(name)
+    };
+    let cert = write("leaf.pem", sign(&leaf, &middle) + &sign(&middle, &root));
+    let key = write("leaf.key", leaf.1.serialize_pem());
+    (write("root.pem", sign(&root, &root)), Identity { cert, key })
+}
+
+#[tokio::test]
+async fn the_limits_of_a_trusted_ca_hold_in_both_directions() {
+    type Change = fn(&mut CertificateParams);
+    let directory = TempDir::new("limits");
+    let ours = Authority::new(directory.path(), "ours");
+    let cases: [(Change, &str); 4] = [
+        (|it| it.not_after = date_time_ymd(2020, 1, 2), "renew the CA certificate \"root\""),
+        (
+            |it| it.extended_key_usages = vec![ExtendedKeyUsagePurpose::CodeSigning],
+            "the CA \"root\" needs the extended key usage",
+        ),
+        (
+            |it| it.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Constrained(0)),
+            "path length constraint of \"root\"",
+        ),
+        (|it| it.key_usages = vec![rcgen::KeyUsagePurpose::CrlSign], "\"root\" needs CA:TRUE"),
+    ];
+    for (change, expected) in cases {
+        let (ca, leaf) = below_root(&directory, change);
+        let guarded =
+            server(&ours.server("server", &[HOST]), |it| it.trusted_ca = Some(ca.clone()));
+        let (of_client, heard) = shake(&guarded, &client(&ours.ca, Some(&leaf)), HOST).await;
+        assert_eq!(heard, said("remote error: tls: bad certificate"), "{expected}");
+        let (_, of_server) = shake(&server(&leaf, |_| {}), &client(&ca, None), HOST).await;
+        for error in [of_client.unwrap_err(), of_server.unwrap_err()] {
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_work_for_name_constraints_is_bounded() {
+    let directory = TempDir::new("work");
+    let (ca, leaf) = below_root(&directory, |it| {
+        let tree = rcgen::GeneralSubtree::DnsName("a".to_owned());
+        let excluded_subtrees = vec![tree; 130_000];
+        it.name_constraints =
+            Some(rcgen::NameConstraints { permitted_subtrees: Vec::new(), excluded_subtrees });
+    });
+    let (_, error) = shake(&server(&leaf, |_| {}), &client(&ca, None), HOST).await;
+    assert!(error.unwrap_err().contains("too much work"));
+}
+
+#[tokio::test]
+async fn a_wildcard_covers_one_label_of_servers_and_allowed_hosts() {
+    let directory = TempDir::new("wildcard");
+    let ours = Authority::new(directory.path(), "ours");
+    let member = ours.issue("member", &["*.etcd"], |params| {
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Any];
+    });
+    let client = client(&ours.ca, Some(&member));
+    for (host, expected) in
+        [("etcd-1.etcd", true), ("*.etcd", true), ("etcd", false), ("a.b.etcd", false)]
+    {
+        assert_eq!(shake(&server(&member, |_| {}), &client, host).await.1.is_ok(), expected);
+        let guarded = server(&member, |settings| {
+            settings.trusted_ca = Some(ours.ca.clone());
+            settings.allowed_hosts = vec![host.to_owned()];
+        });
+        assert_eq!(shake(&guarded, &client, "a.etcd").await.0.is_ok(), expected, "{host}");
+    }
+}
+
+#[tokio::test]
+async fn a_certificate_is_worthless_without_its_key() {
+    let directory = TempDir::new("stolen");
+    let ours = Authority::new(directory.path(), "ours");
+    let provider = rustls::crypto::aws_lc_rs::default_provider();
+    let chain = vec![CertificateDer::from_pem_file(ours.server("a", &[HOST]).cert).unwrap()];
+    let key = PrivateKeyDer::from_pem_file(ours.server("b", &[HOST]).key).unwrap();
+    let stolen = CertifiedKey::new(chain, provider.key_provider.load_private_key(key).unwrap());
+    for version in rustls::ALL_VERSIONS {
+        let config = rustls::ServerConfig::builder_with_provider(Arc::new(provider.clone()))
+            .with_protocol_versions(&[version])
+            .unwrap()
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(stolen.clone())));
+        let ((near, far), client) = (tokio::io::duplex(64 * 1024), client(&ours.ca, None));
+        let serving = tokio_rustls::TlsAcceptor::from(Arc::new(config)).accept(far);
+        let (_, connected) = tokio::join!(serving, client.connect(HOST, near));
+        let expected = "tls: invalid signature by the certificate's key";
+        assert_eq!(words(&connected.unwrap_err()), expected, "{version:?}");
+    }
 }
 
 #[tokio::test]

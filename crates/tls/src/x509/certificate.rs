@@ -1,0 +1,109 @@
+//! A parsed certificate.
+
+use super::der::{FIELD, INTEGER, NESTED_FIELD, Reader, SEQUENCE, SET};
+use super::extensions::Extensions;
+use super::key::{Key, Scheme};
+
+const COMMON_NAME: &[u8] = b"\x55\x04\x03";
+
+/// A well-formed certificate. Nothing about it has been verified.
+#[derive(Debug)]
+pub(crate) struct Certificate {
+    version: i64,
+    /// Without leading zeros.
+    pub(crate) serial: Vec<u8>,
+    /// Encoded. Names are equal only if their bytes are.
+    pub(super) issuer: Vec<u8>,
+    pub(super) subject: Vec<u8>,
+    /// The last common name of the subject; empty if it has none.
+    pub(crate) common_name: String,
+    /// In seconds since 1970.
+    pub(super) not_before: i64,
+    pub(super) not_after: i64,
+    pub(crate) key: Key,
+    pub(crate) extensions: Extensions,
+    pub(super) scheme: Option<Scheme>,
+    /// The part that the signature covers.
+    pub(super) signed: Vec<u8>,
+    pub(super) signature: Vec<u8>,
+}
+
+impl Certificate {
+    /// Returns `None` if the certificate is malformed.
+    pub(crate) fn parse(der: &[u8]) -> Option<Self> {
+        let mut input = Reader(der);
+        let mut outer = input.nested(SEQUENCE)?;
+        let (signed, algorithm) = (outer.whole()?, outer.whole()?);
+        let signature = outer.aligned_bits()?.to_vec();
+        let mut fields = Reader(signed).nested(SEQUENCE)?;
+        let version = version(&mut fields)?;
+        let serial = fields.unsigned()?.to_vec();
+        if !input.is_empty() || fields.whole()? != algorithm {
+            return None;
+        }
+        let (oid, parameters) = Reader(algorithm).algorithm()?;
+        let issuer = fields.whole().filter(|name| common_name(name).is_some())?;
+        let mut validity = fields.nested(SEQUENCE)?;
+        let subject = fields.whole()?;
+        let key = Key::parse(fields.whole()?)?;
+        if version > 1 {
+            // The unique IDs of issuer and subject have no meaning.
+            fields.optional(FIELD + 1)?;
+            fields.optional(FIELD + 2)?;
+        }
+        let mut extensions = Extensions::default();
+        if version == 3 && fields.is_at(NESTED_FIELD + 3) {
+            extensions = Extensions::parse(fields.nested(NESTED_FIELD + 3)?.nested(SEQUENCE)?)?;
+        }
+        Some(Self {
+            version,
+            serial,
+            issuer: issuer.to_vec(),
+            subject: subject.to_vec(),
+            common_name: common_name(subject)?,
+            not_before: validity.time()?,
+            not_after: validity.time()?,
+            key,
+            extensions,
+            scheme: Scheme::of(oid, parameters),
+            signed: signed.to_vec(),
+            signature,
+        })
+    }
+
+    /// Returns whether the certificate may sign others if it is trusted itself. Before version 3
+    /// there was no way to mark a CA.
+    pub(super) fn may_sign_as_root(&self) -> bool {
+        self.version < 3 || self.may_sign()
+    }
+
+    pub(super) fn may_sign(&self) -> bool {
+        self.extensions.is_ca && !self.extensions.forbids_signing
+    }
+
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        self.signature == other.signature && self.signed == other.signed
+    }
+}
+
+fn version(fields: &mut Reader<'_>) -> Option<i64> {
+    if !fields.is_at(NESTED_FIELD) {
+        return Some(1);
+    }
+    let mut field = fields.nested(NESTED_FIELD)?;
+    let number = field.number(INTEGER)?;
+    (field.is_empty() && (0..3).contains(&number)).then(|| number + 1)
+}
+
+/// Checks all parts of a distinguished name, and returns its last common name.
+fn common_name(name: &[u8]) -> Option<String> {
+    let (mut parts, mut found) = (Reader(name).nested(SEQUENCE)?, String::new());
+    while !parts.is_empty() {
+        for mut attribute in parts.nested(SET)?.all(|set| set.nested(SEQUENCE))? {
+            if let (COMMON_NAME, text) = (attribute.oid()?, attribute.text()?) {
+                found = text;
+            }
+        }
+    }
+    Some(found)
+}

@@ -1,0 +1,232 @@
+//! The search for a valid chain from a presented certificate to a trusted one.
+
+use super::certificate::Certificate;
+use super::host::check_host;
+use super::policy;
+use super::refusal::{Refusal, shown};
+
+/// How many possible issuers are tried for one handshake, as in Go. This bounds the signatures
+/// that are verified, and the length of a chain. A search that needs more ends in a refusal.
+const CANDIDATES_MAX: usize = 100;
+/// The same for comparisons of a name with a name constraint.
+const COMPARISONS_MAX: usize = 250_000;
+
+const ANY_PURPOSE: &[u8] = b"\x55\x1d\x25\x00";
+const SERVER_AUTH: &[u8] = b"\x2b\x06\x01\x05\x05\x07\x03\x01";
+const CLIENT_AUTH: &[u8] = b"\x2b\x06\x01\x05\x05\x07\x03\x02";
+
+/// What a certificate must be good for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Purpose<'a> {
+    /// A server with this name or address.
+    Server(&'a str),
+    Client,
+}
+
+/// The certificates that the other side has sent.
+#[derive(Debug)]
+pub(crate) struct Presented {
+    pub(crate) leaf: Certificate,
+    /// In any order, and not necessarily related to the leaf.
+    pub(crate) others: Vec<Certificate>,
+}
+
+impl Presented {
+    pub(crate) fn parse(leaf: &[u8], others: &[impl AsRef<[u8]>]) -> Result<Self, Refusal> {
+        let parse = |der: &[u8]| Certificate::parse(der).ok_or(Refusal::Malformed);
+        let others = others.iter().map(|der| parse(der.as_ref())).collect::<Result<_, _>>()?;
+        Ok(Self { leaf: parse(leaf)?, others: distinct(others) })
+    }
+}
+
+/// The trusted certificates.
+#[derive(Debug)]
+pub(crate) struct Authorities(Vec<Certificate>);
+
+impl Authorities {
+    pub(crate) fn new(trusted: Vec<Certificate>) -> Self {
+        Self(distinct(trusted))
+    }
+
+    /// Returns the encoded names of the issuers by which a client should choose its certificate.
+    pub(crate) fn issuers(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.iter().map(|it| if it.may_sign_as_root() { &it.subject[..] } else { &it.issuer[..] })
+    }
+
+    /// Returns the first valid chain, from the leaf to a trusted certificate. `now` is in whole
+    /// seconds since 1970.
+    pub(crate) fn verify<'a>(
+        &'a self,
+        presented: &'a Presented,
+        purpose: Purpose<'a>,
+        now: i64,
+    ) -> Result<Vec<&'a Certificate>, Refusal> {
+        let leaf = &presented.leaf;
+        if let Some(bound) = missed_bound(leaf, now) {
+            return Err(Refusal::Validity { now, bound });
+        }
+        check_usable(leaf)?;
+        if let Purpose::Server(host) = purpose {
+            check_host(leaf, host)?;
+        }
+        let mut search = Search {
+            roots: &self.0,
+            intermediates: &presented.others,
+            purpose,
+            now,
+            chain: vec![leaf],
+            candidates_left: CANDIDATES_MAX,
+            comparisons_left: COMPARISONS_MAX,
+        };
+        if self.0.iter().any(|trusted| trusted.is_same(leaf)) {
+            search.check_chain()?;
+        } else {
+            search.extend(leaf)?;
+        }
+        Ok(search.chain)
+    }
+}
+
+/// A depth-first search.
+struct Search<'a> {
+    roots: &'a [Certificate],
+    intermediates: &'a [Certificate],
+    purpose: Purpose<'a>,
+    now: i64,
+    /// The chain so far, from the leaf upwards.
+    chain: Vec<&'a Certificate>,
+    candidates_left: usize,
+    comparisons_left: usize,
+}
+
+impl<'a> Search<'a> {
+    /// Completes the chain, which ends with `child`. If that fails, the chain is as before, and the
+    /// error is the first that says more than "unknown authority".
+    fn extend(&mut self, child: &'a Certificate) -> Result<(), Refusal> {
+        let mut reason = Refusal::UnknownAuthority;
+        for (pool, is_root) in [(self.roots, true), (self.intermediates, false)] {
+            for issuer in possible_issuers(pool, child) {
+                spend(&mut self.candidates_left, 1)?;
+                match self.try_issuer(child, issuer, is_root) {
+                    Ok(()) => return Ok(()),
+                    Err(Refusal::TooMuchWork) => return Err(Refusal::TooMuchWork),
+                    Err(found) if matches!(reason, Refusal::UnknownAuthority) => reason = found,
+                    Err(_) => {}
+                }
+            }
+        }
+        Err(reason)
+    }
+
+    fn try_issuer(
+        &mut self,
+        child: &Certificate,
+        issuer: &'a Certificate,
+        is_root: bool,
+    ) -> Result<(), Refusal> {
+        if self.has_passed(issuer) {
+            return Err(Refusal::UnknownAuthority);
+        }
+        let name = || shown(&issuer.common_name);
+        let scheme = child.scheme.ok_or_else(|| Refusal::Algorithm(shown(&child.common_name)))?;
+        check_usable(issuer)?;
+        if !issuer.key.has_signed(scheme, &child.signed, &child.signature) {
+            return Err(Refusal::UnknownAuthority);
+        }
+        if !(issuer.may_sign() || (is_root && issuer.may_sign_as_root())) {
+            return Err(Refusal::NoCa(name()));
+        }
+        if let Some(bound) = missed_bound(issuer, self.now) {
+            return Err(Refusal::ValidityOfCa { now: self.now, bound, name: name() });
+        }
+        if issuer.extensions.path_length.is_some_and(|most| self.chain.len() - 1 > most) {
+            return Err(Refusal::PathLength(name()));
+        }
+        self.chain.push(issuer);
+        let outcome = if is_root { self.check_chain() } else { self.extend(issuer) };
+        if outcome.is_err() {
+            self.chain.pop();
+        }
+        outcome
+    }
+
+    /// Returns whether the chain already has a certificate with the same subject, key and names,
+    /// so that `issuer` would close a loop.
+    fn has_passed(&self, issuer: &Certificate) -> bool {
+        self.chain.iter().any(|it| {
+            it.subject == issuer.subject
+                && it.key.info == issuer.key.info
+                && it.extensions.names.encoded == issuer.extensions.names.encoded
+        })
+    }
+
+    /// Checks the rules that concern a complete chain.
+    fn check_chain(&mut self) -> Result<(), Refusal> {
+        let (wanted, usage) = match self.purpose {
+            Purpose::Server(_) => (SERVER_AUTH, "serverAuth"),
+            Purpose::Client => (CLIENT_AUTH, "clientAuth"),
+        };
+        for (height, certificate) in self.chain.iter().enumerate() {
+            let name = || shown(&certificate.common_name);
+            let (purposes, constraints) =
+                (&certificate.extensions.purposes, &certificate.extensions.constraints);
+            if !purposes.is_empty() && !purposes.iter().any(|it| it == wanted || it == ANY_PURPOSE)
+            {
+                return Err(match height {
+                    0 => Refusal::Purpose,
+                    _ => Refusal::PurposeOfCa { name: name(), usage },
+                });
+            }
+            for below in &self.chain[..height] {
+                spend(&mut self.comparisons_left, constraints.cost(&below.extensions.names))?;
+                if let Some(outside) = constraints.violation(&below.extensions.names) {
+                    return Err(Refusal::Constraint { name: shown(&outside), ca: name() });
+                }
+            }
+        }
+        if policy::is_obeyed(&self.chain) { Ok(()) } else { Err(Refusal::Policy) }
+    }
+}
+
+/// Returns the certificates with the name of the child's issuer. Key IDs only decide the order.
+fn possible_issuers<'a>(pool: &'a [Certificate], child: &Certificate) -> Vec<&'a Certificate> {
+    let wanted = &child.extensions.authority_key_id;
+    let mut found: Vec<_> = pool.iter().filter(|it| it.subject == child.issuer).collect();
+    found.sort_by_key(|it| {
+        let id = &it.extensions.subject_key_id;
+        (id != wanted, !id.is_empty() && !wanted.is_empty())
+    });
+    found
+}
+
+/// Returns the end of the validity that `now` lies beyond. `now` is rounded down, so the second
+/// `not_after` is already past.
+fn missed_bound(certificate: &Certificate, now: i64) -> Option<i64> {
+    let (from, until) = (certificate.not_before, certificate.not_after);
+    if now < from { Some(from) } else { (now >= until).then_some(until) }
+}
+
+fn check_usable(certificate: &Certificate) -> Result<(), Refusal> {
+    if certificate.extensions.has_unhandled {
+        return Err(Refusal::CriticalExtension(shown(&certificate.common_name)));
+    }
+    if !certificate.key.is_usable() {
+        return Err(Refusal::Key(shown(&certificate.common_name)));
+    }
+    Ok(())
+}
+
+fn spend(left: &mut usize, cost: usize) -> Result<(), Refusal> {
+    *left = left.checked_sub(cost).ok_or(Refusal::TooMuchWork)?;
+    Ok(())
+}
+
+fn distinct(certificates: Vec<Certificate>) -> Vec<Certificate> {
+    let mut kept: Vec<Certificate> = Vec::new();
+    for certificate in certificates {
+        if !kept.iter().any(|it| it.is_same(&certificate)) {
+            kept.push(certificate);
+        }
+    }
+    kept
+}
