@@ -10,7 +10,7 @@ use hickory_resolver::proto::rr::RData;
 use tls::Acceptor;
 use transport::{BoxFuture, BoxedIo, Handshake};
 
-use crate::secure::{handshake, log_rejected};
+use crate::secure::{Side, handshake, log_rejected};
 
 /// Time limit for the handshake, and again for the DNS queries after it.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,7 +23,7 @@ pub(crate) struct PeerTls {
 impl Handshake for PeerTls {
     fn accept(&self, io: BoxedIo, remote: Option<SocketAddr>) -> BoxFuture<'_, Option<BoxedIo>> {
         Box::pin(async move {
-            let accepted = handshake("peer", &self.acceptor, io, remote, TIMEOUT).await?;
+            let accepted = handshake(Side::Peer, &self.acceptor, io, remote, TIMEOUT).await?;
             let (addresses, names) = accepted.client_hosts();
             if let Some(address) = remote.map(|remote| remote.ip().to_canonical())
                 && self.checks_addresses
@@ -36,7 +36,7 @@ impl Handshake for PeerTls {
                     mismatch(address, &addresses, &names)
                 );
                 log_rejected(
-                    "peer",
+                    Side::Peer,
                     remote,
                     accepted.stream.get_ref().1.server_name().unwrap_or_default(),
                     &error,

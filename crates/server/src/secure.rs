@@ -7,6 +7,7 @@
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use edge::{ClientNames, Security};
@@ -15,6 +16,7 @@ use tls::{Accepted, Acceptor};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
+use transport::RecentWarnings;
 
 use crate::clients::{self, Socket};
 
@@ -145,7 +147,7 @@ impl<F: Frontend> Connection<F> {
         S: Stream + 'static,
     {
         let shaken = tokio::select! {
-            shaken = handshake("client", &acceptor, stream, remote, self.handshake) => shaken,
+            shaken = handshake(Side::Client, &acceptor, stream, remote, self.handshake) => shaken,
             _ = self.stopped.wait_for(|stop| *stop) => return,
         };
         let Some(accepted) = shaken else { return };
@@ -158,9 +160,16 @@ impl<F: Frontend> Connection<F> {
     }
 }
 
-/// Performs a TLS handshake within `limit`. A failure is logged with `side`, the kind of listener.
+/// The kind of a listener.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Side {
+    Client,
+    Peer,
+}
+
+/// Performs a TLS handshake within `limit`, and logs a failure.
 pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
-    side: &str,
+    side: Side,
     acceptor: &Acceptor,
     stream: S,
     remote: Option<SocketAddr>,
@@ -169,18 +178,35 @@ pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     let mut name = String::new();
     match tokio::time::timeout(limit, acceptor.accept_naming(stream, &mut name)).await {
         Ok(Ok(accepted)) => return Some(accepted),
+        Ok(Err(error)) if tls::is_hang_up(&error) => {
+            tracing::debug!(
+                ?side,
+                ?remote,
+                "connection was closed before the end of the handshake"
+            );
+        }
         Ok(Err(error)) => log_rejected(side, remote, &name, &tls::words(&error)),
         Err(_) => log_rejected(side, remote, &name, "tls: handshake timed out"),
     }
     None
 }
 
-pub(crate) fn log_rejected(side: &str, remote: Option<SocketAddr>, server_name: &str, error: &str) {
-    let remote = remote.map_or_else(|| "@".to_owned(), |remote| remote.to_string());
-    tracing::warn!(
-        remote_addr = remote,
-        server_name,
-        error,
-        "rejected connection on {side} endpoint"
-    );
+/// Warns of a refused connection, unless the same host was just refused for the same reason.
+pub(crate) fn log_rejected(side: Side, remote: Option<SocketAddr>, server_name: &str, error: &str) {
+    // Each side has its own limit, so that many refused clients cannot hide a refused peer.
+    static OF_CLIENTS: LazyLock<RecentWarnings> = LazyLock::new(RecentWarnings::default);
+    static OF_PEERS: LazyLock<RecentWarnings> = LazyLock::new(RecentWarnings::default);
+    let (side, recent) = match side {
+        Side::Client => ("client", &OF_CLIENTS),
+        Side::Peer => ("peer", &OF_PEERS),
+    };
+    // Digits are left out because some reasons contain the current time.
+    let reason = error.replace(|it: char| it.is_ascii_digit(), "");
+    let is_new = recent.admit(format!("{:?} {reason}", remote.map(|remote| remote.ip())));
+    let remote_addr = remote.map_or_else(|| "@".to_owned(), |remote| remote.to_string());
+    if is_new {
+        tracing::warn!(remote_addr, server_name, error, "rejected connection on {side} endpoint");
+    } else {
+        tracing::debug!(remote_addr, server_name, error, "rejected connection on {side} endpoint");
+    }
 }

@@ -1,11 +1,14 @@
 //! Tracks whether a peer is connected, and since when.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use types::NodeId;
 
 use crate::counters::PeerCounters;
+
+/// How long a peer may stay away after an orderly stop before that is worth a warning.
+const RESTART_PATIENCE: Duration = Duration::from_secs(5 * 60);
 
 /// Locks a mutex even if a thread panicked while holding it. The data in this crate's mutexes is
 /// consistent after every statement, so it can still be used.
@@ -13,12 +16,33 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// What has last happened to a stream from the peer.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum LastStream {
+    Opened,
+    /// The peer has ended it in order, as it does when it is told to stop.
+    Closed(Instant),
+    /// It has broken, or there has never been one.
+    #[default]
+    Lost,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
     since: Mutex<Option<Instant>>,
+    last_stream: Mutex<LastStream>,
 }
 
 impl Activity {
+    pub(crate) fn note(&self, stream: LastStream) {
+        *lock(&self.last_stream) = stream;
+    }
+
+    /// Returns whether the peer has closed its streams in order, and not long before `now`.
+    pub(crate) fn has_just_stopped(&self, now: Instant) -> bool {
+        matches!(*lock(&self.last_stream), LastStream::Closed(at) if now < at + RESTART_PATIENCE)
+    }
+
     pub(crate) fn activate(&self, id: NodeId) {
         let mut since = lock(&self.since);
         if since.is_none() {
@@ -29,15 +53,39 @@ impl Activity {
 
     pub(crate) fn deactivate(&self, id: NodeId, counters: &PeerCounters, reason: &str) {
         let mut since = lock(&self.since);
-        if since.take().is_some() {
-            counters.disconnects.add(1);
+        if since.take().is_none() {
+            return tracing::debug!(peer = %id, reason, "peer is still inactive");
+        }
+        counters.disconnects.add(1);
+        // A message can fail before the orderly end of a stream has been read. If that stream turns
+        // out to be broken instead, its reader warns.
+        if matches!(*lock(&self.last_stream), LastStream::Lost) {
             tracing::warn!(peer = %id, reason, "peer became inactive");
         } else {
-            tracing::debug!(peer = %id, reason, "peer is still inactive");
+            tracing::info!(peer = %id, reason, "peer became inactive");
         }
     }
 
     pub(crate) fn since(&self) -> Option<Instant> {
         *lock(&self.since)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_orderly_stop_excuses_a_peer_and_not_for_ever() {
+        let (activity, now) = (Activity::default(), Instant::now());
+        for (last, later, expected) in [
+            (LastStream::Closed(now), RESTART_PATIENCE / 2, true),
+            (LastStream::Closed(now), RESTART_PATIENCE, false),
+            (LastStream::Opened, Duration::ZERO, false),
+            (LastStream::Lost, Duration::ZERO, false),
+        ] {
+            activity.note(last);
+            assert_eq!(activity.has_just_stopped(now + later), expected, "{last:?}");
+        }
     }
 }

@@ -41,6 +41,7 @@ pub use api::{
 };
 pub use call_pool::CallPool;
 pub use dial::{BoxedIo, Connector, PeerUrl, PlainConnector, Scheme, set_socket_options};
+pub use recent_warnings::RecentWarnings;
 pub use server::{Handshake, PeerListener};
 pub use timed_io::TimedIo;
 pub use transport::Transport;

@@ -12,13 +12,13 @@ const REPEAT_AFTER: Duration = Duration::from_secs(10);
 /// Limit for different warnings within [`REPEAT_AFTER`]; further ones are not logged.
 const WARNINGS_MAX: usize = 64;
 
-/// The warnings that were logged during the last [`REPEAT_AFTER`].
+/// The warnings that were logged during the last ten seconds, at most 64.
 #[derive(Debug, Default)]
-pub(crate) struct RecentWarnings(Mutex<BTreeMap<String, Instant>>);
+pub struct RecentWarnings(Mutex<BTreeMap<String, Instant>>);
 
 impl RecentWarnings {
     /// Returns whether a warning with this text may be logged now. If so, it counts as logged.
-    pub(crate) fn admit(&self, text: String) -> bool {
+    pub fn admit(&self, text: String) -> bool {
         self.admit_at(text, Instant::now())
     }
 

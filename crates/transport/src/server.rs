@@ -13,9 +13,9 @@ mod requests;
 mod snapshot;
 
 use std::convert::Infallible;
-use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 
 use http::Request;
@@ -25,14 +25,14 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 
 use crate::api::BoxFuture;
 use crate::dial::{BoxedIo, set_socket_options};
 use crate::limits;
 use crate::timed_io::TimedIo;
-use crate::transport::Transport;
+use crate::transport::{STOP_PATIENCE, Transport};
 
 /// Secures accepted connections.
 pub trait Handshake: Send + Sync {
@@ -83,19 +83,19 @@ impl PeerListener {
     }
 }
 
-/// Serves until `shutdown` is ready, and then closes all connections.
+/// Serves until `stopped` turns true, and then lets the connections finish. Dropping the future
+/// closes them at once.
 pub(crate) async fn serve(
     transport: Transport,
     listener: PeerListener,
     handshake: Option<Arc<dyn Handshake>>,
-    shutdown: impl Future<Output = ()>,
+    mut stopped: watch::Receiver<bool>,
 ) {
     let places = Arc::new(Semaphore::new(transport.shared().options.network.connections_max));
     let mut connections = JoinSet::new();
-    tokio::pin!(shutdown);
     loop {
         let accepted = tokio::select! {
-            () = &mut shutdown => return,
+            _ = stopped.wait_for(|stopped| *stopped) => break,
             Some(_ended) = connections.join_next() => continue,
             accepted = accept(&listener, &places) => accepted,
         };
@@ -112,6 +112,10 @@ pub(crate) async fn serve(
             drop(place);
         });
     }
+    drop(listener);
+    drop(stopped);
+    let finished = async { while connections.join_next().await.is_some() {} };
+    drop(tokio::time::timeout(STOP_PATIENCE, finished).await);
 }
 
 /// Waits until the number of connections is below the limit, and accepts one. The future can be
@@ -139,16 +143,25 @@ where
     T: AsyncRead + AsyncWrite + Send + Unpin,
 {
     let write_timeout = transport.shared().options.network.write_timeout;
+    let mut draining = transport.draining();
     let service = service_fn(move |request: Request<Incoming>| {
         let transport = transport.clone();
         async move { Ok::<_, Infallible>(requests::answer(transport, request).await) }
     });
-    let ended = http1::Builder::new()
+    let connection = http1::Builder::new()
         .title_case_headers(true)
         .timer(TokioTimer::new())
         .header_read_timeout(limits::IO_TIMEOUT)
-        .serve_connection(TokioIo::new(TimedIo::new(io, write_timeout)), service)
-        .await;
+        .serve_connection(TokioIo::new(TimedIo::new(io, write_timeout)), service);
+    let mut connection = pin!(connection);
+    let ended = tokio::select! {
+        biased;
+        () = async { drop(draining.wait_for(|draining| *draining).await) } => {
+            connection.as_mut().graceful_shutdown();
+            connection.await
+        }
+        ended = connection.as_mut() => ended,
+    };
     if let Err(error) = ended {
         tracing::debug!(%error, "peer connection ended");
     }

@@ -17,6 +17,7 @@ use hyper::body::Incoming;
 use proto::raftpb::{Message, MessageType};
 use tokio::time::{Instant, sleep_until};
 
+use crate::activity::LastStream;
 use crate::client::with_causes;
 use crate::dial::{Connection, DialError, PeerUrl, full, read_up_to};
 use crate::headers::{self, MajorMinor};
@@ -89,7 +90,8 @@ pub(crate) async fn run(core: Arc<PeerCore>, kind: StreamKind) {
         if matches!(ended, Ended::Closed) {
             logged = None;
         } else {
-            let is_expected = ended.is_refusal() && core.shared.is_starting();
+            let has_stopped = core.activity.has_just_stopped(Instant::now().into_std());
+            let is_expected = ended.is_refusal() && (core.shared.is_starting() || has_stopped);
             log_down(&core, kind, Down { reason: with_causes(&ended), is_expected }, &mut logged);
         }
         sleep_until(started + interval).await;
@@ -100,7 +102,7 @@ pub(crate) async fn run(core: Arc<PeerCore>, kind: StreamKind) {
 #[derive(PartialEq, Eq)]
 struct Down {
     reason: String,
-    /// Whether the peer has probably not started yet.
+    /// Whether the peer has probably not started yet, or was stopped on purpose.
     is_expected: bool,
 }
 
@@ -130,11 +132,15 @@ async fn session(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Ended {
             return ended;
         }
     };
+    core.activity.note(LastStream::Opened);
     core.activity.activate(core.id);
     core.picker.reached(url);
     let ended = read(core, kind, response.into_body()).await;
     drop(connection);
-    if !matches!(ended, Ended::Closed) {
+    if matches!(ended, Ended::Closed) {
+        core.activity.note(LastStream::Closed(Instant::now().into_std()));
+    } else {
+        core.activity.note(LastStream::Lost);
         core.counters.receive_failures.add(1);
         core.activity.deactivate(core.id, &core.counters, &with_causes(&ended));
     }

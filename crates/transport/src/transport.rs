@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use proto::raftpb::{Message, MessageType};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -28,6 +28,10 @@ use crate::recent_warnings::RecentWarnings;
 use crate::server::{self, Handshake, PeerListener};
 use crate::url_picker::parse_urls;
 
+/// How long each step of a stop waits for listeners and connections. After that they are dropped,
+/// and their peers see a broken connection.
+pub(crate) const STOP_PATIENCE: Duration = Duration::from_secs(1);
+
 /// The connections of one member to all others; cheap to clone.
 #[derive(Clone)]
 pub struct Transport(Arc<Inner>);
@@ -35,7 +39,10 @@ pub struct Transport(Arc<Inner>);
 struct Inner {
     shared: Arc<Shared>,
     peers: RwLock<Peers>,
+    /// Each open listener holds a receiver.
     stopped: watch::Sender<bool>,
+    /// Asks accepted connections to finish their responses and close. Each holds a receiver.
+    draining: watch::Sender<bool>,
 }
 
 #[derive(Default)]
@@ -67,8 +74,8 @@ impl Transport {
             has_had_leader: AtomicBool::new(false),
             heartbeat_from: 0.into(),
         });
-        let (stopped, _receiver) = watch::channel(false);
-        Self(Arc::new(Inner { shared, peers: RwLock::default(), stopped }))
+        let (stopped, draining) = (watch::Sender::new(false), watch::Sender::new(false));
+        Self(Arc::new(Inner { shared, peers: RwLock::default(), stopped, draining }))
     }
 
     /// Queues messages for their receivers, in order. Never waits: if a queue is full, the message
@@ -273,15 +280,11 @@ impl Transport {
         handshake: Option<Arc<dyn Handshake>>,
         shutdown: impl Future<Output = ()>,
     ) {
-        let mut stopped = self.0.stopped.subscribe();
-        let either = async move {
-            tokio::select! {
-                () = shutdown => {}
-                // An error means that the transport was dropped, which also ends the listener.
-                _stopped = stopped.wait_for(|stopped| *stopped) => {}
-            }
-        };
-        server::serve(self.clone(), listener, handshake, either).await;
+        let serving = server::serve(self.clone(), listener, handshake, self.0.stopped.subscribe());
+        tokio::select! {
+            () = shutdown => {}
+            () = serving => {}
+        }
     }
 
     /// Serves one connection accepted by another listener, for example one with TLS.
@@ -298,12 +301,21 @@ impl Transport {
         crate::client::Client::new(Arc::clone(&self.0.shared.options.network.connector))
     }
 
-    /// Removes all peers and ends [`Transport::serve`].
+    /// Removes all peers and ends [`Transport::serve`]. The streams end in order, by which peers
+    /// tell a stop from a crash.
     pub async fn stop(&self) {
+        // The listeners close first, because a peer connects again as soon as its stream ends.
         self.0.stopped.send_replace(true);
+        drop(tokio::time::timeout(STOP_PATIENCE, self.0.stopped.closed()).await);
+        self.0.draining.send_replace(true);
         self.remove_all();
+        drop(tokio::time::timeout(STOP_PATIENCE, self.0.draining.closed()).await);
         // Gives the runtime the chance to drop the aborted tasks.
         tokio::task::yield_now().await;
+    }
+
+    pub(crate) fn draining(&self) -> watch::Receiver<bool> {
+        self.0.draining.subscribe()
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {

@@ -9,6 +9,9 @@ use super::*;
 /// Connections on the loopback interface come from this address.
 const SOURCE: &str = "127.0.0.1";
 
+/// Parts of the warnings that a busy machine causes.
+const SLOWNESS: &[&str] = &["slow", "took too long", "does not respond"];
+
 fn https(spec: Spec) -> Spec {
     ["listen-peer-urls", "initial-advertise-peer-urls", "initial-cluster"].into_iter().fold(
         spec,
@@ -52,6 +55,42 @@ fn go_members_accept_our_certificates_and_we_theirs() {
     assert_works(start("peer-tls-go", &programs).0.members());
     let automatic = |_, spec| https(spec).set("peer-auto-tls", "true");
     assert_works(Cluster::start_with("peer-auto-go", &programs, automatic).members());
+}
+
+/// Returns the warnings and errors in a log, except those about the speed of the machine.
+fn warnings(log: &str) -> Vec<&str> {
+    let is_loud = |line: &&str| ["\"warn\"", "\"error\""].iter().any(|level| line.contains(level));
+    let is_of_speed = |line: &&str| SLOWNESS.iter().any(|text| line.contains(text));
+    log.lines().filter(|line| is_loud(line) && !is_of_speed(line)).collect()
+}
+
+#[test]
+fn an_orderly_stop_of_the_leader_logs_no_warning_but_a_crash_does() {
+    let (mut cluster, _authority, _directory) = start("peer-tls-stop", &[Program::Ours; 3]);
+    assert_works(cluster.members());
+    for member in cluster.members() {
+        let streams = || member.log().matches("opened stream to peer").count();
+        eventually("two streams to each peer", PATIENCE, || (streams() >= 4).then_some(()));
+    }
+    let leader = cluster.wait_leader(PATIENCE);
+    let before: Vec<usize> = cluster.members().iter().map(|it| it.log().len()).collect();
+    cluster.member_mut(leader).terminate();
+    let [first, second] = [1, 2].map(|step| (leader + step) % 3);
+    for follower in [first, second] {
+        let since = || cluster.member(follower).log().split_off(before[follower]);
+        let has_noticed = || since().contains("peer became inactive").then_some(());
+        eventually("the stop to be noticed", PATIENCE, has_noticed);
+        etcdctl(cluster.member(follower), "put after stop");
+    }
+    for (member, before) in cluster.members().iter().zip(before) {
+        assert_eq!(warnings(&member.log()[before..]), [""; 0]);
+    }
+    let before = cluster.member(first).log().len();
+    cluster.member_mut(second).kill9();
+    let since = || cluster.member(first).log().split_off(before);
+    let is_down = |line: &&str| line.contains("stream is down");
+    eventually("a warning", PATIENCE, || warnings(&since()).iter().any(is_down).then_some(()));
+    assert!(!since().contains("docs.rs"), "{}", since());
 }
 
 #[test]
