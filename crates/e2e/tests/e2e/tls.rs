@@ -4,7 +4,10 @@
 //!             also Debian's `etcdctl`.
 //! Source:     server-config.md 7.
 
+#[cfg(feature = "real")]
+mod guide;
 mod proxy;
+mod quiet;
 mod requests;
 mod tunnel;
 mod v2_users;
