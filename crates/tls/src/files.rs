@@ -45,7 +45,8 @@ pub(crate) fn authorities(path: Option<&Path>) -> Result<Authorities, TlsError> 
         (_, count) => tracing::warn!(
             path = %path.display(),
             count,
-            "CA certificates are malformed or have unsupported keys, and are not trusted; replace them"
+            "CA certificates are malformed or have unsupported keys, and are not trusted; \
+             replace them"
         ),
     }
     Ok(Authorities::new(trusted))

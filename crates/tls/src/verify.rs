@@ -112,9 +112,11 @@ impl ClientVerifier {
         {
             return Err(CertificateError::Revoked.into());
         }
-        let has_host = self.hosts.iter().any(|host| check_host(leaf, host).is_ok());
-        let has_name = !leaf.common_name.is_empty() && self.names.contains(&leaf.common_name);
-        if !(self.hosts.is_empty() || has_host) || !(self.names.is_empty() || has_name) {
+        let is_host = |host: &String| check_host(leaf, host).is_ok();
+        let is_name = |name: &String| !name.is_empty() && *name == leaf.common_name;
+        let has_host = self.hosts.is_empty() || self.hosts.iter().any(is_host);
+        let has_name = self.names.is_empty() || self.names.iter().any(is_name);
+        if !has_host || !has_name {
             return Err(NAME_NOT_ALLOWED.into());
         }
         Ok(chain.iter().map(|it| it.common_name.clone()).collect())

@@ -107,3 +107,32 @@ fn common_name(name: &[u8]) -> Option<String> {
     }
     Some(found)
 }
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, GeneralSubtree, KeyPair, SanType};
+
+    use super::*;
+
+    #[test]
+    fn damage_never_causes_a_panic_and_never_goes_unnoticed() {
+        let mut params = CertificateParams::new(["a.b".to_owned(), "::1".to_owned()]).unwrap();
+        params.subject_alt_names.push(SanType::URI("a://u@b:1/%20#c".try_into().unwrap()));
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Constrained(1));
+        params.key_usages = vec![rcgen::KeyUsagePurpose::KeyCertSign];
+        params.name_constraints = Some(rcgen::NameConstraints {
+            permitted_subtrees: vec![GeneralSubtree::Rfc822Name("a@b".to_owned())],
+            excluded_subtrees: vec![GeneralSubtree::IpAddress("10.0.0.0/8".parse().unwrap())],
+        });
+        let der = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec();
+        let original = Certificate::parse(&der).unwrap();
+        for at in 0..der.len() {
+            assert!(Certificate::parse(&der[..at]).is_none(), "cut at {at}");
+            for change in [1, 2, 4, 8, 16, 32, 64, 128, 255, der[at].max(1)] {
+                let mut damaged = der.clone();
+                damaged[at] ^= change;
+                assert!(Certificate::parse(&damaged).is_none_or(|it| !it.is_same(&original)));
+            }
+        }
+    }
+}

@@ -46,7 +46,7 @@ impl<'a> Reader<'a> {
             if digits.len() > 3 || *digits.first()? == 0 {
                 return None;
             }
-            length = digits.iter().fold(0, |sum, digit| sum << 8 | usize::from(*digit));
+            length = digits.iter().fold(0, |sum, digit| (sum << 8) | usize::from(*digit));
         }
         let has_long_tag = tag & 0x1f == 0x1f;
         if has_long_tag || (first >= 0x80 && length < 0x80) {
@@ -108,7 +108,7 @@ impl<'a> Reader<'a> {
     pub(super) fn number(&mut self, tag: u8) -> Option<i64> {
         let digits = self.integer(tag).filter(|digits| digits.len() <= 8)?;
         let sign = if digits[0] < 0x80 { 0 } else { -1 };
-        Some(digits.iter().fold(sign, |sum, digit| sum << 8 | i64::from(*digit)))
+        Some(digits.iter().fold(sign, |sum, digit| (sum << 8) | i64::from(*digit)))
     }
 
     /// Returns at least one byte.

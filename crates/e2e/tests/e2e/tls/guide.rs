@@ -1,5 +1,5 @@
-//! Types the commands of the TLS guide into a shell. Its `sh` blocks are the commands, and its `text`
-//! blocks what they print.
+//! Types the commands of the TLS guide into a shell. Its `sh` blocks are the commands, and its
+//! `text` blocks what they print.
 
 use std::time::Duration;
 
