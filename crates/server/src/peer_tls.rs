@@ -5,8 +5,6 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use hickory_resolver::TokioResolver;
-use hickory_resolver::proto::rr::RData;
 use tls::Acceptor;
 use transport::{BoxFuture, BoxedIo, Handshake};
 
@@ -22,6 +20,7 @@ pub(crate) struct PeerTls {
 
 impl Handshake for PeerTls {
     fn accept(&self, io: BoxedIo, remote: Option<SocketAddr>) -> BoxFuture<'_, Option<BoxedIo>> {
+        let remote = remote.map(gonet::canonical);
         Box::pin(async move {
             let accepted = handshake(Side::Peer, &self.acceptor, io, remote, TIMEOUT).await?;
             let (addresses, names) = accepted.client_hosts();
@@ -57,24 +56,18 @@ fn mismatch(address: IpAddr, addresses: &[IpAddr], names: &[String]) -> String {
     format!("x509: certificate is valid for {}, not {address}", valid.join(", "))
 }
 
-/// Whether one of the names leads to the address, or the address to one of the names.
+/// Whether one of the names leads to the address, or the address to one of the names. All questions
+/// are asked at once, so that one without an answer does not use up the time of the others.
 async fn has_name(address: IpAddr, names: &[String]) -> bool {
-    for name in names.iter().filter(|name| !name.starts_with('*')) {
-        let found = tokio::net::lookup_host((name.as_str(), 0)).await;
-        if found.is_ok_and(|mut found| found.any(|it| it.ip() == address)) {
-            return true;
-        }
-    }
+    let exact: Vec<String> = names.iter().filter(|it| !it.starts_with('*')).cloned().collect();
     let fits = |found: &String| {
         let below = |name: &String| name.strip_prefix('*').is_some_and(|end| found.ends_with(end));
         names.iter().any(|name| name == found || below(name))
     };
-    !names.is_empty() && names_of(address).await.unwrap_or_default().iter().any(fits)
-}
-
-async fn names_of(address: IpAddr) -> Option<Vec<String>> {
-    let resolver = TokioResolver::builder_tokio().ok()?.build().ok()?;
-    let found = resolver.reverse_lookup(address).await.ok()?;
-    let names = found.answers().iter().filter(|record| matches!(record.data, RData::PTR(_)));
-    Some(names.map(|it| it.data.to_string().trim_end_matches('.').to_lowercase()).collect())
+    let reverse = async { !names.is_empty() && gonet::names_of(address).await.iter().any(fits) };
+    tokio::select! {
+        true = gonet::leads_to(&exact, address) => true,
+        true = reverse => true,
+        else => false,
+    }
 }

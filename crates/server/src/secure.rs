@@ -97,7 +97,7 @@ impl<F: Frontend> Connection<F> {
     }
 
     async fn over_tcp(mut self, stream: TcpStream, protocol: ListenerProtocol) {
-        let remote = stream.peer_addr().ok();
+        let remote = stream.peer_addr().ok().map(gonet::canonical);
         let (acceptor, is_certain) = match protocol {
             ListenerProtocol::Plain => (None, true),
             ListenerProtocol::Tls(acceptor) => (Some(acceptor), true),
