@@ -15,10 +15,12 @@ use crate::table::{Lease, Table};
 const BATCH_LEASES: usize = 1_000;
 /// Maximum number of checkpoints that one renewal clears.
 const CLEARED_LEASES: usize = 64;
-/// The shortest time between two checkpoints of a lease.
+/// The shortest time between two checkpoints of a lease while elections are rare.
 const INTERVAL_MIN_SECONDS: i64 = 10;
 /// The longest time between two checkpoints of a lease, which is etcd's only interval.
 const INTERVAL_MAX_SECONDS: i64 = 300;
+/// While elections are frequent, at most this fraction of a term is missing from the checkpoints.
+const TERM_SHARE: u64 = 4;
 
 /// The position of the leader's walk over all leases, and the checkpoints that it is proposing.
 #[derive(Clone, Debug, Default)]
@@ -44,7 +46,10 @@ impl Checkpoints {
             Some(deadlines) => {
                 // Rounding up ensures that the next leader does not end the lease early.
                 let remaining = deadlines.remaining_seconds(now_ms, id)?.saturating_add(1);
-                (remaining > 0 && is_due(lease, remaining)).then_some((id, remaining))
+                let term_ms = deadlines.carried_over_ms(now_ms, id);
+                let is_due = is_due(lease, remaining)
+                    || term_ms.is_some_and(|term_ms| is_due_early(lease, remaining, term_ms));
+                (remaining > 0 && is_due).then_some((id, remaining))
             }
             None => (lease.remaining_ttl_seconds > 0).then_some((id, 0)),
         };
@@ -56,8 +61,7 @@ impl Checkpoints {
     /// Records that the leases were read from a database, which lacks their checkpoints. Other
     /// members may still know these.
     pub fn restored(&mut self, table: &Table) {
-        let long = table.iter().filter(|(_, lease)| lease.ttl_seconds > INTERVAL_MIN_SECONDS);
-        self.forgotten = long.map(|(id, _)| id).collect();
+        self.forgotten = table.ids().collect();
     }
 
     /// Returns the leases whose checkpoints must be cleared before a renewal of `id` is
@@ -103,14 +107,25 @@ fn is_due(lease: &Lease, remaining: i64) -> bool {
     stored - remaining >= interval.clamp(INTERVAL_MIN_SECONDS, INTERVAL_MAX_SECONDS)
 }
 
+/// A term that may end at any moment records its first second, and then more seldom as it lasts.
+fn is_due_early(lease: &Lease, remaining: i64, term_ms: u64) -> bool {
+    let term_seconds = term_ms / 1_000;
+    match lease.remaining_ttl_seconds {
+        ..=0 => term_seconds > 0,
+        stored => u64::try_from(stored - remaining)
+            .is_ok_and(|passed| passed >= (term_seconds / TERM_SHARE).max(1)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Election;
 
     fn leading(leases: i64, ttl: i64, stored: i64) -> (Table, Deadlines) {
         let (mut table, mut deadlines) = (Table::new(), Deadlines::new());
         (1..=leases).for_each(|id| table.restore(LeaseId(id), ttl, stored));
-        deadlines.promote(0, &table, 0);
+        deadlines.promote(0, &table, Election { grace_ms: 0, previous_term_ms: u64::MAX });
         (table, deadlines)
     }
 
@@ -134,6 +149,22 @@ mod tests {
     }
 
     #[test]
+    fn after_a_short_term_checkpoints_follow_the_time_until_a_renewal() {
+        let (mut table, mut deadlines) = leading(2, 3_600, 0);
+        deadlines.promote(0, &table, Election { grace_ms: 2_000, previous_term_ms: 6_000 });
+        deadlines.renew(500, LeaseId(2));
+        let mut written = Vec::new();
+        for now_ms in (100..30_000).step_by(250) {
+            for (id, left) in Checkpoints::default().begin(now_ms, &table, Some(&deadlines)) {
+                assert_eq!(id, LeaseId(1));
+                table.checkpoint(id, left);
+                written.push(3_602 - left);
+            }
+        }
+        assert_eq!(written, [1, 2, 3, 4, 5, 6, 7, 9, 11, 14, 18, 23]);
+    }
+
+    #[test]
     fn all_leases_are_cleared_in_batches() {
         let (table, _) = leading(2_500, 60, 30);
         let mut checkpoints = Checkpoints::default();
@@ -151,8 +182,8 @@ mod tests {
         }
         assert_eq!(checkpoints.to_clear(LeaseId(1), &table), []);
         checkpoints.restored(&table);
-        assert_eq!(checkpoints.to_clear(LeaseId(1), &table), [LeaseId(1), LeaseId(4)]);
-        assert_eq!(checkpoints.to_clear(LeaseId(2), &table), []);
+        assert_eq!(checkpoints.to_clear(LeaseId(1), &table), [1, 2, 4].map(LeaseId));
+        assert_eq!(checkpoints.to_clear(LeaseId(2), &table), [2, 4].map(LeaseId));
         assert_eq!(checkpoints.to_clear(LeaseId(3), &table), [LeaseId(3)]);
         checkpoints.cleared(LeaseId(1));
         assert_eq!(checkpoints.to_clear(LeaseId(1), &table), []);

@@ -7,7 +7,8 @@
 //!             `now_ms`. It does not revoke leases; the caller of [`Deadlines::due`] does that
 //!             through the raft log.
 //! Invariants: [`Deadlines::check_invariants`]. A lease that was returned as expired cannot be
-//!             renewed any more, because its revoke may already be in the log.
+//!             renewed any more, because its revoke may already be in the log, unless the caller
+//!             of [`Deadlines::postpone`] knows that it is not.
 //! Source:     api-v3.md 4.3 to 4.5; etcd's `lease/lessor.go`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,19 @@ const SPREAD_FROM_LEASES: usize = 1_000;
 /// Number of leases that expire per second after a new leader has spread the deadlines. As in etcd, this
 /// gives their holders time to find the new leader.
 const SPREAD_PER_SECOND: u64 = 750;
+
+/// The time that a leader needs to notice an expiry and to revoke the lease, in milliseconds.
+const REVOKE_MS: u64 = 1_000;
+
+/// What a new leader knows about its election.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Election {
+    /// The extension of a lease, in milliseconds. It makes up for the election, when holders could
+    /// not renew leases, and for renewals by the previous leader, which are not known here.
+    pub grace_ms: u64,
+    /// How long the previous leader has led, in milliseconds; `u64::MAX` if that is not known.
+    pub previous_term_ms: u64,
+}
 
 /// The result of a renewal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +60,7 @@ pub struct Deadlines {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Leading {
+    since_ms: u64,
     leases: BTreeMap<LeaseId, Deadline>,
     /// The leases by the time at which to check each of them: its deadline, or a later time if the
     /// lease has already been returned as expired.
@@ -57,6 +72,18 @@ struct Deadline {
     ttl_seconds: i64,
     expires_ms: u64,
     look_ms: u64,
+    /// Whether the previous term was too short for the lease to end in it, and this term has seen
+    /// no renewal. The next term may be as short, so checkpoints must follow the time closely.
+    is_carried_over: bool,
+    /// Whether the lease has had its extension for a stall since its last renewal.
+    is_postponed: bool,
+}
+
+impl Deadline {
+    fn new(ttl_seconds: i64, expires_ms: u64) -> Self {
+        let look_ms = expires_ms;
+        Self { ttl_seconds, expires_ms, look_ms, is_carried_over: false, is_postponed: false }
+    }
 }
 
 impl Deadlines {
@@ -67,20 +94,46 @@ impl Deadlines {
     }
 
     /// Starts a term of leadership after its first entry has been applied. Every lease gets its
-    /// full TTL, or the remaining time that a checkpoint recorded, plus `extend_ms`. The extension
-    /// makes up for the election, when holders could not renew leases, and for renewals by the
-    /// previous leader, which are not known here. If there are many leases, their deadlines are
-    /// spread so that they do not all expire at once.
-    pub fn promote(&mut self, now_ms: u64, table: &Table, extend_ms: u64) {
-        let mut leading = Leading::default();
-        let starting_point = now_ms.saturating_add(extend_ms);
+    /// full TTL, or the remaining time that a checkpoint recorded, plus the grace. After a short
+    /// term, a lease with a checkpoint gets no grace, or else frequent elections would keep it
+    /// alive. That is safe, because no leader renews such a lease without the log. If there are many
+    /// leases, their deadlines are spread so that they do not all expire at once.
+    pub fn promote(&mut self, now_ms: u64, table: &Table, election: Election) {
+        let Election { grace_ms, previous_term_ms } = election;
+        let mut leading = Leading { since_ms: now_ms, ..Leading::default() };
         let delays = spread(table);
         for (id, lease) in table.iter() {
-            let delay_ms = delays.get(&id).copied().unwrap_or(0);
-            let expires_ms = after(starting_point, initial_seconds(lease)).saturating_add(delay_ms);
-            leading.put(id, lease.ttl_seconds, expires_ms);
+            let is_carried_over =
+                previous_term_ms < after(grace_ms.saturating_add(REVOKE_MS), lease.ttl_seconds);
+            let has_had_grace = is_carried_over && lease.remaining_ttl_seconds > 0;
+            let expires_ms = after(now_ms, initial_seconds(lease))
+                .saturating_add(if has_had_grace { 0 } else { grace_ms })
+                .saturating_add(delays.get(&id).copied().unwrap_or(0));
+            let deadline = Deadline::new(lease.ttl_seconds, expires_ms);
+            leading.put(id, Deadline { is_carried_over, ..deadline });
         }
         self.leading = Some(leading);
+    }
+
+    /// Gives holders time until `until_ms`, after a stall in which renewals may not have arrived. A
+    /// lease is postponed only once between two renewals, and not if `is_revoking` says so.
+    pub fn postpone(&mut self, until_ms: u64, is_revoking: impl Fn(LeaseId) -> bool) {
+        let Some(leading) = &mut self.leading else { return };
+        for (id, deadline) in &mut leading.leases {
+            if deadline.expires_ms < until_ms && !deadline.is_postponed && !is_revoking(*id) {
+                leading.agenda.remove(&(deadline.look_ms, *id));
+                leading.agenda.insert((until_ms, *id));
+                (deadline.expires_ms, deadline.look_ms) = (until_ms, until_ms);
+                deadline.is_postponed = true;
+            }
+        }
+    }
+
+    /// Returns the age of this term in milliseconds, if the term before it was too short for the
+    /// lease to end, and nobody has renewed the lease since.
+    pub(crate) fn carried_over_ms(&self, now_ms: u64, id: LeaseId) -> Option<u64> {
+        let leading = self.leading.as_ref()?;
+        leading.leases.get(&id)?.is_carried_over.then(|| now_ms.saturating_sub(leading.since_ms))
     }
 
     /// Ends the term of leadership. This member no longer reports expired leases.
@@ -97,7 +150,7 @@ impl Deadlines {
     /// Records that a lease was granted.
     pub fn granted(&mut self, now_ms: u64, id: LeaseId, ttl_seconds: i64) {
         if let Some(leading) = &mut self.leading {
-            leading.put(id, ttl_seconds, after(now_ms, ttl_seconds));
+            leading.put(id, Deadline::new(ttl_seconds, after(now_ms, ttl_seconds)));
         }
     }
 
@@ -115,7 +168,7 @@ impl Deadlines {
         if deadline.expires_ms <= now_ms {
             return Renewal::Expired;
         }
-        leading.put(id, deadline.ttl_seconds, after(now_ms, deadline.ttl_seconds));
+        leading.put(id, Deadline::new(deadline.ttl_seconds, after(now_ms, deadline.ttl_seconds)));
         Renewal::Renewed(deadline.ttl_seconds)
     }
 
@@ -182,10 +235,10 @@ impl Deadlines {
 }
 
 impl Leading {
-    fn put(&mut self, id: LeaseId, ttl_seconds: i64, expires_ms: u64) {
+    fn put(&mut self, id: LeaseId, deadline: Deadline) {
         self.remove(id);
-        self.leases.insert(id, Deadline { ttl_seconds, expires_ms, look_ms: expires_ms });
-        self.agenda.insert((expires_ms, id));
+        self.leases.insert(id, deadline);
+        self.agenda.insert((deadline.look_ms, id));
     }
 
     fn remove(&mut self, id: LeaseId) {

@@ -15,6 +15,6 @@ mod revokes;
 mod table;
 
 pub use checkpoints::Checkpoints;
-pub use deadlines::{Deadlines, RETRY_MS, Renewal};
+pub use deadlines::{Deadlines, Election, RETRY_MS, Renewal};
 pub use revokes::{CHECK_INTERVAL_MS, IN_FLIGHT_MAX, Revokes};
 pub use table::{Lease, TTL_MAX_SECONDS, Table};

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use lease::{Deadlines, IN_FLIGHT_MAX, RETRY_MS, Renewal, Revokes, Table};
+use lease::{Deadlines, Election, IN_FLIGHT_MAX, RETRY_MS, Renewal, Revokes, Table};
 use proptest::prelude::*;
 use types::LeaseId;
 
 const EXTEND_MS: u64 = 1_000;
+const ELECTION: Election = Election { grace_ms: EXTEND_MS, previous_term_ms: u64::MAX };
 
 fn id(number: usize) -> LeaseId {
     LeaseId(i64::try_from(number).expect("a small number"))
@@ -23,7 +24,7 @@ fn table(leases: &[(i64, i64)]) -> Table {
 
 fn leading(now_ms: u64, leases: &[(i64, i64)]) -> Deadlines {
     let mut deadlines = Deadlines::new();
-    deadlines.promote(now_ms, &table(leases), EXTEND_MS);
+    deadlines.promote(now_ms, &table(leases), ELECTION);
     deadlines.check_invariants();
     deadlines
 }
@@ -46,6 +47,30 @@ fn a_new_leader_grants_the_full_or_checkpointed_ttl_plus_an_extension() {
     assert_eq!(deadlines.due(15_000, 9), [id(2)]);
     assert_eq!(deadlines.due(20_999, 9), [id(2)]);
     assert_eq!(deadlines.due(21_000, 9), [id(1)]);
+}
+
+#[test]
+fn after_a_short_term_only_a_lease_without_a_checkpoint_is_extended() {
+    let mut deadlines = Deadlines::new();
+    let election = Election { previous_term_ms: 12_000, ..ELECTION };
+    deadlines.promote(0, &table(&[(11, 0), (11, 4), (10, 4)]), election);
+    let left = [1, 2, 3].map(|number| deadlines.remaining_seconds(0, id(number)));
+    assert_eq!(left, [12, 4, 5].map(Some), "the term was long enough for the last one");
+}
+
+#[test]
+fn a_stall_postpones_a_lease_once_for_each_renewal() {
+    let mut deadlines = leading(0, &[(2, 0), (2, 0), (2, 0), (60, 0)]);
+    let left = |deadlines: &Deadlines| {
+        deadlines.check_invariants();
+        deadlines.expiries().into_iter().map(|(at_ms, _)| at_ms).collect::<Vec<_>>()
+    };
+    assert_eq!(deadlines.due(3_000, 9).len(), 3);
+    deadlines.postpone(5_000, |lease| lease == id(3));
+    assert_eq!(left(&deadlines), [5_000, 5_000, 3_000, 61_000]);
+    assert_eq!(deadlines.renew(4_000, id(1)), Renewal::Renewed(2));
+    deadlines.postpone(9_000, |lease| lease == id(3));
+    assert_eq!(left(&deadlines), [9_000, 5_000, 3_000, 61_000]);
 }
 
 #[test]
@@ -152,7 +177,7 @@ fn deadlines_are_spread_from_a_thousand_leases_on() {
 fn revokes_follow_each_other_in_bounded_batches() {
     let count = 20_000;
     let mut deadlines = Deadlines::new();
-    deadlines.promote(0, &Table::new(), EXTEND_MS);
+    deadlines.promote(0, &Table::new(), ELECTION);
     for number in 1..=count {
         deadlines.granted(0, id(number), 2);
     }
@@ -203,7 +228,7 @@ fn a_lease_with_a_new_deadline_is_not_revoked() {
     let mut deadlines = leading(0, &leases);
     revokes.check(3_000, &mut deadlines);
     deadlines.demote();
-    deadlines.promote(3_000, &table(&leases), EXTEND_MS);
+    deadlines.promote(3_000, &table(&leases), ELECTION);
     assert_eq!(revokes.next(3_000, &mut deadlines), None);
 }
 
@@ -272,7 +297,7 @@ proptest! {
                 2 => prop_assert_eq!(deadlines.renew(now_ms, lease), naive.renew(now_ms, lease)),
                 3 => prop_assert_eq!(deadlines.due(now_ms, number), naive.due(now_ms, number)),
                 4 if number == 1 => {
-                    deadlines.promote(now_ms, &table, EXTEND_MS);
+                    deadlines.promote(now_ms, &table, ELECTION);
                     naive = Naive { is_leading: true, ..Naive::default() };
                     for (lease, stored) in table.iter() {
                         naive.grant(now_ms, lease, stored.ttl_seconds, EXTEND_MS);

@@ -17,7 +17,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use apply::Local;
-use lease::{Checkpoints, Deadlines, Renewal, Revokes, Table};
+use lease::{Checkpoints, Deadlines, Election, Renewal, Revokes, Table};
 use planted::Bug;
 use tokio::sync::watch;
 use types::{LeaseId, Term};
@@ -69,7 +69,7 @@ impl Leasing {
     /// get their deadlines. Raft may append another empty entry in the same term (in place of a
     /// configuration change that came too early). Applying that entry must not extend all leases
     /// again.
-    pub(crate) fn promote(&self, term: Term, table: &Table, extend: Duration) {
+    pub(crate) fn promote(&self, term: Term, table: &Table, election: Election) {
         let mut state = self.enter();
         let has_begun = state.deadlines.is_leading() && state.term == term;
         if has_begun || !self.leads(term) {
@@ -79,20 +79,18 @@ impl Leasing {
         state.term = term;
         let now_ms = if Bug::EarlyRevoke.is_on() { 0 } else { self.stopwatch.now_ms() };
         let table = if Bug::NoRevoke.is_on() { &Table::new() } else { table };
-        state.deadlines.promote(now_ms, table, millis(extend));
+        state.deadlines.promote(now_ms, table, election);
         tracing::debug!(%term, leases = table.ids().len(), "leases have deadlines");
     }
 
-    /// Restarts the deadlines of all leases with their full time to live. This is needed when the
-    /// member could not receive renewals for a while.
-    pub(crate) fn start_over(&self, table: &Table, extend: Duration) {
-        let (state, now_ms) = (&mut *self.enter(), self.stopwatch.now_ms());
-        if state.deadlines.is_leading() {
-            state.waiting.clear();
-            state.deadlines.promote(now_ms, table, millis(extend));
-            // These stay expired, because a renewal could not stop their revoke.
-            state.revoking.iter().for_each(|id| state.deadlines.granted(now_ms, *id, 0));
-        }
+    /// Lets no lease end within `grace` from now, unless it has had such an extension since its last
+    /// renewal. This is needed when the member could not receive renewals for a while.
+    pub(crate) fn postpone(&self, grace: Duration) {
+        let State { deadlines, revoking, waiting, .. } = &mut *self.enter();
+        waiting.clear();
+        let until_ms = self.stopwatch.now_ms().saturating_add(millis(grace));
+        // A renewal could not stop a revoke that is proposed.
+        deadlines.postpone(until_ms, |id| revoking.contains(&id));
     }
 
     /// Updates the deadlines after an entry was applied. The caller must hold the lock on the
@@ -116,12 +114,16 @@ impl Leasing {
         }
     }
 
+    /// Extends a lease for a renewal that has arrived, but cannot be acknowledged yet.
+    pub fn keep(&self, id: LeaseId) {
+        self.enter().deadlines.renew(self.stopwatch.now_ms(), id);
+    }
+
     pub(crate) fn renew(&self, id: LeaseId) -> Attempt {
         let mut state = self.enter();
-        if state.checkpoints.is_pending(id) {
-            return Attempt::Checkpointing;
-        }
         match state.deadlines.renew(self.stopwatch.now_ms(), id) {
+            // The lease is extended all the same, so that it does not end during the wait.
+            Renewal::Renewed(_) if state.checkpoints.is_pending(id) => Attempt::Checkpointing,
             Renewal::Renewed(ttl_seconds) => Attempt::Renewed(ttl_seconds),
             Renewal::Expired => {
                 let waiting = state.waiting.entry(id).or_insert_with(|| watch::Sender::new(()));

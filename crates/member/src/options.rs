@@ -27,6 +27,11 @@ impl Timing {
         self.tick * u32::try_from(self.election_ticks).unwrap_or(u32::MAX)
     }
 
+    /// Returns the time that holders get to renew their leases after an election or a stall.
+    pub(crate) fn lease_grace(&self) -> Duration {
+        2 * self.election_timeout()
+    }
+
     /// Returns how long a request waits for its outcome: 5 s plus two election timeouts.
     #[must_use]
     #[inline]

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use consensus::Status;
 use tokio::sync::watch;
@@ -37,6 +37,7 @@ pub struct RaftState {
     commit: AtomicU64,
     log_bytes: AtomicU64,
     log_is_slow: AtomicBool,
+    log_was_slow: AtomicBool,
     details: Mutex<Details>,
     pub(crate) sole_member: SoleMember,
     pub(crate) stall_detector: StallDetector,
@@ -45,19 +46,27 @@ pub struct RaftState {
 struct Details {
     status: Option<Status>,
     leader_elected: Option<Instant>,
-    leader_lost: Option<Instant>,
+    leaderless_since: Option<Instant>,
     leadership: Leadership,
+    previous_term: Option<Duration>,
 }
 
 impl RaftState {
     pub(crate) fn new(clock: &dyn Clock) -> Self {
         let leadership = Leadership::of(NodeId(0), clock);
-        let details = Details { status: None, leader_elected: None, leader_lost: None, leadership };
+        let details = Details {
+            status: None,
+            leader_elected: None,
+            leaderless_since: None,
+            leadership,
+            previous_term: None,
+        };
         Self {
             view: watch::Sender::default(),
             commit: AtomicU64::default(),
             log_bytes: AtomicU64::default(),
             log_is_slow: AtomicBool::default(),
+            log_was_slow: AtomicBool::default(),
             details: Mutex::new(details),
             sole_member: SoleMember::default(),
             stall_detector: StallDetector::new(clock.now()),
@@ -92,8 +101,8 @@ impl RaftState {
     }
 
     /// Returns when this member last lost a leader without knowing the next one.
-    pub fn leader_lost(&self) -> Option<Instant> {
-        self.details().leader_lost
+    pub fn leaderless_since(&self) -> Option<Instant> {
+        self.details().leaderless_since
     }
 
     /// Returns the last known leader, and since when no other member has led.
@@ -109,14 +118,24 @@ impl RaftState {
     /// Whether a log write has taken longer than an election timeout so far. During such a write
     /// this member applies nothing, and lease renewals through other members do not reach it.
     pub(crate) fn log_is_slow(&self) -> bool {
-        self.log_is_slow.load(Ordering::Relaxed)
+        self.log_is_slow.load(Ordering::Acquire)
+    }
+
+    /// Returns whether a slow log write has ended since the last call.
+    pub(crate) fn take_log_was_slow(&self) -> bool {
+        self.log_was_slow.swap(false, Ordering::AcqRel)
+    }
+
+    /// Returns for how long this member has known the last leader that it has lost.
+    pub(crate) fn previous_term(&self) -> Option<Duration> {
+        self.details().previous_term
     }
 
     /// Publishes a new view, and returns the one before.
     pub(crate) fn replace_view(&self, view: RaftView, now: Instant) -> RaftView {
         // Noted first, so that whoever sees the new view also sees the time.
         if view.leader == NodeId(0) && self.view().leader != NodeId(0) {
-            self.details().leader_lost = Some(now);
+            self.details().leaderless_since = Some(now);
         }
         self.view.send_replace(view)
     }
@@ -126,7 +145,14 @@ impl RaftState {
     }
 
     pub(crate) fn set_log_is_slow(&self, is_slow: bool) {
-        self.log_is_slow.store(is_slow, Ordering::Relaxed);
+        if !is_slow && self.log_is_slow() {
+            self.log_was_slow.store(true, Ordering::Release);
+        }
+        self.log_is_slow.store(is_slow, Ordering::Release);
+    }
+
+    pub(crate) fn leader_lost(&self, after: Duration) {
+        self.details().previous_term = Some(after);
     }
 
     pub(crate) fn set_status(&self, status: Status, log_bytes: u64) {

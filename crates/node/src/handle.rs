@@ -239,7 +239,8 @@ impl Handle {
         let Shared { raft, options, .. } = &*self.inner.shared;
         let mut views = raft.subscribe();
         let patience = ELECTIONS_AWAITED * options.timing.election_timeout();
-        let deadline = raft.leader_lost().map_or_else(Instant::now, |at| (at + patience).into());
+        let deadline =
+            raft.leaderless_since().map_or_else(Instant::now, |at| (at + patience).into());
         let found = timeout_at(deadline, views.wait_for(|view| view.leader != NodeId(0))).await;
         matches!(found, Ok(Ok(_)))
     }

@@ -39,11 +39,15 @@ pub enum Shape {
     Long,
     /// Like `Any`, but most members read values from the database and delete in steps.
     Tight,
+    /// Three members with the default timing. The leader's disk stalls at regular intervals.
+    Stalls,
+    /// Three members with the default timing. The leader changes at regular intervals.
+    Elections,
 }
 
 impl Shape {
     /// All kinds of clusters with their names.
-    pub const ALL: [(&'static str, Self); 9] = [
+    pub const ALL: [(&'static str, Self); 11] = [
         ("any", Self::Any),
         ("single", Self::Single),
         ("three", Self::Three),
@@ -53,7 +57,18 @@ impl Shape {
         ("damage", Self::Damage),
         ("long", Self::Long),
         ("tight", Self::Tight),
+        ("stalls", Self::Stalls),
+        ("elections", Self::Elections),
     ];
+}
+
+/// The only fault of the shapes `Stalls` and `Elections`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Repeated {
+    /// Time from one fault to the next, in microseconds.
+    pub period_us: u64,
+    /// Length of a stall in microseconds; 0 for elections.
+    pub stall_us: u64,
 }
 
 /// How often messages are lost, duplicated or delayed, in cases per thousand messages, and the
@@ -73,7 +88,7 @@ pub struct NetworkConfig {
 
 /// Mean times between faults, in milliseconds of virtual time. The value 0 disables a kind of
 /// fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FaultConfig {
     /// Mean time between crashes of any kind, of any member.
     pub crash_ms: u64,
@@ -134,6 +149,8 @@ pub struct Config {
     pub network: NetworkConfig,
     /// Faults of members and disks. They happen only in the first phase of the run.
     pub faults: FaultConfig,
+    /// A fault that hits the leader at regular intervals in the first phase of the run.
+    pub repeated: Option<Repeated>,
     /// Duration of the first phase of the run, in which faults happen, in microseconds of virtual
     /// time.
     pub safety_us: u64,
@@ -154,13 +171,13 @@ impl Config {
         let members = match shape {
             Shape::Any | Shape::Tight => [1, 3, 3, 3, 5][rng.random_range(0..5)],
             Shape::Single => 1,
-            Shape::Three | Shape::Changing | Shape::Long => 3,
+            Shape::Three | Shape::Changing | Shape::Long | Shape::Stalls | Shape::Elections => 3,
             Shape::Pair => 2,
             Shape::OldDirectory | Shape::Damage => [3, 3, 3, 5][rng.random_range(0..4)],
         };
         let membership = match shape {
             Shape::Any | Shape::Tight | Shape::OldDirectory | Shape::Damage => rng.random_bool(0.5),
-            Shape::Single | Shape::Three | Shape::Long => false,
+            Shape::Single | Shape::Three | Shape::Long | Shape::Stalls | Shape::Elections => false,
             Shape::Changing | Shape::Pair => true,
         };
         let is_long = rng.random_ratio(1, 16);
@@ -184,6 +201,7 @@ impl Config {
             think_us: if is_long { 500_000 } else { [5_000, 50_000][rng.random_range(0..2)] },
             network: network(rng),
             faults: faults(rng, seed, shape),
+            repeated: None,
             safety_us: slowdown * rng.random_range(3_000_000..=8_000_000),
             plant: None,
             outside_only: false,
@@ -191,7 +209,30 @@ impl Config {
             pause_factor: 1,
             scrub_ms: if shape == Shape::Damage { 100 } else { 2_000 },
         };
-        if shape == Shape::Long { config.stretched() } else { config }
+        match shape {
+            Shape::Long => config.stretched(),
+            Shape::Stalls => config.repeating(rng.random_range(1_200_000..2_800_000), rng),
+            Shape::Elections => config.repeating(0, rng),
+            _ => config,
+        }
+    }
+
+    fn repeating(self, stall_us: u64, rng: &mut StdRng) -> Self {
+        Self {
+            tick_us: 100_000,
+            election_ticks: 10,
+            sync_us: 5_000,
+            auth: false,
+            think_us: 1_000_000,
+            network: NetworkConfig { loss: 0, duplicate: 0, late: 0, ..self.network },
+            faults: FaultConfig::default(),
+            repeated: Some(Repeated {
+                period_us: rng.random_range(3_100_000..7_000_000),
+                stall_us,
+            }),
+            safety_us: 75_000_000,
+            ..self
+        }
     }
 
     fn stretched(self) -> Self {

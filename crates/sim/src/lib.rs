@@ -36,6 +36,7 @@ mod judge;
 mod lease_clients;
 mod liveness;
 mod lock_clients;
+mod repeated;
 mod restore;
 mod stalls;
 mod transfers;
@@ -44,6 +45,6 @@ mod v2_watch_clients;
 mod watch_clients;
 mod world;
 
-pub use config::{Config, Shape};
+pub use config::{Config, Repeated, Shape};
 pub use outcome::{Failure, Outcome, Tally, Violation};
 pub use world::run;

@@ -20,7 +20,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "\
 usage: sim [--seeds N | --hours H | --seed S] [--from S] [--threads N] [--outside-only] [--trace]
-           [--shape any|single|three|changing|pair|old-directory|damage|long|tight] [--plant BUG]
+           [--shape any|single|three|changing|pair|old-directory|damage|long|tight|stalls|elections]
+           [--plant BUG]
 docs/reliability.md lists the bugs. They need a build with debug assertions.";
 
 /// Without `--shape`, one in so many runs of `--hours` is a long one.

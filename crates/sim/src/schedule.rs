@@ -70,6 +70,9 @@ pub(crate) enum Event {
     Partition,
     DiskFault,
     Stall,
+    RepeatedFault,
+    /// The holders of leases act, in a run with a repeated fault.
+    Holders,
     ClockJump,
     TransferLeader,
     /// The fault by which a member loses synced data begins or continues.

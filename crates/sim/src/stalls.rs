@@ -25,8 +25,18 @@ impl World {
     /// Lets tasks of a member stand still for a random time. `name` is for the tally.
     pub(crate) fn stall(&mut self, id: NodeId, name: &'static str, tasks: &[Task]) {
         let longest_us = [100_000, 1_000_000, 1_000_000, 7_000_000][self.rng.random_range(0..4)];
-        let (length_us, now_us) = (self.rng.random_range(1..longest_us), self.schedule.now_us());
-        let process = self.members[&id].process();
+        let length_us = self.rng.random_range(1..longest_us);
+        self.stall_for(id, name, tasks, length_us);
+    }
+
+    pub(crate) fn stall_for(
+        &mut self,
+        id: NodeId,
+        name: &'static str,
+        tasks: &[Task],
+        length_us: u64,
+    ) {
+        let (process, now_us) = (self.members[&id].process(), self.schedule.now_us());
         let Some(running) = self.running(process) else { return };
         for task in tasks {
             running.timing(*task).stalled_until_us = now_us + length_us;

@@ -28,6 +28,7 @@ use crate::members::Member;
 use crate::network::Network;
 use crate::oracle::Oracles;
 use crate::process::{Process, Task};
+use crate::repeated::Holders;
 use crate::schedule::{Event, ProcessRun, Schedule};
 use crate::trace::Trace;
 use crate::user_watcher::UserWatcher;
@@ -50,6 +51,7 @@ pub(crate) struct World {
     pub(crate) clients: Clients,
     pub(crate) watch_clients: WatchClients,
     pub(crate) lock_clients: LockClients,
+    pub(crate) holders: Holders,
     pub(crate) v2_watch_clients: V2WatchClients,
     pub(crate) user_watcher: Option<UserWatcher>,
     pub(crate) admin: Admin,
@@ -103,6 +105,7 @@ impl World {
             clients: Clients::new(config.shape),
             watch_clients: WatchClients::new(config.seed),
             lock_clients: LockClients::default(),
+            holders: Holders::new(),
             v2_watch_clients: V2WatchClients::new(config.seed),
             user_watcher: None,
             admin: Admin::default(),
@@ -147,7 +150,12 @@ impl World {
         if self.config.auth {
             self.schedule.after(50_000, Event::UserWatcher);
         }
-        self.schedule.after(50_000, Event::LeaseClient);
+        if let Some(repeated) = self.config.repeated {
+            self.schedule.after(50_000, Event::Holders);
+            self.schedule.after(repeated.period_us, Event::RepeatedFault);
+        } else {
+            self.schedule.after(50_000, Event::LeaseClient);
+        }
         self.schedule.after(1_000, Event::Admin);
         self.plan_faults();
         self.run_until(self.config.safety_us)?;
@@ -194,6 +202,8 @@ impl World {
             Event::Partition => self.partition_fault(),
             Event::DiskFault => self.disk_fault(),
             Event::Stall => self.stall_fault(),
+            Event::RepeatedFault => self.repeated_fault()?,
+            Event::Holders => self.holders_turn()?,
             Event::ClockJump => self.clock_fault(),
         }
         Ok(())

@@ -6,7 +6,7 @@ use super::*;
 use crate::clock::SystemClock;
 
 const LEASE: LeaseId = LeaseId(7);
-const EXTEND: Duration = Duration::from_secs(1);
+const ELECTION: Election = Election { grace_ms: 1_000, previous_term_ms: u64::MAX };
 
 fn role(term: u64, is_leader: bool) -> RaftView {
     RaftView { term: Term(term), leader: NodeId(1), is_leader }
@@ -27,7 +27,7 @@ fn elected() -> (Leasing, watch::Sender<RaftView>) {
 /// Returns a member that leads term 5 and has applied the first entry of that term.
 fn leading() -> (Leasing, watch::Sender<RaftView>) {
     let (leasing, raft) = elected();
-    leasing.promote(Term(5), &table(), EXTEND);
+    leasing.promote(Term(5), &table(), ELECTION);
     assert!(matches!(leasing.renew(LEASE), Attempt::Renewed(60)));
     (leasing, raft)
 }
@@ -41,12 +41,12 @@ fn expire(leasing: &Leasing) {
 fn deadlines_begin_with_the_first_entry_of_the_own_term() {
     let (leasing, raft) = elected();
     assert!(matches!(leasing.renew(LEASE), Attempt::NotLeading));
-    leasing.promote(Term(4), &table(), EXTEND);
+    leasing.promote(Term(4), &table(), ELECTION);
     assert!(matches!(leasing.renew(LEASE), Attempt::NotLeading), "an entry of an older term");
-    leasing.promote(Term(5), &table(), EXTEND);
+    leasing.promote(Term(5), &table(), ELECTION);
     assert!(matches!(leasing.renew(LEASE), Attempt::Renewed(60)));
     raft.send_replace(role(5, false));
-    leasing.promote(Term(5), &table(), EXTEND);
+    leasing.promote(Term(5), &table(), ELECTION);
     assert!(
         matches!(leasing.renew(LEASE), Attempt::NotLeading),
         "an entry of another \
@@ -59,10 +59,10 @@ fn a_second_empty_entry_of_a_term_changes_no_deadline() {
     let (leasing, raft) = leading();
     expire(&leasing);
     assert!(matches!(leasing.renew(LEASE), Attempt::Expired(_)));
-    leasing.promote(Term(5), &table(), EXTEND);
+    leasing.promote(Term(5), &table(), ELECTION);
     assert!(matches!(leasing.renew(LEASE), Attempt::Expired(_)));
     raft.send_replace(role(6, true));
-    leasing.promote(Term(6), &table(), EXTEND);
+    leasing.promote(Term(6), &table(), ELECTION);
     assert!(
         matches!(leasing.renew(LEASE), Attempt::Renewed(60)),
         "the next term restarts \
@@ -83,7 +83,7 @@ fn deadlines_end_with_the_leadership() {
         assert!(matches!(leasing.renew(LEASE), Attempt::NotLeading));
         assert_eq!(leasing.remaining_seconds(LEASE), None);
         assert_eq!(leasing.expiries(), None);
-        leasing.promote(Term(6), &table(), EXTEND);
+        leasing.promote(Term(6), &table(), ELECTION);
         leasing.check();
         assert_eq!(leasing.next_revoke(), None, "queued in an older term");
     }
@@ -100,9 +100,20 @@ fn a_slow_disk_extends_only_leases_whose_revoke_is_not_proposed() {
             // The proposal has timed out, but it is in the log.
             leasing.revoke_finished(LEASE);
         }
-        leasing.start_over(&table(), EXTEND);
+        leasing.postpone(Duration::from_secs(60));
         assert_eq!(matches!(leasing.renew(LEASE), Attempt::Expired(_)), is_proposed);
     }
+}
+
+#[test]
+fn a_renewal_that_waits_for_a_checkpoint_keeps_its_lease() {
+    let (leasing, _raft) = elected();
+    let mut table = Table::new();
+    table.restore(LEASE, 600, 60);
+    leasing.promote(Term(5), &table, ELECTION);
+    assert!(leasing.begin_checkpoints(&table, false).is_some());
+    assert!(matches!(leasing.renew(LEASE), Attempt::Checkpointing));
+    assert!(leasing.remaining_seconds(LEASE) > Some(61));
 }
 
 #[tokio::test]

@@ -41,6 +41,8 @@ pub struct Raft {
     /// When the leader last changed or was lost. Cleared once all proposals made before that have
     /// been answered.
     leader_changed_at: Option<Instant>,
+    /// When the term, the leader or the role last changed.
+    role_since: Instant,
     log_keeper: LogKeeper,
     release_filter: ReleaseFilter,
     slow_log: SlowLog,
@@ -116,6 +118,7 @@ impl Raft {
             next_tick: shared.clock.now() + shared.options.timing.tick,
             offered: None,
             leader_changed_at: None,
+            role_since: shared.clock.now(),
             log_keeper: LogKeeper::new(shared.tuning.follower_catch_up),
             release_filter: ReleaseFilter::default(),
             slow_log: SlowLog::default(),
@@ -269,9 +272,14 @@ impl Raft {
 
     fn role_changed(&mut self, view: RaftView, lost_leader: bool) {
         let (local, RaftView { term, leader, .. }) = (self.shared.local, view);
-        let before = self.shared.raft.replace_view(view, self.shared.clock.now()).leader;
+        let now = self.shared.clock.now();
+        let since = std::mem::replace(&mut self.role_since, now);
+        if lost_leader {
+            self.shared.raft.leader_lost(now - since);
+        }
+        let before = self.shared.raft.replace_view(view, now).leader;
         if lost_leader || leader != before {
-            self.leader_changed_at = Some(self.shared.clock.now());
+            self.leader_changed_at = Some(now);
         }
         if leader == before {
             return;

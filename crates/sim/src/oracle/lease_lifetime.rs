@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::Verdict;
-use crate::Violation;
 use crate::requests::lease_ttl;
+use crate::{Repeated, Violation};
 
 /// By how many microseconds rounding to milliseconds can shorten a lease.
 const ROUNDING_US: u64 = 1_000;
@@ -55,6 +55,41 @@ impl LeaseLifetimes {
         }
         let detail = format!("lease {lease} should have ended before {limit_us} us");
         Err(Violation::new("lease ends", detail))
+    }
+
+    /// Checks a lease that exists while a fault is repeated: the faults together may extend it only
+    /// within the bound of decision 0010.
+    pub(crate) fn is_within_grace(
+        &self,
+        lease: i64,
+        now_us: u64,
+        Repeated { period_us, stall_us }: Repeated,
+        election_us: u64,
+    ) -> Verdict {
+        // No lease is shorter than two election timeouts here, and clocks differ by a tenth.
+        let extended_us = (ttl_us(lease).max(2 * election_us) + 2 * election_us) * 11 / 10;
+        let life_us = if stall_us > 0 {
+            // One stall earns the extension, and another one may delay the revoke.
+            extended_us + 2 * stall_us + 2_000 * lease::CHECK_INTERVAL_MS + 200_000
+        } else {
+            // Two terms may count for nothing, and the further ones for half of their time.
+            let whole_us = extended_us + 1_000_000;
+            2 * period_us.min(whole_us) + 2 * whole_us
+        };
+        let age_us = now_us - self.0[&lease].acknowledged_us;
+        if age_us <= life_us {
+            return Ok(());
+        }
+        let detail = format!("lease {lease} lives {age_us} us after its renewal, above {life_us}");
+        Err(Violation::new("bounded grace", detail))
+    }
+
+    /// Checks a lease whose holder renews it whenever the leader can be reached.
+    pub(crate) fn is_held(&self, lease: i64) -> Verdict {
+        let granted = self.0.get(&lease).filter(|it| it.acknowledged_us > 0);
+        let Some(at_us) = granted.and_then(|it| it.expired_us) else { return Ok(()) };
+        let detail = format!("lease {lease} is revoked at {at_us} us, while its holder renews it");
+        Err(Violation::new("lease lives", detail))
     }
 }
 

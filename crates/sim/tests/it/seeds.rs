@@ -103,3 +103,15 @@ fn damaged_files_are_repaired() {
 fn an_hour_with_the_default_timing() {
     check(Shape::Long, 0..1);
 }
+
+#[test]
+fn repeated_stalls_neither_keep_an_abandoned_lease_nor_end_one_that_is_held() {
+    let total = check(Shape::Stalls, 0..4);
+    assert!(total.get("fault: disk stuck") > 30 && total.get("leases expired") > 50, "{total}");
+}
+
+#[test]
+fn repeated_elections_neither_keep_an_abandoned_lease_nor_end_one_that_is_held() {
+    let total = check(Shape::Elections, 0..4);
+    assert!(total.get("lease checkpoints") > 50 && total.get("leases expired") > 30, "{total}");
+}

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use apply::{Applied, Local};
 use consensus::Input;
+use lease::Election;
 use planted::Bug;
 use types::{LogIndex, Term, limits};
 
 use super::Apply;
+use crate::clock::millis;
 use crate::host::Host;
 use crate::message::{CaptureFor, Message, ToCheckpoint, ToCompact, ToFlush, ToPeers, ToRaft};
 use crate::profile::{self, Stage};
@@ -146,7 +148,10 @@ impl Apply {
         shared.raft.sole_member.term_begun(term);
         // An earlier leader may have been replaced before the election timeout (decision 0025). It
         // still renews leases until it notices that, so all leases are extended.
-        let extend = 2 * shared.options.timing.election_timeout();
-        shared.leasing.promote(term, shared.state.read().machine.leases(), extend);
+        let election = Election {
+            grace_ms: millis(shared.options.timing.lease_grace()),
+            previous_term_ms: shared.raft.previous_term().map_or(u64::MAX, millis),
+        };
+        shared.leasing.promote(term, shared.state.read().machine.leases(), election);
     }
 }

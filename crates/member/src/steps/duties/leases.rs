@@ -14,13 +14,12 @@ use crate::shared::Shared;
 /// Revokes expired leases.
 pub(super) struct LeaseExpiry {
     check_at: Instant,
-    log_was_slow: bool,
     revokes: Vec<(LeaseId, Pending)>,
 }
 
 impl LeaseExpiry {
     pub(super) fn new(now: Instant) -> Self {
-        Self { check_at: now, log_was_slow: false, revokes: Vec::new() }
+        Self { check_at: now, revokes: Vec::new() }
     }
 
     /// Returns the time of the next check.
@@ -34,9 +33,8 @@ impl LeaseExpiry {
             shared.leasing.check();
         }
         let is_slow = shared.raft.log_is_slow();
-        if std::mem::replace(&mut self.log_was_slow, is_slow) && !is_slow {
-            let extend = 2 * shared.options.timing.election_timeout();
-            shared.leasing.start_over(shared.state.read().machine.leases(), extend);
+        if !is_slow && shared.raft.take_log_was_slow() {
+            shared.leasing.postpone(shared.options.timing.lease_grace());
         }
         while !is_slow && let Some((term, lease)) = shared.leasing.next_revoke() {
             let lease_revoke = Some(LeaseRevokeRequest { id: lease.0 });

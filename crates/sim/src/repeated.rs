@@ -1,0 +1,91 @@
+//! Runs in which one fault hits the leader again and again, while clients hold leases for a time and
+//! then abandon them.
+//!
+//! Source:     docs/decisions/0010-lease-expiry.md.
+
+use std::collections::BTreeMap;
+
+use consensus::Input;
+use rand::Rng;
+use rand::seq::IteratorRandom;
+use types::NodeId;
+
+use crate::clients::Caller;
+use crate::config::Repeated;
+use crate::process::Task;
+use crate::requests::{CHECKPOINTED_LEASES, Request, SHORT_LEASES};
+use crate::schedule::Event;
+use crate::world::World;
+use crate::{Shape, Violation};
+
+/// Pause between two turns of the holders, in microseconds.
+const PAUSE_US: u64 = 200_000;
+/// Number of leases from which no more are granted.
+const LEASES_MAX: usize = 8;
+/// Longest time for which a lease is renewed, in microseconds.
+const HELD_MAX_US: u64 = 15_000_000;
+
+/// For each lease that its holder renews: the time until which it does so.
+pub(crate) type Holders = BTreeMap<i64, u64>;
+
+impl World {
+    /// Stalls the leader's disk, or makes another member the leader.
+    pub(crate) fn repeated_fault(&mut self) -> Result<(), Violation> {
+        let Some(Repeated { period_us, stall_us }) = self.config.repeated else { return Ok(()) };
+        if !self.faults_last {
+            return Ok(());
+        }
+        self.schedule.after(period_us, Event::RepeatedFault);
+        let Some(leader) = self.leader_id() else { return Ok(()) };
+        if self.config.shape == Shape::Stalls {
+            self.stall_for(leader, "fault: disk stuck", &Task::WRITERS, stall_us);
+            return Ok(());
+        }
+        let others = self.ids_up().into_iter().filter(|id| *id != leader);
+        let Some(next) = others.choose(&mut self.rng) else { return Ok(()) };
+        self.post(self.members[&leader].process(), Input::TransferLeader(next))
+    }
+
+    /// Checks that the leases which are held exist and that the others end in time. Then renews the
+    /// former, and grants another one.
+    pub(crate) fn holders_turn(&mut self) -> Result<(), Violation> {
+        let Some(repeated) = self.config.repeated.filter(|_| self.faults_last) else {
+            return Ok(());
+        };
+        self.schedule.after(PAUSE_US, Event::Holders);
+        let (now_us, live) = (self.schedule.now_us(), self.oracles.live_leases());
+        let election_us = self.config.tick_us * self.config.election_ticks as u64;
+        self.holders.retain(|_, until_us| *until_us > now_us);
+        for lease in self.holders.keys() {
+            self.oracles.leases.is_held(*lease)?;
+        }
+        for lease in &live {
+            self.oracles.leases.is_within_grace(*lease, now_us, repeated, election_us)?;
+        }
+        let Some(leader) = self.leader_id().filter(|id| self.takes_renewals(*id)) else {
+            return Ok(());
+        };
+        let held = live.iter().filter(|lease| self.holders.contains_key(lease));
+        for request in held.map(|&lease| Request::Renew { lease }).collect::<Vec<_>>() {
+            let id = self.clients.next_request();
+            self.call(Caller::Other, leader, id, request);
+        }
+        if live.len() < LEASES_MAX {
+            let id = self.clients.next_request();
+            let first = if self.rng.random_bool(0.3) { CHECKPOINTED_LEASES } else { SHORT_LEASES };
+            let lease = first + id.0.cast_signed();
+            self.holders.insert(lease, now_us + self.rng.random_range(0..HELD_MAX_US));
+            self.call(Caller::Other, leader, id, Request::Grant { lease });
+        }
+        Ok(())
+    }
+
+    /// Whether a renewal through a follower gets an answer, for which the leader must apply what is
+    /// committed.
+    fn takes_renewals(&self, leader: NodeId) -> bool {
+        self.members[&leader].running.as_ref().is_some_and(|running| {
+            let shared = &running.service.shared;
+            shared.state.applied() >= shared.raft.committed()
+        })
+    }
+}
