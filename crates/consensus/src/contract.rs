@@ -9,7 +9,7 @@
 
 use bytes::Bytes;
 use proto::raftpb::{ConfChange, ConfState, Entry, HardState, Message, Snapshot, SnapshotMetadata};
-use types::{LogIndex, NodeId, RequestId, Term};
+use types::{LogIndex, NodeId, RequestId, Term, limits};
 
 /// Settings that do not change while the member runs.
 #[derive(Clone, Debug)]
@@ -27,6 +27,27 @@ pub struct Options {
     /// the same member, so that a late answer to a read from before the restart matches no new
     /// read.
     pub seed: u64,
+}
+
+/// Limits for the log in memory, in bytes. The constants say what happens when they are reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ByteLimits {
+    /// [`limits::RAFT_LOG_MEMORY_MAX_BYTES`]. A compaction leaves at most half of it.
+    pub log_bytes: u64,
+    /// [`limits::RAFT_BACKLOG_MAX_BYTES`].
+    pub backlog_bytes: u64,
+    /// [`limits::RAFT_INFLIGHT_MAX_BYTES`].
+    pub in_flight_bytes: u64,
+}
+
+impl Default for ByteLimits {
+    fn default() -> Self {
+        Self {
+            log_bytes: limits::RAFT_LOG_MEMORY_MAX_BYTES,
+            backlog_bytes: limits::RAFT_BACKLOG_MAX_BYTES,
+            in_flight_bytes: limits::RAFT_INFLIGHT_MAX_BYTES,
+        }
+    }
 }
 
 /// The state that a member recovers from disk when it starts.

@@ -26,10 +26,11 @@ use crate::jitter::Jitter;
 use crate::log::MemoryLog;
 use crate::reads::ReadRounds;
 use crate::translate;
-use crate::{Effect, Input, Options, Recovered, Role, StartError, Status};
+use crate::{ByteLimits, Effect, Input, Options, Recovered, Role, StartError, Status};
 
 mod acknowledged;
 mod client_requests;
+mod flow;
 mod install;
 mod network;
 mod ready;
@@ -80,6 +81,9 @@ pub struct Driver {
     gave_up_leader_in: u64,
     startup_check: startup_check::StartupCheck,
     acknowledged: BTreeMap<u64, acknowledged::Acknowledged>,
+    limits: ByteLimits,
+    /// The followers whose limit for appends in flight is lowered.
+    far_behind: Vec<u64>,
 }
 
 /// The values reported by the last [`Effect::Role`].

@@ -21,7 +21,9 @@ pub(crate) struct MemoryLog {
     base_index: u64,
     base_term: u64,
     entries: VecDeque<Entry>,
-    bytes: u64,
+    /// Where each entry begins, and where the last one ends, in bytes since the start of the member.
+    offsets: VecDeque<u64>,
+    end_offset: u64,
     /// Followers for which raft requested a snapshot. A `RefCell`, because `Storage` has only
     /// `&self`.
     wanted: RefCell<BTreeSet<u64>>,
@@ -36,13 +38,15 @@ impl MemoryLog {
         base: (u64, u64),
         entries: VecDeque<Entry>,
     ) -> Self {
-        let bytes = entries.iter().map(entry_bytes).sum();
+        let mut end_offset = 0;
+        let offsets = entries.iter().map(|entry| advance(&mut end_offset, entry)).collect();
         Self {
             initial: RaftState { hard_state, conf_state },
             base_index: base.0,
             base_term: base.1,
             entries,
-            bytes,
+            offsets,
+            end_offset,
             wanted: RefCell::default(),
             offer: None,
         }
@@ -50,7 +54,13 @@ impl MemoryLog {
 
     /// Returns the size in bytes.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes_after(0)
+    }
+
+    /// Returns the size in bytes of the entries after `index`.
+    pub(crate) fn bytes_after(&self, index: u64) -> u64 {
+        let position = self.position(index.max(self.base_index) + 1);
+        self.offsets.get(position).map_or(0, |offset| self.end_offset - offset)
     }
 
     /// Returns the first index.
@@ -77,21 +87,20 @@ impl MemoryLog {
         while self.last() >= first.index {
             self.pop_back();
         }
-        self.bytes += entries.iter().map(entry_bytes).sum::<u64>();
+        self.offsets.extend(entries.iter().map(|entry| advance(&mut self.end_offset, entry)));
         self.entries.extend(entries.iter().cloned());
     }
 
     fn pop_back(&mut self) {
-        if let Some(entry) = self.entries.pop_back() {
-            self.bytes -= entry_bytes(&entry);
-        }
+        self.entries.pop_back();
+        self.end_offset = self.offsets.pop_back().unwrap_or(self.end_offset);
     }
 
     /// Drops all entries up to and including `index`.
     pub(crate) fn compact(&mut self, index: u64) {
         while self.base_index < index {
             let Some(entry) = self.entries.pop_front() else { return };
-            self.bytes -= entry_bytes(&entry);
+            self.offsets.pop_front();
             self.base_index = entry.index;
             self.base_term = entry.term;
         }
@@ -100,19 +109,14 @@ impl MemoryLog {
     /// Returns the index up to which the log must be compacted so that at most `bytes` bytes
     /// remain.
     pub(crate) fn index_leaving(&self, bytes: u64) -> u64 {
-        let mut excess = self.bytes.saturating_sub(bytes);
-        let goes = |entry: &&Entry| {
-            let is_excess = excess > 0;
-            excess = excess.saturating_sub(entry_bytes(entry));
-            is_excess
-        };
-        self.base_index + self.entries.iter().take_while(goes).count() as u64
+        let excess = self.offsets.partition_point(|offset| self.end_offset - offset > bytes);
+        self.base_index + excess as u64
     }
 
     /// Drops all entries, so that the log begins after a snapshot.
     pub(crate) fn restart_behind(&mut self, index: u64, term: u64) {
         self.entries.clear();
-        self.bytes = 0;
+        self.offsets.clear();
         self.base_index = index;
         self.base_term = term;
     }
@@ -143,8 +147,9 @@ impl MemoryLog {
     }
 }
 
-fn entry_bytes(entry: &Entry) -> u64 {
-    entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES
+/// Moves `offset` behind an entry, and returns where the entry begins.
+fn advance(offset: &mut u64, entry: &Entry) -> u64 {
+    std::mem::replace(offset, *offset + entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES)
 }
 
 impl Storage for MemoryLog {

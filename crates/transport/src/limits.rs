@@ -4,6 +4,10 @@ use std::time::Duration;
 
 /// Messages queued on one stream; further ones are dropped and the peer is reported as unreachable.
 pub const STREAM_QUEUE_MAX: usize = types::limits::PEER_STREAM_QUEUE_MAX;
+/// Size in bytes of the entries queued on one stream; further messages with entries are dropped in the
+/// same way. The entries share their memory with the log or with requests, which have smaller limits
+/// where memory is short.
+pub const STREAM_QUEUE_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Messages in one write of a stream (etcd flushes after the same number).
 pub const STREAM_BATCH_MESSAGES_MAX: usize = 2048;
 /// Size in bytes after which a batch is written even if more messages wait; limits the write
@@ -12,6 +16,9 @@ pub const STREAM_BATCH_BYTES: usize = 1024 * 1024;
 /// Messages queued for the pipeline of one peer; further ones are dropped and the peer is reported
 /// as unreachable.
 pub const PIPELINE_QUEUE_MAX: usize = 64;
+/// Size in bytes of the entries queued for the pipeline of one peer; further messages with entries
+/// are dropped in the same way.
+pub const PIPELINE_QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Concurrent `POST /raft` requests to one peer.
 pub const PIPELINE_WORKERS: usize = 4;
 /// Concurrent outgoing snapshots to all peers; further ones fail at once.

@@ -7,13 +7,15 @@
 //!             dropping the peer ends its tasks and streams.
 //! Source:     peer-protocol.md 4-7.
 
+pub(crate) mod queue;
+
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use proto::raftpb::{Message, MessageType};
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use types::NodeId;
 
@@ -24,9 +26,10 @@ use crate::counters::{PeerCounters, Registry};
 use crate::dial::{Connection, DialError, PeerUrl};
 use crate::lost_host::{self, Contact};
 use crate::recent_warnings::RecentWarnings;
-use crate::stream_writer::{Refused, StreamSlot};
+use crate::stream_writer::StreamSlot;
 use crate::url_picker::UrlPicker;
 use crate::{limits, pipeline, probe, snapshot, stream_reader};
+use queue::Refused;
 
 /// State shared by all peers and connections of a transport.
 pub(crate) struct Shared {
@@ -136,7 +139,7 @@ pub(crate) struct Dropped;
 
 pub(crate) struct Peer {
     pub(crate) core: Arc<PeerCore>,
-    pipeline: mpsc::Sender<Message>,
+    pipeline: queue::Sender,
     relation: Relation,
     tasks: Mutex<JoinSet<()>>,
 }

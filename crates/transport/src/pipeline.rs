@@ -13,21 +13,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 use hyper::body::Incoming;
-use proto::raftpb::{Message, MessageType};
-use tokio::sync::{Mutex, mpsc};
+use proto::raftpb::MessageType;
+use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::client::with_causes;
 use crate::dial::{Connection, DialError, PeerUrl, full, read_up_to};
-use crate::peer::PeerCore;
+use crate::peer::{PeerCore, queue};
 use crate::{headers, limits};
 
-type Queue = Arc<Mutex<mpsc::Receiver<Message>>>;
+type Queue = Arc<Mutex<queue::Receiver>>;
 
 /// Starts the workers of a peer.
-pub(crate) fn start(core: &Arc<PeerCore>, tasks: &mut JoinSet<()>) -> mpsc::Sender<Message> {
-    let (sender, receiver) = mpsc::channel(limits::PIPELINE_QUEUE_MAX);
+pub(crate) fn start(core: &Arc<PeerCore>, tasks: &mut JoinSet<()>) -> queue::Sender {
+    let (sender, receiver) =
+        queue::bounded(limits::PIPELINE_QUEUE_MAX, limits::PIPELINE_QUEUE_BYTES_MAX);
     let queue: Queue = Arc::new(Mutex::new(receiver));
     for _worker in 0..limits::PIPELINE_WORKERS {
         let worker = work(Arc::clone(core), Arc::clone(&queue));

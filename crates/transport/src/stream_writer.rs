@@ -15,22 +15,13 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use http_body::{Body, Frame};
 use proto::raftpb::Message;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use crate::activity::lock;
 use crate::appends;
+use crate::peer::queue::{self, Refused};
 use crate::peer::{PeerCore, StreamKind};
 use crate::{limits, message_codec, msgapp_codec};
-
-/// Why a message was not queued.
-#[derive(Debug)]
-pub(crate) enum Refused {
-    /// There is no stream; the message is returned.
-    Detached(Box<Message>),
-    /// The queue is full; the message was dropped.
-    Full,
-}
 
 /// Holds the current stream of one type.
 #[derive(Debug, Default)]
@@ -40,17 +31,14 @@ pub(crate) struct StreamSlot(Mutex<Attached>);
 struct Attached {
     /// Number of the current stream, so that a connection can tell whether its stream was replaced.
     generation: u64,
-    queue: Option<mpsc::Sender<Message>>,
+    queue: Option<queue::Sender>,
 }
 
 impl StreamSlot {
     pub(crate) fn try_send(&self, message: Message) -> Result<(), Refused> {
         let attached = lock(&self.0);
         let Some(queue) = &attached.queue else { return Err(Refused::Detached(Box::new(message))) };
-        queue.try_send(message).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_message) => Refused::Full,
-            mpsc::error::TrySendError::Closed(message) => Refused::Detached(Box::new(message)),
-        })
+        queue.try_send(message)
     }
 
     pub(crate) fn is_attached(&self) -> bool {
@@ -64,8 +52,9 @@ impl StreamSlot {
         attached.queue = None;
     }
 
-    fn attach(&self) -> (u64, mpsc::Receiver<Message>) {
-        let (sender, receiver) = mpsc::channel(limits::STREAM_QUEUE_MAX);
+    fn attach(&self) -> (u64, queue::Receiver) {
+        let (sender, receiver) =
+            queue::bounded(limits::STREAM_QUEUE_MAX, limits::STREAM_QUEUE_BYTES_MAX);
         let mut attached = lock(&self.0);
         attached.generation += 1;
         attached.queue = Some(sender);
@@ -115,7 +104,7 @@ pub(crate) struct StreamBody {
     core: Arc<PeerCore>,
     kind: StreamKind,
     generation: u64,
-    queue: mpsc::Receiver<Message>,
+    queue: queue::Receiver,
     encoder: Encoder,
     heartbeat: Interval,
     /// The last entry that was sent on this stream.
@@ -209,11 +198,7 @@ impl Body for StreamBody {
 impl Drop for StreamBody {
     fn drop(&mut self) {
         let broken = self.core.slot(self.kind).detach(self.generation);
-        self.queue.close();
-        let mut undelivered = 0;
-        while self.queue.try_recv().is_ok() {
-            undelivered += 1;
-        }
+        let undelivered = self.queue.discard();
         self.core.counters.send_failures.add(undelivered);
         if self.kind == StreamKind::Append {
             self.core.counters.follower.failed.add(undelivered);

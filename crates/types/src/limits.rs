@@ -1,4 +1,7 @@
 //! Limits of the server, each with its unit, its reason and what happens when it is reached.
+//!
+//! In a process with less than 4 GiB of memory, `member::MemoryBudget` lowers the limits in bytes of
+//! the log, the overlay and the watch queues.
 
 /// Default of `--max-request-bytes`, the maximum size of a proposal in bytes. Larger proposals are
 /// refused with `etcdserver: request is too large`.
@@ -23,9 +26,13 @@ pub const V2_FORM_MAX_BYTES: usize = 10 * 1024 * 1024;
 pub const RAFT_MESSAGE_SIZE_MAX_BYTES: u64 = 1024 * 1024;
 /// Maximum number of append messages that one follower has not acknowledged yet.
 pub const RAFT_INFLIGHT_MAX: usize = 512;
-/// Maximum size of a leader's uncommitted log entries, in bytes. Above it, proposals are refused
-/// with `too many requests`.
-pub const RAFT_UNCOMMITTED_MAX_BYTES: u64 = 512 * 1024 * 1024;
+/// Size in bytes of the entries that one follower has not acknowledged yet, at which the leader
+/// waits for it. It is enough for 2.5 Gbit/s at a round trip of 100 ms.
+pub const RAFT_INFLIGHT_MAX_BYTES: u64 = 32 * 1024 * 1024;
+/// Maximum size in bytes of the log entries that are not applied yet, and also of the proposals that
+/// wait in front of the log. Above it, proposals are refused with `too many requests`. A follower
+/// with so many committed entries to apply drops appends, which the leader then repeats.
+pub const RAFT_BACKLOG_MAX_BYTES: u64 = 512 * 1024 * 1024;
 /// Maximum size of the committed log entries that raft passes to the apply thread at once, in
 /// bytes.
 pub const RAFT_COMMITTED_PER_READY_MAX_BYTES: u64 = 16 * 1024 * 1024;
@@ -44,6 +51,9 @@ pub const OVERLAY_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// limit is high because a client runtime sends all requests of one iteration of its event loop
 /// together, and each of them may use a different stream.
 pub const INBOX_CLIENT_MAX: usize = 16_384;
+/// Size in bytes of the entries from peers that wait for the raft thread, at which further messages
+/// with entries are dropped.
+pub const INBOX_PEER_MAX_BYTES: usize = 256 * 1024 * 1024;
 /// Size in bytes at which the raft thread stops taking client requests from its queue. It processes
 /// the requests taken so far before it takes more.
 pub const INBOX_BATCH_MAX_BYTES: usize = 512 * 1024;

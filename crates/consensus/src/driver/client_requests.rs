@@ -67,6 +67,9 @@ impl Driver {
             .into_iter()
             .map(|(id, data)| (id, translate::normal_entry(data)))
             .unzip();
+        if self.is_backlog_full() {
+            return self.reject(requests, RejectReason::TooMany);
+        }
         self.propose(requests, entries);
     }
 
@@ -91,7 +94,10 @@ impl Driver {
         let is_change =
             message.entries.iter().any(|entry| entry.entry_type != eraftpb::EntryType::EntryNormal);
         if !is_change {
-            self.pass_on(message);
+            // To its sender, a proposal without room looks like a lost message.
+            if !self.is_backlog_full() {
+                self.pass_on(message);
+            }
         } else if self.conf_changes.len() < CONF_CHANGES_MAX {
             self.conf_changes.push_back(Change::Forwarded(Box::new(message)));
         }

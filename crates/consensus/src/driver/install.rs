@@ -13,7 +13,6 @@ use super::*;
 use crate::admit;
 use proto::raftpb::SnapshotMetadata;
 use raft::SnapshotStatus;
-use types::limits;
 
 /// The snapshot being received and the snapshot requested for a follower.
 #[derive(Default)]
@@ -230,7 +229,7 @@ impl Driver {
     /// Drops the in-memory log up to `index`, and more if the rest is too large, but never entries
     /// that are not applied yet.
     pub(super) fn compact(&mut self, index: LogIndex) {
-        let light = self.node.store().index_leaving(limits::RAFT_LOG_MEMORY_MAX_BYTES / 2);
+        let light = self.node.store().index_leaving(self.limits.log_bytes / 2);
         let index = index.0.max(light).min(self.apply.applied());
         self.node.mut_store().compact(index);
     }

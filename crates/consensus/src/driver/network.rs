@@ -27,7 +27,8 @@ impl Driver {
             return self.learn_from_refused(&message);
         }
         if message.message_type == raftpb::MessageType::App
-            && self.conflicts_with_committed(&message)
+            && (self.conflicts_with_committed(&message)
+                || (!message.entries.is_empty() && self.is_apply_far_behind()))
         {
             return;
         }

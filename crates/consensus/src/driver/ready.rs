@@ -189,6 +189,9 @@ impl Driver {
             self.begin_behind(number, snapshot);
         }
         self.node.mut_store().append(&entries);
+        if self.leads() {
+            self.limit_appends_in_flight();
+        }
         if let Some(hard_state) = ready.hs() {
             self.writes.note_ballot(number, hard_state);
         }
@@ -214,7 +217,7 @@ impl Driver {
         let leads = self.leads() && self.writes.is_ballot_durable();
         let mut messages = ready.take_messages();
         messages.append(&mut ready.take_persisted_messages());
-        let (mut early, mut late) = (Vec::new(), Vec::new());
+        let (mut early, mut late) = (flow::Outbox::default(), Vec::new());
         for message in messages.into_iter().filter_map(translate::message_out) {
             if leads || may_precede_write(message.message_type) {
                 early.push(message);
@@ -222,7 +225,7 @@ impl Driver {
                 late.push(message);
             }
         }
-        self.send(early);
+        self.send(early.messages);
         late
     }
 

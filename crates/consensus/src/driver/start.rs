@@ -60,6 +60,8 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         gave_up_leader_in: 0,
         startup_check,
         acknowledged: BTreeMap::new(),
+        limits: ByteLimits::default(),
+        far_behind: Vec::new(),
     })
 }
 
@@ -85,8 +87,7 @@ fn config(options: &Options, snapshot: &SnapshotMetadata) -> Config {
         check_quorum: true,
         pre_vote: options.pre_vote,
         read_only_option: ReadOnlyOption::Safe,
-        batch_append: true,
-        max_uncommitted_size: limits::RAFT_UNCOMMITTED_MAX_BYTES,
+        max_uncommitted_size: limits::RAFT_BACKLOG_MAX_BYTES,
         max_committed_size_per_ready: limits::RAFT_COMMITTED_PER_READY_MAX_BYTES,
         ..Config::default()
     }

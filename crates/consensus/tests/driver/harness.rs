@@ -114,6 +114,8 @@ pub(crate) struct Net {
     pub(crate) read_floor: BTreeMap<RequestId, u64>,
     /// Hash of all effects so far.
     pub(crate) trace: u64,
+    /// Whether effects are left out of `trace`, which takes too long for large entries.
+    pub(crate) skips_trace: bool,
     /// What each member did, in order; `None` turns the recording off.
     pub(crate) events: Option<Vec<(u64, Event)>>,
     seed: u64,
@@ -146,6 +148,7 @@ impl Net {
             leaders: BTreeMap::new(),
             read_floor: BTreeMap::new(),
             trace: 0,
+            skips_trace: false,
             events: None,
             seed,
         };
@@ -236,7 +239,9 @@ impl Net {
 
     pub(crate) fn drain(&mut self, id: u64) {
         for effect in self.peer(id).driver.drain() {
-            self.fingerprint(id, &effect);
+            if !self.skips_trace {
+                self.fingerprint(id, &effect);
+            }
             self.record(id, || Event::Effect(effect.clone()));
             self.execute(id, effect);
         }

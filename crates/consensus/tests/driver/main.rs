@@ -4,6 +4,7 @@
 
 mod chaos;
 mod election;
+mod flow;
 mod hand_over;
 mod harness;
 mod members;

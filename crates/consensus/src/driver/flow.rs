@@ -1,0 +1,126 @@
+//! Limits in bytes, which raft-rs has only by count: for appends, and for entries that wait.
+//!
+//! Invariants: a merged append is no larger than one that raft-rs makes, and its entries follow its
+//!             index.
+//! Source:     raft-library.md 3 and 4 (trap 11).
+
+use super::*;
+use proto::raftpb::MessageType;
+use types::limits::{RAFT_INFLIGHT_MAX, RAFT_MESSAGE_SIZE_MAX_BYTES};
+
+/// Collects messages, and merges the appends to each follower. raft-rs makes an append for each
+/// forwarded proposal and each new commit index, and the follower would answer each of them.
+#[derive(Default)]
+pub(super) struct Outbox {
+    pub(super) messages: Vec<Message>,
+    last_appends: Vec<LastAppend>,
+}
+
+struct LastAppend {
+    to: u64,
+    /// The position of the append in `messages`.
+    position: usize,
+    bytes: u64,
+}
+
+impl Outbox {
+    pub(super) fn push(&mut self, mut message: Message) {
+        if message.message_type == MessageType::App {
+            let bytes = message.entries.iter().map(|entry| entry.data.len() as u64).sum();
+            let new = LastAppend { to: message.to, position: self.messages.len(), bytes };
+            match self.last_appends.iter_mut().find(|last| last.to == message.to) {
+                Some(last)
+                    if (last.bytes + bytes <= RAFT_MESSAGE_SIZE_MAX_BYTES || bytes == 0)
+                        && continues(&self.messages[last.position], &message) =>
+                {
+                    let merged = &mut self.messages[last.position];
+                    merged.entries.append(&mut message.entries);
+                    merged.commit = message.commit;
+                    last.bytes += bytes;
+                    return;
+                }
+                Some(last) => *last = new,
+                None => self.last_appends.push(new),
+            }
+        }
+        self.messages.push(message);
+    }
+}
+
+fn continues(earlier: &Message, later: &Message) -> bool {
+    earlier.term == later.term && earlier.index + earlier.entries.len() as u64 == later.index
+}
+
+impl Driver {
+    /// Replaces the default limits. They may differ between members.
+    pub fn set_limits(&mut self, limits: ByteLimits) {
+        self.limits = limits;
+    }
+
+    /// Sets how many appends each follower may leave unacknowledged. While all that it lacks fits
+    /// into the limit, they may be many. Otherwise each is counted as if it were full.
+    pub(super) fn limit_appends_in_flight(&mut self) {
+        let bytes_max = self.limits.in_flight_bytes;
+        let few = usize::try_from(bytes_max / RAFT_MESSAGE_SIZE_MAX_BYTES)
+            .map_or(RAFT_INFLIGHT_MAX, |few| few.clamp(1, RAFT_INFLIGHT_MAX));
+        let (log, own) = (self.node.store(), self.id.0);
+        let mut changed = Vec::new();
+        for (&id, progress) in self.node.raft.prs().iter().filter(|(id, _)| **id != own) {
+            let is_behind = log.bytes_after(progress.matched) > bytes_max;
+            // The limit is set again each time, because raft-rs may have made a new progress.
+            if is_behind || self.far_behind.contains(&id) {
+                changed.push((id, is_behind));
+            }
+        }
+        self.far_behind.clear();
+        for (id, is_behind) in changed {
+            let appends_max = if is_behind { few } else { RAFT_INFLIGHT_MAX };
+            let Some(progress) = self.node.raft.mut_prs().get_mut(id) else { continue };
+            // If the appends were lost, raft-rs frees one place for each heartbeat, and sends
+            // nothing while it is above the limit. So the oldest ones are forgotten.
+            while progress.ins.count() > appends_max {
+                progress.ins.free_first_one();
+            }
+            progress.ins.set_cap(appends_max);
+            self.far_behind.extend(is_behind.then_some(id));
+        }
+    }
+
+    /// Whether so much of the log waits to be committed or applied that clients must add nothing.
+    pub(super) fn is_backlog_full(&self) -> bool {
+        self.node.store().bytes_after(self.apply.applied()) > self.limits.backlog_bytes
+    }
+
+    /// Whether so many committed entries wait to be applied that a follower must take no more. Other
+    /// entries do not count, because only further appends may let them be committed.
+    pub(super) fn is_apply_far_behind(&self) -> bool {
+        let log = self.node.store();
+        let uncommitted = log.bytes_after(self.node.raft.raft_log.committed);
+        log.bytes_after(self.apply.applied()) > self.limits.backlog_bytes + uncommitted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_appends_that_continue_each_other_are_merged() {
+        let append = |(to, term, index, count): (u64, u64, u64, u64)| {
+            let entries = (1..=count).map(|n| Entry { index: index + n, ..Entry::default() });
+            let (message_type, entries) = (MessageType::App, entries.collect());
+            Message { message_type, to, term, index, entries, ..Message::default() }
+        };
+        for (given, expected) in [
+            (vec![(2, 1, 5, 1), (3, 1, 5, 1), (2, 1, 6, 2)], vec![(2, 1, 5, 3), (3, 1, 5, 1)]),
+            (vec![(2, 1, 5, 0), (2, 1, 5, 2), (2, 1, 7, 0)], vec![(2, 1, 5, 2)]),
+            // A rejection has moved the follower back.
+            (vec![(2, 1, 9, 0), (2, 1, 4, 2), (2, 1, 6, 1)], vec![(2, 1, 9, 0), (2, 1, 4, 3)]),
+            (vec![(2, 1, 5, 1), (2, 2, 6, 1)], vec![(2, 1, 5, 1), (2, 2, 6, 1)]),
+        ] {
+            let mut outbox = Outbox::default();
+            given.into_iter().for_each(|message| outbox.push(append(message)));
+            assert_eq!(outbox.messages, expected.into_iter().map(append).collect::<Vec<_>>());
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! A queue of messages to a peer, bounded by their number and by the size of their entries.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll};
+
+use proto::raftpb::Message;
+use tokio::sync::mpsc;
+
+/// Why a message was not queued.
+#[derive(Debug)]
+pub(crate) enum Refused {
+    /// Nobody reads the queue; the message is returned.
+    Detached(Box<Message>),
+    /// The queue is full; the message was dropped.
+    Full,
+}
+
+#[derive(Debug)]
+pub(crate) struct Sender {
+    queue: mpsc::Sender<(Message, usize)>,
+    bytes: Arc<AtomicUsize>,
+    bytes_max: usize,
+}
+
+#[derive(Debug)]
+pub(crate) struct Receiver {
+    queue: mpsc::Receiver<(Message, usize)>,
+    bytes: Arc<AtomicUsize>,
+}
+
+/// Creates a queue. It takes entries until it holds `bytes_max`, so one message of any size fits.
+/// Messages without entries, such as heartbeats, count only towards `messages_max`.
+pub(crate) fn bounded(messages_max: usize, bytes_max: usize) -> (Sender, Receiver) {
+    let ((sender, receiver), bytes) = (mpsc::channel(messages_max), Arc::default());
+    let sender = Sender { queue: sender, bytes: Arc::clone(&bytes), bytes_max };
+    (sender, Receiver { queue: receiver, bytes })
+}
+
+impl Sender {
+    pub(crate) fn try_send(&self, message: Message) -> Result<(), Refused> {
+        let place = match self.queue.try_reserve() {
+            Ok(place) => place,
+            Err(mpsc::error::TrySendError::Full(())) => return Err(Refused::Full),
+            Err(mpsc::error::TrySendError::Closed(())) => {
+                return Err(Refused::Detached(Box::new(message)));
+            }
+        };
+        let bytes = message.entries.iter().map(|entry| entry.data.len()).sum();
+        if bytes > 0 {
+            if self.bytes.load(Ordering::Relaxed) >= self.bytes_max {
+                return Err(Refused::Full);
+            }
+            self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
+        place.send((message, bytes));
+        Ok(())
+    }
+}
+
+impl Receiver {
+    /// Returns the next message; `None` once the sender is gone.
+    pub(crate) fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<Message>> {
+        let Some((message, bytes)) = std::task::ready!(self.queue.poll_recv(cx)) else {
+            return Poll::Ready(None);
+        };
+        if bytes > 0 {
+            self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        }
+        Poll::Ready(Some(message))
+    }
+
+    pub(crate) async fn recv(&mut self) -> Option<Message> {
+        std::future::poll_fn(|cx| self.poll_recv(cx)).await
+    }
+
+    /// Refuses further messages and drops the queued ones. Returns their number.
+    pub(crate) fn discard(&mut self) -> usize {
+        self.queue.close();
+        std::iter::from_fn(|| self.queue.try_recv().ok()).count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::raftpb::Entry;
+
+    use super::*;
+
+    fn of_size(bytes: usize) -> Message {
+        let entry = Entry { data: vec![0; bytes].into(), ..Entry::default() };
+        Message { entries: vec![entry], ..Message::default() }
+    }
+
+    #[tokio::test]
+    async fn entries_are_bounded_by_bytes_and_heartbeats_by_count() {
+        let (sender, mut receiver) = bounded(3, 100);
+        let is_full = |message| matches!(sender.try_send(message), Err(Refused::Full));
+        assert!(!is_full(of_size(500)) && is_full(of_size(1)));
+        assert!(!is_full(Message::default()));
+        assert_eq!(receiver.recv().await, Some(of_size(500)));
+        assert!(!is_full(of_size(1)) && !is_full(of_size(1)) && is_full(Message::default()));
+        assert_eq!(receiver.discard(), 3);
+        assert!(matches!(sender.try_send(of_size(1)), Err(Refused::Detached(_))));
+    }
+}
