@@ -18,6 +18,7 @@ mod tuning;
 
 pub mod boot;
 pub mod lost_log;
+mod memory_budget;
 mod purge;
 mod snap_file;
 
@@ -51,6 +52,7 @@ mod watch_stream;
 pub use clock::{Clock, SystemClock};
 pub use host::{Host, Observed};
 pub use leadership::Leadership;
+pub use memory_budget::MemoryBudget;
 pub use options::{CompactionBudget, Options, Paths, Policies, Timing};
 pub use shared::Shared;
 pub use tuning::Tuning;

@@ -11,6 +11,7 @@ use crate::compaction_hashes::CompactionHashes;
 use crate::counters::Counters;
 use crate::leasing::Leasing;
 use crate::logins::Logins;
+use crate::memory_budget::MemoryBudget;
 use crate::options::Options;
 use crate::quota::Quota;
 use crate::raft_state::RaftState;
@@ -95,6 +96,12 @@ impl Shared {
             releases,
             watch,
         }
+    }
+
+    /// Returns the limits that follow from the memory of the process.
+    #[inline]
+    pub fn memory(&self) -> &MemoryBudget {
+        &self.tuning.memory
     }
 
     /// Returns a new ID for a proposal.

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use types::limits;
 
-/// Only the first two have flags. The simulation lowers all, so that short runs reach them.
+use crate::memory_budget::MemoryBudget;
+
+/// Only the first two have flags. The simulation lowers them, so that short runs reach them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tuning {
     /// Longest pause between two commits to the database, etcd's `--backend-batch-interval`.
@@ -27,6 +29,8 @@ pub struct Tuning {
     pub watch_chunk_bytes: usize,
     /// Whether v2 watchers find the latest events in memory, without reading their rows.
     pub caches_v2_events: bool,
+    /// The limits that follow from the memory of the process.
+    pub memory: MemoryBudget,
 }
 
 impl Default for Tuning {
@@ -41,6 +45,15 @@ impl Default for Tuning {
             watch_revisions: limits::WATCH_PUBLISH_REVISIONS,
             watch_chunk_bytes: limits::WATCH_CATCH_UP_BYTES,
             caches_v2_events: true,
+            memory: MemoryBudget::default(),
         }
+    }
+}
+
+impl Tuning {
+    /// Fits the limits to a process that may use so many bytes.
+    #[must_use]
+    pub fn with_memory(self, bytes: u64) -> Self {
+        Self { memory: MemoryBudget::of(bytes), ..self }
     }
 }

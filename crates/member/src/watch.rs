@@ -93,8 +93,8 @@ pub(crate) struct WatchHub {
 
 impl WatchHub {
     pub(crate) fn new(revision: i64, tuning: Tuning) -> Self {
-        let table =
-            Table { watchers: Watchers::new(revision), queues: BTreeMap::new(), ended: Vec::new() };
+        let watchers = Watchers::new(revision).with_recent_bytes(tuning.memory.watch_recent_bytes);
+        let table = Table { watchers, queues: BTreeMap::new(), ended: Vec::new() };
         Self {
             table: Mutex::new(table),
             waiting: Mutex::default(),
@@ -117,7 +117,7 @@ impl WatchHub {
     pub(crate) fn open(&self) -> (u64, Arc<Queue>) {
         let id = self.next_stream.fetch_add(1, Ordering::Relaxed);
         let (queued_bytes, waker) = (Arc::clone(&self.queued_bytes), self.current_waker());
-        let queue = Arc::new(Queue::new(queued_bytes, waker, self.tuning.watch_responses));
+        let queue = Arc::new(Queue::new(queued_bytes, waker, &self.tuning));
         self.streams.fetch_add(1, Ordering::AcqRel);
         self.lock_table().queues.insert(id, Arc::clone(&queue));
         // The new stream must start after the revisions that were published while there was no
@@ -143,7 +143,7 @@ impl WatchHub {
             waiting.skip(revision);
             return false;
         }
-        waiting.push(revision, events, self.tuning.watch_revisions);
+        waiting.push(revision, events, &self.tuning);
         true
     }
 
@@ -190,7 +190,7 @@ impl WatchHub {
     /// all queues is reached, each stream whose client does not read holds one such response. So
     /// the responses are shorter when the queues are half full.
     pub(crate) fn chunk_bytes(&self) -> usize {
-        if self.queued_bytes.load(Ordering::Relaxed) > limits::WATCH_QUEUED_BYTES / 2 {
+        if self.queued_bytes.load(Ordering::Relaxed) > self.tuning.memory.watch_queued_bytes / 2 {
             limits::WATCH_CATCH_UP_SHORT_BYTES
         } else {
             self.tuning.watch_chunk_bytes
@@ -211,10 +211,10 @@ impl WatchHub {
 }
 
 impl Waiting {
-    fn push(&mut self, revision: i64, events: Vec<Event>, revisions_max: usize) {
+    fn push(&mut self, revision: i64, events: Vec<Event>, tuning: &Tuning) {
         let bytes: usize = events.iter().map(Event::bytes).sum();
-        let is_full = self.revisions.len() >= revisions_max + self.held
-            || self.bytes + bytes > limits::WATCH_PUBLISH_BYTES;
+        let is_full = self.revisions.len() >= tuning.watch_revisions + self.held
+            || self.bytes + bytes > tuning.memory.watch_publish_bytes;
         if is_full && !self.revisions.is_empty() {
             self.skip(revision);
             return;

@@ -96,6 +96,7 @@ pub struct Watchers {
     round: u64,
     recent: VecDeque<Recent>,
     recent_bytes: usize,
+    recent_bytes_max: usize,
     published: i64,
 }
 
@@ -112,8 +113,15 @@ impl Watchers {
             round: 0,
             recent: VecDeque::new(),
             recent_bytes: 0,
+            recent_bytes_max: limits::WATCH_RECENT_BYTES,
             published,
         }
+    }
+
+    /// Keeps at most so many bytes of the latest revisions for watchers that are slightly behind.
+    #[must_use]
+    pub fn with_recent_bytes(self, recent_bytes_max: usize) -> Self {
+        Self { recent_bytes_max, ..self }
     }
 
     /// The revision up to which synced watchers have received everything.
@@ -521,7 +529,7 @@ impl Watchers {
         self.recent_bytes += bytes;
         self.recent.push_back(Recent { revision, bytes, events });
         while self.recent.len() > limits::WATCH_RECENT_REVISIONS
-            || self.recent_bytes > limits::WATCH_RECENT_BYTES
+            || self.recent_bytes > self.recent_bytes_max
         {
             let Some(oldest) = self.recent.pop_front() else { break };
             self.recent_bytes -= oldest.bytes;

@@ -171,7 +171,7 @@ pub(crate) fn post_watch(router: &Arc<Router>, order: V2Registration) {
 fn propose(router: &Router, batcher: BatcherId, proposals: impl Iterator<Item = Proposal>) {
     let proposals = requests::register(&router.shared, batcher, proposals);
     profile::mark(Stage::Posted);
-    let refused = router.queues.raft.propose(proposals);
+    let refused = router.queues.raft.propose(proposals, router.shared.memory().proposal_bytes());
     router.shared.waiters.reject(&refused, EtcdError::RequestTooManyRequests);
 }
 

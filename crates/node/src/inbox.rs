@@ -22,9 +22,13 @@ struct Lanes {
     /// requested.
     control: VecDeque<ToRaft>,
     peer: VecDeque<Input>,
+    /// Size of the entries in `peer`.
+    peer_bytes: usize,
     client: VecDeque<Input>,
     /// Number of requests in `client`. One input may hold many requests.
     client_requests: usize,
+    /// Size of the proposals in `client`.
+    client_bytes: usize,
     stopped: bool,
 }
 
@@ -55,10 +59,16 @@ impl Inbox {
     /// [`Full`] when the message was dropped. That is harmless, because raft repeats important
     /// messages.
     pub(crate) fn peer(&self, input: Input) -> Result<(), Full> {
+        let bytes = match &input {
+            Input::Message(message) => message.entries.iter().map(|entry| entry.data.len()).sum(),
+            _ => 0,
+        };
         self.0.put(|lanes| {
-            if lanes.peer.len() >= PEER_MAX {
+            let is_large = bytes > 0 && lanes.peer_bytes >= limits::INBOX_PEER_MAX_BYTES;
+            if lanes.peer.len() >= PEER_MAX || is_large {
                 return Err(Full);
             }
+            lanes.peer_bytes += bytes;
             lanes.peer.push_back(input);
             Ok(())
         })
@@ -85,12 +95,24 @@ impl Inbox {
         })
     }
 
-    /// Adds client proposals. If there is no room for all, returns the IDs of the last ones, which
-    /// were not added. Their clients receive `too many requests`.
-    pub(crate) fn propose(&self, mut proposals: Vec<(RequestId, Bytes)>) -> Vec<RequestId> {
+    /// Adds client proposals until `bytes_max` wait. If there is no room for all, returns the IDs of
+    /// the last ones, which were not added. Their clients receive `too many requests`.
+    pub(crate) fn propose(
+        &self,
+        mut proposals: Vec<(RequestId, Bytes)>,
+        bytes_max: usize,
+    ) -> Vec<RequestId> {
         let refused = self.0.put(|lanes| {
             let room = limits::INBOX_CLIENT_MAX.saturating_sub(lanes.client_requests);
-            let refused = proposals.split_off(room.min(proposals.len()));
+            let mut taken = 0;
+            for (_, data) in proposals.iter().take(room) {
+                if lanes.client_bytes >= bytes_max {
+                    break;
+                }
+                lanes.client_bytes += data.len();
+                taken += 1;
+            }
+            let refused = proposals.split_off(taken);
             lanes.client_requests += proposals.len();
             lanes.client.extend(batches(proposals).map(Input::Propose));
             refused
@@ -136,12 +158,14 @@ fn batches(proposals: Vec<(RequestId, Bytes)>) -> impl Iterator<Item = Vec<(Requ
 fn take_batch(lanes: &mut Lanes) -> Vec<ToRaft> {
     let mut batch: Vec<ToRaft> = lanes.control.drain(..).collect();
     batch.extend(lanes.peer.drain(..).map(ToRaft::Input));
+    lanes.peer_bytes = 0;
     let mut bytes = 0;
     while bytes < limits::INBOX_BATCH_MAX_BYTES
         && let Some(input) = lanes.client.pop_front()
     {
         let (requests, size) = client_load(&input);
         lanes.client_requests -= requests;
+        lanes.client_bytes -= size;
         bytes += size;
         batch.push(ToRaft::Input(input));
     }
@@ -160,6 +184,7 @@ fn client_load(input: &Input) -> (usize, usize) {
 
 #[cfg(test)]
 mod tests {
+    use proto::raftpb::{Entry, Message};
     use types::LogIndex;
 
     use super::*;
@@ -191,7 +216,9 @@ mod tests {
     #[test]
     fn client_work_is_taken_in_bounded_batches() {
         let inbox = Inbox::default();
-        assert!(inbox.propose(proposals(0..3, limits::INBOX_BATCH_MAX_BYTES)).is_empty());
+        assert!(
+            inbox.propose(proposals(0..3, limits::INBOX_BATCH_MAX_BYTES), usize::MAX).is_empty()
+        );
         for id in 0..3 {
             let batch = inbox.drain(now()).unwrap();
             let [ToRaft::Input(Input::Propose(requests))] = batch.as_slice() else {
@@ -207,12 +234,30 @@ mod tests {
     fn the_last_proposals_are_refused_while_the_inbox_is_full() {
         let inbox = Inbox::default();
         let max = limits::INBOX_CLIENT_MAX as u64;
-        assert!(inbox.propose(proposals(0..max - 1, 1)).is_empty());
-        let refused = inbox.propose(proposals(max..max + 3, 1));
+        assert!(inbox.propose(proposals(0..max - 1, 1), usize::MAX).is_empty());
+        let refused = inbox.propose(proposals(max..max + 3, 1), usize::MAX);
         assert_eq!(refused, [RequestId(max + 1), RequestId(max + 2)]);
         assert_eq!(inbox.client(Input::CancelReads), Err(Full));
         assert_eq!(inbox.drain(now()).unwrap().len(), 2);
-        assert!(inbox.propose(proposals(0..max, 1)).is_empty());
+        assert!(inbox.propose(proposals(0..max, 1), usize::MAX).is_empty());
+    }
+
+    #[test]
+    fn both_lanes_are_bounded_by_bytes() {
+        let inbox = Inbox::default();
+        let data = Bytes::from(vec![0; limits::INBOX_PEER_MAX_BYTES / 256]);
+        let append = |count| {
+            let entries = vec![Entry { data: data.clone(), ..Entry::default() }; count];
+            Input::Message(Message { entries, ..Message::default() })
+        };
+        for _ in 0..2 {
+            assert_eq!(inbox.propose(proposals(0..4, 40), 100), [RequestId(3)]);
+            assert_eq!(
+                [256, 1, 0].map(|count| inbox.peer(append(count)).is_ok()),
+                [true, false, true]
+            );
+            assert_eq!(inbox.drain(now()).unwrap().len(), 3);
+        }
     }
 
     #[test]

@@ -79,6 +79,7 @@ pub(crate) fn tuning_of(Config { storage, .. }: &Config) -> Tuning {
         flush_rows: storage.batch_rows.unwrap_or(default.flush_rows),
         ..default
     }
+    .with_memory(memory::for_process())
 }
 
 pub(crate) fn grpc_options(config: &Config) -> GrpcOptions {

@@ -10,9 +10,13 @@ const UNKNOWN_BYTES: u64 = 4 << 30;
 
 /// Returns the bytes for values that `--value-memory-bytes` stands for.
 pub(crate) fn for_values(flag: u64) -> usize {
-    let read = |path: &Path| std::fs::read_to_string(path).ok();
-    let bytes = if flag == 0 { available(&read) / VALUES_SHARE } else { flag };
+    let bytes = if flag == 0 { for_process() / VALUES_SHARE } else { flag };
     usize::try_from(bytes).unwrap_or(usize::MAX)
+}
+
+/// Returns the bytes that the process may use.
+pub(crate) fn for_process() -> u64 {
+    available(&|path| std::fs::read_to_string(path).ok())
 }
 
 /// Returns the lowest limit among the machine, the process's control group and those above it.

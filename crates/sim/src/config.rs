@@ -7,7 +7,8 @@
 
 use std::time::Duration;
 
-use member::Tuning;
+use consensus::ByteLimits;
+use member::{MemoryBudget, Tuning};
 use planted::Bug;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -37,7 +38,8 @@ pub enum Shape {
     Damage,
     /// Three members with the default timing, for an hour, with few requests and faults.
     Long,
-    /// Like `Any`, but most members read values from the database and delete in steps.
+    /// Like `Any`, but most members read values from the database and delete in steps, and the log in
+    /// memory is small.
     Tight,
     /// Three members with the default timing. The leader's disk stalls at regular intervals.
     Stalls,
@@ -194,7 +196,7 @@ impl Config {
             catchup_entries: rng.random_range(0..=20),
             segment_bytes: [4 << 10, 16 << 10, 64 << 10][rng.random_range(0..3)],
             sync_us: [500, 5_000, 40_000][rng.random_range(0..3)],
-            tuning: tuning(rng),
+            tuning: tuning(rng, shape),
             auth: rng.random_bool(0.4),
             is_long,
             clients: rng.random_range(2..=5),
@@ -286,7 +288,12 @@ impl Config {
     }
 }
 
-fn tuning(rng: &mut StdRng) -> Tuning {
+fn tuning(rng: &mut StdRng, shape: Shape) -> Tuning {
+    let tight = MemoryBudget {
+        raft: ByteLimits { log_bytes: 8_000, backlog_bytes: 2_000, in_flight_bytes: 500 },
+        overlay_bytes: 2_000,
+        ..MemoryBudget::default()
+    };
     Tuning {
         flush_interval: Duration::from_millis([10, 100, 500][rng.random_range(0..3)]),
         flush_rows: [10, 10_000][rng.random_range(0..2)],
@@ -297,6 +304,7 @@ fn tuning(rng: &mut StdRng) -> Tuning {
         watch_revisions: 8,
         watch_chunk_bytes: [200, 1 << 20][rng.random_range(0..2)],
         caches_v2_events: rng.random_bool(0.3),
+        memory: if shape == Shape::Tight { tight } else { MemoryBudget::default() },
     }
 }
 

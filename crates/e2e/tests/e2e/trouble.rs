@@ -22,6 +22,8 @@ mod leader_lost;
 mod listeners;
 mod malformed;
 #[cfg(feature = "real")]
+mod memory;
+#[cfg(feature = "real")]
 mod mount;
 mod odd_keys;
 mod operation;

@@ -17,7 +17,7 @@ use backend::View;
 use consensus::Input;
 use planted::Bug;
 use proto::raftpb::{ConfState, Entry, EntryType, Snapshot};
-use types::{LogIndex, limits};
+use types::LogIndex;
 
 use super::{Fault, Next, Step};
 use crate::history::OverlayHistory;
@@ -129,7 +129,11 @@ impl Apply {
             waiting: None,
             large_delete: None,
             excused: (0, 0),
-            checkpoints: CheckpointTrigger::new(shared.options.snapshot_count, snapshot_index),
+            checkpoints: CheckpointTrigger::new(
+                shared.options.snapshot_count,
+                shared.memory().raft.log_bytes,
+                snapshot_index,
+            ),
             v2_watchers: V2Watchers::new(leave, shared.closing()),
             reported: LogIndex(0),
             alarm_proposed_at: None,
@@ -174,7 +178,7 @@ impl Apply {
             (rows.ops() - self.excused.0, rows.bytes().saturating_sub(self.excused.1));
         self.large_delete.is_none()
             && (ops >= commits * self.shared.tuning.flush_rows
-                || bytes >= commits * limits::OVERLAY_BYTES_MAX)
+                || bytes >= commits * self.shared.memory().overlay_bytes)
     }
 
     /// Applies the first of the entries, and queues the rest again.

@@ -109,7 +109,8 @@ impl Step for Raft {
 }
 
 impl Raft {
-    pub(super) fn new(shared: &Arc<Shared>, waiters: RaftEnd, driver: Driver) -> Self {
+    pub(super) fn new(shared: &Arc<Shared>, waiters: RaftEnd, mut driver: Driver) -> Self {
+        driver.set_limits(shared.memory().raft);
         Self {
             shared: Arc::clone(shared),
             waiters,
@@ -119,7 +120,10 @@ impl Raft {
             offered: None,
             leader_changed_at: None,
             role_since: shared.clock.now(),
-            log_keeper: LogKeeper::new(shared.tuning.follower_catch_up),
+            log_keeper: LogKeeper::new(
+                shared.tuning.follower_catch_up,
+                shared.memory().log_kept_bytes,
+            ),
             release_filter: ReleaseFilter::default(),
             slow_log: SlowLog::default(),
         }

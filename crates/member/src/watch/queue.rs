@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 use types::limits;
 
 use super::SharedEvents;
+use crate::tuning::Tuning;
 use crate::waker::RuntimeWaker;
 
 /// Bytes that a response counts towards the limits in addition to its events.
@@ -110,6 +111,8 @@ pub(crate) struct Queue {
     queued_bytes: Arc<AtomicUsize>,
     waker: Arc<RuntimeWaker>,
     responses_max: usize,
+    /// The limit for `queued_bytes`, which all queues share.
+    queued_bytes_max: usize,
 }
 
 /// Counts the responses taken from a queue towards the limit of their stream, until this value is
@@ -151,9 +154,16 @@ impl Queue {
     pub(crate) fn new(
         queued_bytes: Arc<AtomicUsize>,
         waker: Arc<RuntimeWaker>,
-        responses_max: usize,
+        tuning: &Tuning,
     ) -> Self {
-        Self { items: Mutex::default(), changed: Notify::new(), queued_bytes, waker, responses_max }
+        Self {
+            items: Mutex::default(),
+            changed: Notify::new(),
+            queued_bytes,
+            waker,
+            responses_max: tuning.watch_responses,
+            queued_bytes_max: tuning.memory.watch_queued_bytes,
+        }
     }
 
     /// Wakes the task that waits for responses in this queue.
@@ -174,7 +184,7 @@ impl Queue {
     fn offer(&self, item: WatchItem) -> Offered {
         let mut items = self.lock();
         let queued = self.queued_bytes.load(Ordering::Relaxed);
-        let is_full = self.is_full(&items) || queued > limits::WATCH_QUEUED_BYTES;
+        let is_full = self.is_full(&items) || queued > self.queued_bytes_max;
         if is_full && items.bytes > 0 {
             items.refused = true;
             return Offered::Refused;
@@ -221,7 +231,7 @@ impl Queue {
             && items.bytes <= limits::WATCH_STREAM_BYTES / 2;
         let queued = self.queued_bytes.load(Ordering::Relaxed);
         let is_idle = items.bytes == 0;
-        if items.refused && (is_idle || (has_room && queued <= limits::WATCH_QUEUED_BYTES)) {
+        if items.refused && (is_idle || (has_room && queued <= self.queued_bytes_max)) {
             items.refused = false;
             return Some(Taken::Room);
         }
@@ -338,7 +348,7 @@ mod tests {
     use mvcc::EventKind;
 
     fn queue(total: &Arc<AtomicUsize>) -> Arc<Queue> {
-        Arc::new(Queue::new(Arc::clone(total), Arc::default(), limits::WATCH_STREAM_RESPONSES))
+        Arc::new(Queue::new(Arc::clone(total), Arc::default(), &Tuning::default()))
     }
 
     fn event(bytes: usize) -> Event {
@@ -448,7 +458,7 @@ mod tests {
     async fn a_reader_is_woken_when_the_sink_is_dropped() {
         let wakers = crate::waker::RuntimeWakers::default();
         let total = Arc::default();
-        let queue = Arc::new(Queue::new(total, wakers.of_current_runtime(), 10));
+        let queue = Arc::new(Queue::new(total, wakers.of_current_runtime(), &Tuning::default()));
         let queues = BTreeMap::from([(7, Arc::clone(&queue))]);
         let events_sent = AtomicU64::new(0);
         let event = Event {

@@ -7,6 +7,8 @@ use types::{LogIndex, limits};
 pub(super) struct CheckpointTrigger {
     /// Number of applied entries between two checkpoints.
     every: u64,
+    /// Size of the log in memory above which a checkpoint is due earlier.
+    log_bytes_max: u64,
     last: LogIndex,
     /// Size of the last `.snap` file that this member wrote.
     last_bytes: u64,
@@ -17,8 +19,8 @@ pub(super) struct CheckpointTrigger {
 }
 
 impl CheckpointTrigger {
-    pub(super) fn new(every: u64, last: LogIndex) -> Self {
-        Self { every, last, ..Self::default() }
+    pub(super) fn new(every: u64, log_bytes_max: u64, last: LogIndex) -> Self {
+        Self { every, log_bytes_max, last, ..Self::default() }
     }
 
     /// Returns whether a checkpoint must begin: none is running, and enough entries were applied or
@@ -30,8 +32,8 @@ impl CheckpointTrigger {
         // A checkpoint may be unable to shrink the log for a while, for example because a follower
         // needs the entries. So another checkpoint starts only when the log has grown further.
         self.least_log_bytes = self.least_log_bytes.min(log_bytes);
-        let is_large = log_bytes > limits::RAFT_LOG_MEMORY_MAX_BYTES
-            && log_bytes - self.least_log_bytes > limits::RAFT_LOG_MEMORY_MAX_BYTES / 4;
+        let is_large = log_bytes > self.log_bytes_max
+            && log_bytes - self.least_log_bytes > self.log_bytes_max / 4;
         let begins = (is_due || is_large || self.is_demanded) && !self.is_running;
         if begins {
             (self.is_running, self.is_demanded, self.least_log_bytes) = (true, false, log_bytes);
@@ -70,7 +72,7 @@ mod tests {
 
     #[test]
     fn one_checkpoint_runs_at_a_time() {
-        let mut trigger = CheckpointTrigger::new(10, LogIndex(5));
+        let mut trigger = CheckpointTrigger::new(10, 1_000, LogIndex(5));
         assert!(!trigger.begin(LogIndex(15), 0) && trigger.begin(LogIndex(16), 0));
         assert!(!trigger.begin(LogIndex(40), 0));
         trigger.advance(LogIndex(50));
@@ -80,8 +82,8 @@ mod tests {
 
     #[test]
     fn a_log_that_stays_large_must_grow_before_the_next_checkpoint() {
-        let large = limits::RAFT_LOG_MEMORY_MAX_BYTES + 1;
-        let mut trigger = CheckpointTrigger::new(10, LogIndex(0));
+        let large = 1_001;
+        let mut trigger = CheckpointTrigger::new(10, 1_000, LogIndex(0));
         assert!(trigger.begin(LogIndex(1), large));
         trigger.ended(LogIndex(1), 0);
         assert!(!trigger.begin(LogIndex(2), large + 1) && trigger.begin(LogIndex(3), 2 * large));

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use mvcc::Event;
 use proto::raftpb::EntryType;
-use types::limits;
 
 use super::Apply;
 use crate::host::Host;
@@ -97,7 +96,7 @@ impl Apply {
         let rows = overlay.active();
         let is_full = rows.ops() - delete.rows.0
             >= HELD_COMMITS_MAX * self.shared.tuning.flush_rows
-            || rows.bytes() - delete.rows.1 >= 2 * limits::OVERLAY_BYTES_MAX;
+            || rows.bytes() - delete.rows.1 >= 2 * self.shared.memory().overlay_bytes;
         delete.blocks_jobs = match self.jobs.front() {
             Some(ApplyJob::Entries(entries)) => entries.as_slice().first().is_some_and(|entry| {
                 is_full || (entry.entry_type == EntryType::Normal && !machine.can_apply(entry))

@@ -10,7 +10,6 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use types::limits::RAFT_LOG_KEPT_MAX_BYTES;
 use types::{LogIndex, NodeId};
 
 /// Time limit for creating and sending a snapshot to a follower. After this time the log may be
@@ -22,6 +21,8 @@ const TRANSFER_MAX: Duration = Duration::from_secs(900);
 pub(crate) struct LogKeeper {
     /// How long a follower may take to fetch the rest of the log after it has received a snapshot.
     catch_up: Duration,
+    /// The size above which the log is truncated even if a follower needs it.
+    bytes_max: u64,
     /// For each follower that gets a snapshot: the time until which the log is kept for it.
     needed: BTreeMap<NodeId, Instant>,
     /// The follower for which a snapshot is being created.
@@ -31,8 +32,8 @@ pub(crate) struct LogKeeper {
 }
 
 impl LogKeeper {
-    pub(crate) fn new(catch_up: Duration) -> Self {
-        Self { catch_up, ..Self::default() }
+    pub(crate) fn new(catch_up: Duration, bytes_max: u64) -> Self {
+        Self { catch_up, bytes_max, ..Self::default() }
     }
 
     /// Records that a snapshot for this follower is being created.
@@ -67,7 +68,7 @@ impl LogKeeper {
     /// the log has grown too large (`log_bytes`), it is truncated even if a follower needs it.
     pub(crate) fn due(&mut self, now: Instant, log_bytes: u64) -> Option<LogIndex> {
         self.put_off?;
-        if !self.needed.is_empty() && log_bytes <= RAFT_LOG_KEPT_MAX_BYTES {
+        if !self.needed.is_empty() && log_bytes <= self.bytes_max {
             self.needed.retain(|_, until| *until > now);
             if !self.needed.is_empty() {
                 return None;
@@ -82,11 +83,12 @@ mod tests {
     use super::*;
 
     const CATCH_UP: Duration = Duration::from_secs(30);
+    const BYTES_MAX: u64 = 1_000;
     const INDEX: LogIndex = LogIndex(9);
 
     #[test]
     fn the_log_stays_until_the_last_follower_has_caught_up() {
-        let (mut keeper, start) = (LogKeeper::new(CATCH_UP), Instant::now());
+        let (mut keeper, start) = (LogKeeper::new(CATCH_UP, BYTES_MAX), Instant::now());
         let due = |keeper: &mut LogKeeper, at: Instant| keeper.due(at, 0);
         assert_eq!(due(&mut keeper, start), None);
         keeper.put_off(INDEX);
@@ -112,11 +114,11 @@ mod tests {
 
     #[test]
     fn a_large_log_shrinks_even_if_a_follower_needs_it() {
-        let (mut keeper, start) = (LogKeeper::new(CATCH_UP), Instant::now());
+        let (mut keeper, start) = (LogKeeper::new(CATCH_UP, BYTES_MAX), Instant::now());
         keeper.sending(NodeId(1), start);
         keeper.put_off(INDEX);
-        assert_eq!(keeper.due(start, RAFT_LOG_KEPT_MAX_BYTES), None);
-        assert_eq!(keeper.due(start, RAFT_LOG_KEPT_MAX_BYTES + 1), Some(INDEX));
+        assert_eq!(keeper.due(start, BYTES_MAX), None);
+        assert_eq!(keeper.due(start, BYTES_MAX + 1), Some(INDEX));
         keeper.put_off(INDEX);
         assert_eq!(keeper.due(start + TRANSFER_MAX, 0), Some(INDEX));
     }

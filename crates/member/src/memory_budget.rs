@@ -1,0 +1,77 @@
+//! How much memory the log and the queues of a member may hold.
+//!
+//! Source:     docs/decisions/0057-memory-budgets.md.
+
+use consensus::ByteLimits;
+use types::limits;
+
+/// Less memory counts as this much, so that the largest requests still fit.
+const MEMORY_MIN_BYTES: u64 = 128 << 20;
+
+/// Limits in bytes. Each is a share of the memory, up to the constant of `types::limits` that says
+/// what happens when it is reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryBudget {
+    /// The limits of the consensus core.
+    pub raft: ByteLimits,
+    /// [`limits::RAFT_LOG_KEPT_MAX_BYTES`].
+    pub log_kept_bytes: u64,
+    /// [`limits::OVERLAY_BYTES_MAX`].
+    pub overlay_bytes: usize,
+    /// [`limits::WATCH_QUEUED_BYTES`].
+    pub watch_queued_bytes: usize,
+    /// [`limits::WATCH_PUBLISH_BYTES`].
+    pub watch_publish_bytes: usize,
+    /// [`limits::WATCH_RECENT_BYTES`].
+    pub watch_recent_bytes: usize,
+}
+
+impl MemoryBudget {
+    /// Returns the limits for a process that may use so many bytes.
+    #[must_use]
+    pub fn of(memory_bytes: u64) -> Self {
+        let memory = memory_bytes.max(MEMORY_MIN_BYTES);
+        let share =
+            |part: u64, most: usize| usize::try_from(memory / part).map_or(most, |it| it.min(most));
+        let most = ByteLimits::default();
+        Self {
+            raft: ByteLimits {
+                log_bytes: most.log_bytes.min(memory / 8),
+                backlog_bytes: most.backlog_bytes.min(memory / 8),
+                in_flight_bytes: most.in_flight_bytes.min(memory / 32),
+            },
+            log_kept_bytes: limits::RAFT_LOG_KEPT_MAX_BYTES.min(memory / 4),
+            overlay_bytes: share(64, limits::OVERLAY_BYTES_MAX),
+            watch_queued_bytes: share(16, limits::WATCH_QUEUED_BYTES),
+            watch_publish_bytes: share(64, limits::WATCH_PUBLISH_BYTES),
+            watch_recent_bytes: share(64, limits::WATCH_RECENT_BYTES),
+        }
+    }
+
+    /// Returns the limit for the proposals that wait in front of the log.
+    #[must_use]
+    pub fn proposal_bytes(&self) -> usize {
+        usize::try_from(self.raft.backlog_bytes).unwrap_or(usize::MAX)
+    }
+}
+
+/// The limits with plenty of memory.
+impl Default for MemoryBudget {
+    fn default() -> Self {
+        Self::of(u64::MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limits_follow_the_memory_between_128_mib_and_4_gib() {
+        assert_eq!(MemoryBudget::of(4 << 30), MemoryBudget::default());
+        assert_eq!(MemoryBudget::of(0), MemoryBudget::of(128 << 20));
+        let small = MemoryBudget::of(256 << 20);
+        assert_eq!((small.raft.log_bytes, small.overlay_bytes), (32 << 20, 4 << 20));
+        assert!(MemoryBudget::of(0).proposal_bytes() > limits::V2_FORM_MAX_BYTES);
+    }
+}
