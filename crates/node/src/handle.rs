@@ -67,6 +67,8 @@ pub(crate) struct Inner {
     pub(crate) router: Arc<Router>,
     /// Number of proposals that wait for a leader or an outcome.
     pub(crate) pending: AtomicUsize,
+    /// Size of those among them that are not small.
+    pub(crate) pending_bytes: AtomicUsize,
     /// Connections for requests that this member forwards to the leader.
     pub(crate) calls: CallPool,
     pub(crate) read_threads: ReadThreads,
@@ -92,6 +94,7 @@ impl Handle {
             shared: Arc::clone(&router.shared),
             router: Arc::clone(router),
             pending: AtomicUsize::new(0),
+            pending_bytes: AtomicUsize::new(0),
             calls,
             read_threads: ReadThreads::new(),
             started: std::time::Instant::now(),

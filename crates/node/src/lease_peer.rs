@@ -31,7 +31,11 @@ pub(crate) async fn renew(handle: &Handle, body: &Bytes) -> PeerReply {
     };
     let renewed = match handle.wait_applied().await {
         Ok(()) => handle.renew_here(LeaseId(request.id), handle.deadline()).await,
-        Err(error) => Err(error),
+        // The disk may stay slow for longer than the grace after a stall.
+        Err(error) => {
+            handle.inner().shared.leasing.keep(LeaseId(request.id));
+            Err(error)
+        }
     };
     match renewed {
         Ok(Some(ttl)) => {

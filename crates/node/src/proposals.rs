@@ -24,6 +24,8 @@ use crate::trail::{Trail, Wait, without_quorum};
 /// Limit for proposals that wait for a leader or an outcome. Once it is reached, further proposals
 /// are refused with `too many requests`.
 const PROPOSALS_PENDING_MAX: usize = 20_000;
+/// Proposals up to this size are limited by their number alone, which spares them a counter.
+const SMALL_PROPOSAL_BYTES: usize = 1024;
 /// Maximum size of a v2 request in bytes: the largest form body, plus the overhead of its log
 /// entry. As in etcd, `--max-request-bytes` does not apply to v2.
 const V2_REQUEST_MAX_BYTES: u64 = limits::V2_FORM_MAX_BYTES as u64 + 64 * 1024;
@@ -79,12 +81,17 @@ impl Drop for Registered<'_> {
     }
 }
 
-struct Pending<'a>(&'a AtomicUsize);
+/// A share of a limited amount, which is given back when this value is dropped.
+struct Pending<'a>(&'a AtomicUsize, usize);
 
 impl<'a> Pending<'a> {
     fn enter(count: &'a AtomicUsize) -> Result<Self, EtcdError> {
-        let pending = Self(count);
-        if count.fetch_add(1, Ordering::Relaxed) >= PROPOSALS_PENDING_MAX {
+        Self::take(count, 1, PROPOSALS_PENDING_MAX)
+    }
+
+    fn take(used: &'a AtomicUsize, share: usize, max: usize) -> Result<Self, EtcdError> {
+        let pending = Self(used, share);
+        if used.fetch_add(share, Ordering::Relaxed) >= max {
             return Err(EtcdError::RequestTooManyRequests);
         }
         Ok(pending)
@@ -93,7 +100,7 @@ impl<'a> Pending<'a> {
 
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        self.0.fetch_sub(self.1, Ordering::Relaxed);
     }
 }
 
@@ -209,6 +216,12 @@ impl Handle {
         if data.len() as u64 > size_max {
             return Err(EtcdError::RequestTooLarge);
         }
+        let _bytes = if data.len() > SMALL_PROPOSAL_BYTES {
+            let max = inner.shared.memory().proposal_bytes();
+            Some(Pending::take(&inner.pending_bytes, data.len(), max)?)
+        } else {
+            None
+        };
         let deadline = self.deadline();
         loop {
             // Waiting for a leader is rare, so this future is boxed. That keeps the future of each
@@ -292,6 +305,15 @@ fn check_lag(committed: LogIndex, applied: LogIndex) -> Result<(), EtcdError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pending_bytes_are_limited_and_given_back() {
+        let used = AtomicUsize::new(0);
+        let first = Pending::take(&used, 150, 100).unwrap();
+        assert!(Pending::take(&used, 1, 100).is_err());
+        drop(first);
+        assert_eq!(used.load(Ordering::Relaxed), 0);
+    }
 
     #[test]
     fn proposals_are_refused_only_while_apply_is_far_behind() {
