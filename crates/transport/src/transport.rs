@@ -86,7 +86,7 @@ impl Transport {
         let peers = self.peers();
         for (position, message) in messages.into_iter().enumerate() {
             let to = NodeId(message.to);
-            if to == NodeId(0) || superseded.contains(&position) || is_misjoined(&message) {
+            if to == NodeId(0) || superseded.contains(&position) {
                 continue;
             }
             if message.message_type == MessageType::Snap {
@@ -354,13 +354,6 @@ fn superseded_acks(messages: &[Message]) -> BTreeSet<usize> {
         }
     }
     superseded
-}
-
-/// Whether the entries of an append do not follow its index (raft-library.md 4, trap 11). Go's etcd
-/// does not check this, and would acknowledge entries that it lacks. To raft, the message is lost.
-fn is_misjoined(message: &Message) -> bool {
-    message.message_type == MessageType::App
-        && message.entries.first().is_some_and(|first| first.index.wrapping_sub(1) != message.index)
 }
 
 #[cfg(test)]

@@ -83,19 +83,6 @@ async fn appends_keep_their_order_over_the_compact_stream() {
 }
 
 #[tokio::test]
-async fn an_append_whose_entries_do_not_follow_its_index_is_not_sent() {
-    let (a, b) = pair().await;
-    let (before, after) = (append(&a, &b, 50, 0), append(&a, &b, 10, 3));
-    let misjoined = [50, 9].map(|index| Message { index, ..after.clone() });
-    a.transport.send(vec![before.clone()]);
-    a.transport.send(misjoined.into());
-    a.transport.send(vec![after.clone()]);
-    assert_eq!(b.received(2).await, [before, after]);
-    a.stop().await;
-    b.stop().await;
-}
-
-#[tokio::test]
 async fn pipeline_serves_a_member_that_has_opened_no_streams() {
     let (a, b) = (Member::start(0xa).await, Member::start(0xb).await);
     a.transport.add_remote(b.id, &[b.url()]);
