@@ -200,9 +200,7 @@ pub(crate) fn log_rejected(side: Side, remote: Option<SocketAddr>, server_name: 
         Side::Client => ("client", &OF_CLIENTS),
         Side::Peer => ("peer", &OF_PEERS),
     };
-    // Digits are left out because some reasons contain the current time.
-    let reason = error.replace(|it: char| it.is_ascii_digit(), "");
-    let is_new = recent.admit(format!("{:?} {reason}", remote.map(|remote| remote.ip())));
+    let is_new = recent.admit_refusal(remote.map(|remote| remote.ip()), error);
     let remote_addr = remote.map_or_else(|| "@".to_owned(), |remote| remote.to_string());
     if is_new {
         tracing::warn!(remote_addr, server_name, error, "rejected connection on {side} endpoint");

@@ -1,6 +1,7 @@
 //! Limits how often the same warning is logged.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -18,8 +19,16 @@ pub struct RecentWarnings(Mutex<BTreeMap<String, Instant>>);
 
 impl RecentWarnings {
     /// Returns whether a warning with this text may be logged now. If so, it counts as logged.
-    pub fn admit(&self, text: String) -> bool {
+    pub(crate) fn admit(&self, text: String) -> bool {
         self.admit_at(text, Instant::now())
+    }
+
+    /// Returns whether it may be logged now that a connection from `host` was refused for this
+    /// reason. If so, that counts as logged.
+    pub fn admit_refusal(&self, host: Option<IpAddr>, reason: &str) -> bool {
+        // Digits are left out because some reasons contain the current time.
+        let reason = reason.replace(|it: char| it.is_ascii_digit(), "");
+        self.admit(format!("{host:?} {reason}"))
     }
 
     fn admit_at(&self, text: String, now: Instant) -> bool {

@@ -1,11 +1,10 @@
 //! A port of the gRPC proxy: TLS, and the choice between calls and pages.
 
 use std::error::Error;
-use std::io;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -21,6 +20,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
+use transport::RecentWarnings;
 
 use crate::calls::Proxy;
 use crate::flags::{TIME_MAX, limit, period};
@@ -77,22 +77,19 @@ impl Port {
         let Some(tls) = &self.tls else { return Some(Box::new(stream)) };
         let error = match timeout(self.limits.start_timeout, tls.accept(stream)).await {
             Ok(Ok(accepted)) => return Some(Box::new(accepted.stream)),
-            Ok(Err(error)) if is_hang_up(&error) => {
+            Ok(Err(error)) if tls::is_hang_up(&error) => {
                 tracing::debug!(%error, "remote-addr" = %remote, "client left in the handshake");
                 return None;
             }
             Ok(Err(error)) => tls::words(&error),
             Err(_) => "TLS handshake timeout".to_owned(),
         };
-        tracing::warn!(error, "remote-addr" = %remote, "rejected connection");
+        static RECENT: LazyLock<RecentWarnings> = LazyLock::new(RecentWarnings::default);
+        if RECENT.admit_refusal(Some(remote.ip()), &error) {
+            tracing::warn!(error, "remote-addr" = %remote, "rejected connection");
+        }
         None
     }
-}
-
-/// Whether the client has left without a complaint, as a probe of the port does.
-fn is_hang_up(error: &io::Error) -> bool {
-    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
-    matches!(error.kind(), UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe)
 }
 
 /// The client of one connection.
