@@ -186,12 +186,7 @@ impl Reader<'_> {
             .or_else(verify)?,
             checkpoints_leases: gates.is_on("LeaseCheckpoint"),
             enable_grpc_gateway: self.switch("enable-grpc-gateway")?,
-            auth: AuthSettings {
-                tokens: auth::token_type(self.text("auth-token"), notes).or_else(verify)?,
-                token_ttl: Duration::from_secs(self.unsigned_or_default("auth-token-ttl")?),
-                bcrypt_cost: auth::bcrypt_cost(self.unsigned("bcrypt-cost")?, notes),
-                is_member_list_open: self.switch("auth-open-member-list")?,
-            },
+            auth: self.auth(notes)?,
             max_txn_ops: self.unsigned("max-txn-ops")?,
             max_request_bytes: self.unsigned("max-request-bytes")?,
             serving: self.serving(notes)?,
@@ -224,6 +219,15 @@ impl Reader<'_> {
             log_level: self.value("log-level", LogLevel::parse)?,
             log_format: self.value("log-format", LogFormat::parse)?,
             log_outputs: log_outputs(self, notes)?,
+        })
+    }
+
+    fn auth(&self, notes: &mut Vec<Note>) -> Result<AuthSettings, ConfigError> {
+        Ok(AuthSettings {
+            tokens: auth::token_type(self.text("auth-token"), notes).or_else(verify)?,
+            token_ttl: Duration::from_secs(self.unsigned_or_default("auth-token-ttl")?),
+            bcrypt_cost: auth::bcrypt_cost(self.unsigned("bcrypt-cost")?, notes),
+            is_member_list_open: self.switch("auth-open-member-list")?,
         })
     }
 
