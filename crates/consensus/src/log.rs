@@ -21,7 +21,8 @@ pub(crate) struct MemoryLog {
     base_index: u64,
     base_term: u64,
     entries: VecDeque<Entry>,
-    /// Where each entry begins, and where the last one ends, in bytes since the start of the member.
+    /// Where each entry begins, and where the last one ends, in bytes since the start of the
+    /// member.
     offsets: VecDeque<u64>,
     end_offset: u64,
     /// Followers for which raft requested a snapshot. A `RefCell`, because `Storage` has only

@@ -96,8 +96,8 @@ impl Deadlines {
     /// Starts a term of leadership after its first entry has been applied. Every lease gets its
     /// full TTL, or the remaining time that a checkpoint recorded, plus the grace. After a short
     /// term, a lease with a checkpoint gets no grace, or else frequent elections would keep it
-    /// alive. That is safe, because no leader renews such a lease without the log. If there are many
-    /// leases, their deadlines are spread so that they do not all expire at once.
+    /// alive. That is safe, because no leader renews such a lease without the log. If there are
+    /// many leases, their deadlines are spread so that they do not all expire at once.
     pub fn promote(&mut self, now_ms: u64, table: &Table, election: Election) {
         let Election { grace_ms, previous_term_ms } = election;
         let mut leading = Leading { since_ms: now_ms, ..Leading::default() };

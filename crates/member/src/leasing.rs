@@ -83,8 +83,8 @@ impl Leasing {
         tracing::debug!(%term, leases = table.ids().len(), "leases have deadlines");
     }
 
-    /// Lets no lease end within `grace` from now, unless it has had such an extension since its last
-    /// renewal. This is needed when the member could not receive renewals for a while.
+    /// Lets no lease end within `grace` from now, unless it has had such an extension since its
+    /// last renewal. This is needed when the member could not receive renewals for a while.
     pub(crate) fn postpone(&self, grace: Duration) {
         let State { deadlines, revoking, waiting, .. } = &mut *self.enter();
         waiting.clear();

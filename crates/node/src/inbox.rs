@@ -95,8 +95,8 @@ impl Inbox {
         })
     }
 
-    /// Adds client proposals until `bytes_max` wait. If there is no room for all, returns the IDs of
-    /// the last ones, which were not added. Their clients receive `too many requests`.
+    /// Adds client proposals until `bytes_max` wait. If there is no room for all, returns the IDs
+    /// of the last ones, which were not added. Their clients receive `too many requests`.
     pub(crate) fn propose(
         &self,
         mut proposals: Vec<(RequestId, Bytes)>,

@@ -38,8 +38,8 @@ pub enum Shape {
     Damage,
     /// Three members with the default timing, for an hour, with few requests and faults.
     Long,
-    /// Like `Any`, but most members read values from the database and delete in steps, and the log in
-    /// memory is small.
+    /// Like `Any`, but most members read values from the database and delete in steps, and the log
+    /// in memory is small.
     Tight,
     /// Three members with the default timing. The leader's disk stalls at regular intervals.
     Stalls,

@@ -1,5 +1,5 @@
-//! Runs in which one fault hits the leader again and again, while clients hold leases for a time and
-//! then abandon them.
+//! Runs in which one fault hits the leader again and again, while clients hold leases for a time
+//! and then abandon them.
 //!
 //! Source:     docs/decisions/0010-lease-expiry.md.
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 /// Messages queued on one stream; further ones are dropped and the peer is reported as unreachable.
 pub const STREAM_QUEUE_MAX: usize = types::limits::PEER_STREAM_QUEUE_MAX;
-/// Size in bytes of the entries queued on one stream; further messages with entries are dropped in the
-/// same way. The entries share their memory with the log or with requests, which have smaller limits
-/// where memory is short.
+/// Size in bytes of the entries queued on one stream; further messages with entries are dropped in
+/// the same way. The entries share their memory with the log or with requests, which have smaller
+/// limits where memory is short.
 pub const STREAM_QUEUE_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Messages in one write of a stream (etcd flushes after the same number).
 pub const STREAM_BATCH_MESSAGES_MAX: usize = 2048;

@@ -1,7 +1,7 @@
 //! Limits of the server, each with its unit, its reason and what happens when it is reached.
 //!
-//! In a process with less than 4 GiB of memory, `member::MemoryBudget` lowers the limits in bytes of
-//! the log, the overlay and the watch queues.
+//! In a process with less than 4 GiB of memory, `member::MemoryBudget` lowers the limits in bytes
+//! of the log, the overlay and the watch queues.
 
 /// Default of `--max-request-bytes`, the maximum size of a proposal in bytes. Larger proposals are
 /// refused with `etcdserver: request is too large`.
@@ -29,9 +29,9 @@ pub const RAFT_INFLIGHT_MAX: usize = 512;
 /// Size in bytes of the entries that one follower has not acknowledged yet, at which the leader
 /// waits for it. It is enough for 2.5 Gbit/s at a round trip of 100 ms.
 pub const RAFT_INFLIGHT_MAX_BYTES: u64 = 32 * 1024 * 1024;
-/// Maximum size in bytes of the log entries that are not applied yet, and also of the proposals that
-/// wait in front of the log. Above it, proposals are refused with `too many requests`. A follower
-/// with so many committed entries to apply drops appends, which the leader then repeats.
+/// Maximum size in bytes of the log entries that are not applied yet, and also of the proposals
+/// that wait in front of the log. Above it, proposals are refused with `too many requests`. A
+/// follower with so many committed entries to apply drops appends, which the leader then repeats.
 pub const RAFT_BACKLOG_MAX_BYTES: u64 = 512 * 1024 * 1024;
 /// Maximum size of the committed log entries that raft passes to the apply thread at once, in
 /// bytes.

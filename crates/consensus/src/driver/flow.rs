@@ -91,8 +91,8 @@ impl Driver {
         self.node.store().bytes_after(self.apply.applied()) > self.limits.backlog_bytes
     }
 
-    /// Whether so many committed entries wait to be applied that a follower must take no more. Other
-    /// entries do not count, because only further appends may let them be committed.
+    /// Whether so many committed entries wait to be applied that a follower must take no more.
+    /// Other entries do not count, because only further appends may let them be committed.
     pub(super) fn is_apply_far_behind(&self) -> bool {
         let log = self.node.store();
         let uncommitted = log.bytes_after(self.node.raft.raft_log.committed);

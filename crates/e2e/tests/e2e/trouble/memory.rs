@@ -54,6 +54,5 @@ fn a_small_store_with_many_writes_fits_into_256_mib_while_a_follower_catches_up(
         });
         let peaks: Vec<u64> = cluster.members().iter().map(peak_kib).collect();
         assert!(peaks.iter().all(|peak| *peak < MEMORY_KIB), "{peaks:?} KiB");
-        println!("{peaks:?}");
     });
 }
