@@ -46,7 +46,7 @@ fn operations_of_a_txn_are_checked_in_order() {
     let bad_sort = |mut op: RequestOp| {
         if let Some(proto::etcdserverpb::request_op::Request::RequestRange(range)) = &mut op.request
         {
-            range.sort_order = 9;
+            range.sort_target = 9;
         }
         op
     };
