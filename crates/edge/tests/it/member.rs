@@ -85,6 +85,10 @@ impl Setup {
         let handle = node.handle().clone();
         handle.advance_ticks(self.options.timing.election_ticks);
         handle.published().await;
+        // As the server does, so that the entry that sets the version does not fall into a test.
+        while handle.status().cluster_version.is_none() {
+            tokio::task::yield_now().await;
+        }
         let grpc = Grpc::new(api::Api::new(handle.clone(), self.api), &self.grpc);
         let context =
             HttpContext { console: Some(self.console), ..HttpContext::new(&handle, true) };
