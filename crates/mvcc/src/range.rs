@@ -412,20 +412,17 @@ impl RangeCursor {
         missing: &dyn Fn(RevKey) -> E,
     ) -> Result<RangeReply, E> {
         let shape = self.shape;
-        let fetch = |source: Source| match source {
-            Source::Ready(pair) => Ok::<_, E>(pair),
-            Source::Stored(at) => {
-                let row = history.value(at)?.ok_or_else(|| missing(at))?;
-                Ok(shape.pair_of(&row)?)
-            }
+        let read = |at: RevKey| -> Result<Pair, E> {
+            let row = history.value(at)?.ok_or_else(|| missing(at))?;
+            Ok(shape.pair_of(&row)?)
         };
         let mut items = std::mem::take(&mut self.items);
         if let Order::Sorted { target, descending } = self.order {
             if target == SortTarget::Value {
                 for item in &mut items {
-                    let source =
-                        std::mem::replace(&mut item.source, Source::Stored(RevKey::default()));
-                    item.source = Source::Ready(fetch(source)?);
+                    if let Source::Stored(at) = item.source {
+                        item.source = Source::Ready(read(at)?);
+                    }
                 }
             }
             sort(&mut items, target, descending);
@@ -434,7 +431,10 @@ impl RangeCursor {
         items.truncate(self.limit.unwrap_or(usize::MAX));
         let mut kvs = Vec::with_capacity(items.len());
         for item in items {
-            let pair = fetch(item.source)?;
+            let pair = match item.source {
+                Source::Ready(pair) => pair,
+                Source::Stored(at) => read(at)?,
+            };
             kvs.push(if self.shape == Shape::KeysByValue { without_value(&pair)? } else { pair });
         }
         Ok(RangeReply { kvs, more, count: self.count.total(), revision: self.header_revision })
