@@ -71,11 +71,12 @@ async function directoriesHoldKeysInOrder() {
     keys.push((await body(one, "create", "/dirs/queue", value)).node.key);
   }
   assert.deepEqual(keys, keys.slice().sort());
-  const listed = await body(one, "get", "/dirs/queue", { sorted: true, recursive: true });
+  const inOrder = { sorted: true, recursive: true, quorum: true };
+  const listed = await body(one, "get", "/dirs/queue", inOrder);
   assert.deepEqual(listed.node.nodes.map((node) => node.value), ["0", "1", "2"]);
   await refused(108, one, "rmdir", "/dirs");
   await body(one, "rmdir", "/dirs", { recursive: true });
-  await refused(100, one, "get", "/dirs");
+  await refused(100, one, "get", "/dirs", { quorum: true });
 }
 
 // The library turns the event loop itself, which it cannot do from within a promise.
