@@ -5,7 +5,7 @@ import { defineConfig } from "vite";
 export default defineConfig({
   base: "./",
   build: {
-    outDir: "../crates/console/generated",
+    outDir: "../crates/server/console/generated",
     emptyOutDir: true,
     target: "es2023",
     cssCodeSplit: false,

@@ -1,6 +1,6 @@
 """What the programs of this folder share: how they are started, and how they ask for trouble.
 
-Each program is started by a test of `crates/e2e` with the client addresses of three members as its
+Each program is started by a test of `crates/testing/e2e` with the client addresses of three members as its
 last arguments. On its standard output it may say `kill N`, `kill leader` or `start N`; on its
 standard input comes `done`, with the number of the member, when that has happened. Any other line
 tells what it is doing. It ends with 0 when everything was as it should be.

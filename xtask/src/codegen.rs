@@ -1,4 +1,4 @@
-//! Generates the messages, clients and descriptors of `crates/proto` from its `.proto` files.
+//! Generates the messages, clients and descriptors of `crates/base/proto` from its `.proto` files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ const FILES: &[&str] = &[
     "search.proto",
 ];
 
-/// Writes the generated files into `crates/proto`.
+/// Writes the generated files into `crates/base/proto`.
 pub(crate) fn write() -> Result<()> {
     generate_into(&generated_dir())
 }
@@ -45,7 +45,7 @@ pub(crate) fn check() -> Result<()> {
 
 fn generate_into(out: &Path) -> Result<()> {
     fs::create_dir_all(out).context("create output folder")?;
-    let source = workspace().join("crates/proto/proto");
+    let source = workspace().join("crates/base/proto/proto");
     let mut compiler = protox::Compiler::new([&source]).context("find .proto files")?;
     compiler.include_imports(true).open_files(FILES).context("compile .proto files")?;
     fs::write(out.join("descriptors.pb"), compiler.encode_file_descriptor_set())
@@ -74,5 +74,5 @@ fn generate_into(out: &Path) -> Result<()> {
 }
 
 fn generated_dir() -> PathBuf {
-    workspace().join("crates/proto/src/generated")
+    workspace().join("crates/base/proto/src/generated")
 }

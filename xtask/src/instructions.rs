@@ -1,6 +1,6 @@
 //! Counts the instructions of the cases in `micro` and compares them with a stored baseline.
 //!
-//! Owns:       `crates/micro/instructions.txt`, and the rules for comparing counts.
+//! Owns:       `crates/testing/micro/instructions.txt`, and the rules for comparing counts.
 //! Uses:       `cargo` to build the program, `valgrind --tool=callgrind` to count.
 //! Never:      measures time, which depends on what else the machine does.
 //! Invariants: all cases are counted and reported before the command fails.
@@ -40,7 +40,7 @@ pub(crate) fn run(bless: bool) -> Result<()> {
     let cases = list(&program)?;
     let counts = count_all(&program, &cases)?;
     let host = host()?;
-    let path = crate::workspace().join("crates/micro/instructions.txt");
+    let path = crate::workspace().join("crates/testing/micro/instructions.txt");
     let mut failures = check_ratios(&counts);
     if bless {
         std::fs::write(&path, Baseline::render(&host, &counts)).context("write baseline")?;

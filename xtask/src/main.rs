@@ -27,16 +27,16 @@ const USAGE: &str = "usage: cargo xtask <command>
   bench [--baseline <etcd>]... [--members 1|3] [--only ...] [--quick] [--help] ...
                      compare etch with Go servers (release build)
   ci                 run everything that CI runs (.ci/run)
-  codegen [--check]  write (or compare) crates/proto/src/generated from crates/proto/proto
+  codegen [--check]  write (or compare) crates/base/proto/src/generated from crates/base/proto/proto
   dist [--programs DIRECTORY] [--out DIRECTORY] [--only tar|deb|rpm]
                      build the programs (or take built ones) and make packages of them
   fuzz [--target T] [--executions N] [--seed S] ...
                      feed mutated inputs to the decoders, save those that fail
   instructions [--bless]
                      count instructions of put, get and their parts under callgrind and compare
-                     with (or write) crates/micro/instructions.txt
+                     with (or write) crates/testing/micro/instructions.txt
   kubernetes <k8s.io/api> <k8s.io/apimachinery>
-                     write crates/kubernetes/src/types.txt from checkouts of the two modules
+                     write crates/base/kubernetes/src/types.txt from checkouts of the two modules
   kubernetes --check <k8s.io/api>
                      decode the samples of that module with the table
   mutate [--count N] [--seed S] [--only F,F,...]

@@ -14,7 +14,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::workspace;
 
-/// Types that JSON shows in a special way. `crates/kubernetes/src/table.rs` knows them by these names.
+/// Types that JSON shows in a special way. `crates/base/kubernetes/src/table.rs` knows them by these names.
 const SPECIAL: &[(&str, &str)] = &[
     ("k8s.io.apimachinery.pkg.apis.meta.v1.Time", "Time"),
     ("k8s.io.apimachinery.pkg.apis.meta.v1.MicroTime", "MicroTime"),
@@ -28,7 +28,7 @@ const OBJECT_META: &str = "k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 const HEADER: &str = "\
 # The types that Kubernetes stores: names, numbers and types of their fields, taken by `cargo xtask kubernetes` from
 # the API definitions of Kubernetes (k8s.io/api and k8s.io/apimachinery, copyright The Kubernetes Authors, Apache-2.0).
-# Format: crates/kubernetes/src/table.rs.
+# Format: crates/base/kubernetes/src/table.rs.
 ";
 
 /// A field of a message in `generated.proto`.
@@ -92,7 +92,7 @@ pub(crate) fn write(api: &str, machinery: &str) -> Result<()> {
 }
 
 fn table_path() -> PathBuf {
-    workspace().join("crates/kubernetes/src/types.txt")
+    workspace().join("crates/base/kubernetes/src/types.txt")
 }
 
 /// Decodes the samples of the module `api` with the built-in table, and compares the result with the YAML files beside

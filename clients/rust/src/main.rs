@@ -1,6 +1,6 @@
 //! The v3 services through the crate etcd-client, on three members that end and come back.
 //!
-//! Owns:       the keys of a cluster that a test of `crates/e2e` has started for it.
+//! Owns:       the keys of a cluster that a test of `crates/testing/e2e` has started for it.
 //! Uses:       etcd-client; the test that started it, over standard input and output (`harness`).
 //! Never:      crates of this project: what is tried out is what an application has.
 //! Invariants: ends with 0 when everything was as it should be, else says what was not.

@@ -16,7 +16,7 @@ const TOLERANCE: f64 = 0.03;
 const TOLERANCE_OTHER_COMPILER: f64 = 0.15;
 const HOST: &str = "host ";
 const PREAMBLE: &str = "\
-# Instructions per unit of each case of crates/micro, counted by callgrind. Compared by
+# Instructions per unit of each case of crates/testing/micro, counted by callgrind. Compared by
 # `cargo xtask instructions`, written by `cargo xtask instructions --bless`; commit a change of this
 # file together with the change of the code that explains it.
 ";

@@ -39,7 +39,7 @@ pub(super) fn insert_faults(files: &mut Files, faults: &[Fault]) -> Result<()> {
         }}"
     );
     for name in CORE_CRATES {
-        let path = format!("crates/{name}/src/lib.rs");
+        let path = format!("crates/core/{name}/src/lib.rs");
         files.get_mut(&path).with_context(|| format!("find {path}"))?.extend(switch.bytes());
     }
     Ok(())

@@ -95,7 +95,8 @@ pub(super) fn choose(mut faults: Vec<Fault>, count: usize, seed: u64) -> Vec<Fau
 }
 
 fn core_crate(path: &str) -> Option<&'static str> {
-    let (name, module) = path.strip_prefix("crates/")?.strip_suffix(".rs")?.split_once("/src/")?;
+    let (name, module) =
+        path.strip_prefix("crates/core/")?.strip_suffix(".rs")?.split_once("/src/")?;
     let is_test = module.split('/').any(|part| part == "tests");
     CORE_CRATES.into_iter().find(|core| *core == name && !is_test)
 }
@@ -148,7 +149,7 @@ fn changes(condition: &str) -> Vec<String> {
 mod tests {
     use super::*;
 
-    const PATH: &str = "crates/mvcc/src/store.rs";
+    const PATH: &str = "crates/core/mvcc/src/store.rs";
 
     fn changed(path: &str, text: &str) -> Vec<String> {
         find(path, text).into_iter().map(|fault| fault.changed).collect()
@@ -184,7 +185,7 @@ mod tests {
             let text = format!("{text}\nfn check_put() {{\n if x > y {{");
             assert_eq!(changed(PATH, &text), ["false", "x >= y"], "{text}");
         }
-        for path in ["edge/src/lib.rs", "mvcc/tests/kv.rs", "mvcc/src/tree/tests.rs"] {
+        for path in ["net/tls/src/lib.rs", "core/mvcc/tests/kv.rs", "core/mvcc/src/tree/tests.rs"] {
             assert!(changed(&format!("crates/{path}"), " if a {").is_empty(), "{path}");
         }
     }

@@ -1,80 +1,39 @@
-//! Checks the dependencies between crates: they point inward, and core crates use nothing that is
-//! not deterministic.
+//! Checks the dependencies between crates: they point to the same or a lower layer, and core crates
+//! use nothing that is not deterministic.
 
 use super::metadata::{Metadata, Package};
 use super::{Finding, SourceFile};
 
-/// The kind of a crate (ARCHITECTURE.md, code map).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    /// Values, traits, and wire types.
-    Plain,
-    /// Deterministic state machines without I/O, clock, randomness, threads or `async`.
+/// The layers from the lowest to the highest (ARCHITECTURE.md). A crate's folder decides its layer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Layer {
+    Base,
     Core,
-    /// File formats of etcd, written with the `disk` traits.
-    Format,
-    /// Code that uses threads, sockets and files.
-    Shell,
-    /// Programs.
-    Program,
-    /// Used only by tests.
-    Test,
-    /// Development tasks.
-    Tool,
+    Storage,
+    Net,
+    Client,
+    Server,
+    Tools,
+    Programs,
+    Testing,
 }
 
-/// All crates. A crate may depend only on crates above it, and only on the kinds that [`may_use`]
-/// allows. Adding or moving a line is a design change and needs a decision record.
-const LAYERS: &[(&str, Kind)] = &[
-    ("types", Kind::Plain),
-    ("planted", Kind::Plain),
-    ("gojson", Kind::Plain),
-    ("disk", Kind::Plain),
-    ("proto", Kind::Plain),
-    ("kubernetes", Kind::Plain),
-    ("membership", Kind::Core),
-    ("consensus", Kind::Core),
-    ("mvcc", Kind::Core),
-    ("lease", Kind::Core),
-    ("v2store", Kind::Core),
-    ("v2auth", Kind::Core),
-    ("auth", Kind::Core),
-    ("browse", Kind::Core),
-    ("apply", Kind::Core),
-    ("duties", Kind::Core),
-    ("bolt", Kind::Format),
-    ("wal", Kind::Format),
-    ("backend", Kind::Shell),
-    ("member", Kind::Shell),
-    ("osdisk", Kind::Shell),
-    ("gonet", Kind::Shell),
-    ("tls", Kind::Shell),
-    ("inbound", Kind::Shell),
-    ("transport", Kind::Shell),
-    ("client", Kind::Shell),
-    ("node", Kind::Shell),
-    ("backup", Kind::Shell),
-    ("config", Kind::Shell),
-    ("cli", Kind::Shell),
-    ("offline", Kind::Shell),
-    ("proxy", Kind::Shell),
-    ("v3proxy", Kind::Shell),
-    ("jwt", Kind::Shell),
-    ("api", Kind::Shell),
-    ("console", Kind::Shell),
-    ("edge", Kind::Shell),
-    ("server", Kind::Shell),
-    ("etcd", Kind::Program),
-    ("etcdctl", Kind::Program),
-    ("etcdutl", Kind::Program),
-    ("simdisk", Kind::Test),
-    ("sim", Kind::Test),
-    ("e2e", Kind::Test),
-    ("fuzz", Kind::Test),
-    ("bench", Kind::Tool),
-    ("micro", Kind::Tool),
-    ("xtask", Kind::Tool),
-];
+impl Layer {
+    fn of(package: &Package) -> Option<Self> {
+        match *package.folder.split('/').collect::<Vec<_>>() {
+            ["crates", "base", _] => Some(Self::Base),
+            ["crates", "core", _] => Some(Self::Core),
+            ["crates", "storage", _] => Some(Self::Storage),
+            ["crates", "net", _] => Some(Self::Net),
+            ["crates", "client"] => Some(Self::Client),
+            ["crates", "server", _] => Some(Self::Server),
+            ["crates", "tools", _] => Some(Self::Tools),
+            ["crates", "etcd" | "etcdctl" | "etcdutl"] => Some(Self::Programs),
+            ["crates", "testing", _] | ["xtask"] => Some(Self::Testing),
+            _ => None,
+        }
+    }
+}
 
 /// Third-party crates that any core crate may use.
 const CORE_ALLOWED: &[&str] = &["bytes", "thiserror"];
@@ -111,82 +70,50 @@ const CORE_BANS: &[&str] = &[
     "std::net::TcpListener",
 ];
 
-/// Checks all crates of the workspace against the tables above.
+/// Checks all crates of the workspace.
 pub(super) fn check(metadata: &Metadata, files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for package in metadata.ours() {
-        let manifest = manifest(&package.name);
-        let Some((place, kind)) = layer(&package.name) else {
-            findings.push(Finding::whole(&manifest, "crate is not in tidy's table of layers"));
+        let manifest = format!("{}/Cargo.toml", package.folder);
+        let finding = |text| Finding::whole(&manifest, text);
+        let Some(layer) = Layer::of(package) else {
+            findings.push(finding("crate is not in the folder of a layer".to_owned()));
             continue;
         };
-        findings.extend(outward(package, place, kind).map(|text| Finding::whole(&manifest, text)));
-        findings.extend(foreign(package, kind).map(|text| Finding::whole(&manifest, text)));
-        findings.extend(bans(&package.name, kind, files));
+        findings.extend(upward(package, layer, metadata).map(finding));
+        if layer == Layer::Core {
+            findings.extend(foreign(package).map(finding));
+            findings.extend(bans(package, files));
+        }
         findings.extend(lints(&manifest, files));
     }
     findings
 }
 
-fn layer(name: &str) -> Option<(usize, Kind)> {
-    let place = LAYERS.iter().position(|(known, _)| *known == name)?;
-    LAYERS.get(place).map(|(_, kind)| (place, *kind))
+fn upward(package: &Package, layer: Layer, metadata: &Metadata) -> impl Iterator<Item = String> {
+    package.dependencies.iter().filter(|used| used.is_ours).filter_map(move |used| {
+        let name = &used.name;
+        let other = Layer::of(metadata.ours().find(|other| other.name == *name)?)?;
+        if other == Layer::Programs {
+            return Some(format!("depends on the program {name}"));
+        }
+        (!used.is_dev && other > layer)
+            .then(|| format!("a crate in {layer:?} depends on {name} in {other:?}"))
+    })
 }
 
-fn manifest(name: &str) -> String {
-    if name == "xtask" {
-        "xtask/Cargo.toml".to_owned()
-    } else {
-        format!("crates/{name}/Cargo.toml")
-    }
-}
-
-/// Whether a crate of kind `from` may use one of kind `to`.
-fn may_use(from: Kind, to: Kind) -> bool {
-    match from {
-        Kind::Plain | Kind::Format => to == Kind::Plain,
-        Kind::Core => matches!(to, Kind::Plain | Kind::Core),
-        Kind::Shell => matches!(to, Kind::Plain | Kind::Core | Kind::Format | Kind::Shell),
-        Kind::Program => matches!(to, Kind::Plain | Kind::Core | Kind::Shell),
-        Kind::Test => to != Kind::Tool,
-        Kind::Tool => true,
-    }
-}
-
-fn outward(package: &Package, place: usize, kind: Kind) -> impl Iterator<Item = String> {
-    package.dependencies.iter().filter(|dependency| dependency.is_ours).filter_map(
-        move |dependency| {
-            let name = &dependency.name;
-            let (other, other_kind) = layer(name)?;
-            if dependency.is_dev {
-                // Tests may depend on any crate except programs.
-                let bad = matches!(other_kind, Kind::Program | Kind::Tool);
-                return bad.then(|| format!("its tests depend on the program {name}"));
-            }
-            let allowed = other < place && may_use(kind, other_kind);
-            (!allowed).then(|| format!("arrow points outward: {kind:?} on {name}, {other_kind:?}"))
-        },
-    )
-}
-
-fn foreign(package: &Package, kind: Kind) -> impl Iterator<Item = String> {
+fn foreign(package: &Package) -> impl Iterator<Item = String> {
     let extra = CORE_EXTRA.iter().find(|(name, _)| *name == package.name);
     let extra = extra.map_or(&[][..], |(_, names)| *names);
-    let names = package
-        .dependencies
-        .iter()
-        .filter(move |dependency| !dependency.is_ours && !dependency.is_dev && kind == Kind::Core);
+    let names = package.dependencies.iter().filter(|used| !used.is_ours && !used.is_dev);
     names
         .map(|dependency| dependency.name.as_str())
         .filter(|name| !CORE_ALLOWED.contains(name) && !extra.contains(name))
         .map(|name| format!("core crate may not depend on {name}"))
 }
 
-fn bans(name: &str, kind: Kind, files: &[SourceFile]) -> Vec<Finding> {
-    if kind != Kind::Core {
-        return Vec::new();
-    }
-    let path = format!("crates/{name}/clippy.toml");
+fn bans(package: &Package, files: &[SourceFile]) -> Vec<Finding> {
+    let path = format!("{}/clippy.toml", package.folder);
     let Some(file) = files.iter().find(|file| file.path == path) else {
         return vec![Finding::whole(&path, "core crate has no clippy.toml of its own")];
     };
@@ -208,46 +135,44 @@ mod tests {
     use super::super::metadata::Dependency;
     use super::*;
 
-    fn ours(name: &str, dependencies: &[(&str, bool, bool)]) -> Metadata {
-        let dependencies = dependencies.iter().map(|(name, is_ours, is_dev)| Dependency {
-            name: (*name).to_owned(),
-            is_ours: *is_ours,
-            is_dev: *is_dev,
-        });
-        let package = Package {
-            name: name.to_owned(),
-            dependencies: dependencies.collect(),
-            ..Package::default()
-        };
-        Metadata { packages: vec![package] }
+    fn package(folder: &str) -> Package {
+        let name = folder.rsplit('/').next().unwrap().to_owned();
+        Package { name, folder: format!("crates/{folder}"), ..Package::default() }
     }
 
-    fn count(name: &str, dependencies: &[(&str, bool, bool)]) -> usize {
-        let bans: Vec<String> = CORE_BANS.iter().map(|ban| format!("\"{ban}\"")).collect();
-        let path = format!("crates/{name}/clippy.toml");
-        check(&ours(name, dependencies), &[super::super::file(&path, &bans.join("\n"))]).len()
+    /// Counts the findings for a crate that uses another: ours if `used` has a slash.
+    fn count(folder: &str, used: &str, is_dev: bool) -> usize {
+        let (mut user, is_ours) = (package(folder), used.contains('/'));
+        let mut used = package(used.trim_start_matches('/'));
+        used.source = (!is_ours).then(String::new);
+        user.dependencies.push(Dependency { name: used.name.clone(), is_ours, is_dev });
+        let bans: String = CORE_BANS.iter().map(|ban| format!("\"{ban}\"")).collect();
+        let file = |it: &Package| super::super::file(&format!("{}/clippy.toml", it.folder), &bans);
+        let files = [file(&user), file(&used)];
+        check(&Metadata { packages: vec![user, used] }, &files).len()
     }
 
     #[test]
-    fn arrows_point_inward() {
-        assert_eq!(count("apply", &[("mvcc", true, false), ("types", true, false)]), 0);
-        assert_eq!(count("mvcc", &[("apply", true, false)]), 1);
-        assert_eq!(count("mvcc", &[("wal", true, false)]), 1);
-        assert_eq!(count("wal", &[("simdisk", true, true)]), 0);
-        assert_eq!(count("wal", &[("simdisk", true, false)]), 1);
-        assert_eq!(count("newcomer", &[]), 1);
+    fn dependencies_point_to_the_same_or_a_lower_layer() {
+        assert_eq!(count("core/apply", "core/mvcc", false), 0);
+        assert_eq!(count("server/startup", "/client", false), 0);
+        assert_eq!(count("core/mvcc", "storage/wal", false), 1);
+        assert_eq!(count("storage/wal", "testing/simdisk", true), 0);
+        assert_eq!(count("storage/wal", "testing/simdisk", false), 1);
+        assert_eq!(count("testing/e2e", "/etcd", true), 1);
+        assert_eq!(count("newcomer", "bytes", false), 1);
     }
 
     #[test]
     fn the_core_uses_only_listed_crates() {
-        assert_eq!(count("lease", &[("bytes", false, false)]), 0);
-        assert_eq!(count("lease", &[("rand", false, false)]), 1);
-        assert_eq!(count("lease", &[("proptest", false, true)]), 0);
-        assert_eq!(count("node", &[("rand", false, false)]), 0);
+        assert_eq!(count("core/lease", "bytes", false), 0);
+        assert_eq!(count("core/lease", "rand", false), 1);
+        assert_eq!(count("core/lease", "proptest", true), 0);
+        assert_eq!(count("server/member", "rand", false), 0);
     }
 
     #[test]
     fn a_core_crate_bans_clocks() {
-        assert_eq!(check(&ours("lease", &[]), &[]).len(), 1);
+        assert_eq!(check(&Metadata { packages: vec![package("core/lease")] }, &[]).len(), 1);
     }
 }

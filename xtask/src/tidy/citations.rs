@@ -83,9 +83,10 @@ impl Citation<'_> {
     fn find<'f>(&self, citing: &SourceFile, files: &'f [SourceFile]) -> Option<&'f SourceFile> {
         let at = |path: &str| files.iter().find(|file| file.path == path);
         let in_crate = || {
-            let root: String = citing.path.split_inclusive('/').take(2).collect();
+            let ends = ["/src/", "/tests/"].into_iter().filter_map(|part| citing.path.find(part));
+            let root = &citing.path[..=ends.min()?];
             let name = format!("/{}", self.document);
-            files.iter().find(|file| file.path.starts_with(&root) && file.path.ends_with(&name))
+            files.iter().find(|file| file.path.starts_with(root) && file.path.ends_with(&name))
         };
         FOLDERS
             .iter()

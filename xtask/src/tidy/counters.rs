@@ -5,9 +5,10 @@
 
 use super::{Finding, SourceFile};
 
-const DEFINITION: &str = "crates/member/src/counters.rs";
+const DEFINITION: &str = "crates/server/member/src/counters.rs";
 /// The source folders of the crates that count. `edge` only reads.
-const FOLDERS: [&str; 3] = ["crates/member/src/", "crates/node/src/", "crates/api/src/"];
+const FOLDERS: [&str; 3] =
+    ["crates/server/member/src/", "crates/server/node/src/", "crates/server/api/src/"];
 const WRITERS_MAX: usize = 3;
 
 /// Reports each counter that too many files name.
@@ -49,13 +50,13 @@ mod tests {
     fn a_fourth_writer_is_reported() {
         let mut files = vec![
             file(DEFINITION, "    pub puts: Count,\n    pub put: Count,\n self.puts.add(1)"),
-            file("crates/member/src/a.rs", "shared.counters\n    .puts.add(1)"),
-            file("crates/node/src/b.rs", "handle.counters().puts.add(1)"),
-            file("crates/node/src/c.rs", "counters.put.add(1)\n#[cfg(test)] counters.puts"),
-            file("crates/edge/src/d.rs", "counters.puts.value()"),
+            file("crates/server/member/src/a.rs", "shared.counters\n    .puts.add(1)"),
+            file("crates/server/node/src/b.rs", "handle.counters().puts.add(1)"),
+            file("crates/server/node/src/c.rs", "counters.put.add(1)\n#[cfg(test)] counters.puts"),
+            file("crates/server/edge/src/d.rs", "counters.puts.value()"),
         ];
         assert_eq!(check(&files), []);
-        files.push(file("crates/api/src/e.rs", "counters.puts.add(1)"));
+        files.push(file("crates/server/api/src/e.rs", "counters.puts.add(1)"));
         assert_eq!(check(&files).len(), 1);
     }
 }

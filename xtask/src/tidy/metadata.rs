@@ -17,6 +17,8 @@ pub(super) struct Metadata {
 pub(super) struct Package {
     pub(super) name: String,
     pub(super) version: String,
+    /// The folder of its manifest; for packages of the workspace, relative to the root.
+    pub(super) folder: String,
     /// The licence as an SPDX expression.
     pub(super) licence: Option<String>,
     /// The source of the package; `None` for packages of the workspace.
@@ -45,7 +47,9 @@ impl Metadata {
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "cargo metadata: {errors}");
         let tree: Value = serde_json::from_slice(&output.stdout).context("parse cargo metadata")?;
-        Ok(Self { packages: list(&tree, "packages").iter().map(package).collect() })
+        let root = format!("{}/", string(&tree, "workspace_root").unwrap_or_default());
+        let packages = list(&tree, "packages").iter().map(|value| package(value, &root));
+        Ok(Self { packages: packages.collect() })
     }
 
     /// Returns the packages of the workspace.
@@ -62,8 +66,10 @@ fn host() -> Result<String> {
     host.map(str::to_owned).context("rustc -vV names no host")
 }
 
-fn package(value: &Value) -> Package {
+fn package(value: &Value, root: &str) -> Package {
+    let manifest = string(value, "manifest_path").unwrap_or_default();
     Package {
+        folder: manifest.trim_start_matches(root).trim_end_matches("/Cargo.toml").to_owned(),
         name: string(value, "name").unwrap_or_default(),
         version: string(value, "version").unwrap_or_default(),
         licence: string(value, "license"),

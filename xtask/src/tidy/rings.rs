@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::{Finding, SourceFile};
 
 /// The source folders of the crates that are checked.
-const FOLDERS: [&str; 2] = ["crates/member/src/", "crates/node/src/"];
+const FOLDERS: [&str; 2] = ["crates/server/member/src/", "crates/server/node/src/"];
 
 /// The path of a module or an item from the root of its crate.
 type ItemPath<'a> = Vec<&'a str>;
@@ -242,7 +242,7 @@ mod tests {
         let files: Vec<_> = files
             .iter()
             .map(|both| both.split_once(' ').unwrap())
-            .map(|(name, text)| file(&format!("crates/node/src/{name}"), text))
+            .map(|(name, text)| file(&format!("crates/server/node/src/{name}"), text))
             .collect();
         check(&files).iter().map(|found| found.text.replace("dependency cycle: ", "")).collect()
     }
@@ -319,12 +319,12 @@ mod tests {
 
     #[test]
     fn each_listed_crate_is_checked_on_its_own() {
-        let finding = "crates/member/src/a/x.rs: dependency cycle: a -> b -> a";
+        let finding = "crates/server/member/src/a/x.rs: dependency cycle: a -> b -> a";
         for (first, second, expected) in
             [("member", "member", Some(finding)), ("member", "node", None), ("wal", "wal", None)]
         {
-            let a = file(&format!("crates/{first}/src/a/x.rs"), "use crate::b;");
-            let b = file(&format!("crates/{second}/src/b.rs"), "use crate::a;");
+            let a = file(&format!("crates/server/{first}/src/a/x.rs"), "use crate::b;");
+            let b = file(&format!("crates/server/{second}/src/b.rs"), "use crate::a;");
             let found: Vec<_> = check(&[a, b]).iter().map(Finding::to_string).collect();
             assert_eq!(found, expected.as_slice(), "{first}, {second}");
         }

@@ -60,12 +60,15 @@ fn level_of(metadata: &Metadata<'_>) -> Option<LogLevel> {
     }
 }
 
-/// Returns the source location of an event: `crates/server/src/run.rs`, line 7, becomes
-/// `server/run.rs:7`. For other libraries, returns the module.
+/// Returns the source location of an event: `crates/storage/wal/src/lib.rs`, line 7, becomes
+/// `wal/lib.rs:7`. For other libraries, returns the module.
 fn caller(metadata: &Metadata<'_>) -> String {
     let line = metadata.line().unwrap_or(0);
-    match metadata.file().and_then(|file| file.strip_prefix("crates/")) {
-        Some(file) => format!("{}:{line}", file.replacen("/src/", "/", 1)),
+    let ours = metadata.file().filter(|file| file.starts_with("crates/"));
+    match ours.and_then(|file| file.split_once("/src/")) {
+        Some((folder, file)) => {
+            format!("{}/{file}:{line}", folder.rsplit('/').next().unwrap_or(folder))
+        }
         None => format!("{}:{line}", metadata.target()),
     }
 }

@@ -1,0 +1,135 @@
+//! Measures how long writes fail after the leader was killed.
+//!
+//! Source:     the same method as in the kill tests (crates/testing/e2e/tests/e2e/kill/probe.rs): sends a
+//!             write to each surviving member every 10 ms, without waiting for the responses to
+//!             previous writes.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail};
+use bytes::Bytes;
+use tokio::task::JoinSet;
+
+use super::client::Client;
+use super::figures::Figure;
+use super::pin::Affinity;
+use super::results::Sample;
+use super::rows::Work;
+use super::run::{Measured, Run};
+use super::server::{Cluster, Settings};
+
+/// Number of members in the cluster.
+const MEMBERS: usize = 3;
+/// Interval between two writes to the same surviving member.
+const PAUSE: Duration = Duration::from_millis(10);
+/// Maximum number of concurrent writes. While this many are unanswered, no further write is sent.
+const UNDER_WAY_MAX: usize = 3000;
+/// Maximum time until a write succeeds, and until all members agree on a leader and are up to date.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// A member counts as up to date if it lacks at most this many log entries.
+const CAUGHT_UP_ENTRIES: u64 = 5;
+/// Pause between the restart of a member and the next kill, so that all members have connections to
+/// each other and know the leader.
+const REST: Duration = Duration::from_millis(1500);
+
+/// For each compared server, kills the leader of its cluster as many times as requested.
+///
+/// # Errors
+/// If a cluster does not start or recover.
+pub(super) fn measure(run: &Run) -> Result<Measured> {
+    let mut samples = run.no_samples();
+    let mut clusters = run.found("failover", MEMBERS, Settings::default(), Affinity::Anywhere)?;
+    for number in 0..run.scale.kills {
+        for place in run.order(number) {
+            run.say(&format!("kill {} of {}", number + 1, run.contenders[place].label));
+            samples[place].push(kill_leader(run, &mut clusters[place])?);
+        }
+    }
+    let note = "default time-outs; one fresh write to each survivor every 10 ms".to_owned();
+    Ok(Measured { work: Work::Failover, samples, note: Some(note) })
+}
+
+fn kill_leader(run: &Run, cluster: &mut Cluster) -> Result<Sample> {
+    let entered = run.runtime.enter();
+    let endpoints = cluster.endpoints();
+    let clients: Result<Vec<Client>> = endpoints.iter().map(|at| Client::new(at)).collect();
+    let clients = clients?;
+    drop(entered);
+    let leader = run.runtime.block_on(settled(&clients))?;
+    let mut survivors = clients.clone();
+    survivors.remove(leader);
+    // Connects to the surviving members before the leader is killed, because normal clients are
+    // connected at that time, too.
+    for survivor in &survivors {
+        run.runtime.block_on(survivor.linearize()).context("read through a survivor")?;
+    }
+    let at = cluster.kill(leader)?;
+    let (first, all) = run.runtime.block_on(probe(&survivors, at))?;
+    cluster.spawn(leader, Affinity::Anywhere)?;
+    cluster.wait_ready()?;
+    run.runtime.block_on(settled(&clients))?;
+    std::thread::sleep(REST);
+    let ms = |gap: Duration| gap.as_secs_f64() * 1e3;
+    let figures = [(Figure::GapMs, ms(first)), (Figure::GapAllMs, ms(all))];
+    Ok(Sample { figures: BTreeMap::from(figures), failed: 0 })
+}
+
+/// Waits until all members agree on a leader and are up to date. Returns the leader's index in
+/// `clients`.
+async fn settled(clients: &[Client]) -> Result<usize> {
+    let deadline = Instant::now() + PATIENCE;
+    while Instant::now() < deadline {
+        let mut told = Vec::new();
+        for client in clients {
+            told.extend(client.status().await.ok());
+        }
+        let newest = told.iter().map(|status| status.raft_index).max().unwrap_or(0);
+        let is_settled = told.len() == clients.len()
+            && told.iter().all(|status| status.leader != 0 && status.leader == told[0].leader)
+            && told.iter().all(|of| of.raft_applied_index + CAUGHT_UP_ENTRIES >= newest);
+        let id = |status: &proto::etcdserverpb::StatusResponse| {
+            status.header.as_ref().map_or(0, |header| header.member_id)
+        };
+        let leader = told.iter().position(|status| id(status) == status.leader);
+        if let (true, Some(leader)) = (is_settled, leader) {
+            return Ok(leader);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    bail!("members do not agree on a leader within {PATIENCE:?}")
+}
+
+/// Returns two times, both measured from the kill of the leader: until the first surviving member
+/// acknowledged a write, and until every surviving member had acknowledged one. Only writes sent
+/// after the kill count.
+async fn probe(survivors: &[Client], killed: Instant) -> Result<(Duration, Duration)> {
+    let mut under_way: JoinSet<Option<usize>> = JoinSet::new();
+    let mut acknowledged: Vec<Option<Duration>> = vec![None; survivors.len()];
+    let mut ticks = tokio::time::interval(PAUSE);
+    while acknowledged.contains(&None) {
+        if killed.elapsed() > PATIENCE {
+            bail!("no write is acknowledged within {PATIENCE:?}: {acknowledged:?}");
+        }
+        tokio::select! {
+            _ = ticks.tick() => {
+                for (number, client) in survivors.iter().enumerate() {
+                    if acknowledged[number].is_none() && under_way.len() < UNDER_WAY_MAX {
+                        let (client, key) = (client.clone(), format!("probe/{number}"));
+                        let value = Bytes::from_static(b"probe");
+                        under_way.spawn(async move {
+                            client.put(key, value).await.ok().map(|()| number)
+                        });
+                    }
+                }
+            }
+            Some(ended) = under_way.join_next() => {
+                if let Ok(Some(number)) = ended {
+                    acknowledged[number].get_or_insert_with(|| killed.elapsed());
+                }
+            }
+        }
+    }
+    let times = || acknowledged.iter().flatten().copied();
+    Ok((times().min().unwrap_or_default(), times().max().unwrap_or_default()))
+}

@@ -1,0 +1,97 @@
+//! Writes `docs/compatibility.md`, and checks it against the references.
+//!
+//! Uses:       the tables of flags, gates and methods; the help of the tools, which follows from
+//!             their tables; the lists that `edge` compares with `/metrics`; a member, for its paths.
+//! Invariants: whatever a reference lists either exists, or has its reason in [`ABSENT`].
+
+mod page;
+mod reference;
+mod server;
+mod tools;
+
+use std::collections::BTreeSet;
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
+/// Limit for what is refused, in percent of all that the references list.
+const REFUSED_MAX_PERCENT: usize = 2;
+
+/// What the references list and no table of ours knows, with the reason.
+const ABSENT: &[(&str, &str)] = &[
+    ("/debug/pprof/", "profiles of Go's runtime; use perf"),
+    ("/debug/requests", "traces of Go's gRPC library; use --enable-distributed-tracing"),
+    ("/debug/events", "traces of Go's gRPC library; use --enable-distributed-tracing"),
+    ("/config/local/log", "only etcd 3.4 has it; restart with another --log-level"),
+    ("etcdctl options", "`etcdctl help` lists the global flags"),
+    ("etcdutl --timeout", "`defrag` waits for a database that is in use, and says so"),
+];
+
+/// How etch treats a name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Status {
+    Works,
+    /// It is taken but has no effect; with the advice.
+    Warning(String),
+    /// With the reason.
+    Refused(String),
+}
+
+/// The names of one kind.
+struct Section {
+    title: &'static str,
+    /// What etch knows, in the order of the page.
+    known: Vec<(String, Status)>,
+    /// What the references list.
+    listed: BTreeSet<String>,
+}
+
+impl Section {
+    /// Adds what etch does not know as refused, and returns the names that lack a reason.
+    fn add_absent(&mut self) -> Vec<String> {
+        let mut unexplained = Vec::new();
+        for name in &self.listed {
+            if self.known.iter().all(|(known, _)| known != name) {
+                match ABSENT.iter().find(|(absent, _)| absent == name) {
+                    Some((_, why)) => {
+                        self.known.push((name.clone(), Status::Refused((*why).into())))
+                    }
+                    None => unexplained.push(name.clone()),
+                }
+            }
+        }
+        unexplained
+    }
+
+    /// Counts the names of the references that work, get a warning, and are refused.
+    fn counts(&self) -> [usize; 3] {
+        let mut counts = [0; 3];
+        for (_, status) in self.known.iter().filter(|(name, _)| self.listed.contains(name)) {
+            counts[match status {
+                Status::Works => 0,
+                Status::Warning(_) => 1,
+                Status::Refused(_) => 2,
+            }] += 1;
+        }
+        counts
+    }
+}
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(format!("{ROOT}/{path}")).expect(path)
+}
+
+/// With `ETCH_BLESS=1`, this test writes the page.
+#[test]
+fn the_page_is_current_and_has_all_that_the_references_list() {
+    let mut sections = server::sections();
+    sections.extend(tools::sections());
+    let unexplained: Vec<String> = sections.iter_mut().flat_map(Section::add_absent).collect();
+    assert!(unexplained.is_empty(), "missing without a reason: {unexplained:#?}");
+    let text = page::text(&sections);
+    if std::env::var_os("ETCH_BLESS").is_some() {
+        std::fs::write(format!("{ROOT}/docs/compatibility.md"), &text).expect("write the page");
+    }
+    assert!(read("docs/compatibility.md") == text, "the page is stale; run {}", page::COMMAND);
+    let listed: usize = sections.iter().map(|section| section.listed.len()).sum();
+    let refused: usize = sections.iter().map(|section| section.counts()[2]).sum();
+    assert!(refused * 100 < listed * REFUSED_MAX_PERCENT, "{refused} of {listed} are refused");
+}

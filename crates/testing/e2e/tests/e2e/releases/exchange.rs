@@ -1,0 +1,51 @@
+//! Line 4: the script of the guide takes a cluster from Go's etcd to ours and back, under load.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::Stdio;
+
+use e2e::{Cluster, Program, Shell};
+
+use super::load::under_load;
+use super::{assert_equal_hashes, name_of, start_settled, swap, wait_cluster_version};
+use crate::calls::Caller;
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/exchange/exchange.sh");
+
+for_releases!(to_ours_and_back);
+
+fn to_ours_and_back(go: Program) {
+    let mut cluster = start_settled("release-exchange", go, 3);
+    let longest_gap = under_load(&mut cluster, |cluster| {
+        for program in [Program::Ours, go] {
+            run_script(cluster, program);
+            assert!(cluster.members().iter().all(|member| member.spec().runs(program)));
+            cluster.members().iter().for_each(|member| wait_cluster_version(member, name_of(go)));
+            assert_equal_hashes(&Caller::for_all(cluster));
+        }
+    });
+    println!("etcd {} to etch and back: longest gap between writes {longest_gap:?}", name_of(go));
+}
+
+/// Runs the script with a command that leaves the work to this process, which owns the members.
+fn run_script(cluster: &mut Cluster, program: Program) {
+    let home = cluster.directory().join(name_of(program));
+    let shell = Shell::new(home, Program::OurEtcdctl, &cluster.endpoints().join(","));
+    let etcdutl = Program::OurEtcdutl.path();
+    let line = format!(
+        r#"EXCHANGE_PATIENCE=60 PATH="$PATH:{}" '{SCRIPT}' {} sh -c 'echo "swap $1"; read -r _' -"#,
+        etcdutl.parent().expect("a directory").display(),
+        name_of(program)
+    );
+    let command = shell.command(&line).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+    let mut script = command.expect("start the script");
+    let (mut input, output) = script.stdin.take().zip(script.stdout.take()).expect("pipes");
+    let mut printed = String::new();
+    for line in BufReader::new(output).lines().map(Result::unwrap) {
+        if let Some(number) = line.strip_prefix("swap m") {
+            swap(cluster.member_mut(number.parse().expect("a number")), program);
+            writeln!(input).expect("answer the script");
+        }
+        printed += &format!("{line}\n");
+    }
+    assert!(script.wait().expect("the script's end").success(), "{printed}");
+}
