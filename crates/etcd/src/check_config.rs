@@ -8,7 +8,7 @@ use config::bootstrap::BootstrapError;
 use config::datadir::{self, DataDirError};
 use config::{Config, LogOutput, NoteLevel, Outcome, flags};
 use nix::unistd::{AccessFlags, access};
-use server::StartError;
+use startup::StartError;
 use types::with_causes;
 
 /// Checks a file, and prints the settings that differ from the defaults.
@@ -23,8 +23,8 @@ pub(crate) fn run(path: &str) -> Result<(), Stop> {
         let fields = warning.fields.iter().map(|(key, value)| format!(" {key}={value:?}"));
         note(&format!("warning: {}{}", warning.message, fields.collect::<String>()));
     }
-    server::check_files(&config).map_err(failed)?;
-    server::check_listeners(&config).map_err(failed)?;
+    startup::check_files(&config).map_err(failed)?;
+    startup::check_listeners(&config).map_err(failed)?;
     check_paths(&config)?;
     let owner = match datadir::inspect(&config.data_dir) {
         Ok(contents) => contents.owner,
@@ -32,7 +32,7 @@ pub(crate) fn run(path: &str) -> Result<(), Stop> {
         Err(DataDirError::List { source, .. }) if is_denied(&source) => None,
         Err(error) => return Err(Stop::plain(with_causes(&error))),
     };
-    if let Some(warning) = server::check_cluster(&config, owner).map_err(failed)? {
+    if let Some(warning) = startup::check_cluster(&config, owner).map_err(failed)? {
         note(&format!("warning: {warning}"));
     }
     let is_set =

@@ -1,7 +1,7 @@
 //! The `etcd` program: reads the settings, configures the logs and runs the server.
 //!
 //! Owns:       standard streams and the exit code of the process.
-//! Uses:       `config` for the settings, `server` for everything else.
+//! Uses:       `config` for the settings, `startup` for everything else.
 //! Never:      decides anything about the data or the cluster.
 //! Invariants: all settings are read and checked before any file or socket is opened; a server
 //!             stopped by a signal ends itself with the same signal.
@@ -120,7 +120,7 @@ fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note], format
             return End::Code(ExitCode::FAILURE);
         }
     };
-    match server::run(config, owner) {
+    match startup::run(config, owner) {
         Ok(exit) => end(sink, exit),
         Err(error) => {
             let fields = [("error", Value::from(with_causes(&error)))];
@@ -149,10 +149,10 @@ fn typed(name: &str, text: &str) -> Value {
 
 /// Decides how the process ends, as in etcd: with the signal that stopped it, with code 0 after its
 /// removal from the cluster, or with an error code after a fault.
-fn end(sink: &Sink, exit: server::Exit) -> End {
+fn end(sink: &Sink, exit: startup::Exit) -> End {
     match exit {
-        server::Exit::Removed => End::Code(ExitCode::SUCCESS),
-        server::Exit::Repair => {
+        startup::Exit::Removed => End::Code(ExitCode::SUCCESS),
+        startup::Exit::Repair => {
             log(sink, LogLevel::Warn, line!(), "restarting to repair damaged files", &[]);
             sink.flush();
             // The process keeps its ID, so a supervisor notices nothing.
@@ -160,16 +160,16 @@ fn end(sink: &Sink, exit: server::Exit) -> End {
             let program = std::env::current_exe().ok().filter(|path| path.exists());
             let program = program.unwrap_or_else(|| "/proc/self/exe".into());
             let error = Command::new(program).args(std::env::args_os().skip(1)).exec();
-            end(sink, server::Exit::Fault(format!("restart: {error}")))
+            end(sink, startup::Exit::Fault(format!("restart: {error}")))
         }
-        server::Exit::Fault(text) => {
+        startup::Exit::Fault(text) => {
             let error = [("error", Value::from(text))];
             log(sink, LogLevel::Fatal, line!(), "etcd stopped after a fault", &error);
             End::Code(ExitCode::FAILURE)
         }
         // PID 1 has no default action for signals, so it cannot end itself with one.
-        server::Exit::Signal(_) if std::process::id() == 1 => End::Code(ExitCode::SUCCESS),
-        server::Exit::Signal(signal) => End::Signal(signal),
+        startup::Exit::Signal(_) if std::process::id() == 1 => End::Code(ExitCode::SUCCESS),
+        startup::Exit::Signal(signal) => End::Signal(signal),
     }
 }
 

@@ -35,7 +35,7 @@ fn start(call: &Call, level: LogLevel, run: Run) -> Result<(), Stop> {
     if !call.arguments.is_empty() {
         tracing::warn!(arguments = ?call.arguments, "ignored words that are not flags");
     }
-    let outcome = run(&call.flags, server::notify_ready);
+    let outcome = run(&call.flags, startup::notify_ready);
     sink.flush();
     outcome.map_err(|error| Stop::plain(types::with_causes(&error)))
 }

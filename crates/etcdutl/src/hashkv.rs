@@ -23,7 +23,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         return Err(Stop::error(1, format!("accepts 1 arg(s), received {count}")));
     };
     require_format(call)?;
-    let reply = backup::hash_kv(Path::new(path), call.flags.number("rev"));
+    let reply = datadir::hash_kv(Path::new(path), call.flags.number("rev"));
     let reply = reply.map_err(|error| Stop::error(1, error))?;
     let value = |field, json, head, number: i64| {
         let text = number.to_string();

@@ -1,7 +1,7 @@
 //! Runs a stopped member inside this process, only to write into its data directory.
 //!
 //! Owns:       the member while it runs. It has no listeners, so nobody else can write to it.
-//! Uses:       `node`. Writes go through the log like those of any client, so any etcd can continue from the directory.
+//! Uses:       `runtime`. Writes go through the log like those of any client, so any etcd can continue from the directory.
 //! Never:      runs a member of a larger cluster, because the other members would not get the writes.
 //! Invariants: every acknowledged write is in the log of the directory.
 //! Source:     docs/decisions/0035.
@@ -10,12 +10,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use apply::Response;
-use backup::{Owner, V2State};
 use bytes::Bytes;
+use datadir::{Owner, V2State};
 use membership::{ClusterVersion, Member};
-use node::boot::{self, BootError};
-use node::{Handle, Node, Options, Paths, Start};
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest, TxnRequest};
+use runtime::boot::{self, BootError};
+use runtime::{Handle, Node, Options, Paths, Start};
 use tokio::runtime::Runtime;
 use types::EtcdError;
 
@@ -87,7 +87,7 @@ impl LocalMember {
         // version.
         let version = state.cluster_version().unwrap_or(FIRST_VERSION).max(FIRST_VERSION);
         let mut options = Options::alone(
-            backup::disk_for_member(data_dir),
+            datadir::disk_for_member(data_dir),
             Paths::new(data_dir, wal_dir),
             version,
         );

@@ -1,7 +1,7 @@
 //! `etcdutl`: works on the files of stopped members, and moves keys from v2 to v3.
 //!
 //! Owns:       the command line, the output, and the exit codes.
-//! Uses:       `offline` for the commands that `etcdctl` has too, `backup` for files, `node` to write into a stopped
+//! Uses:       `offline` for the commands that `etcdctl` has too, `datadir` for files, `runtime` to write into a stopped
 //!             member, `client` for running clusters.
 //! Never:      decides how v2 or v3 requests change a store.
 //! Invariants: results go to standard output, everything else to standard error.

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use backup::storage_version::{OLDEST, migrate};
 use cli::{Call, Command, Flag, Kind, Stop, note};
+use datadir::storage_version::{OLDEST, migrate};
 use membership::ClusterVersion;
 
 use crate::required::require;

@@ -4,10 +4,10 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use backup::recover::{Found, Recovery, longest};
-use backup::restore::Restored;
 use cli::{Call, Command, Flag, Kind, ProgressBar, Stop, note, print, table};
 use config::EndpointUrl;
+use datadir::recover::{Found, Recovery, longest};
+use datadir::restore::Restored;
 use disk::Disk;
 use osdisk::OsDisk;
 
@@ -49,7 +49,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     let urls: Vec<String> = urls.map_err(failed)?.iter().map(ToString::to_string).collect();
 
     let recovery =
-        Recovery::begin(&backup::disk_for_copy(data_dir, &best.path), data_dir).map_err(failed)?;
+        Recovery::begin(&datadir::disk_for_copy(data_dir, &best.path), data_dir).map_err(failed)?;
     let mut bar = ProgressBar::new("copied");
     let name = call.flags.string("name");
     let written = recovery.write(best, &name, &urls, &mut |done, whole| bar.show(done, whole));

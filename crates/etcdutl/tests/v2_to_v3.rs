@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backup::{Past, V2State};
+use datadir::{Past, V2State};
 use e2e::{Exit, TempDir};
 use membership::Member;
 use osdisk::OsDisk;

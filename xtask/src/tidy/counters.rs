@@ -6,9 +6,9 @@
 use super::{Finding, SourceFile};
 
 const DEFINITION: &str = "crates/server/member/src/counters.rs";
-/// The source folders of the crates that count. `edge` only reads.
+/// The source folders of the crates that count. `frontend` only reads.
 const FOLDERS: [&str; 3] =
-    ["crates/server/member/src/", "crates/server/node/src/", "crates/server/api/src/"];
+    ["crates/server/member/src/", "crates/server/runtime/src/", "crates/server/api/src/"];
 const WRITERS_MAX: usize = 3;
 
 /// Reports each counter that too many files name.
@@ -51,9 +51,12 @@ mod tests {
         let mut files = vec![
             file(DEFINITION, "    pub puts: Count,\n    pub put: Count,\n self.puts.add(1)"),
             file("crates/server/member/src/a.rs", "shared.counters\n    .puts.add(1)"),
-            file("crates/server/node/src/b.rs", "handle.counters().puts.add(1)"),
-            file("crates/server/node/src/c.rs", "counters.put.add(1)\n#[cfg(test)] counters.puts"),
-            file("crates/server/edge/src/d.rs", "counters.puts.value()"),
+            file("crates/server/runtime/src/b.rs", "handle.counters().puts.add(1)"),
+            file(
+                "crates/server/runtime/src/c.rs",
+                "counters.put.add(1)\n#[cfg(test)] counters.puts",
+            ),
+            file("crates/server/frontend/src/d.rs", "counters.puts.value()"),
         ];
         assert_eq!(check(&files), []);
         files.push(file("crates/server/api/src/e.rs", "counters.puts.add(1)"));

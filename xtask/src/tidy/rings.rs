@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::{Finding, SourceFile};
 
 /// The source folders of the crates that are checked.
-const FOLDERS: [&str; 2] = ["crates/server/member/src/", "crates/server/node/src/"];
+const FOLDERS: [&str; 2] = ["crates/server/member/src/", "crates/server/runtime/src/"];
 
 /// The path of a module or an item from the root of its crate.
 type ItemPath<'a> = Vec<&'a str>;
@@ -237,12 +237,12 @@ mod tests {
     use super::super::file;
     use super::*;
 
-    /// Returns the cycles among files of `node`, each given as its name, a space and its text.
+    /// Returns the cycles among files of `runtime`, each given as its name, a space and its text.
     fn cycles(files: &[&str]) -> Vec<String> {
         let files: Vec<_> = files
             .iter()
             .map(|both| both.split_once(' ').unwrap())
-            .map(|(name, text)| file(&format!("crates/server/node/src/{name}"), text))
+            .map(|(name, text)| file(&format!("crates/server/runtime/src/{name}"), text))
             .collect();
         check(&files).iter().map(|found| found.text.replace("dependency cycle: ", "")).collect()
     }
@@ -321,7 +321,7 @@ mod tests {
     fn each_listed_crate_is_checked_on_its_own() {
         let finding = "crates/server/member/src/a/x.rs: dependency cycle: a -> b -> a";
         for (first, second, expected) in
-            [("member", "member", Some(finding)), ("member", "node", None), ("wal", "wal", None)]
+            [("member", "member", Some(finding)), ("member", "runtime", None), ("wal", "wal", None)]
         {
             let a = file(&format!("crates/server/{first}/src/a/x.rs"), "use crate::b;");
             let b = file(&format!("crates/server/{second}/src/b.rs"), "use crate::a;");

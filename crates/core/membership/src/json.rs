@@ -3,7 +3,7 @@
 //!
 //! Owns:       nothing.
 //! Uses:       `gojson` for writing, `serde_json` for reading.
-//! Never:      writes the format of `/v2/members` with its hexadecimal IDs (crate `edge` does).
+//! Never:      writes the format of `/v2/members` with its hexadecimal IDs (crate `frontend` does).
 //! Invariants: the output equals Go's byte for byte, and everything that Go writes can be read
 //!             back.
 //! Source:     peer-protocol.md 2.2, 12.2, 12.4; disk-formats.md 3.1, 6.

@@ -18,7 +18,7 @@ const CHATTY: [&str; 7] = ["h2", "hyper", "hyper_util", "mio", "rustls", "tonic"
 pub(crate) fn install(sink: Sink) {
     let (of_panics, at_end) = (sink.clone(), sink.clone());
     std::panic::set_hook(Box::new(move |panic| of_panics.panicked(panic)));
-    server::before_abort(move || at_end.flush());
+    startup::before_abort(move || at_end.flush());
     let subscriber = tracing_subscriber::registry().with(SinkLayer { sink });
     // Installing the subscriber fails only if there already is one.
     let _ = tracing::subscriber::set_global_default(subscriber);

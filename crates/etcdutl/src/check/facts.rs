@@ -48,7 +48,7 @@ pub(super) struct Files {
 impl Facts {
     pub(super) fn of_directory(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Self> {
         // The text of this error has its cause already.
-        let found = backup::inspect(data_dir, wal_dir).map_err(|error| anyhow!("{error}"))?;
+        let found = datadir::inspect(data_dir, wal_dir).map_err(|error| anyhow!("{error}"))?;
         Ok(Self {
             cluster_version: found.membership.version,
             members: found

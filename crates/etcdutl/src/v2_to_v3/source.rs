@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use backup::{Past, V2State};
 use client::{Client, Config, Credentials, Endpoint, Get};
+use datadir::{Past, V2State};
 use osdisk::OsDisk;
 
 use super::arguments::Arguments;

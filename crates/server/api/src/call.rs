@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use auth::Authorizer;
 use bytes::Bytes;
-use node::access::{self, Checks, User, Verdict};
-use node::{Handle, ProposeReply};
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
+use runtime::access::{self, Checks, User, Verdict};
+use runtime::{Handle, ProposeReply};
 use types::{EtcdError, NodeId};
 
 use crate::dispatch::Api;

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use node::{Handle, Trail};
+use runtime::{Handle, Trail};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use types::{EtcdError, NodeId, limits};
 

@@ -2,7 +2,7 @@
 //!
 //! Owns:       the table [`METHODS`]; the caches of verified passwords and JWTs; the slots for
 //!             snapshots; the threads and samples of `etch.Browse`.
-//! Uses:       `node::Handle` for all replicated state; `auth::Authorizer` for all permissions.
+//! Uses:       `runtime::Handle` for all replicated state; `auth::Authorizer` for all permissions.
 //! Never:      HTTP or framing; runs bcrypt on a thread that serves clients.
 //! Invariants: a handler runs only after the checks in its row of the table; a write carries the
 //!             name of its user through the log.

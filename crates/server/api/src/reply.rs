@@ -3,12 +3,12 @@
 
 use apply::Response;
 use mvcc::{DeleteReply, OpReply, PutReply, RangeReply, TxnReply};
-use node::Handle;
 use proto::StoredKeyValue;
 use proto::etcdserverpb::response_op::Response as Op;
 use proto::etcdserverpb::{
     DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, ResponseOp, TxnResponse,
 };
+use runtime::Handle;
 use types::Term;
 use types::error::GrpcCode;
 

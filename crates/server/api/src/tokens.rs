@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jwt::{Claims, Keys};
-use node::Handle;
-use node::access::User;
+use runtime::Handle;
+use runtime::access::User;
 use types::EtcdError;
 use types::limits::CREDENTIALS_REMEMBERED_MAX;
 

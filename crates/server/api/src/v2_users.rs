@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node::Handle;
+use runtime::Handle;
 use types::EtcdError;
 use v2auth::paths::{ROLES, USERS, entry};
 use v2auth::{ROOT, Role, User};

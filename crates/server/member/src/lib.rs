@@ -1,4 +1,4 @@
-//! Everything that a member does between its ports and its disk, as steps that never wait. `node`
+//! Everything that a member does between its ports and its disk, as steps that never wait. `runtime`
 //! runs the steps on threads; `sim` runs the same steps under virtual time.
 //!
 //! Owns:       the [steps], the [messages](message) between them, and what they [publish](Shared)

@@ -5,11 +5,11 @@
 //! Never:      contains measured code.
 //! Invariants: a name never changes its meaning, so that results of different days can be compared.
 
-mod edge;
 mod engine;
 mod log;
 mod put;
 mod range;
+mod served;
 mod v2;
 mod watch;
 mod wire;
@@ -33,13 +33,13 @@ pub const CASES: &[Case] = &[
     Case::of("range/keys-only", 10, range::keys_only).per(1_000, "key"),
     Case::of("range/page", 10, range::page),
     Case::of("range/count", 10, range::count),
-    // The cases `edge/...` count only the work of the connection's thread. Here, this thread runs
+    // The cases `frontend/...` count only the work of the connection's thread. Here, this thread runs
     // the client as well.
-    Case::of("edge/put", 200, edge::put),
-    Case::of("edge/get-linearizable", 200, edge::get_linearizable),
-    Case::of("edge/get-serializable", 200, edge::get_serializable),
-    Case::of("edge/v2-set", 200, edge::v2_set),
-    Case::of("edge/v2-get", 200, edge::v2_get),
+    Case::of("edge/put", 200, served::put),
+    Case::of("edge/get-linearizable", 200, served::get_linearizable),
+    Case::of("edge/get-serializable", 200, served::get_serializable),
+    Case::of("edge/v2-set", 200, served::v2_set),
+    Case::of("edge/v2-get", 200, served::v2_get),
     Case::of("index/put", 1_000, put::index_put),
     Case::of("index/insert", 1_000, put::index_insert),
     Case::of("watch/one-key", 20, watch::one_key).per(watch::WATCHERS, "event"),

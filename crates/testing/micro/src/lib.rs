@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Owns:       the list of cases, and the small member on which they run.
-//! Uses:       the server's own functions, combined as in `node`, but on one thread.
+//! Uses:       the server's own functions, combined as in `runtime`, but on one thread.
 //! Never:      uses sockets, other threads, a clock or random input. Every run executes the same
 //!             instructions, except for hash tables with random seeds.
 //! Invariants: preparation is never measured; each case checks its results.

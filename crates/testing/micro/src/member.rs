@@ -1,8 +1,8 @@
 //! The only member of a cluster, on a single thread. It has the consensus, the log, the state
 //! machine, and the rows that wait to be committed to the database (the overlay).
 //!
-//! Owns:       the order of the work that `node` does in several threads.
-//! Uses:       `consensus`, `wal`, `apply`, `backend` as `node`'s threads do.
+//! Owns:       the order of the work that `runtime` does in several threads.
+//! Uses:       `consensus`, `wal`, `apply`, `backend` as `runtime`'s threads do.
 //! Never:      syncs the log of a [`Member`]; callgrind does not count the kernel's work anyway.
 //! Invariants: an entry is applied only after it was written to the log.
 
@@ -15,13 +15,13 @@ use bytes::Bytes;
 use consensus::{Driver, Effect, Input, Options, Recovered};
 use membership::ClusterVersion;
 use mvcc::{CursorStep, History, Store};
-use node::{OverlayHistory, ViewSource};
 use prost::Message as _;
 use proto::StoredKeyValue;
 use proto::etcdserverpb::{
     InternalRaftRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader,
 };
 use proto::raftpb::{Entry, EntryType};
+use runtime::{OverlayHistory, ViewSource};
 use types::{ClusterId, LogIndex, NodeId, RequestId, limits};
 use wal::Wal;
 

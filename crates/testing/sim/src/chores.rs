@@ -1,4 +1,4 @@
-//! What `node::background` does for a real member.
+//! What `runtime::background` does for a real member.
 
 use consensus::Input;
 use duties::Proposal;

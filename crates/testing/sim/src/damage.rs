@@ -1,4 +1,4 @@
-//! Disks that change or drop synced bytes, and what the server does about it (`server::repair`).
+//! Disks that change or drop synced bytes, and what the server does about it (`startup::repair`).
 
 use std::io;
 use std::path::Path;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use backup::restore::{Founders, Options, run_on};
+use datadir::restore::{Founders, Options, run_on};
 use member::boot::Founding;
 use types::with_causes;
 

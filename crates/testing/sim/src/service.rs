@@ -1,5 +1,5 @@
 //! Serves the requests of simulated clients at one member. It stands in for the crates `api` and
-//! `node`, which add encodings, time limits and forwarding.
+//! `runtime`, which add encodings, time limits and forwarding.
 
 mod user;
 

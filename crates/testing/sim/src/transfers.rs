@@ -1,6 +1,6 @@
 //! Delivers raft messages and snapshots between simulated members.
 //!
-//! Source:     `node::peer_api` (destination of a received database), peer-protocol.md 8.
+//! Source:     `runtime::peer_api` (destination of a received database), peer-protocol.md 8.
 
 use std::io;
 use std::path::Path;

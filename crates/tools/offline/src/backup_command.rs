@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use backup::v2::{self, Options};
 use cli::{Call, Stop, note};
+use datadir::v2::{self, Options};
 
 /// Copies the data directory of a member. The command must have the flags of etcd's tool: `data-dir`, `wal-dir`,
 /// `backup-dir`, `backup-wal-dir` and `with-v3`.

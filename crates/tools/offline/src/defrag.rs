@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use backup::defrag::{self, Sizes};
 use cli::{Stop, human_size, note};
+use datadir::defrag::{self, Sizes};
 
 use crate::failed;
 

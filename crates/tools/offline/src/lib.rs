@@ -1,7 +1,7 @@
 //! Commands that work on files without a server. `etcdctl` and `etcdutl` share them.
 //!
 //! Owns:       the output and the exit codes of these commands.
-//! Uses:       `backup` for the work, `cli` for flags and output, `config` for the URLs of members.
+//! Uses:       `datadir` for the work, `cli` for flags and output, `config` for the URLs of members.
 //! Never:      reads or writes a file format itself.
 //! Invariants: if etcdutl 3.5 has a command, its texts and exit codes are the same here.
 //! Source:     etcdctl-v3.md 7.3 and 11.

@@ -21,7 +21,7 @@ pub fn write_manual(programs: &[&'static Program], call: &Call) -> Result<(), St
         pages.iter().try_for_each(|(name, text)| std::fs::write(directory.join(name), text))
     };
     write().map_err(|error| {
-        let reason = backup::reason_of(&error);
+        let reason = datadir::reason_of(&error);
         failed(format_args!("write to {}: {reason}", directory.display()))
     })?;
     print(&format!("{} pages in {}\n", pages.len(), directory.display()))

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use backup::restore::{self, Founders, Options, Restored};
 use cli::{Call, Flag, Flags, Kind, ProgressBar, Stop, note};
 use config::EndpointUrl;
 use config::bootstrap::{
     InitialCluster, RESOLVE_TIMEOUT, check_members, parse_initial_cluster, system_resolver,
 };
+use datadir::restore::{self, Founders, Options, Restored};
 use membership::bootstrap::initial_members;
 
 use crate::{BAD_ARGUMENTS, failed};

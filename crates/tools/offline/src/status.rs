@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use backup::SnapshotSummary;
 use cli::{Call, Stop, human_size};
+use datadir::SnapshotSummary;
 
 use crate::report::{Value, print_report, require_format};
 use crate::{BAD_ARGUMENTS, failed};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use inbound::RequestBody;
+use httpserver::RequestBody;
 use tokio::sync::mpsc;
 use tonic::body::Body;
 use tonic::{Code, Request, Response, Status, Streaming};

@@ -1,7 +1,7 @@
 //! `etcd gateway`, which forwards TCP connections, and `etcd grpc-proxy`, which forwards v3 calls.
 //!
 //! Owns:       the listeners of both, a cache of ranges, and the watches that clients share.
-//! Uses:       `client` for connections to members; `inbound` for those of clients; `cli` for
+//! Uses:       `client` for connections to members; `httpserver` for those of clients; `cli` for
 //!             flags; `tls`.
 //! Never:      stores keys on disk; decides who may do what.
 //! Invariants: an answer reaches only clients with the token for which a member gave it. A write

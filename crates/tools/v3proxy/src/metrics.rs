@@ -34,5 +34,5 @@ pub(crate) fn text(cache_entries: usize, watches_saved: usize) -> String {
     };
     let lines = rows.map(|(name, kind, help, value)| family(name, kind, help, value as u64));
     let help = "Requests that were refused as malformed HTTP, or for a limit of their connection.";
-    lines.concat() + &family("requests_refused", "counter", help, inbound::refused_requests())
+    lines.concat() + &family("requests_refused", "counter", help, httpserver::refused_requests())
 }

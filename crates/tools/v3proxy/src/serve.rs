@@ -12,15 +12,15 @@ use bytes::Bytes;
 use cli::Flags;
 use http::Request;
 use http_body::{Body, Frame, SizeHint};
-use inbound::{
+use httpserver::{
     Answer, ConnectionSlot, Handler, Limits, PendingRequest, RequestBody, ResponseBody,
     serve_connection,
 };
+use peers::RecentWarnings;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
-use transport::RecentWarnings;
 
 use crate::calls::Proxy;
 use crate::flags::{TIME_MAX, limit, period};

@@ -1,7 +1,7 @@
 //! The service `etch.Browse`: the reads on which the console is built.
 //!
 //! Owns:       the samples of the last hour; two threads for reads.
-//! Uses:       `browse` for pages of keys, `kubernetes` for objects, `node::Handle`.
+//! Uses:       `browse` for pages of keys, `kubernetes` for objects, `runtime::Handle`.
 //! Never:      writes; shows or counts a key that the user may not read.
 //! Invariants: each response has a bounded size, and each scan a bounded time.
 //! Source:     docs/reference/console-api.md.

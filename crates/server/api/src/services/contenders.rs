@@ -12,11 +12,11 @@ use bytes::Bytes;
 use mvcc::kv::{KvView, Pair};
 use mvcc::lock_queue::{self, Place, first_of};
 use mvcc::watch::WatchSpec;
-use node::{Handle, WatchItem, WatchStream};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
+use runtime::{Handle, WatchItem, WatchStream};
 use types::error::GrpcCode;
 use types::{EtcdError, KeyRange};
 

@@ -6,10 +6,10 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use mvcc::kv::Pair;
 use mvcc::lock_queue::first_of;
 use mvcc::{Event, EventKind};
-use node::WatchStream;
 use proto::StoredKeyValue;
 use proto::etcdserverpb::RangeRequest;
 use proto::v3electionpb as pb;
+use runtime::WatchStream;
 use types::{EtcdError, KeyRange};
 
 use super::contenders::{Contender, contend, next_events, view, watch_spec, without_code};

@@ -74,7 +74,7 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
 /// Answers a read-only transaction without writing a log entry. If all ranges in the transaction
 /// are serializable, no quorum is asked either.
 async fn read_txn(call: &mut Call, request: &pb::TxnRequest) -> Result<pb::TxnResponse> {
-    node::Trail::mark_read_only();
+    runtime::Trail::mark_read_only();
     if !mvcc::is_serializable(request) {
         call.handle().linearize().await?;
     }

@@ -2,9 +2,9 @@
 
 use apply::Response as Applied;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use node::LeaseTtl;
-use node::access::RenewalChecks;
 use proto::etcdserverpb as pb;
+use runtime::LeaseTtl;
+use runtime::access::RenewalChecks;
 use types::{EtcdError, LeaseId};
 
 use crate::call::Call;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use apply::Response as Applied;
 use bytes::Bytes;
-use node::Release;
 use proto::etcdserverpb as pb;
 use rand::SeedableRng as _;
 use rand::distr::{Alphabetic, SampleString as _};
 use rand::rngs::StdRng;
+use runtime::Release;
 use types::EtcdError;
 
 use crate::call::Call;

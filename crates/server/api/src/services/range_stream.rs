@@ -1,18 +1,18 @@
 //! The method `RangeStream`: sends the key-value pairs of a range in chunks.
 //!
 //! Owns:       the number of key-value pairs in the next chunk.
-//! Uses:       `node::RangeStream`.
+//! Uses:       `runtime::RangeStream`.
 //! Never:      keeps more than one chunk of an unsorted range in memory; sends a chunk that exceeds
 //!             the wanted size by more than one pair.
 //! Invariants: all chunks are read at the same revision; only the last chunk has a header.
 //! Source:     api-v3.md 2.2.
 
 use futures_util::{StreamExt as _, stream};
-use node::RangeStream;
 use prost::Message as _;
 use proto::StoredKeyValue;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
+use runtime::RangeStream;
 use types::error::GrpcCode;
 use types::grpc_text;
 

@@ -1,7 +1,7 @@
 //! The service `etch.Search`: finds key-value pairs by a part of their key or value.
 //!
 //! Owns:       the number of matches that may still be sent.
-//! Uses:       `node::RangeStream`.
+//! Uses:       `runtime::RangeStream`.
 //! Never:      keeps more than one chunk in memory for a slow client; continues after the client
 //!             has disconnected.
 //! Invariants: all response messages refer to the same revision; each message has the matches from
@@ -11,10 +11,10 @@
 use futures_util::{StreamExt as _, stream};
 use memchr::memmem::Finder;
 use mvcc::kv::{KvView, Pair};
-use node::RangeStream;
 use proto::StoredKeyValue;
 use proto::etcdserverpb::RangeRequest;
 use proto::etch::{SearchRequest, SearchResponse};
+use runtime::RangeStream;
 use types::error::GrpcCode;
 
 use super::kv;

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::Stream;
+use peers::SnapshotBody;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::SendTimeoutError;
-use transport::SnapshotBody;
 use types::error::GrpcCode;
 use types::limits::SNAPSHOT_STALL_SECONDS;
 use types::{EtcdError, with_causes};

@@ -2,8 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use node::Release;
 use proto::etcdserverpb as pb;
+use runtime::Release;
 use types::EtcdError;
 
 use super::login::random_secret;

@@ -2,10 +2,10 @@
 //!
 //! Owns:       the task that serves a stream; which watchers allow responses to be split into
 //!             fragments.
-//! Uses:       `node::WatchStream`, which makes the decisions and queues the responses. This module
+//! Uses:       `runtime::WatchStream`, which makes the decisions and queues the responses. This module
 //!             translates messages.
 //! Never:      has a queue of its own. While the client does not read, nothing is taken from the
-//!             queue of `node::WatchStream`, and when that queue is full, no more requests are
+//!             queue of `runtime::WatchStream`, and when that queue is full, no more requests are
 //!             read.
 //! Invariants: responses are sent in the order in which they were queued.
 //! Source:     api-v3.md 3.
@@ -20,11 +20,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt as _};
 use mvcc::watch::{Refusal, WatchSpec};
-use node::access::{Delivery, WatchChecks};
-use node::{WatchCharge, WatchItem, WatchStream};
 use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use runtime::access::{Delivery, WatchChecks};
+use runtime::{WatchCharge, WatchItem, WatchStream};
 use tokio::sync::mpsc;
 use types::error::GrpcCode;
 use types::{EtcdError, KeyRange};

@@ -39,7 +39,7 @@ const KUBERNETES: &[(&[u32], &str)] = &[
 const KUBERNETES_UNTESTED: &[(&[u32], &str)] = &[
     (&[43], "a range that is sorted by revision reads all of its keys"),
     (&[48, 49, 57], "the result depends on the speed of the machine"),
-    (&[58], "the crate `edge` tests this with a simulated clock"),
+    (&[58], "the crate `frontend` tests this with a simulated clock"),
     (&[62], "these suites are part of Kubernetes"),
 ];
 

@@ -1,7 +1,7 @@
 //! Writes `docs/compatibility.md`, and checks it against the references.
 //!
 //! Uses:       the tables of flags, gates and methods; the help of the tools, which follows from
-//!             their tables; the lists that `edge` compares with `/metrics`; a member, for its paths.
+//!             their tables; the lists that `frontend` compares with `/metrics`; a member, for its paths.
 //! Invariants: whatever a reference lists either exists, or has its reason in [`ABSENT`].
 
 mod page;

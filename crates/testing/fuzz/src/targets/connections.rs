@@ -1,4 +1,4 @@
-//! Client connections, read by `inbound` in front of the HTTP libraries, and values of headers.
+//! Client connections, read by `httpserver` in front of the HTTP libraries, and values of headers.
 
 use std::io;
 use std::pin::{Pin, pin};
@@ -9,9 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::BodyExt;
+use httpserver::{ClientStream, ConnectionSlot, Input};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
-use inbound::{ClientStream, ConnectionSlot, Input};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{chunks, texts};
@@ -59,7 +59,7 @@ pub(super) fn http2_streams() -> Vec<Vec<u8>> {
 }
 
 pub(super) fn read_http2(bytes: &[u8]) -> Option<()> {
-    edge::decoders::count_pings(&chunks(bytes));
+    frontend::decoders::count_pings(&chunks(bytes));
     let input = Input::http2(HTTP2_START.to_vec(), ConnectionSlot::unlimited());
     let hook = input.request_hook();
     complete(async {
@@ -87,8 +87,8 @@ pub(super) fn headers() -> Vec<Vec<u8>> {
 
 pub(super) fn read_header(input: &[u8]) -> Option<()> {
     let text = String::from_utf8_lossy(input);
-    let is_valid = edge::decoders::is_form(input)
-        || edge::decoders::grpc_timeout(&text).is_some()
+    let is_valid = frontend::decoders::is_form(input)
+        || frontend::decoders::grpc_timeout(&text).is_some()
         || api::credentials::parse(input).is_some()
         || KEYS.verify(&text).is_some();
     is_valid.then_some(())

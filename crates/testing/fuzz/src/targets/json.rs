@@ -33,7 +33,7 @@ pub(super) fn read_member(input: &[u8]) -> Option<()> {
 }
 
 pub(super) fn read_peer_urls(input: &[u8]) -> Option<()> {
-    edge::decoders::peer_urls(input).map(drop)
+    frontend::decoders::peer_urls(input).map(drop)
 }
 
 pub(super) fn users_and_roles() -> Vec<Vec<u8>> {

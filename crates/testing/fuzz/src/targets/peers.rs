@@ -1,8 +1,8 @@
 //! Raft messages, and the two kinds of streams that carry them.
 
 use bytes::Bytes;
+use peers::{message_codec, msgapp_codec};
 use proto::raftpb::{ConfState, Entry, Message, MessageType, Snapshot, SnapshotMetadata};
-use transport::{message_codec, msgapp_codec};
 use types::NodeId;
 
 use super::chunks;

@@ -4,9 +4,9 @@ use std::io::Write;
 
 use api::{METHODS, Shape};
 use bytes::Bytes;
-use edge::decoders;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use frontend::decoders;
 use prost::Message;
 use prost_reflect::DynamicMessage;
 use proto::etcdserverpb as pb;

@@ -1,6 +1,6 @@
 //! Paths and forms of v2 requests.
 
-use edge::decoders;
+use frontend::decoders;
 use http::Method;
 use proto::v2_request::V2Request;
 use v2store::{json, path};

@@ -5,7 +5,7 @@ use std::hint::black_box;
 
 use apply::{Machine, SnapshotBase};
 use backend::{BoltEngine, Engine, Rows};
-use node::ViewSource;
+use runtime::ViewSource;
 use types::Op;
 
 use crate::case::Run;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use backend::{Engine, MemoryEngine, Overlay, View};
 use bytes::Bytes;
 use mvcc::Store;
-use node::OverlayHistory;
 use prost::Message as _;
 use proto::etcdserverpb::{PutRequest, RangeRequest, ResponseHeader};
+use runtime::OverlayHistory;
 use types::{LeaseId, RevKey};
 
 use crate::case::Run;

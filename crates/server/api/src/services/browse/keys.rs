@@ -6,8 +6,8 @@ use browse::{Entry, Page, PageSize, Pattern, PatternOptions, Row, Source, Span, 
 use bytes::Bytes;
 use mvcc::Latest;
 use mvcc::kv::Pair;
-use node::Handle;
 use proto::etch as pb;
+use runtime::Handle;
 use types::error::GrpcCode;
 
 use super::rights::Rights;

@@ -1,8 +1,8 @@
 //! The method `Members`.
 
 use futures_util::future::join_all;
-use node::PeerStatus;
 use proto::etch as pb;
+use runtime::PeerStatus;
 
 use crate::call::Call;
 use crate::error::Result;
@@ -55,7 +55,7 @@ fn lags(own_commit: u64, answers: &[Option<PeerStatus>]) -> Vec<u64> {
 
 #[cfg(test)]
 mod tests {
-    use node::PeerFigures;
+    use runtime::PeerFigures;
 
     use super::*;
 

@@ -1,10 +1,10 @@
 //! Encodes watch responses with events.
 
 use mvcc::{Event, EventKind};
-use node::SharedEvents;
 use prost::Message as _;
 use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use proto::{StoredKeyValue, mvccpb};
+use runtime::SharedEvents;
 
 use crate::error::Result;
 use crate::messages::Batch;

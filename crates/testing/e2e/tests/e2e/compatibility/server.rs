@@ -128,7 +128,7 @@ fn paths(title: &'static str, server: SocketAddr, requests: &[String]) -> Sectio
 
 fn metrics() -> Section {
     let [families, missing] = ["families", "missing"]
-        .map(|name| read(&format!("crates/server/edge/tests/it/testdata/{name}.txt")));
+        .map(|name| read(&format!("crates/server/frontend/tests/it/testdata/{name}.txt")));
     let row = |line: &str| {
         let name = line.split(' ').next().unwrap_or_default();
         let why = missing.lines().find_map(|it| it.strip_prefix(name)?.strip_prefix(": absent: "));

@@ -1,0 +1,104 @@
+//! Calls over WebSocket (RFC 6455): each message is one request or one response.
+
+use std::time::Duration;
+
+use ::http::request::Parts;
+use ::http::{HeaderValue, Method, StatusCode, header};
+use api::{METHODS, Shape};
+use bytes::Bytes;
+use futures_util::{FutureExt as _, SinkExt as _, StreamExt as _, stream};
+use httpserver::{ClientProbe, Duplex};
+use tokio::sync::mpsc;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Message, Role, WebSocketConfig};
+
+use super::exchange::Exchange;
+use super::json;
+use crate::http::Access;
+use crate::http::reply::{self, Reply};
+
+/// Size of the read buffer, which each connection keeps while it is idle.
+const READ_BUFFER_BYTES: usize = 4096;
+/// Time limit for sending the frame that closes the connection.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) fn is_requested(parts: &Parts) -> bool {
+    let protocol = parts.headers.get(header::UPGRADE).map(HeaderValue::as_bytes);
+    parts.method == Method::GET && protocol.is_some_and(|it| it.eq_ignore_ascii_case(b"websocket"))
+}
+
+/// Answers the handshake. The call starts when the reply has been sent.
+pub(super) fn accept(mut exchange: Exchange, access: &Access, parts: &Parts) -> Reply {
+    let text = |name| parts.headers.get(name).map(|value| value.to_str().unwrap_or_default());
+    // Browsers do not apply CORS to WebSocket, so the server checks the origin.
+    if let (Some(allowed), Some(origin)) = (&access.origins, text(header::ORIGIN))
+        && !allowed.contains(origin)
+    {
+        return reply::error(StatusCode::FORBIDDEN, "the origin is not listed in --cors");
+    }
+    let (Some(client), Some(key), Some("13")) = (
+        parts.extensions.get::<ClientProbe>(),
+        text(header::SEC_WEBSOCKET_KEY),
+        text(header::SEC_WEBSOCKET_VERSION),
+    ) else {
+        return reply::error(
+            StatusCode::BAD_REQUEST,
+            "expected a WebSocket handshake of version 13",
+        );
+    };
+    let mut reply = reply::empty(StatusCode::SWITCHING_PROTOCOLS);
+    let headers = reply.headers_mut();
+    reply::set(headers, header::UPGRADE, "websocket");
+    reply::set(headers, header::CONNECTION, "Upgrade");
+    let accept = HeaderValue::try_from(derive_accept_key(key.as_bytes()));
+    headers.insert(header::SEC_WEBSOCKET_ACCEPT, accept.expect("Base64 is a header value"));
+    // Browsers cannot set `Authorization`, so they name the token as a protocol.
+    if let Some(token) =
+        text(header::SEC_WEBSOCKET_PROTOCOL).and_then(|it| it.strip_prefix("Bearer,"))
+    {
+        exchange.caller.token = Some(Bytes::copy_from_slice(token.trim().as_bytes()));
+        reply::set(headers, header::SEC_WEBSOCKET_PROTOCOL, "Bearer");
+    }
+    client.upgrade(Box::new(|socket| serve(exchange, socket).boxed()));
+    reply
+}
+
+async fn serve(exchange: Exchange, socket: Box<dyn Duplex>) {
+    let (shape, limit) = (METHODS[exchange.index].shape(), Some(exchange.request_max_bytes()));
+    let config = WebSocketConfig::default()
+        .read_buffer_size(READ_BUFFER_BYTES)
+        .max_message_size(limit)
+        .max_frame_size(limit);
+    let socket = WebSocketStream::from_raw_socket(socket, Role::Server, Some(config)).await;
+    let (mut output, mut input) = socket.split();
+    let (sender, mut received) = mpsc::channel(1);
+    let requests_max = if shape == Shape::BidiStream { usize::MAX } else { 1 };
+    let requests = stream::poll_fn(move |context| received.poll_recv(context)).take(requests_max);
+    let mut responses = exchange.start(requests.boxed());
+    let receive = async {
+        while let Some(Ok(message)) = input.next().await {
+            if message.is_text() || message.is_binary() {
+                drop(sender.send(Ok(message.into_data())).await);
+            }
+        }
+    };
+    let send = async {
+        while let Some(response) = responses.next().await {
+            let text = response.unwrap_or_else(|error| json::error(shape, &error));
+            let message = Message::text(String::from_utf8_lossy(&text).trim_end());
+            if output.send(message).await.is_err() {
+                return;
+            }
+        }
+    };
+    let code = tokio::select! {
+        // If the client has not closed the connection, its last message was malformed or too large.
+        () = receive => CloseCode::Policy,
+        () = send => CloseCode::Normal,
+    };
+    drop(responses);
+    let close = Message::Close(Some(CloseFrame { code, reason: "".into() }));
+    drop(tokio::time::timeout(CLOSE_TIMEOUT, output.send(close)).await);
+}

@@ -1,0 +1,190 @@
+//! gRPC as a way into the API, with the error texts that grpc-go itself would send.
+//!
+//! Owns:       the headers and the framing of a call, and its counters.
+//! Uses:       `api::Api`, which answers the call.
+//! Never:      knows what a method does, or who may call it.
+//! Invariants: a message is never buffered beyond the receive limit; each call is counted once.
+//! Source:     api-v3.md 1.1, 7 and 9; grpc-go 1.82.
+
+mod account;
+pub(crate) mod frames;
+pub(crate) mod metadata;
+mod methods;
+mod outgoing;
+pub(crate) mod preamble;
+pub(crate) mod status;
+mod tally;
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::http::{HeaderMap, HeaderValue, Request, Response, header};
+use api::{Answer, Api, Caller, Error, METHODS, PendingCall, Requests, Shape};
+use httpserver::RequestBody;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use tonic::Status;
+use types::grpc_text;
+
+use crate::traces::Tracer;
+use frames::{Check, Frames};
+use methods::Found;
+
+pub use outgoing::Outgoing;
+pub use tally::Tally;
+
+pub(crate) use account::{Account, Observers};
+pub(crate) use tally::{BOUNDS_MS, CODES, MethodTally, Times, value};
+
+/// Settings for observing gRPC calls.
+#[derive(Clone, Debug)]
+pub struct GrpcOptions {
+    /// `--metrics=extensive`: also records how long calls take.
+    pub extensive_metrics: bool,
+    /// A unary call that takes longer than this causes a warning in the log,
+    /// `--warning-unary-request-duration`.
+    pub warning_unary_request_duration: Duration,
+}
+
+/// Answers the gRPC calls of a member.
+pub struct Grpc {
+    pub(crate) api: Arc<Api>,
+    pub(crate) observers: Arc<Observers>,
+    /// One permit for each call that may be open in the JSON gateway.
+    pub(crate) gateway_calls: Arc<Semaphore>,
+}
+
+impl Grpc {
+    /// Offers the methods of `api` over gRPC.
+    #[must_use]
+    pub fn new(api: Arc<Api>, options: &GrpcOptions) -> Self {
+        let tally = Arc::new(Tally::new(options.extensive_metrics));
+        let slow = options.warning_unary_request_duration;
+        let gateway_calls = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
+        Self { api, observers: Arc::new(Observers { tally, slow, tracer: None }), gateway_calls }
+    }
+
+    /// Limits the open calls of the JSON gateway, `--max-concurrent-streams`. As in etcd, all its
+    /// clients together count as one gRPC connection.
+    #[must_use]
+    pub fn with_gateway_calls_max(self, calls: u32) -> Self {
+        let calls = usize::try_from(calls).unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS);
+        Self { gateway_calls: Arc::new(Semaphore::new(calls)), ..self }
+    }
+
+    /// Traces the calls over gRPC and through the JSON gateway, if there is a tracer.
+    #[must_use]
+    pub fn with_tracer(mut self, tracer: Option<Tracer>) -> Self {
+        Arc::make_mut(&mut self.observers).tracer = tracer;
+        self
+    }
+
+    /// The counters of all calls.
+    #[must_use]
+    pub fn tally(&self) -> Arc<Tally> {
+        Arc::clone(&self.observers.tally)
+    }
+
+    /// Checks the headers of a call, and takes its request if that has arrived. `caller` has what
+    /// the connection tells about the client. The error is the response to a refused call.
+    pub(crate) fn accept(
+        &self,
+        request: Request<RequestBody>,
+        mut caller: Caller,
+    ) -> Result<Accepted, Box<Response<Outgoing>>> {
+        let (headers, path) = (request.headers(), request.uri().path());
+        let preamble = preamble::read(request.method(), headers)
+            .map_err(|refusal| without_body(refusal.into_response()))?;
+        let index = match methods::find(path) {
+            Found::Method(index) => index,
+            unknown => {
+                let status = Status::unimplemented(text_of(unknown, path));
+                return Err(without_body(status.into_http()).into());
+            }
+        };
+        let method = &METHODS[index];
+        let version = metadata::read_all(&mut caller, headers);
+        let (observers, trace) = (Arc::clone(&self.observers), self.observers.sample(headers));
+        let mut reply = Reply {
+            account: Some(Account::open(observers, index, caller.address, trace)),
+            knows_3_6: metadata::knows_3_6(version),
+            content_type: preamble.content_type.map(Box::new),
+        };
+        metadata::count_version(&self.observers.tally, method, version)
+            .map_err(|error| reply.response(Err(error.into())))?;
+        // If the deadline is too far away for the clock to represent, the call has none.
+        let deadline = preamble.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+        let limit = self.api.message_max_bytes();
+        let check = Check::new(limit, preamble.encoding, method.shape(), self.tally(), index);
+        let frames = Frames::new(request.into_body(), check);
+        let requests = match method.shape() {
+            Shape::Unary => Requests::unary(frames),
+            Shape::ServerStream | Shape::BidiStream => Requests::Many(Box::pin(frames)),
+        };
+        Ok(Accepted { call: self.api.begin(method, caller, deadline, requests), reply })
+    }
+}
+
+/// A gRPC call whose headers have passed the checks, and which has not run yet.
+pub struct Accepted {
+    call: PendingCall,
+    reply: Reply,
+}
+
+impl Accepted {
+    /// Runs the call; this must be done only once.
+    pub(crate) async fn respond(&mut self) -> Response<Outgoing> {
+        let answer = pin!(self.call.answer());
+        let answer = match &self.reply.account {
+            Some(account) => account.trail.follow(answer).await,
+            None => answer.await,
+        };
+        self.reply.response(answer)
+    }
+}
+
+/// What the response needs besides the answer.
+struct Reply {
+    /// The call's metrics; `None` once they have moved into the response.
+    account: Option<Box<Account>>,
+    knows_3_6: bool,
+    /// `None` stands for `application/grpc`.
+    content_type: Option<Box<HeaderValue>>,
+}
+
+impl Reply {
+    fn response(&mut self, answer: Result<Answer, Error>) -> Response<Outgoing> {
+        let mut account = self.account.take();
+        let mut response = match answer {
+            Ok(answer) => {
+                let mut response = Response::new(Outgoing::new(answer, account));
+                *response.headers_mut() = HeaderMap::with_capacity(1);
+                response
+            }
+            Err(error) => {
+                let error = if self.knows_3_6 { error } else { status::before_3_6(error) };
+                account.iter_mut().for_each(|account| account.end_with(status::code(&error)));
+                without_body(status::status(error).into_http())
+            }
+        };
+        let plain = const { HeaderValue::from_static("application/grpc") };
+        let content_type = self.content_type.take().map_or(plain, |named| *named);
+        response.headers_mut().insert(header::CONTENT_TYPE, content_type);
+        response
+    }
+}
+
+fn text_of(unknown: Found<'_>, path: &str) -> String {
+    match unknown {
+        Found::UnknownMethod { service, method } => grpc_text::unknown_method(service, method),
+        Found::UnknownService(service) => grpc_text::unknown_service(service),
+        Found::Method(_) | Found::Malformed => grpc_text::malformed_method(path),
+    }
+}
+
+/// Completes a response whose headers have the status.
+fn without_body(mut response: Response<()>) -> Response<Outgoing> {
+    outgoing::escape_like_go(response.headers_mut());
+    response.map(|()| Outgoing::default())
+}

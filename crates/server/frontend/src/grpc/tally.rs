@@ -1,0 +1,215 @@
+//! Counts gRPC calls for `/metrics`, in arrays of atomic counters without locks.
+//!
+//! Source:     server-config.md 10 (grpc_server_*, etcd_network_client_grpc_*).
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use api::METHODS;
+use runtime::counters::{self, DiskBounds};
+
+/// Number of gRPC status codes.
+pub(crate) const CODES: usize = 17;
+/// Upper bounds of the metric `grpc_server_handling_seconds` in milliseconds. They are the defaults
+/// of Prometheus.
+pub(crate) const BOUNDS_MS: [u64; 11] = [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
+/// Maximum number of client API versions that are counted separately. All other versions are
+/// counted together as `other`, so that clients cannot make the table grow.
+const VERSIONS_MAX: usize = 64;
+/// The metrics label for client API versions that are not counted separately.
+const OTHER: &str = "other";
+/// The kinds of calls that are counted separately for each client API version.
+const KINDS: [&str; 2] = ["unary", "stream"];
+
+/// Durations of failed and of successful requests, for `etcd_server_request_duration_seconds`.
+type RequestTimes = [counters::Times<DiskBounds>; 2];
+
+/// The counters of all gRPC calls.
+#[derive(Debug)]
+pub struct Tally {
+    methods: Vec<MethodTally>,
+    /// Transactions that only read; their method counts the others.
+    pub(crate) read_txns: RequestTimes,
+    received_bytes: AtomicU64,
+    sent_bytes: AtomicU64,
+    /// Number of calls by kind and `client-api-version`, in the order in which these were first
+    /// seen.
+    versions: Vec<VersionTally>,
+    /// Number of calls by kind, from clients whose versions are not counted separately.
+    other_versions: [VersionTally; KINDS.len()],
+    /// Whether durations are recorded, as `--metrics=extensive` requests.
+    times: bool,
+}
+
+/// The number of calls of one kind from clients of one API version. The first call sets the kind
+/// and the version.
+#[derive(Debug, Default)]
+struct VersionTally {
+    name: OnceLock<(&'static str, String)>,
+    calls: AtomicU64,
+}
+
+impl VersionTally {
+    fn is_of(&self, kind: &'static str, version: &str) -> bool {
+        let named = self.name.get();
+        named.is_some_and(|(of, name)| *of == kind && name == version)
+    }
+
+    /// Claims a free entry for a kind and a version. Returns false if another call has just claimed
+    /// the entry for a different kind or version.
+    fn take(&self, kind: &'static str, version: &str) -> bool {
+        self.name.set((kind, version.to_owned())).is_ok() || self.is_of(kind, version)
+    }
+}
+
+/// The counters of one gRPC method.
+#[derive(Debug, Default)]
+pub(crate) struct MethodTally {
+    pub(crate) started: AtomicU64,
+    pub(crate) received: AtomicU64,
+    pub(crate) sent: AtomicU64,
+    /// Number of streams whose client sent an invalid message.
+    pub(crate) broken: AtomicU64,
+    pub(crate) handled: [AtomicU64; CODES],
+    pub(crate) times: Times,
+    pub(crate) requests: RequestTimes,
+}
+
+/// How long calls took: the number of calls per bucket of the histogram (not cumulative), and the
+/// sum of their durations.
+#[derive(Debug, Default)]
+pub(crate) struct Times {
+    pub(crate) buckets: [AtomicU64; BOUNDS_MS.len() + 1],
+    pub(crate) sum_micros: AtomicU64,
+}
+
+impl Tally {
+    pub(crate) fn new(times: bool) -> Self {
+        Self {
+            methods: METHODS.iter().map(|_| MethodTally::default()).collect(),
+            read_txns: RequestTimes::default(),
+            received_bytes: AtomicU64::new(0),
+            sent_bytes: AtomicU64::new(0),
+            versions: (0..VERSIONS_MAX).map(|_| VersionTally::default()).collect(),
+            other_versions: KINDS.map(|kind| VersionTally {
+                name: (kind, OTHER.to_owned()).into(),
+                calls: AtomicU64::new(0),
+            }),
+            times,
+        }
+    }
+
+    pub(crate) fn started(&self, method: usize) {
+        add(&self.methods[method].started, 1);
+    }
+
+    pub(crate) fn received(&self, method: usize) {
+        add(&self.methods[method].received, 1);
+    }
+
+    pub(crate) fn broken(&self, method: usize) {
+        add(&self.methods[method].broken, 1);
+    }
+
+    pub(crate) fn received_bytes(&self, bytes: usize) {
+        add(&self.received_bytes, bytes as u64);
+    }
+
+    pub(crate) fn sent(&self, method: usize, messages: u64, bytes: u64) {
+        add(&self.methods[method].sent, messages);
+        add(&self.sent_bytes, bytes);
+    }
+
+    /// Counts a call that ended with this status code.
+    pub(crate) fn handled(&self, method: usize, code: tonic::Code, took: Duration) {
+        let tally = &self.methods[method];
+        add(&tally.handled[code as usize], 1);
+        if self.times {
+            let millis = took.as_micros().div_ceil(1000);
+            let bucket = BOUNDS_MS.iter().position(|bound| millis <= u128::from(*bound));
+            add(&tally.times.buckets[bucket.unwrap_or(BOUNDS_MS.len())], 1);
+            add(&tally.times.sum_micros, u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
+        }
+    }
+
+    /// Counts a call by its kind (one of `KINDS`) and the API version that its client names.
+    pub(crate) fn version(&self, kind: &'static str, version: &str) {
+        let named = if version == OTHER { &[] } else { &*self.versions };
+        for tally in named {
+            let is_mine = tally.is_of(kind, version)
+                || (tally.name.get().is_none() && tally.take(kind, version));
+            if is_mine {
+                return add(&tally.calls, 1);
+            }
+        }
+        let other = self.other_versions.iter().find(|other| other.is_of(kind, OTHER));
+        if let Some(other) = other {
+            add(&other.calls, 1);
+        }
+    }
+
+    pub(crate) fn methods(&self) -> &[MethodTally] {
+        &self.methods
+    }
+
+    pub(crate) fn keeps_times(&self) -> bool {
+        self.times
+    }
+
+    /// Number of message bytes received and sent.
+    pub(crate) fn bytes(&self) -> (u64, u64) {
+        (value(&self.received_bytes), value(&self.sent_bytes))
+    }
+
+    pub(crate) fn versions(&self) -> Vec<(&'static str, String, u64)> {
+        let counted = self.versions.iter().chain(&self.other_versions);
+        let row = |tally: &VersionTally| {
+            let (kind, version) = tally.name.get()?;
+            let calls = value(&tally.calls);
+            (calls > 0).then(|| (*kind, version.clone(), calls))
+        };
+        let mut rows: Vec<_> = counted.filter_map(row).collect();
+        rows.sort();
+        rows
+    }
+}
+
+pub(crate) fn value(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
+}
+
+fn add(counter: &AtomicU64, by: u64) {
+    counter.fetch_add(by, Ordering::Relaxed);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_cannot_grow_the_table_of_versions() {
+        let tally = Tally::new(false);
+        for number in 0..3 * VERSIONS_MAX {
+            tally.version("unary", &number.to_string());
+        }
+        tally.version("stream", "7");
+        tally.version("stream", "other");
+        let streams = ("stream", "other".to_owned(), 2);
+        let mut versions = tally.versions();
+        assert_eq!(versions.iter().position(|row| *row == streams), Some(0));
+        versions.remove(0);
+        assert_eq!(versions.len(), VERSIONS_MAX + 1);
+        assert_eq!(versions.iter().map(|(.., count)| count).sum::<u64>(), 3 * VERSIONS_MAX as u64);
+    }
+
+    #[test]
+    fn durations_are_counted_in_their_buckets() {
+        let tally = Tally::new(true);
+        for millis in [0, 5, 6, 10_000, 10_001] {
+            tally.handled(0, tonic::Code::Ok, Duration::from_millis(millis));
+        }
+        let counts: Vec<u64> = tally.methods()[0].times.buckets.iter().map(value).collect();
+        assert_eq!(counts, [2, 1, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1]);
+    }
+}

@@ -1,0 +1,200 @@
+//! The small HTTP endpoints `/version`, `/health`, `/livez`, `/readyz`, `/metrics` and
+//! `/debug/vars`, and the 404 page.
+//!
+//! Owns:       the routes outside `/v2` and gRPC; Go's rules for paths and forms; replies that
+//!             several endpoints share.
+//! Uses:       `runtime::Handle` through `member::Member`; `prometheus`.
+//! Never:      reads request bodies; has state other than counters.
+//! Invariants: every reply has the CORS headers; a reply to HEAD never has a body.
+//! Source:     server-config.md 9 and 10; api-v2.md 1.9, 5.2.
+
+mod access;
+mod health;
+mod metrics;
+mod process;
+mod vars;
+
+pub(crate) mod form;
+pub(crate) mod media_type;
+pub(crate) mod member;
+pub(crate) mod path;
+pub(crate) mod reply;
+
+use std::sync::Arc;
+
+use ::http::request::Parts;
+use ::http::{Method, Response, StatusCode, Version, header};
+use bytes::Bytes;
+use runtime::Handle;
+
+use crate::console::ConsoleOptions;
+use crate::grpc::Tally;
+use crate::v2http::Auth;
+
+use self::member::Member;
+use self::reply::Reply;
+
+pub use self::access::Access;
+pub(crate) use self::access::is_from_other_origin;
+pub use self::metrics::{Families, Metrics};
+
+/// The configuration and the shared state of the HTTP endpoints.
+#[derive(Clone)]
+pub struct HttpContext {
+    /// Whether `/v2` is served.
+    pub v2_enabled: bool,
+    /// Whether v2 requests need the role `root` of v3 auth while that is on and v2 auth is off.
+    pub v2_needs_v3_root: bool,
+    /// Whether `/v3` is served, `--enable-grpc-gateway`.
+    pub gateway_enabled: bool,
+    /// The settings of the console, if it is served.
+    pub console: Option<ConsoleOptions>,
+    /// The version that `/version` reports, `major.minor.patch`.
+    pub server_version: String,
+    /// Counters shared by all requests.
+    pub metrics: Arc<Metrics>,
+    /// The hosts and origins that requests may name.
+    pub access: Access,
+    /// Whether clients authenticate with the name in their certificate, `--client-cert-auth`. If
+    /// the server has only a CA file, it verifies certificates but ignores their names.
+    pub client_cert_auth: bool,
+    /// Caches and limits for checking the passwords of v2 clients.
+    pub v2_auth: Arc<Auth>,
+    /// Counters of the gRPC services on the same port.
+    pub tally: Option<Arc<Tally>>,
+}
+
+impl HttpContext {
+    /// Creates a context with zeroed counters and the version of this member.
+    #[must_use]
+    pub fn new(handle: &Handle, v2_enabled: bool) -> Self {
+        Self::with_version(handle.options().server_version.clone(), v2_enabled)
+    }
+
+    pub(crate) fn with_version(server_version: String, v2_enabled: bool) -> Self {
+        Self {
+            v2_enabled,
+            v2_needs_v3_root: v2_enabled,
+            gateway_enabled: true,
+            console: Some(ConsoleOptions::default()),
+            server_version,
+            metrics: Arc::new(Metrics::new()),
+            access: Access::default(),
+            client_cert_auth: false,
+            v2_auth: Arc::default(),
+            tally: None,
+        }
+    }
+}
+
+/// Answers a request that is neither gRPC nor below `/v2`.
+pub async fn respond(handle: &Handle, context: &HttpContext, parts: Parts) -> Response<Bytes> {
+    let reply = match preflight(&parts) {
+        Preflight::Done(reply) => return reply,
+        Preflight::Route(path) if path == "/metrics" => metrics(handle, context).await,
+        Preflight::Route(path) if path == "/debug/vars" => {
+            vars::answer(handle, &parts.method).await
+        }
+        Preflight::Route(path) => answer(handle, context, &parts, &path).await,
+    };
+    reply::finish(&parts.method, reply)
+}
+
+/// Returns the error that Go's HTTP server sends before any handler runs, or `None` if the request
+/// is acceptable. The connection closes after this error.
+pub(crate) fn refusal(parts: &Parts) -> Option<Reply> {
+    let expect = parts.headers.get(header::EXPECT).map(|value| value.as_bytes());
+    if parts.version == Version::HTTP_11 && !parts.headers.contains_key(header::HOST) {
+        Some(reply::missing_host())
+    } else if expect.is_some_and(|value| !value.eq_ignore_ascii_case(b"100-continue")) {
+        Some(reply::closing(reply::empty(StatusCode::EXPECTATION_FAILED)))
+    } else {
+        None
+    }
+}
+
+/// The result of the checks that run before a request is routed.
+pub(crate) enum Preflight {
+    /// The request must be routed by this decoded, clean path.
+    Route(String),
+    /// The request is already answered with this reply.
+    Done(Reply),
+}
+
+/// Answers the requests that Go's server and etcd's outer handler answer before routing: OPTIONS,
+/// malformed paths and paths that must be cleaned.
+pub(crate) fn preflight(parts: &Parts) -> Preflight {
+    if parts.method == Method::OPTIONS && parts.uri.path() == "*" {
+        // `OPTIONS *` asks about the whole server. Go's HTTP server answers it, and etcd's handlers
+        // never see it.
+        return Preflight::Done(reply::empty(StatusCode::OK));
+    }
+    let Some(path) = path::decode(parts.uri.path()) else {
+        return Preflight::Done(reply::bad_request());
+    };
+    if parts.method == Method::OPTIONS {
+        return Preflight::Done(reply::finish(&parts.method, reply::empty(StatusCode::OK)));
+    }
+    if path::clean(&path) == path {
+        return Preflight::Route(path);
+    }
+    let location = path::location(parts.uri.path(), parts.uri.query());
+    let moved = reply::moved(&parts.method, &location);
+    Preflight::Done(reply::finish(&parts.method, moved))
+}
+
+async fn answer(member: &impl Member, context: &HttpContext, parts: &Parts, path: &str) -> Reply {
+    let is_get = parts.method == Method::GET;
+    match Endpoint::of(path) {
+        None => reply::not_found(),
+        Some(_) if !is_get => reply::method_not_allowed(Some("GET")),
+        Some(Endpoint::Version) => version(member, context),
+        Some(Endpoint::Health) => health::health(member, &context.metrics, parts).await,
+        Some(Endpoint::Probe(probe)) => probe.answer(member, &context.metrics, parts).await,
+    }
+}
+
+/// The endpoint that a path names. `/metrics` is missing here because it accepts every method,
+/// unlike these endpoints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Endpoint {
+    Version,
+    Health,
+    Probe(health::Probe),
+}
+
+impl Endpoint {
+    fn of(path: &str) -> Option<Self> {
+        match path {
+            "/version" => Some(Self::Version),
+            "/health" => Some(Self::Health),
+            _ => health::Probe::of(path).map(Self::Probe),
+        }
+    }
+}
+
+fn version(member: &impl Member, context: &HttpContext) -> Reply {
+    let cluster = member.cluster_version();
+    let server = membership::announced_version(&context.server_version, cluster);
+    reply::json(StatusCode::OK, runtime::version_json(&server, cluster.map(|it| it.to_string())))
+}
+
+async fn metrics(handle: &Handle, context: &HttpContext) -> Reply {
+    let scrape = context.metrics.begin_scrape();
+    // The process data is read on another thread: a thread that serves clients must never access
+    // files, not even in `/proc`.
+    let process = tokio::task::spawn_blocking(process::Process::read).await.ok().flatten();
+    let figures = metrics::Figures::collect(handle, &handle.announced_version(), process);
+    let reply = match context.metrics.text(&figures, handle.counters(), context.tally.as_deref()) {
+        Ok(text) => reply::with_type(StatusCode::OK, metrics::CONTENT_TYPE, text),
+        Err(error) => {
+            tracing::warn!(%error, "metrics could not be encoded");
+            reply::error(StatusCode::INTERNAL_SERVER_ERROR, "metrics could not be encoded")
+        }
+    };
+    scrape.done(reply.status().as_u16());
+    reply
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,79 @@
+//! Serves `/debug/vars`: the command line, the memory in use, and the state of raft.
+
+use ::http::{Method, StatusCode};
+use runtime::Handle;
+use serde_json::{Map, Value, json};
+
+use super::process::Process;
+use super::reply::{self, Reply};
+
+/// Endings of the flags whose values are hidden, because this endpoint asks for no credentials.
+const SECRET_FLAGS: [&str; 4] = ["-password", "-token", "-user", "-discovery"];
+const HIDDEN: &str = "xxxxx";
+
+pub(super) async fn answer(handle: &Handle, method: &Method) -> Reply {
+    if method != Method::GET {
+        return reply::method_not_allowed(Some("GET"));
+    }
+    let process = tokio::task::spawn_blocking(Process::read).await.ok().flatten();
+    let words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
+    let vars = json!({
+        "cmdline": without_secrets(words),
+        "file_descriptor_limit": process.map(|process| process.open_files_max),
+        // The other figures of Go describe its garbage collector.
+        "memstats": { "Sys": process.map(|process| process.resident_bytes) },
+        "raft.status": raft_status(handle),
+    });
+    reply::with_type(StatusCode::OK, "application/json; charset=utf-8", format!("{vars:#}\n"))
+}
+
+fn raft_status(handle: &Handle) -> Option<Value> {
+    let status = handle.raft_status()?;
+    let progress = status.progress.iter().map(|(id, progress)| {
+        let (matched, next) = (progress.matched.0, progress.next.0);
+        let state = format!("State{:?}", progress.state);
+        (id.to_string(), json!({ "match": matched, "next": next, "state": state }))
+    });
+    Some(json!({
+        "id": status.id.to_string(),
+        "term": status.term.0,
+        "vote": status.vote.to_string(),
+        "commit": status.commit.0,
+        "lead": status.leader.to_string(),
+        "raftState": format!("State{:?}", status.role),
+        "applied": status.applied.0,
+        "progress": progress.collect::<Map<_, _>>(),
+        "leadtransferee": status.transferee.unwrap_or_default().to_string(),
+    }))
+}
+
+fn without_secrets(words: impl Iterator<Item = String>) -> Vec<String> {
+    let is_secret = |flag: &str| {
+        flag.starts_with('-')
+            && !flag.contains('=')
+            && SECRET_FLAGS.iter().any(|end| flag.ends_with(end))
+    };
+    let mut hides_next = false;
+    let shown = |word: String| {
+        if std::mem::replace(&mut hides_next, is_secret(&word)) {
+            return HIDDEN.to_owned();
+        }
+        match word.split_once('=') {
+            Some((flag, _)) if is_secret(flag) => format!("{flag}={HIDDEN}"),
+            _ => config::without_password(&word),
+        }
+    };
+    words.map(shown).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_hidden_in_every_spelling() {
+        let line = "etcd --discovery-password S -discovery-token=S --name=a-user --x=http://u:S@h";
+        let shown = without_secrets(line.split(' ').map(str::to_owned));
+        assert_eq!(shown.join(" "), line.replace('S', HIDDEN));
+    }
+}

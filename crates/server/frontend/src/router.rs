@@ -1,0 +1,373 @@
+//! Passes each request to its handler: gRPC is recognised by content type, everything else by path.
+
+use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use ::http::request::Parts;
+use ::http::{HeaderMap, Method, Request, Response, header};
+use api::{Caller, V2Access};
+use bytes::Bytes;
+use futures_util::stream::{BoxStream, StreamExt as _};
+use http_body::{Body, Frame};
+use http_body_util::{Either, Full};
+use httpserver::{Answer, Call, DrainedBody, Handler, PendingRequest, RequestBody, ResponseBody};
+use runtime::Handle;
+
+use crate::client_names::ClientNames;
+use crate::console::{self, ConsoleOptions, Route, Visitor};
+use crate::gateway;
+use crate::grpc::{Accepted, Grpc, Outgoing};
+use crate::http::{self, HttpContext};
+use crate::slow_request::V2Write;
+use crate::v2http;
+
+/// The body of a response.
+pub enum ReplyBody {
+    /// The complete body of a response from an HTTP endpoint.
+    Whole(Full<Bytes>),
+    /// The events of a v2 watch.
+    Watch(v2http::WatchBody),
+    /// The body of a gRPC response.
+    Grpc(Outgoing),
+    /// The responses of a streaming call through the JSON gateway.
+    Lines(BoxStream<'static, Bytes>),
+}
+
+impl From<Bytes> for ReplyBody {
+    fn from(body: Bytes) -> Self {
+        Self::Whole(Full::new(body))
+    }
+}
+
+impl From<v2http::V2Body> for ReplyBody {
+    fn from(body: v2http::V2Body) -> Self {
+        match body {
+            Either::Left(whole) => Self::Whole(whole),
+            Either::Right(watch) => Self::Watch(watch),
+        }
+    }
+}
+
+impl Body for ReplyBody {
+    type Data = Bytes;
+    type Error = Box<dyn std::error::Error + Send + Sync>;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        match self.get_mut() {
+            Self::Whole(body) => Pin::new(body).poll_frame(context).map_err(|never| match never {}),
+            Self::Watch(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
+            Self::Lines(lines) => {
+                lines.poll_next_unpin(context).map(|line| line.map(Frame::data).map(Ok))
+            }
+            Self::Grpc(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Self::Whole(body) => body.is_end_stream(),
+            Self::Watch(body) => body.is_end_stream(),
+            Self::Lines(_) => false,
+            Self::Grpc(body) => body.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> http_body::SizeHint {
+        match self {
+            Self::Whole(body) => body.size_hint(),
+            Self::Watch(body) => body.size_hint(),
+            Self::Lines(_) => http_body::SizeHint::default(),
+            Self::Grpc(body) => body.size_hint(),
+        }
+    }
+}
+
+impl ResponseBody for ReplyBody {
+    fn is_grpc(&self) -> bool {
+        matches!(self, Self::Grpc(_))
+    }
+}
+
+/// An HTTP/2 request on its way to its handler.
+#[expect(clippy::large_enum_variant, reason = "the large kind is the frequent one")]
+pub enum Routed {
+    /// A gRPC call that has passed the checks of its headers.
+    Grpc(Accepted, PendingRequest),
+    /// Any other request.
+    Other(Answer<ReplyBody>),
+}
+
+impl Call for Routed {
+    type Body = ReplyBody;
+
+    async fn respond(&mut self) -> Response<ReplyBody> {
+        match self {
+            Self::Grpc(call, _pending) => call.respond().await.map(ReplyBody::Grpc),
+            Self::Other(answer) => answer.await.unwrap_or_else(|never| match never {}),
+        }
+    }
+}
+
+/// Answers every request on a client port. Cloning is cheap.
+#[derive(Clone)]
+pub struct Router {
+    handle: Handle,
+    grpc: Arc<Grpc>,
+    context: Arc<HttpContext>,
+    /// The client's address, or `None` for a client on a Unix socket.
+    remote: Option<SocketAddr>,
+    security: Security,
+    scope: Scope,
+}
+
+/// What a listener serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// All APIs.
+    All,
+    /// Only gRPC, because `--listen-client-http-urls` serves the rest.
+    Grpc,
+    /// All but gRPC.
+    Http,
+    /// Only metrics and health.
+    Metrics,
+    /// Only the console.
+    Console,
+    /// Only the console, and only for the users of auth, because more clients reach this listener
+    /// than a client port.
+    ConsoleForUsers,
+}
+
+impl Scope {
+    fn has_grpc(self) -> bool {
+        matches!(self, Self::All | Self::Grpc)
+    }
+
+    /// Whether the listener is one of `--listen-console-urls`.
+    #[must_use]
+    pub fn is_console(self) -> bool {
+        matches!(self, Self::Console | Self::ConsoleForUsers)
+    }
+
+    fn has_path(self, path: &str) -> bool {
+        match self {
+            Self::All | Self::Http => true,
+            Self::Grpc => false,
+            Self::Console | Self::ConsoleForUsers => path == "/" || console::has_path(path),
+            Self::Metrics => {
+                matches!(path.split('/').nth(1), Some("metrics" | "health" | "livez" | "readyz"))
+            }
+        }
+    }
+}
+
+/// What is known about the encryption of a connection and the identity of its client.
+#[derive(Clone, Debug, Default)]
+pub enum Security {
+    /// The connection is not encrypted.
+    #[default]
+    Plain,
+    /// The connection is encrypted.
+    Encrypted,
+    /// The connection is encrypted, and the client has presented a valid certificate with these
+    /// names.
+    Proved(ClientNames),
+}
+
+impl Router {
+    /// Creates the router of a member, for unencrypted connections.
+    #[must_use]
+    pub fn new(handle: Handle, grpc: Grpc, mut context: HttpContext) -> Self {
+        context.tally = Some(grpc.tally());
+        Self {
+            handle,
+            grpc: Arc::new(grpc),
+            context: Arc::new(context),
+            remote: None,
+            security: Security::Plain,
+            scope: Scope::All,
+        }
+    }
+
+    /// Returns this router for a listener that serves `scope`, with or without the v2 API.
+    #[must_use]
+    pub fn for_listener(&self, scope: Scope, v2_enabled: bool) -> Self {
+        let mut context = HttpContext { v2_enabled, ..(*self.context).clone() };
+        context.v2_needs_v3_root &= v2_enabled;
+        Self { scope, context: Arc::new(context), ..self.clone() }
+    }
+
+    /// Returns this router for a connection from the client at the address `remote`.
+    #[must_use]
+    pub fn for_client(&self, remote: Option<SocketAddr>) -> Self {
+        Self { remote, ..self.clone() }
+    }
+
+    /// Returns this router for a connection with this security.
+    #[must_use]
+    pub fn with_security(self, security: Security) -> Self {
+        Self { security, ..self }
+    }
+
+    /// Returns the task that samples the member's load for the console, until the member stops.
+    pub fn sampler(&self) -> impl Future<Output = ()> + use<> {
+        console::sample(Arc::clone(&self.grpc.api), self.grpc.tally())
+    }
+
+    /// Returns what the connection tells about the client.
+    fn caller(&self) -> Caller {
+        let certificate_names = match &self.security {
+            Security::Proved(names) if self.context.client_cert_auth => Some(Arc::clone(&names.0)),
+            Security::Proved(_) | Security::Encrypted | Security::Plain => None,
+        };
+        let v2 = match (self.context.v2_enabled, self.context.v2_needs_v3_root) {
+            (false, _) => V2Access::Off,
+            (true, true) => V2Access::ForV3Root,
+            (true, false) => V2Access::Open,
+        };
+        Caller { certificate_names, address: self.remote, v2, ..Caller::default() }
+    }
+
+    /// Adds the client's address and certificate names to the request, for checking its
+    /// credentials.
+    fn name_client(&self, parts: &mut Parts) {
+        if let Some(remote) = self.remote {
+            parts.extensions.insert(v2http::ClientAddress(remote.ip()));
+        }
+        if let Some(names) = self.caller().certificate_names {
+            parts.extensions.insert(ClientNames(names));
+        }
+    }
+
+    async fn answer_plain(&self, request: Request<RequestBody>) -> Response<ReplyBody> {
+        let (parts, body) = request.into_parts();
+        let body = DrainedBody::new(body, &parts.headers);
+        if let Some(refusal) = http::refusal(&parts) {
+            return refusal.map(ReplyBody::from);
+        }
+        if !self.scope.has_path(parts.uri.path()) {
+            return http::reply::finish(&parts.method, http::reply::not_found())
+                .map(ReplyBody::from);
+        }
+        // DNS rebinding works only without TLS, because the attacker has no certificate for the
+        // other site.
+        let is_plain = matches!(self.security, Security::Plain);
+        if is_plain
+            && self.scope != Scope::Metrics
+            && let Some(refusal) = self.context.access.refusal(&parts)
+        {
+            return refusal.map(ReplyBody::from);
+        }
+        if let Some(options) = &self.context.console
+            && (console::has_path(parts.uri.path()) || self.scope.is_console())
+        {
+            let mut reply = Box::pin(self.answer_console(options, parts, body)).await;
+            console::confine(reply.headers_mut());
+            return reply;
+        }
+        if let Some(refusal) = self.context.access.foreign_write_refusal(&parts) {
+            return refusal.map(ReplyBody::from);
+        }
+        let origin = parts.headers.get(header::ORIGIN).cloned();
+        let mut reply = self.answer_http(parts, body).await;
+        self.context.access.restrict(origin.as_ref(), reply.headers_mut());
+        reply
+    }
+
+    async fn answer_console(
+        &self,
+        options: &ConsoleOptions,
+        mut parts: Parts,
+        body: DrainedBody<RequestBody>,
+    ) -> Response<ReplyBody> {
+        let connection = (self.scope, &self.security, self.remote);
+        let visitor = Visitor::of(&self.handle, (&self.context, options), connection, &parts);
+        match console::route(&visitor, &mut parts) {
+            Route::Done(reply) => reply.map(ReplyBody::from),
+            Route::V2 => self.answer_http(parts, body).await,
+            Route::V3 => {
+                let caller = Caller { needs_login: visitor.needs_login, ..self.caller() };
+                gateway::respond(&self.grpc, &self.context.access, caller, parts, body).await
+            }
+        }
+    }
+
+    async fn answer_http(
+        &self,
+        mut parts: Parts,
+        body: DrainedBody<RequestBody>,
+    ) -> Response<ReplyBody> {
+        let path = parts.uri.path();
+        if path == "/v2" || path.starts_with("/v2/") {
+            if self.handle.is_v2_auth_on() {
+                self.name_client(&mut parts);
+            } else if self.context.v2_needs_v3_root
+                && self.handle.auth_revision().is_some()
+                && parts.method != Method::OPTIONS
+                && let Err(error) = Box::pin(self.require_v3_root(&parts.headers)).await
+            {
+                return v2http::refuse_without_root(&parts.method, &error).map(ReplyBody::from);
+            }
+            let write = V2Write::begin(&parts.method, self.remote, self.grpc.observers.slow);
+            let reply = pin!(v2http::respond(&self.handle, &self.context, parts, body));
+            let reply = match &write {
+                Some(write) => write.trail.follow(reply).await,
+                None => reply.await,
+            };
+            return reply.map(ReplyBody::from);
+        }
+        if self.context.gateway_enabled && gateway::method_path(path).is_some() {
+            let access = &self.context.access;
+            let reply =
+                gateway::respond_without_names(&self.grpc, access, self.caller(), parts, body);
+            return Box::pin(reply).await;
+        }
+        drop(body);
+        let reply = Box::pin(http::respond(&self.handle, &self.context, parts)).await;
+        reply.map(ReplyBody::from)
+    }
+
+    async fn require_v3_root(&self, headers: &HeaderMap) -> Result<(), api::Error> {
+        let authorization = headers.get(header::AUTHORIZATION);
+        let authorization = authorization.map(|value| Bytes::copy_from_slice(value.as_bytes()));
+        self.grpc.api.require_root(Caller { authorization, ..self.caller() }).await
+    }
+}
+
+impl Handler for Router {
+    type Body = ReplyBody;
+    type Call = Routed;
+
+    fn client(&self) -> Option<SocketAddr> {
+        self.remote
+    }
+
+    /// The future is boxed, because it is large and moved several times.
+    fn answer(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer<ReplyBody> {
+        let router = self.clone();
+        Box::pin(async move {
+            let _pending = pending;
+            Ok(router.answer_plain(request).await)
+        })
+    }
+
+    fn call(&self, request: Request<RequestBody>, pending: PendingRequest) -> Routed {
+        if !(is_grpc(request.headers()) && self.scope.has_grpc()) {
+            return Routed::Other(self.answer(request, pending));
+        }
+        match self.grpc.accept(request, self.caller()) {
+            Ok(call) => Routed::Grpc(call, pending),
+            Err(refusal) => Routed::Other(Box::pin(async { Ok(refusal.map(ReplyBody::Grpc)) })),
+        }
+    }
+}
+
+fn is_grpc(headers: &HeaderMap) -> bool {
+    let kind = headers.get(header::CONTENT_TYPE);
+    kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+}

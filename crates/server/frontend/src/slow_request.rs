@@ -1,0 +1,78 @@
+//! The warning about a slow request.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use ::http::Method;
+use runtime::{Stages, Trail};
+use tonic::Code;
+
+/// What the warning reports. It never has keys or values.
+pub(crate) struct SlowRequest {
+    pub(crate) name: String,
+    /// The client's address, or `None` for a client on a Unix socket.
+    pub(crate) remote: Option<SocketAddr>,
+    pub(crate) stages: Stages,
+    /// The bytes received, the bytes sent and the status of a v3 call.
+    pub(crate) call: Option<(u64, u64, Code)>,
+}
+
+impl SlowRequest {
+    /// Logs the warning with etcd's message, which log filters look for.
+    pub(crate) fn warn(&self) {
+        let times = self.stages.0.map(|(_, took)| took);
+        let [queue, log_write, quorum, apply, answer] = times;
+        let remote = self.remote.map(|remote| remote.to_string());
+        tracing::warn!(
+            time_spent = ?times.iter().sum::<Duration>(),
+            slowest_stage = self.stages.slowest(),
+            ?queue, ?log_write, ?quorum, ?apply, ?answer,
+            remote = remote.as_deref().unwrap_or("No remote client info."),
+            response_type = self.name,
+            request_size = self.call.map(|(received, ..)| received),
+            response_size = self.call.map(|(_, sent, _)| sent),
+            code = self.call.map(|(.., code)| tracing::field::debug(code)),
+            "request stats"
+        );
+    }
+}
+
+/// A v2 write in progress. If it was slow, dropping this logs the warning.
+pub(crate) struct V2Write {
+    pub(crate) trail: Trail,
+    method: Method,
+    remote: Option<SocketAddr>,
+    began: Instant,
+    slow: Duration,
+}
+
+impl V2Write {
+    /// Returns `None` for reads, which may be watches that wait on purpose.
+    pub(crate) fn begin(
+        method: &Method,
+        remote: Option<SocketAddr>,
+        slow: Duration,
+    ) -> Option<Box<Self>> {
+        let is_write = matches!(*method, Method::PUT | Method::POST | Method::DELETE);
+        is_write.then(|| {
+            Box::new(Self {
+                trail: Trail::default(),
+                method: method.clone(),
+                remote,
+                began: Instant::now(),
+                slow,
+            })
+        })
+    }
+}
+
+impl Drop for V2Write {
+    fn drop(&mut self) {
+        let ended = Instant::now();
+        if ended - self.began > self.slow {
+            let (name, stages) =
+                (format!("{} /v2", self.method), self.trail.stages(self.began, ended));
+            SlowRequest { name, remote: self.remote, stages, call: None }.warn();
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The queue of sampled calls, and the task that sends them to the collector.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::http::HeaderMap;
+use ::http::uri::PathAndQuery;
+use config::observability::Tracing;
+use proto::codec::GoCodec;
+use runtime::counters::Count;
+use tokio::sync::{Notify, mpsc};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+use tonic::client::Grpc;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Request, Status};
+
+use super::context::Context;
+use super::otlp::{self, ExportRequest, FinishedCall};
+use crate::http::Metrics;
+
+const EXPORT_PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+/// Limit for calls that wait to be exported. Further ones are dropped.
+const QUEUE_MAX_CALLS: usize = 4096;
+/// Keeps a request below the 4 MiB that collectors accept.
+const BATCH_MAX_CALLS: usize = 512;
+/// Time in which calls gather after a batch that was not full.
+const BATCH_PAUSE: Duration = Duration::from_millis(100);
+const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+/// A batch that the collector has not accepted in this time is dropped.
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a stopping server waits for its last spans to be exported.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Samples calls, and queues them for the [`Exporter`].
+#[derive(Clone)]
+pub struct Tracer {
+    sampling_rate: u32,
+    queue: mpsc::Sender<FinishedCall>,
+    dropped: Arc<Count>,
+}
+
+impl Tracer {
+    pub(crate) fn sample(&self, headers: &HeaderMap) -> Option<Box<Context>> {
+        Context::sample(headers, self.sampling_rate).map(Box::new)
+    }
+
+    pub(crate) fn finish(&self, call: FinishedCall) {
+        if self.queue.try_send(call).is_err() {
+            self.dropped.add(1);
+        }
+    }
+
+    /// Adds the number of dropped calls to `/metrics`.
+    pub(crate) fn show_in(&self, metrics: &Metrics) {
+        let dropped = Arc::clone(&self.dropped);
+        metrics.add_source(move |families| {
+            let help = "Sampled calls that have not reached the collector.";
+            families.counter("etcd_tracing_dropped_calls_total", help, &[], dropped.value() as f64);
+        });
+    }
+}
+
+/// The task that sends spans to the collector.
+pub struct Exporter {
+    tracer: Tracer,
+    stop: Arc<Notify>,
+    task: JoinHandle<()>,
+}
+
+impl Exporter {
+    /// Starts the task on the current runtime. The collector need not be running.
+    ///
+    /// # Errors
+    /// The address of the collector is malformed.
+    pub fn start(settings: &Tracing) -> io::Result<Self> {
+        let endpoint = Endpoint::from_shared(format!("http://{}", settings.address))
+            .map_err(io::Error::other)?;
+        let (queue, calls) = mpsc::channel(QUEUE_MAX_CALLS);
+        let (dropped, stop) = (Arc::<Count>::default(), Arc::new(Notify::new()));
+        let collector = Collector {
+            settings: settings.clone(),
+            endpoint,
+            client: None,
+            is_failing: false,
+            dropped: Arc::clone(&dropped),
+        };
+        let task = tokio::spawn(collector.run(calls, Arc::clone(&stop)));
+        Ok(Self {
+            tracer: Tracer { sampling_rate: settings.sampling_rate, queue, dropped },
+            stop,
+            task,
+        })
+    }
+
+    /// Returns the tracer for the client port whose metrics these are.
+    #[must_use]
+    pub fn tracer(&self, metrics: &Metrics) -> Tracer {
+        self.tracer.show_in(metrics);
+        self.tracer.clone()
+    }
+
+    /// Exports what is queued, but waits only briefly for the collector.
+    pub async fn stop(mut self) {
+        self.stop.notify_one();
+        if timeout(STOP_TIMEOUT, &mut self.task).await.is_err() {
+            self.task.abort();
+        }
+    }
+}
+
+struct Collector {
+    settings: Tracing,
+    endpoint: Endpoint,
+    /// `None` after a failure, so that a dead connection is not used again.
+    client: Option<Grpc<Channel>>,
+    is_failing: bool,
+    dropped: Arc<Count>,
+}
+
+impl Collector {
+    async fn run(mut self, mut calls: mpsc::Receiver<FinishedCall>, stop: Arc<Notify>) {
+        loop {
+            let mut batch = Vec::new();
+            let count = tokio::select! {
+                count = calls.recv_many(&mut batch, BATCH_MAX_CALLS) => count,
+                () = stop.notified() => {
+                    calls.close();
+                    continue;
+                }
+            };
+            if count == 0 {
+                return;
+            }
+            self.export(&batch).await;
+            if self.is_failing {
+                sleep(FAILURE_PAUSE).await;
+            } else if calls.len() < BATCH_MAX_CALLS {
+                sleep(BATCH_PAUSE).await;
+            }
+        }
+    }
+
+    /// Sends one batch. An outage is logged once.
+    async fn export(&mut self, batch: &[FinishedCall]) {
+        let request = otlp::request(&self.settings, batch);
+        let sent = timeout(EXPORT_TIMEOUT, self.send(request)).await;
+        let sent = sent.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")));
+        let was_failing = std::mem::replace(&mut self.is_failing, sent.is_err());
+        let address = &self.settings.address;
+        match sent {
+            Ok(()) if was_failing => tracing::info!(address, "the collector accepts traces again"),
+            Ok(()) => {}
+            Err(error) => {
+                self.dropped.add(batch.len() as u64);
+                if !was_failing {
+                    tracing::warn!(address, %error, "traces cannot be exported and are dropped");
+                }
+            }
+        }
+    }
+
+    async fn send(&mut self, request: ExportRequest) -> Result<(), Status> {
+        let mut client =
+            self.client.take().unwrap_or_else(|| Grpc::new(self.endpoint.connect_lazy()));
+        client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        let path = PathAndQuery::from_static(EXPORT_PATH);
+        client.unary(Request::new(request), path, GoCodec::<_, ()>::default()).await?;
+        self.client = Some(client);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_collector_fills_neither_memory_nor_the_time_to_stop() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let settings = Tracing {
+            address: silent.local_addr().unwrap().to_string(),
+            service_name: "etcd".to_owned(),
+            instance_id: String::new(),
+            sampling_rate: 1_000_000,
+        };
+        let exporter = Exporter::start(&settings).unwrap();
+        let tracer = &exporter.tracer;
+        for _ in 0..QUEUE_MAX_CALLS + 3 {
+            tracer.finish(FinishedCall {
+                context: *tracer.sample(&HeaderMap::new()).unwrap(),
+                method: &api::METHODS[0],
+                remote: None,
+                code: tonic::Code::Ok,
+                ended: std::time::UNIX_EPOCH,
+                took: Duration::ZERO,
+                stages: None,
+            });
+        }
+        assert_eq!(tracer.dropped.value(), 3);
+        timeout(STOP_TIMEOUT * 2, exporter.stop()).await.unwrap();
+    }
+}

@@ -1,0 +1,260 @@
+//! Answers requests for `/v2/keys`: executes the request and formats the reply.
+
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use ::http::request::Parts;
+use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
+use bytes::Bytes;
+use http_body::Body;
+use httpserver::ClientProbe;
+use proto::v2_request::V2Request;
+use runtime::V2Watch;
+use types::{EtcdError, V2Code, V2Error};
+use v2auth::KeyAccess;
+use v2store::{Action, Event, Watch, json};
+
+use super::auth;
+use super::form::Form;
+use super::request::{self, KeysRequest};
+use super::watch::WatchBody;
+use super::{Answer, ETCD_INDEX, RAFT_INDEX, RAFT_TERM, set_cluster_id};
+use crate::http::member::Member;
+use crate::http::reply::{self, Reply};
+use crate::http::{HttpContext, Metrics};
+
+const METHODS: &str = "HEAD,GET,PUT,POST,DELETE";
+
+/// Why a request for a key failed.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Failure {
+    /// The request is invalid or the v2 store refused it.
+    Keys(V2Error),
+    /// The cluster returned an error, or the result is unknown.
+    Cluster(EtcdError),
+    /// The cluster may have members that stop when they find a v2 write in the log. The text
+    /// names the member or the cluster version.
+    TooNew(String),
+}
+
+impl Failure {
+    /// The HTTP status under which the metrics count this failure. As in etcd, all failures except
+    /// errors of the v2 store count as 500.
+    fn counted_as(&self) -> u16 {
+        match self {
+            Self::Keys(error) => error.code.http_status(),
+            Self::Cluster(_) | Self::TooNew(_) => 500,
+        }
+    }
+}
+
+impl From<V2Error> for Failure {
+    fn from(error: V2Error) -> Self {
+        Self::Keys(error)
+    }
+}
+
+impl From<EtcdError> for Failure {
+    fn from(error: EtcdError) -> Self {
+        Self::Cluster(error)
+    }
+}
+
+/// Answers a request for a key. The key is the part of the path after `/v2/keys`.
+pub(super) async fn answer<M, B>(
+    member: &M,
+    context: &HttpContext,
+    parts: &Parts,
+    key: &str,
+    body: B,
+) -> Answer
+where
+    M: Member,
+    B: Body<Data = Bytes> + Unpin + Send,
+{
+    let Some(operation) = Operation::of(&parts.method) else {
+        return reply::method_not_allowed(Some(METHODS)).into();
+    };
+    let began = Instant::now();
+    let form = Form::read(parts, body).await;
+    let parsed = form
+        .map_err(|cause| V2Error::new(V2Code::InvalidForm, cause, 0))
+        .and_then(|form| request::parse(&parts.method, key, &form, now_unix_ns()));
+    let allowed = match parsed {
+        // The permission checks are boxed, so that the futures of requests stay small while auth is
+        // disabled.
+        Ok(parsed) if member.is_v2_auth_on() => {
+            let (writes, recursive) = (operation == Operation::Write, parsed.request.recursive);
+            let access = KeyAccess { key, writes, recursive };
+            let check = auth::check_key(member, &context.v2_auth, parts, access);
+            Box::pin(check).await.map(|()| parsed)
+        }
+        parsed => parsed,
+    };
+    let mut reply = match allowed {
+        Ok(parsed) => carry_out(member, &context.metrics, parts, operation, parsed, began).await,
+        Err(error) => error_reply(&error).into(),
+    };
+    set_cluster_id(reply.headers_mut(), member.cluster_id());
+    reply
+}
+
+/// Executes a request that is valid and permitted.
+async fn carry_out(
+    member: &impl Member,
+    metrics: &Metrics,
+    parts: &Parts,
+    operation: Operation,
+    mut parsed: KeysRequest,
+    began: Instant,
+) -> Answer {
+    let method = parts.method.as_str();
+    if !parsed.request.wait {
+        metrics.v2_received(method);
+    }
+    match execute(member, operation, &mut parsed.request).await {
+        Ok(Outcome::Event(event)) => {
+            metrics.v2_succeeded(method, began.elapsed());
+            event_reply(member, &event, parsed.no_value_on_success).into()
+        }
+        Ok(Outcome::Watch(watch)) => {
+            let client = parts.extensions.get::<ClientProbe>().cloned();
+            Answer::Watch(watch_reply(member, watch, client))
+        }
+        Err(failure) => {
+            metrics.v2_failed(method, failure.counted_as());
+            failure_reply(failure).into()
+        }
+    }
+}
+
+/// The result of a successful request for a key.
+enum Outcome {
+    Event(Box<Event>),
+    Watch(V2Watch),
+}
+
+/// The kinds of requests for keys, by the way they are executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Operation {
+    Get,
+    Head,
+    Write,
+}
+
+impl Operation {
+    fn of(method: &Method) -> Option<Self> {
+        match *method {
+            Method::GET => Some(Self::Get),
+            Method::HEAD => Some(Self::Head),
+            Method::PUT | Method::POST | Method::DELETE => Some(Self::Write),
+            _ => None,
+        }
+    }
+}
+
+async fn execute(
+    member: &impl Member,
+    operation: Operation,
+    request: &mut V2Request,
+) -> Result<Outcome, Failure> {
+    let event = match operation {
+        Operation::Get if request.quorum => {
+            member.linearize().await?;
+            read(member, request)
+        }
+        Operation::Get if request.wait => {
+            let watch = Watch {
+                key: request.path.clone(),
+                recursive: request.recursive,
+                stream: request.stream,
+                since: request.since,
+            };
+            return Ok(Outcome::Watch(member.v2_watch(watch).await??));
+        }
+        Operation::Get | Operation::Head => read(member, request),
+        Operation::Write => write(member, std::mem::take(request)).await,
+    };
+    event.map(|event| Outcome::Event(Box::new(event)))
+}
+
+fn read(member: &impl Member, request: &V2Request) -> Result<Event, Failure> {
+    Ok(member.v2_get(&request.path, request.recursive, request.sorted)?)
+}
+
+/// Proposes a v2 write to the raft log, unless the cluster may have members that stop when they
+/// find one.
+pub(super) async fn write(member: &impl Member, request: V2Request) -> Result<Event, Failure> {
+    if let Some((other, release)) = member.member_without_v2() {
+        return Err(Failure::TooNew(format!(
+            "v2 writes are refused, because member {} runs {release}, which cannot apply them",
+            other.label()
+        )));
+    }
+    if let Some(version) = member.cluster_version().filter(|version| !version.has_v2()) {
+        return Err(Failure::TooNew(format!(
+            "v2 writes need a cluster version of at most 3.5.0, this cluster is at {version}"
+        )));
+    }
+    Ok(member.propose_v2(request).await??)
+}
+
+fn event_reply(member: &impl Member, event: &Event, no_value: bool) -> Reply {
+    let status = if event.is_created { StatusCode::CREATED } else { StatusCode::OK };
+    let is_store = match event.action {
+        Action::Set | Action::Create | Action::Update | Action::CompareAndSwap => true,
+        Action::Get | Action::Delete | Action::CompareAndDelete | Action::Expire => false,
+    };
+    let body = if is_store && no_value {
+        json::action_body(event)
+    } else {
+        json::event_body(event, now_unix_ns())
+    };
+    let mut reply = reply::json(status, body);
+    set_position(member, reply.headers_mut(), event.index);
+    reply
+}
+
+/// Creates the reply to a watch. Its headers are sent before the first event.
+fn watch_reply(
+    member: &impl Member,
+    watch: V2Watch,
+    client: Option<ClientProbe>,
+) -> Response<WatchBody> {
+    let mut reply = Response::new(WatchBody::new(watch.events, client));
+    reply::set(reply.headers_mut(), header::CONTENT_TYPE, "application/json");
+    set_position(member, reply.headers_mut(), watch.index);
+    reply
+}
+
+fn set_position(member: &impl Member, headers: &mut HeaderMap, index: u64) {
+    let position = member.position();
+    set_number(headers, ETCD_INDEX, index);
+    set_number(headers, RAFT_INDEX, position.commit.0);
+    set_number(headers, RAFT_TERM, position.term.0);
+}
+
+fn failure_reply(failure: Failure) -> Reply {
+    let internal = |cause: String| error_reply(&V2Error::new(V2Code::RaftInternal, cause, 0));
+    match failure {
+        Failure::Keys(error) => error_reply(&error),
+        Failure::Cluster(error) => internal(error.text().to_owned()),
+        Failure::TooNew(text) => internal(text),
+    }
+}
+
+pub(super) fn error_reply(error: &V2Error) -> Reply {
+    let status = StatusCode::from_u16(error.code.http_status());
+    let status = status.expect("the table holds valid statuses");
+    let mut reply = reply::json(status, json::error_body(error));
+    set_number(reply.headers_mut(), ETCD_INDEX, error.index);
+    reply
+}
+
+fn set_number(headers: &mut HeaderMap, name: HeaderName, number: u64) {
+    headers.insert(name, HeaderValue::from(number));
+}
+
+fn now_unix_ns() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(now.as_nanos()).unwrap_or(i64::MAX)
+}

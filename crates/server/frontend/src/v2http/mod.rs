@@ -1,0 +1,201 @@
+//! The v2 API below `/v2`: keys and watches, members, machines, statistics, users and roles.
+//!
+//! Owns:       request parsing by Go's rules, the order of the checks, the text of each reply.
+//! Uses:       `runtime::Handle` through `http::member::Member`; `v2store` for paths and JSON.
+//! Never:      has state; makes decisions of the v2 store. The clock is read once per request to
+//!             calculate when keys expire, and once per reply for the remaining TTLs.
+//! Invariants: at most 10 MiB of a request body are held in memory, and of a form only the known
+//!             parameters. Reads write nothing to the log.
+//! Source:     api-v2.md 1 to 5, 8.
+
+mod auth;
+pub(crate) mod form;
+mod keys;
+mod members;
+pub(crate) mod peer_urls;
+pub(crate) mod request;
+mod stats;
+mod watch;
+
+use ::http::Method;
+use ::http::request::Parts;
+use ::http::{HeaderMap, HeaderName, HeaderValue, Response};
+use bytes::Bytes;
+use http_body::Body;
+use http_body_util::{Either, Full};
+use runtime::Handle;
+use types::error::GrpcCode;
+use types::{ClusterId, V2Code, V2Error};
+
+use crate::http::member::Member;
+use crate::http::reply::{self, Reply};
+use crate::http::{HttpContext, Preflight, preflight};
+
+use self::auth::check_root;
+pub use self::auth::{Auth, ClientAddress};
+pub(crate) use self::stats::{FollowerStats, OwnStats};
+pub use self::watch::{WatchAborted, WatchBody};
+
+const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
+const ETCD_INDEX: HeaderName = HeaderName::from_static("x-etcd-index");
+const RAFT_INDEX: HeaderName = HeaderName::from_static("x-raft-index");
+const RAFT_TERM: HeaderName = HeaderName::from_static("x-raft-term");
+
+/// The body of a v2 reply: complete, or the events of a watch.
+pub type V2Body = Either<Full<Bytes>, WatchBody>;
+
+/// A reply of the v2 API, which is complete or sends the events of a watch.
+enum Answer {
+    Whole(Reply),
+    Watch(Response<WatchBody>),
+}
+
+impl From<Reply> for Answer {
+    fn from(reply: Reply) -> Self {
+        Self::Whole(reply)
+    }
+}
+
+impl Answer {
+    fn headers_mut(&mut self) -> &mut HeaderMap {
+        match self {
+            Self::Whole(reply) => reply.headers_mut(),
+            Self::Watch(reply) => reply.headers_mut(),
+        }
+    }
+
+    /// Adds the headers that every v2 reply has.
+    fn finish(self, method: &Method) -> Self {
+        match self {
+            Self::Whole(reply) => Self::Whole(reply::finish(method, reply)),
+            Self::Watch(mut reply) => {
+                reply::add_cors(reply.headers_mut());
+                Self::Watch(reply)
+            }
+        }
+    }
+}
+
+/// Answers a request for `/v2` or a path below it.
+pub async fn respond<B>(
+    handle: &Handle,
+    context: &HttpContext,
+    parts: Parts,
+    body: B,
+) -> Response<V2Body>
+where
+    B: Body<Data = Bytes> + Unpin + Send,
+{
+    match answer(handle, context, &parts, body).await {
+        Answer::Whole(reply) => reply.map(|body| Either::Left(Full::new(body))),
+        Answer::Watch(reply) => reply.map(Either::Right),
+    }
+}
+
+/// Returns the reply to a client that has not proved the role `root` of v3 auth.
+pub(crate) fn refuse_without_root(method: &Method, error: &api::Error) -> Reply {
+    let error = if error.code == GrpcCode::Unavailable {
+        V2Error::new(V2Code::RaftInternal, error.to_string(), 0)
+    } else {
+        let cause = "v3 auth is on: name a v3 user with role root, or start with --enable-v2=true";
+        V2Error::new(V2Code::Unauthorized, cause.to_owned(), 0)
+    };
+    reply::finish(method, keys::error_reply(&error))
+}
+
+async fn answer<M, B>(member: &M, context: &HttpContext, parts: &Parts, body: B) -> Answer
+where
+    M: Member,
+    B: Body<Data = Bytes> + Unpin + Send,
+{
+    let path = match preflight(parts) {
+        Preflight::Route(path) => path,
+        Preflight::Done(reply) => return reply.into(),
+    };
+    // The futures for all resources except keys are boxed. The future of a request is copied
+    // several times and is as large as its largest variant.
+    let reply = match Resource::of(&path).filter(|_| context.v2_enabled) {
+        Some(Resource::Keys(key)) => keys::answer(member, context, parts, key, body).await,
+        Some(Resource::Members(name)) => {
+            match Box::pin(may_change_members(member, context, parts)).await {
+                Ok(()) => {
+                    let auth = &context.v2_auth;
+                    Box::pin(members::members(member, auth, parts, name, body)).await.into()
+                }
+                Err(refusal) => refusal.into(),
+            }
+        }
+        Some(Resource::Machines) => members::machines(member, &parts.method).into(),
+        Some(Resource::Auth(place)) => {
+            Box::pin(auth::answer(member, &context.v2_auth, parts, place, body)).await.into()
+        }
+        Some(Resource::Leader) => members::leader_url(member, &parts.method).into(),
+        Some(Resource::Stats(stats)) => stats::answer(member, &parts.method, stats).into(),
+        None => reply::not_found().into(),
+    };
+    reply.finish(&parts.method)
+}
+
+/// Checks whether the client may send this request for the list of members. Everybody may read the
+/// list; changes require the role `root`.
+async fn may_change_members(
+    member: &impl Member,
+    context: &HttpContext,
+    parts: &Parts,
+) -> Result<(), Reply> {
+    match parts.method {
+        Method::POST | Method::PUT | Method::DELETE => {
+            check_root(member, &context.v2_auth, parts).await
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The v2 resource that a clean path names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Resource<'a> {
+    /// A key with its leading slash; for the root directory, the slash is optional.
+    Keys(&'a str),
+    /// The part of the path after `/v2/members/`.
+    Members(&'a str),
+    Machines,
+    Auth(auth::AuthPath<'a>),
+    /// The endpoint `/v2/leader`, which only etcd 0.4 has.
+    Leader,
+    Stats(stats::Stats),
+}
+
+impl<'a> Resource<'a> {
+    fn of(path: &'a str) -> Option<Self> {
+        let rest = path.strip_prefix("/v2")?;
+        let below = |name: &str| {
+            let rest = rest.strip_prefix(name)?;
+            (rest.is_empty() || rest.starts_with('/')).then_some(rest)
+        };
+        if let Some(key) = below("/keys") {
+            return Some(Self::Keys(key));
+        }
+        if let Some(name) = below("/members") {
+            return Some(Self::Members(name.strip_prefix('/').unwrap_or(name)));
+        }
+        if let Some(place) = below("/auth") {
+            return auth::AuthPath::of(place).map(Self::Auth);
+        }
+        if let Some(name) = rest.strip_prefix("/stats/") {
+            return stats::Stats::of(name).map(Self::Stats);
+        }
+        match rest {
+            "/machines" => Some(Self::Machines),
+            "/leader" => Some(Self::Leader),
+            _ => None,
+        }
+    }
+}
+
+fn set_cluster_id(headers: &mut HeaderMap, id: ClusterId) {
+    let value = HeaderValue::try_from(id.to_string()).expect("hex digits are a header value");
+    headers.insert(CLUSTER_ID, value);
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,42 @@
+//! `/members/promote/` and `/downgrade/enabled` on the peer port.
+//!
+//! Source: peer-protocol.md 2.6 and 2.7.
+
+use http::StatusCode;
+use membership::json::members_to_json;
+use peers::PeerReply;
+use types::NodeId;
+
+use crate::handle::Handle;
+use crate::hash_peer::{reply, text};
+use crate::promotion;
+
+/// Promotes the learner with this decimal ID. The forwarding member has checked the permission of
+/// its client, as it does for all other changes of the members.
+pub(crate) async fn promote(handle: &Handle, id: &str) -> PeerReply {
+    let Ok(number) = id.parse() else {
+        return text(StatusCode::NOT_FOUND, &format!("member {id} not found in cluster"));
+    };
+    match handle.promote_here(NodeId(number)).await {
+        Ok(members) => {
+            let cluster_id = handle.cluster_id().to_string();
+            reply(StatusCode::OK, "application/json", members_to_json(&members), &cluster_id)
+        }
+        Err(error) => match promotion::refusals().into_iter().find(|row| row.0 == error) {
+            Some((_, status, message)) => text(status, &message),
+            None => text(StatusCode::INTERNAL_SERVER_ERROR, error.text()),
+        },
+    }
+}
+
+/// Tells a joining member whether a downgrade is in progress.
+pub(crate) async fn downgrade_enabled(handle: &Handle) -> PeerReply {
+    if let Err(error) = handle.linearize().await {
+        return text(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            &format!("failed linearized read: {error}"),
+        );
+    }
+    let is_enabled = handle.with_machine(apply::Machine::downgrade_target).is_some();
+    reply(StatusCode::OK, "text/plain", is_enabled.to_string(), &handle.cluster_id().to_string())
+}

@@ -1,0 +1,430 @@
+//! The interface of a member for the client-facing crates. This file has the status and the
+//! watches; other modules add the requests.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, SystemTime};
+
+use apply::Machine;
+use consensus::Input;
+use member::counters::Counters;
+use member::message::{CaptureFor, Message};
+use member::v2_watch::{Slot, V2Watch};
+use member::{Host as _, Leadership, Options, Shared, WatchFigures, WatchStream, requests};
+use membership::{ClusterVersion, Member, Release};
+use peers::{CallPool, SnapshotBody, Transport};
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, timeout_at};
+use types::{ClusterId, EtcdError, LogIndex, NodeId, Term, V2Error};
+use v2store::Watch;
+
+use crate::batcher;
+use crate::pinned_body::PinnedBody;
+use crate::read_threads::ReadThreads;
+use crate::router::Router;
+use crate::stop::{Stop, StopReason};
+
+/// Number of election timeouts without a leader after which calls that need one fail, as in etcd.
+const ELECTIONS_AWAITED: u32 = 3;
+
+/// The status of a member.
+#[derive(Clone, Debug)]
+pub struct Status {
+    /// ID of this member.
+    pub member_id: NodeId,
+    /// ID of the cluster.
+    pub cluster_id: ClusterId,
+    /// ID of the leader; 0 when unknown.
+    pub leader: NodeId,
+    /// Current raft term.
+    pub term: Term,
+    /// Raft's commit index.
+    pub commit: LogIndex,
+    /// Index of the last applied entry.
+    pub applied: LogIndex,
+    /// Current revision of the key-value store.
+    pub revision: i64,
+    /// Size of the database file in bytes.
+    pub db_size: u64,
+    /// Bytes in use within the database file.
+    pub db_size_in_use: u64,
+    /// Whether this member is a learner.
+    pub is_learner: bool,
+    /// The cluster version; `None` until the cluster has decided on one.
+    pub cluster_version: Option<ClusterVersion>,
+    /// Active alarms, each with the ID of the member that it concerns and its kind.
+    pub alarms: Vec<proto::etcdserverpb::AlarmMember>,
+}
+
+/// A cheaply cloned handle to a running member.
+#[derive(Clone)]
+pub struct Handle {
+    inner: Arc<Inner>,
+}
+
+pub(crate) struct Inner {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) router: Arc<Router>,
+    /// Number of proposals that wait for a leader or an outcome.
+    pub(crate) pending: AtomicUsize,
+    /// Size of those among them that are not small.
+    pub(crate) pending_bytes: AtomicUsize,
+    /// Connections for requests that this member forwards to the leader.
+    pub(crate) calls: CallPool,
+    pub(crate) read_threads: ReadThreads,
+    pub(crate) started: std::time::Instant,
+    started_at: SystemTime,
+    cluster_id: ClusterId,
+    v2_watchers: Arc<AtomicUsize>,
+    /// Whether this member has published its name and client URLs since its start.
+    published: watch::Receiver<bool>,
+    /// Revision of the last compaction whose rows have been deleted.
+    compacted: watch::Receiver<i64>,
+}
+
+impl Handle {
+    pub(crate) fn new(
+        router: &Arc<Router>,
+        cluster_id: ClusterId,
+        calls: CallPool,
+        published: watch::Receiver<bool>,
+        compacted: watch::Receiver<i64>,
+    ) -> Self {
+        let inner = Inner {
+            shared: Arc::clone(&router.shared),
+            router: Arc::clone(router),
+            pending: AtomicUsize::new(0),
+            pending_bytes: AtomicUsize::new(0),
+            calls,
+            read_threads: ReadThreads::new(),
+            started: std::time::Instant::now(),
+            started_at: SystemTime::now(),
+            cluster_id,
+            v2_watchers: Arc::default(),
+            published,
+            compacted,
+        };
+        Self { inner: Arc::new(inner) }
+    }
+
+    /// Returns the ID of this member.
+    #[must_use]
+    pub fn local(&self) -> NodeId {
+        self.inner.shared.local
+    }
+
+    /// Returns the ID of the cluster.
+    #[must_use]
+    pub fn cluster_id(&self) -> ClusterId {
+        self.inner.cluster_id
+    }
+
+    /// Returns the settings of the member.
+    #[must_use]
+    pub fn options(&self) -> &Options {
+        &self.inner.shared.options
+    }
+
+    /// Waits until this member's database no longer holds the rows that a compaction removes.
+    ///
+    /// As in etcd, there is no time limit; the client decides how long it waits.
+    ///
+    /// # Errors
+    /// `Stopped` when the member stops.
+    pub async fn wait_compacted(&self, revision: i64) -> Result<(), EtcdError> {
+        let mut compacted = self.inner.compacted.clone();
+        tokio::select! {
+            done = compacted.wait_for(|finished| *finished >= revision) => {
+                done.map(drop).map_err(|_| EtcdError::Stopped)
+            }
+            _ = self.stopped() => Err(EtcdError::Stopped),
+        }
+    }
+
+    /// Calls `look` with the replicated state while holding the read lock, so `look` must return
+    /// quickly.
+    pub fn with_machine<R>(&self, look: impl FnOnce(&Machine) -> R) -> R {
+        look(&self.inner.shared.state.read().machine)
+    }
+
+    /// Returns the status of this member.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        let shared = &self.inner.shared;
+        let raft = shared.raft.view();
+        let sizes = shared.state.sizes();
+        let published = shared.state.read();
+        let machine = &published.machine;
+        let local = machine.membership().members.get(&shared.local);
+        Status {
+            member_id: shared.local,
+            cluster_id: self.inner.cluster_id,
+            leader: raft.leader,
+            term: raft.term,
+            commit: shared.raft.committed(),
+            applied: shared.state.applied(),
+            revision: machine.store().current_revision(),
+            db_size: sizes.total_bytes,
+            db_size_in_use: sizes.in_use_bytes,
+            is_learner: local.is_some_and(|member| member.is_learner),
+            cluster_version: machine.cluster_version(),
+            alarms: machine.alarms(),
+        }
+    }
+
+    /// Returns whether this member is a learner; takes no lock.
+    #[must_use]
+    pub fn is_learner(&self) -> bool {
+        self.inner.shared.state.is_learner()
+    }
+
+    /// Returns whether v2 auth is enabled in the state that this member has applied; takes no lock.
+    #[must_use]
+    pub fn is_v2_auth_on(&self) -> bool {
+        self.inner.shared.state.is_v2_auth_on()
+    }
+
+    /// Returns the auth revision, or `None` while v3 auth is off; takes no lock.
+    #[must_use]
+    pub fn auth_revision(&self) -> Option<u64> {
+        self.inner.shared.logins.auth_revision()
+    }
+
+    /// Returns the user of the simple token with this random part, and extends its lifetime.
+    #[must_use]
+    pub fn token_user(&self, secret: &str) -> Option<Arc<str>> {
+        self.inner.shared.logins.token_user(secret)
+    }
+
+    /// Returns the releases of all other members; `None` for one that this member has not heard
+    /// from. One that is down counts with the release that it ran.
+    #[must_use]
+    pub fn peer_releases(&self) -> Vec<Option<Release>> {
+        self.with_machine(|machine| {
+            let peers = machine.membership().members.keys().filter(|id| **id != self.local());
+            peers.map(|id| self.inner.shared.releases.of(*id)).collect()
+        })
+    }
+
+    /// Returns a member that cannot apply v2 writes, and its release.
+    #[must_use]
+    pub fn member_without_v2(&self) -> Option<(Member, Release)> {
+        let releases = &self.inner.shared.releases;
+        if !releases.any_limited() {
+            return None;
+        }
+        self.with_machine(|machine| {
+            let (member, release) = releases.without_v2(machine.membership())?;
+            Some((member.clone(), release))
+        })
+    }
+
+    /// Returns the version that this member reports to peers and clients.
+    #[must_use]
+    pub fn announced_version(&self) -> String {
+        self.inner.shared.announced_version()
+    }
+
+    /// Waits until this member has had no leader for three election timeouts (api-v3.md 9.4).
+    pub async fn leader_lost(&self) {
+        let mut raft = self.inner.shared.raft.subscribe();
+        loop {
+            let is_lost = raft.wait_for(|view| view.leader == NodeId(0)).await.is_ok();
+            if !is_lost || !self.finds_leader().await {
+                return;
+            }
+        }
+    }
+
+    /// Waits for the end of an election, and returns whether this member then has a leader. Gives
+    /// up three election timeouts after the last leader was lost, and at once if there was none.
+    pub async fn finds_leader(&self) -> bool {
+        let Shared { raft, options, .. } = &*self.inner.shared;
+        let mut views = raft.subscribe();
+        let patience = ELECTIONS_AWAITED * options.timing.election_timeout();
+        let deadline =
+            raft.leaderless_since().map_or_else(Instant::now, |at| (at + patience).into());
+        let found = timeout_at(deadline, views.wait_for(|view| view.leader != NodeId(0))).await;
+        matches!(found, Ok(Ok(_)))
+    }
+
+    /// Returns the leader that this member knows; 0 when unknown.
+    #[must_use]
+    pub fn leader(&self) -> NodeId {
+        self.inner.shared.raft.view().leader
+    }
+
+    /// Returns the last known leader, and when this member learned of it.
+    #[must_use]
+    pub fn leadership(&self) -> Leadership {
+        self.inner.shared.raft.leadership()
+    }
+
+    /// Returns when this member was started.
+    #[must_use]
+    pub fn started(&self) -> SystemTime {
+        self.inner.started_at
+    }
+
+    /// Returns raft's status, once the raft thread has published it.
+    #[must_use]
+    pub fn raft_status(&self) -> Option<consensus::Status> {
+        self.inner.shared.raft.status()
+    }
+
+    /// Returns the counters of this member.
+    #[must_use]
+    pub fn counters(&self) -> &Counters {
+        &self.inner.shared.counters
+    }
+
+    /// Returns the number of proposals that wait for their outcome.
+    #[must_use]
+    pub fn proposals_pending(&self) -> usize {
+        self.inner.pending.load(Ordering::Relaxed)
+    }
+
+    /// Returns the transport to the peers, so that its counters can be read.
+    #[must_use]
+    pub fn transport(&self) -> &Transport {
+        &self.inner.router.transport
+    }
+
+    /// Advances raft's clock, so that the first election starts sooner.
+    pub fn advance_ticks(&self, ticks: usize) {
+        for _ in 0..ticks {
+            self.send(Input::Tick);
+        }
+    }
+
+    /// Waits until this member has published its name and client URLs through the log. It does so
+    /// after each start.
+    pub async fn published(&self) {
+        let mut published = self.inner.published.clone();
+        if published.wait_for(|done| *done).await.is_err() {
+            // The member has stopped before that.
+            std::future::pending().await
+        }
+    }
+
+    /// Ends all streams to clients, so that their connections can be closed.
+    pub fn close_streams(&self) {
+        self.inner.shared.close_streams();
+    }
+
+    /// Opens a watch stream.
+    #[must_use]
+    pub fn watch_stream(&self) -> WatchStream {
+        WatchStream::open(&self.inner.shared, Arc::clone(&self.inner.router) as _)
+    }
+
+    /// Registers a watcher of this member's v2 tree.
+    ///
+    /// # Errors
+    /// `RequestTooManyRequests` when there are too many watchers, `Stopped` when the member stops.
+    /// The inner error has code 401: the events that the watcher asks for have been deleted.
+    pub async fn watch_v2(&self, watch: Watch) -> Result<Result<V2Watch, V2Error>, EtcdError> {
+        let Inner { shared, router, v2_watchers, .. } = &*self.inner;
+        let watcher = (watch, Slot::take(v2_watchers)?);
+        let post = |registration| batcher::post_watch(router, registration);
+        tokio::select! {
+            registered = requests::watch_v2(shared, router.as_ref(), watcher, post) => registered,
+            () = self.streams_closing() => Err(EtcdError::Stopped),
+        }
+    }
+
+    /// Returns the number of watchers of this member's v2 tree, including those being registered.
+    #[must_use]
+    pub fn v2_watchers(&self) -> usize {
+        self.inner.v2_watchers.load(Ordering::Relaxed)
+    }
+
+    /// Returns numbers about watch streams and their watchers, for metrics.
+    #[must_use]
+    pub fn watch_figures(&self) -> WatchFigures {
+        self.inner.shared.watch_figures()
+    }
+
+    /// Returns the commit index last published by raft; takes no lock.
+    #[must_use]
+    pub fn committed(&self) -> LogIndex {
+        self.inner.shared.raft.committed()
+    }
+
+    /// Returns the term last published by raft.
+    #[must_use]
+    pub fn term(&self) -> Term {
+        self.inner.shared.raft.view().term
+    }
+
+    /// Returns an image of the whole database at one moment, including everything applied before
+    /// the call. The database does not reuse the image's pages until the image is dropped, so the
+    /// file may grow meanwhile.
+    ///
+    /// # Errors
+    /// [`EtcdError::Timeout`] when no commit finishes in time, [`EtcdError::Stopped`].
+    pub async fn database_image(&self) -> Result<Box<dyn SnapshotBody>, EtcdError> {
+        let shared = &self.inner.shared;
+        let (sender, receiver) = oneshot::channel();
+        self.send(CaptureFor::Backup(sender));
+        let view = timeout_at(self.deadline(), receiver).await.map_err(|_| EtcdError::Timeout)?;
+        let view = view.map_err(|_| EtcdError::Stopped)?;
+        Ok(Box::new(PinnedBody::new(view, Arc::clone(shared))))
+    }
+
+    /// Waits until streams to clients must end, because the server or this member stops.
+    pub async fn streams_closing(&self) {
+        let mut closing = self.inner.shared.closing();
+        drop(closing.wait_for(|closing| *closing).await);
+    }
+
+    /// Waits until the member stops.
+    pub async fn stopped(&self) -> StopReason {
+        self.stop().wait().await
+    }
+
+    /// Waits between two rounds of a background task. Returns `false` if the member stops.
+    pub(crate) async fn sleep(&self, pause: Duration) -> bool {
+        tokio::time::timeout(pause, self.stopped()).await.is_err()
+    }
+
+    /// Batches the requests of the runtime that runs this future, so that they are passed to raft
+    /// together. It must be spawned on a runtime with a single thread. Requests on other runtimes
+    /// are not batched.
+    pub fn batcher(&self) -> impl Future<Output = ()> + Send + use<> {
+        batcher::work(Arc::clone(&self.inner.router))
+    }
+
+    pub(crate) fn send(&self, message: impl Into<Message>) {
+        self.inner.router.send(message.into());
+    }
+
+    pub(crate) fn stop(&self) -> &Stop {
+        &self.inner.router.stop
+    }
+
+    pub(crate) fn inner(&self) -> &Arc<Inner> {
+        &self.inner
+    }
+
+    pub(crate) async fn leader_by(&self, deadline: Instant) -> Result<NodeId, EtcdError> {
+        let leader = self.leader();
+        if leader != NodeId(0) {
+            return Ok(leader);
+        }
+        let mut raft = self.inner.shared.raft.subscribe();
+        let known = async {
+            tokio::select! {
+                found = raft.wait_for(|view| view.leader != NodeId(0)) => {
+                    found.map(|view| view.leader).map_err(|_| EtcdError::Stopped)
+                }
+                _ = self.stopped() => Err(EtcdError::Stopped),
+            }
+        };
+        timeout_at(deadline, known).await.map_err(|_| EtcdError::Timeout)?
+    }
+
+    pub(crate) fn deadline(&self) -> Instant {
+        Instant::now() + self.inner.shared.options.timing.request_timeout()
+    }
+}

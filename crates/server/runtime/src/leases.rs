@@ -1,0 +1,286 @@
+//! Lease requests from clients and from other members.
+//!
+//! Owns:       the choice of the member that handles a request: grants and revokes go through the
+//!             log; renewals and questions about the remaining time are forwarded to the leader.
+//! Uses:       `Leasing` for deadlines, `peers::CallPool` to reach the leader.
+//! Never:      decides when a lease expires.
+//! Invariants: a renewal is acknowledged only by a leader whose role is confirmed, and only if no
+//!             revoke of the lease is in progress.
+//! Source:     api-v3.md 4; peer-protocol.md 2.5.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{CONTENT_TYPE, HeaderValue};
+use http::{HeaderMap, Method, StatusCode};
+use member::leasing::Attempt;
+use member::requests;
+use peers::client::Call;
+use prost::Message as _;
+use proto::etcdserverpb as pb;
+use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+use types::{EtcdError, LeaseId, NodeId};
+
+use crate::handle::Handle;
+
+/// How long a lease request waits until this member has applied the current commit index.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for the request to each of the leader's URLs, if the leader has recently changed its
+/// URLs and may still be listening at a former one.
+const MOVED_TIMEOUT: Duration = Duration::from_secs(1);
+/// Pause before repeating a request to the leader.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// The remaining time of a lease.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LeaseTtl {
+    /// Remaining time in whole seconds, rounded down; negative when the lease is overdue.
+    pub ttl_seconds: i64,
+    /// The granted time to live, in seconds.
+    pub granted_ttl_seconds: i64,
+    /// The keys attached to the lease, if requested.
+    pub keys: Vec<Bytes>,
+}
+
+impl Handle {
+    /// Asks the leader to renew a lease, and returns its time to live in seconds. If the lease has
+    /// just expired, the call waits until it is revoked.
+    ///
+    /// # Errors
+    /// `LeaseNotFound` when the lease does not exist; otherwise the reason why the leader could not
+    /// be asked.
+    pub async fn lease_renew(&self, id: LeaseId) -> Result<i64, EtcdError> {
+        let deadline = self.deadline();
+        loop {
+            let leader = self.leader_to_ask(deadline).await?;
+            let renewed = if leader == self.local() {
+                self.renew_here(id, deadline).await?
+            } else {
+                let body = pb::LeaseKeepAliveRequest { id: id.0 }.encode_to_vec().into();
+                self.ask(leader, "/leases", body, deadline, |body| renewed_ttl(id, body)).await?
+            };
+            if let Some(ttl_seconds) = renewed {
+                return Ok(ttl_seconds);
+            }
+            pause(deadline).await?;
+        }
+    }
+
+    /// Asks the leader for the remaining time of a lease. If there is no leader, waits for the next
+    /// one.
+    ///
+    /// # Errors
+    /// `LeaseNotFound` when the lease does not exist; otherwise the reason why the leader could not
+    /// be asked.
+    pub async fn lease_time_to_live(
+        &self,
+        id: LeaseId,
+        with_keys: bool,
+    ) -> Result<LeaseTtl, EtcdError> {
+        let deadline = self.deadline();
+        loop {
+            let leader = self.leader_to_ask(deadline).await?;
+            if leader == self.local() {
+                self.wait_applied().await?;
+                match self.time_to_live_here(id, with_keys) {
+                    // The member that was asked no longer leads, or has not applied the first entry
+                    // of its term yet.
+                    Err(EtcdError::LeaderChanged) => {
+                        pause(deadline).await?;
+                        continue;
+                    }
+                    answer => return answer,
+                }
+            }
+            let request = pb::LeaseTimeToLiveRequest { id: id.0, keys: with_keys };
+            let body = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
+            let body = body.encode_to_vec().into();
+            let read = |body| time_to_live(id, body);
+            if let Some(found) = self.ask(leader, "/leases/internal", body, deadline, read).await? {
+                return Ok(found);
+            }
+            pause(deadline).await?;
+        }
+    }
+
+    /// Returns the leases that this member knows, and the current revision of its store. On the
+    /// leader, the leases are sorted by expiry time, the earliest first.
+    #[must_use]
+    pub fn leases(&self) -> (Vec<LeaseId>, i64) {
+        let shared = &self.inner().shared;
+        let (mut expiries, revision) = {
+            let published = shared.state.read();
+            let machine = &published.machine;
+            let revision = machine.store().current_revision();
+            let Some(expiries) = shared.leasing.expiries() else {
+                return (machine.leases().ids().collect(), revision);
+            };
+            (expiries, revision)
+        };
+        // Sorting many leases takes long. It happens after the lock on the replicated state was
+        // released, so that it does not block apply.
+        expiries.sort_unstable();
+        (expiries.into_iter().map(|(_, id)| id).collect(), revision)
+    }
+
+    /// Renews a lease on this member as the leader. Returns `None` if this member cannot be sure
+    /// that it is the leader.
+    pub(crate) async fn renew_here(
+        &self,
+        id: LeaseId,
+        deadline: Instant,
+    ) -> Result<Option<i64>, EtcdError> {
+        let mut is_applied = false;
+        loop {
+            let linearize = async { timeout_at(deadline, self.linearize()).await == Ok(Ok(())) };
+            let propose = |request| {
+                let proposal = Box::pin(self.propose(request));
+                async { proposal.await.map(drop) }
+            };
+            match requests::renew_lease(&self.inner().shared, id, linearize, propose).await? {
+                Attempt::Renewed(ttl_seconds) => return Ok(Some(ttl_seconds)),
+                Attempt::NotLeading => return Ok(None),
+                Attempt::Checkpointing => pause(deadline).await?,
+                Attempt::Unknown if is_applied => return Err(EtcdError::LeaseNotFound),
+                // The lease may have been granted by an entry that is committed but not applied
+                // yet.
+                Attempt::Unknown => {
+                    self.wait_applied().await?;
+                    is_applied = true;
+                }
+                Attempt::Expired(mut revoked) => {
+                    let ended = async {
+                        tokio::select! {
+                            _ = revoked.changed() => Ok(()),
+                            _ = self.stopped() => Err(EtcdError::Stopped),
+                        }
+                    };
+                    timeout_at(deadline, ended).await.map_err(|_| EtcdError::Timeout)??;
+                    is_applied = true;
+                }
+            }
+        }
+    }
+
+    /// Returns the remaining time of a lease from the deadlines that this member keeps as the
+    /// leader.
+    pub(crate) fn time_to_live_here(
+        &self,
+        id: LeaseId,
+        with_keys: bool,
+    ) -> Result<LeaseTtl, EtcdError> {
+        let shared = &self.inner().shared;
+        let published = shared.state.read();
+        let lease = published.machine.leases().get(id).ok_or(EtcdError::LeaseNotFound)?;
+        let ttl_seconds = shared.leasing.remaining_seconds(id);
+        let store = published.machine.store();
+        let keys = lease.keys().filter(|key| with_keys && !store.is_being_deleted(key));
+        let keys = keys.cloned().collect();
+        Ok(LeaseTtl {
+            ttl_seconds: ttl_seconds.ok_or(EtcdError::LeaderChanged)?,
+            granted_ttl_seconds: lease.ttl_seconds,
+            keys,
+        })
+    }
+
+    /// Waits until this member has applied all entries that are committed when the call starts.
+    pub(crate) async fn wait_applied(&self) -> Result<(), EtcdError> {
+        let shared = &self.inner().shared;
+        let (sender, receiver) = oneshot::channel();
+        shared.waiters.await_applied(shared.raft.committed(), sender);
+        match tokio::time::timeout(APPLY_TIMEOUT, receiver).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(_)) => Err(EtcdError::Stopped),
+            Err(_) => Err(EtcdError::TimeoutWaitAppliedIndex),
+        }
+    }
+
+    async fn leader_to_ask(&self, deadline: Instant) -> Result<NodeId, EtcdError> {
+        self.leader_by(deadline).await.map_err(|error| match error {
+            EtcdError::Timeout => EtcdError::NoLeader,
+            other => other,
+        })
+    }
+
+    /// Sends a request to the leader, trying its peer URLs in turn. Returns `None` if there was no
+    /// usable answer or the member that was asked no longer leads. The caller then retries.
+    async fn ask<T>(
+        &self,
+        leader: NodeId,
+        path: &str,
+        body: Bytes,
+        deadline: Instant,
+        read: impl Fn(Bytes) -> Option<T>,
+    ) -> Result<Option<T>, EtcdError> {
+        let urls = self.with_machine(|machine| {
+            let member = machine.membership().members.get(&leader);
+            member.map(|member| member.peer_urls.clone()).unwrap_or_default()
+        });
+        // When a member changes its URLs, the others learn the new ones before the member restarts
+        // with them. Until then it listens at its former URLs.
+        let former = self.transport().former_urls(leader);
+        let timeout = if former.is_empty() { Duration::MAX } else { MOVED_TIMEOUT };
+        let present = urls.len();
+        let mut has_answered = false;
+        let mut raft = self.inner().shared.raft.subscribe();
+        let mut headers = HeaderMap::new();
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/protobuf"));
+        let call = Call { method: Method::POST, path: path.to_owned(), headers, body };
+        for (place, url) in urls.into_iter().chain(former).enumerate() {
+            let is_former = place >= present;
+            if is_former && has_answered {
+                break;
+            }
+            let limit = deadline.saturating_duration_since(Instant::now()).min(timeout);
+            let answer = tokio::select! {
+                answer = self.inner().calls.call(&url, &call, limit) => answer,
+                _ = raft.wait_for(|view| view.leader != leader) => return Ok(None),
+                _ = self.stopped() => return Err(EtcdError::Stopped),
+            };
+            has_answered |= answer.is_ok();
+            match answer {
+                // A "not found" from a former URL of the leader proves nothing, because another
+                // server may use that URL by now.
+                Ok(answer) if answer.status == StatusCode::NOT_FOUND && !is_former => {
+                    return Err(EtcdError::LeaseNotFound);
+                }
+                Ok(answer) if answer.status == StatusCode::OK => {
+                    if let Some(found) = read(answer.body) {
+                        return Ok(Some(found));
+                    }
+                    tracing::warn!(%leader, url, path, "leader's response cannot be read");
+                }
+                Ok(answer) => {
+                    tracing::debug!(%leader, url, path, status = %answer.status, "leader refused");
+                }
+                Err(error) => tracing::debug!(%leader, path, %error, "cannot reach the leader"),
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn renewed_ttl(id: LeaseId, body: Bytes) -> Option<i64> {
+    let answer = pb::LeaseKeepAliveResponse::decode(body).ok()?;
+    (answer.id == id.0).then_some(answer.ttl)
+}
+
+fn time_to_live(id: LeaseId, body: Bytes) -> Option<LeaseTtl> {
+    let answer = LeaseInternalResponse::decode(body).ok()?.lease_time_to_live_response?;
+    (answer.id == id.0).then_some(LeaseTtl {
+        ttl_seconds: answer.ttl,
+        granted_ttl_seconds: answer.granted_ttl,
+        keys: answer.keys,
+    })
+}
+
+/// Waits briefly before a retry. Returns an error if the deadline would pass during the wait.
+pub(crate) async fn pause(deadline: Instant) -> Result<(), EtcdError> {
+    if Instant::now() + RETRY_PAUSE >= deadline {
+        return Err(EtcdError::Timeout);
+    }
+    tokio::time::sleep(RETRY_PAUSE).await;
+    Ok(())
+}

@@ -1,0 +1,211 @@
+//! Starts and stops a member.
+
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use consensus::Input;
+use member::boot::Booted;
+use member::steps::{Setup, Steps};
+use member::{Options, Shared, SystemClock, Tuning, profile};
+use membership::Member;
+use peers::{CallPool, Transport};
+use tokio::sync::{Notify, watch};
+use types::NodeId;
+
+use crate::handle::Handle;
+use crate::peer_api::NodeApi;
+use crate::queues::Queues;
+use crate::removal::Removal;
+use crate::router::Router;
+use crate::stop::{Stop, StopReason};
+use crate::{auto_compaction, background, hash_checks, promotion, quota, restored, step_thread};
+
+/// If no forwarded proposal arrives for this many ticks, a former leader assumes that all members
+/// know the new leader.
+const LATE_TICKS: u32 = 3;
+/// How often a stopping leader checks whether another member has taken over.
+const TRANSFER_POLL: Duration = Duration::from_millis(10);
+
+/// Everything that is needed to start a member.
+pub struct Start {
+    /// Settings of the member.
+    pub options: Options,
+    /// The opened files and the restored state, as returned by [`crate::boot::open`].
+    pub booted: Booted,
+    /// Members known before the log is applied: those of the new cluster, or of the running cluster
+    /// that this member joins.
+    pub peers: Vec<Member>,
+    /// Peer URLs that this member advertises.
+    pub peer_urls: Vec<String>,
+    /// Name of this member, published through the log.
+    pub name: String,
+    /// Client URLs of this member, published through the log.
+    pub client_urls: Vec<String>,
+    /// Whether the v2 API is served. The cluster version must then stay at one that supports v2.
+    pub v2_enabled: bool,
+    /// Whether v2 nodes are removed when their TTL ends.
+    pub v2_expires: bool,
+    /// How peers are reached.
+    pub network: peers::Network,
+    /// Sizes of batches and queues.
+    pub tuning: Tuning,
+    /// The runtime for the member's asynchronous tasks.
+    pub runtime: tokio::runtime::Handle,
+}
+
+/// A running member.
+pub struct Node {
+    handle: Handle,
+    api: Arc<NodeApi>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Node {
+    /// Starts the threads of a member.
+    ///
+    /// # Errors
+    /// The error of the system when a thread cannot be started.
+    pub fn start(start: Start) -> std::io::Result<Self> {
+        let Start { options, mut booted, peers, peer_urls, name, client_urls, runtime, .. } = start;
+        let (local, cluster_id) = (booted.metadata.node_id, booted.metadata.cluster_id);
+        let known: Vec<Member> = booted.machine.membership().members.values().cloned().collect();
+        let driver = &mut booted.driver;
+        let is_restored = driver.has_peers() && restored::is_newly_restored(&driver.status());
+        if is_restored {
+            driver.become_passive();
+        }
+        let (version, timeout) =
+            (options.server_version.clone(), options.timing.election_timeout());
+        let transport = peers::Options::new(local, cluster_id, version, timeout, peer_urls);
+        let transport = peers::Options { network: start.network, ..transport };
+        let calls = CallPool::new(Arc::clone(&transport.network.connector));
+        let duties =
+            duties::Settings { v2_enabled: start.v2_enabled, v2_expires: start.v2_expires };
+        let setup = Setup { options, tuning: start.tuning, duties, clock: Arc::new(SystemClock) };
+        let (steps, (router, api)) = Steps::new(booted, setup, |shared| {
+            let (router, api) = connect(shared, transport, &runtime);
+            (Arc::clone(&router) as _, (router, api))
+        });
+        let (publish, published) = watch::channel(false);
+        let handle = Handle::new(&router, cluster_id, calls, published, steps.compact.finished());
+        api.attach(handle.clone());
+        for peer in known.iter().chain(&peers).filter(|peer| peer.id != local) {
+            router.transport.add_peer(peer.id, &peer.peer_urls);
+        }
+        let threads = step_thread::spawn_all(steps, &router)?;
+        if is_restored {
+            runtime.spawn(restored::admit(handle.clone()));
+        }
+        runtime.spawn(background::report_versions(handle.clone()));
+        runtime.spawn(background::request_lease_checkpoints(handle.clone()));
+        runtime.spawn(auto_compaction::run(handle.clone()));
+        runtime.spawn(quota::monitor(handle.clone()));
+        runtime.spawn(hash_checks::check_regularly(handle.clone()));
+        runtime.spawn(hash_checks::check_compactions(handle.clone()));
+        runtime.spawn(promotion::promote_automatically(handle.clone()));
+        runtime.spawn(background::publish(handle.clone(), name, client_urls, publish));
+        Ok(Self { handle, api, threads })
+    }
+
+    /// Returns the handle through which other crates use this member.
+    #[must_use]
+    pub fn handle(&self) -> &Handle {
+        &self.handle
+    }
+
+    /// Transfers the leadership if this member has it, then stops the threads and writes their
+    /// pending data. Returns why the member stopped.
+    pub async fn stop(mut self) -> StopReason {
+        if self.handle.stop().reason().is_none() {
+            self.hand_over().await;
+        }
+        self.handle.stop().begin(StopReason::Requested);
+        let threads = std::mem::take(&mut self.threads);
+        let joined = tokio::task::spawn_blocking(move || {
+            for thread in threads {
+                drop(thread.join());
+            }
+        });
+        drop(joined.await);
+        profile::report();
+        self.handle.transport().stop().await;
+        self.handle.stop().reason().unwrap_or(StopReason::Requested)
+    }
+
+    /// Transfers the leadership, if this member has it, to the voter that has been connected to it
+    /// longest. Waits for the transfer for at most one request timeout.
+    pub async fn hand_over(&self) {
+        let local = self.handle.local();
+        if !self.handle.inner().shared.raft.view().is_leader {
+            return;
+        }
+        let voters: Vec<NodeId> = self.handle.with_machine(|machine| {
+            machine.membership().voters().map(|member| member.id).collect()
+        });
+        let transport = self.handle.transport();
+        let connected = voters.into_iter().filter(|id| *id != local);
+        let oldest = connected
+            .filter_map(|id| transport.active_since(id).map(|since| (since, id)))
+            .min()
+            .map(|(_, id)| id);
+        let Some(target) = oldest else { return };
+        tracing::info!(%local, %target, "leadership transfer starting");
+        self.handle.send(Input::TransferLeader(target));
+        let limit = Instant::now() + self.handle.options().timing.request_timeout();
+        let mut raft = self.handle.inner().shared.raft.subscribe();
+        while Instant::now() < limit {
+            let moved = raft.wait_for(|view| !view.is_leader && view.leader != NodeId(0));
+            match tokio::time::timeout(TRANSFER_POLL, moved).await {
+                Ok(_) => break,
+                Err(_) if self.handle.stop().reason().is_some() => break,
+                Err(_) => {}
+            }
+        }
+        self.pass_on_late_proposals().await;
+        tracing::info!(%local, "leadership transfer finished");
+    }
+
+    /// Members that do not know the new leader yet still send their proposals here, and raft
+    /// forwards them. Returns when no proposal has arrived for some ticks, at the latest after one
+    /// election timeout.
+    async fn pass_on_late_proposals(&self) {
+        let timing = self.handle.options().timing;
+        let limit = Instant::now() + timing.election_timeout();
+        let mut before = None;
+        while Instant::now() < limit {
+            let forwarded = self.api.forwarded();
+            let is_quiet = before.replace(forwarded) == Some(forwarded);
+            if is_quiet || !self.handle.sleep(LATE_TICKS * timing.tick).await {
+                return;
+            }
+        }
+    }
+}
+
+/// Creates the queues of the steps, and starts the transport to the peers.
+fn connect(
+    shared: &Arc<Shared>,
+    options: peers::Options,
+    runtime: &tokio::runtime::Handle,
+) -> (Arc<Router>, Arc<NodeApi>) {
+    let (shared, queues) = (Arc::clone(shared), Arc::<Queues>::default());
+    let stop = Stop::new(Arc::clone(&shared), Arc::clone(&queues));
+    let removal = Arc::new(Removal::new(stop.clone(), runtime.clone()));
+    let api =
+        Arc::new(NodeApi::new(Arc::clone(&shared), Arc::clone(&queues), Arc::clone(&removal)));
+    let transport = Transport::start(options, Arc::clone(&api) as _, runtime);
+    let (versions_wanted, damage_found) = (Notify::new(), Notify::new());
+    (
+        Arc::new(Router {
+            shared,
+            queues,
+            stop,
+            removal,
+            transport,
+            versions_wanted,
+            damage_found,
+        }),
+        api,
+    )
+}

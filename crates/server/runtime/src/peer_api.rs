@@ -1,0 +1,130 @@
+//! Implements the interface through which the transport calls this member.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use consensus::Input;
+use member::Shared;
+use member::message::ToRaft;
+use membership::Release;
+use membership::json::members_to_json;
+use peers::sink::DiskSink;
+use peers::{BoxFuture, PeerApi, PeerReply, PeerRequest, SnapshotSink, StepError};
+use proto::raftpb::{Message, MessageType};
+use types::NodeId;
+
+use crate::cluster_peer;
+use crate::handle::Handle;
+use crate::hash_peer;
+use crate::lease_peer;
+use crate::promotion;
+use crate::queues::Queues;
+use crate::removal::{Removal, Step};
+use crate::status_peer;
+use crate::timed_sink::TimedSink;
+
+/// The functions of this member that its peers can call.
+pub(crate) struct NodeApi {
+    shared: Arc<Shared>,
+    queues: Arc<Queues>,
+    removal: Arc<Removal>,
+    sink: Arc<TimedSink>,
+    handle: OnceLock<Handle>,
+    forwarded: AtomicU64,
+}
+
+impl NodeApi {
+    pub(crate) fn new(shared: Arc<Shared>, queues: Arc<Queues>, removal: Arc<Removal>) -> Self {
+        let sink = DiskSink::new(Arc::clone(&shared.options.disk), &shared.options.paths.snap);
+        let sink = Arc::new(TimedSink { sink, counters: Arc::clone(&shared.counters) });
+        Self { shared, queues, removal, sink, handle: OnceLock::new(), forwarded: 0.into() }
+    }
+
+    /// Returns the number of messages with proposals that other members have sent to this one.
+    pub(crate) fn forwarded(&self) -> u64 {
+        self.forwarded.load(Ordering::Relaxed)
+    }
+
+    /// Sets the handle of the member. It cannot be passed to `new`, because creating the handle
+    /// requires the transport, and creating the transport requires this value.
+    pub(crate) fn attach(&self, handle: Handle) {
+        drop(self.handle.set(handle));
+    }
+}
+
+impl PeerApi for NodeApi {
+    fn raft_message(&self, message: Message) -> Result<(), StepError> {
+        if message.to != self.shared.local.0 {
+            return Err(StepError::Mismatch);
+        }
+        if self.is_removed(NodeId(message.from)) {
+            return Err(StepError::Removed);
+        }
+        if message.message_type == MessageType::Prop {
+            self.forwarded.fetch_add(1, Ordering::Relaxed);
+        }
+        self.queues.raft.peer(Input::Message(message)).map_err(|_| StepError::Busy)
+    }
+
+    fn members_json(&self) -> Vec<u8> {
+        let published = self.shared.state.read();
+        members_to_json(published.machine.membership().members.values()).to_vec()
+    }
+
+    fn version_json(&self) -> Vec<u8> {
+        let cluster = self.shared.state.read().machine.cluster_version();
+        version_json(&self.shared.announced_version(), cluster.map(|version| version.to_string()))
+    }
+
+    fn is_removed(&self, id: NodeId) -> bool {
+        self.shared.state.read().machine.membership().removed.contains(&id)
+    }
+
+    fn release_seen(&self, id: NodeId, release: Release) {
+        self.shared.releases.record(id, release);
+    }
+
+    fn unreachable(&self, id: NodeId) {
+        self.queues.raft.report(Input::Unreachable(id));
+    }
+
+    fn exited(&self, id: NodeId) {
+        self.queues.raft.report(Input::PeerExited(id));
+    }
+
+    fn snapshot_sent(&self, id: NodeId, ok: bool) {
+        self.queues.raft.control(ToRaft::Input(Input::SnapshotSent { to: id, ok }));
+    }
+
+    fn removed_from_cluster(&self) {
+        self.removal.record(Step::Refused);
+    }
+
+    fn receive_snapshot(&self) -> Arc<dyn SnapshotSink> {
+        Arc::clone(&self.sink) as _
+    }
+
+    fn extra(&self, request: PeerRequest) -> BoxFuture<'_, Option<PeerReply>> {
+        Box::pin(async move {
+            let handle = self.handle.get()?;
+            Some(match request.parts.uri.path() {
+                "/leases" => lease_peer::renew(handle, &request.body).await,
+                "/leases/internal" => lease_peer::time_to_live(handle, &request.body).await,
+                "/downgrade/enabled" => cluster_peer::downgrade_enabled(handle).await,
+                status_peer::PATH => status_peer::answer(handle),
+                path => match path.strip_prefix(promotion::PATH) {
+                    Some(id) => cluster_peer::promote(handle, id).await,
+                    None => hash_peer::answer(handle, request).await?,
+                },
+            })
+        })
+    }
+}
+
+/// Returns the body of `/version`, without a final newline. Until the cluster has decided on a
+/// version, the cluster version is `not_decided`.
+#[must_use]
+pub fn version_json(server: &str, cluster: Option<String>) -> Vec<u8> {
+    let cluster = cluster.unwrap_or_else(|| "not_decided".to_owned());
+    format!(r#"{{"etcdserver":"{server}","etcdcluster":"{cluster}"}}"#).into_bytes()
+}

@@ -1,0 +1,141 @@
+//! Promotes learners. Only the leader knows whether a learner has caught up, so other members
+//! forward the request to it.
+//!
+//! Source:     api-v3.md 6.2; peer-protocol.md 2.6.
+
+use bytes::Bytes;
+use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};
+use http::{Method, StatusCode};
+use membership::{Member, json, strict};
+use peers::client::Call;
+use proto::raftpb::ConfChangeType;
+use tokio::time::Instant;
+use types::{EtcdError, NodeId};
+
+use crate::handle::Handle;
+use crate::leases::pause;
+
+/// The path on the peer port, to which the learner's ID is appended as a decimal number.
+pub(crate) const PATH: &str = "/members/promote/";
+
+/// The refusals that a leader sends to the forwarding member, with their HTTP status and text.
+pub(crate) fn refusals() -> [(EtcdError, StatusCode, String); 4] {
+    use membership::MembershipError::{IdNotFound, NotLearner};
+    let failed = StatusCode::PRECONDITION_FAILED;
+    [
+        (EtcdError::MemberNotFound, StatusCode::NOT_FOUND, IdNotFound.to_string()),
+        (EtcdError::MemberNotLearner, failed, NotLearner.to_string()),
+        (EtcdError::LearnerNotReady, failed, EtcdError::LearnerNotReady.to_string()),
+        (EtcdError::MemberNotEnoughStarted, failed, EtcdError::MemberNotEnoughStarted.to_string()),
+    ]
+}
+
+type Promoted = Result<Vec<Member>, EtcdError>;
+
+/// Lets the leader promote each learner that is less than an election timeout behind.
+pub(crate) async fn promote_automatically(handle: Handle) {
+    while handle.options().policies.promotes_learners {
+        let committed = handle.committed();
+        if !handle.sleep(handle.options().timing.election_timeout()).await {
+            return;
+        }
+        let progress = handle.raft_status().map(|status| status.progress).unwrap_or_default();
+        for (id, _) in progress.into_iter().filter(|row| row.1.matched >= committed) {
+            let is_up = handle.transport().active_since(id).is_some();
+            if is_up && handle.check_learner(id).is_ok() && handle.promote_here(id).await.is_ok() {
+                tracing::info!(member = %id, "promoted a learner that has caught up");
+            }
+        }
+    }
+}
+
+impl Handle {
+    /// Makes a learner a voter and returns all members. `token` is the client's auth token, which a
+    /// Go leader checks again.
+    ///
+    /// # Errors
+    /// `MemberNotFound`, `MemberNotLearner`, `LearnerNotReady`; those of the strict
+    /// reconfiguration check and of the proposal.
+    pub async fn promote_member(&self, id: NodeId, token: Option<&[u8]>) -> Promoted {
+        let deadline = self.deadline();
+        self.linearize().await?;
+        self.check_learner(id)?;
+        loop {
+            let promoted = match self.leader_by(deadline).await? {
+                leader if leader == self.local() => self.promote_here(id).await,
+                leader => self.forward_promotion(leader, id, token, deadline).await,
+            };
+            match promoted {
+                Err(EtcdError::NotLeader) => pause(deadline).await?,
+                // The member was a learner when this call began. If it no longer is, an attempt
+                // whose answer was lost has promoted it.
+                Ok(_) | Err(EtcdError::MemberNotLearner) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        self.linearize().await?;
+        Ok(self.with_machine(|machine| machine.membership().members.values().cloned().collect()))
+    }
+
+    /// Promotes a learner if this member leads; fails with `NotLeader` otherwise.
+    pub(crate) async fn promote_here(&self, id: NodeId) -> Promoted {
+        let progress = self.raft_status().map(|status| status.progress).unwrap_or_default();
+        let matched = |id| progress.iter().find(|row| row.0 == id).map(|row| row.1.matched.0);
+        let own = matched(self.local()).ok_or(EtcdError::NotLeader)?;
+        let promoted = async {
+            self.check_learner(id)?;
+            self.check_strictly(|machine, _| machine.membership().check_promote())?;
+            strict::check_learner_ready(matched(id).unwrap_or(0), own)?;
+            let context = json::conf_change_context(&Member { id, ..Member::default() }, true);
+            self.change_members(ConfChangeType::AddNode, id, context).await
+        };
+        let promoted = promoted.await;
+        let counters = self.counters();
+        match &promoted {
+            Ok(_) => counters.promotions.add(1),
+            Err(error) => counters.promotions_failed.add(*error),
+        }
+        promoted
+    }
+
+    fn check_learner(&self, id: NodeId) -> Result<(), EtcdError> {
+        self.with_machine(|machine| match machine.membership().members.get(&id) {
+            None => Err(EtcdError::MemberNotFound),
+            Some(member) if member.is_learner => Ok(()),
+            Some(_) => Err(EtcdError::MemberNotLearner),
+        })
+    }
+
+    /// Asks the leader; fails with `NotLeader` if there is no final answer.
+    async fn forward_promotion(
+        &self,
+        leader: NodeId,
+        id: NodeId,
+        token: Option<&[u8]>,
+        deadline: Instant,
+    ) -> Promoted {
+        let token = token.and_then(|token| HeaderValue::from_bytes(token).ok());
+        let headers: HeaderMap = token.map(|token| (AUTHORIZATION, token)).into_iter().collect();
+        let path = format!("{PATH}{}", id.0);
+        let call = Call { method: Method::POST, path, headers, body: Bytes::new() };
+        let member =
+            self.with_machine(|machine| machine.membership().members.get(&leader).cloned());
+        let mut raft = self.inner().shared.raft.subscribe();
+        for url in member.unwrap_or_default().peer_urls {
+            let limit = deadline.saturating_duration_since(Instant::now());
+            let answer = tokio::select! {
+                answer = self.inner().calls.call(&url, &call, limit) => answer,
+                _ = raft.wait_for(|view| view.leader != leader) => break,
+            };
+            let Ok(answer) = answer else { continue };
+            if answer.status == StatusCode::OK {
+                return json::members_from_json(&answer.body).map_err(|_| EtcdError::NotLeader);
+            }
+            let text = answer.body.trim_ascii();
+            if let Some((error, ..)) = refusals().into_iter().find(|row| row.2.as_bytes() == text) {
+                return Err(error);
+            }
+        }
+        Err(EtcdError::NotLeader)
+    }
+}

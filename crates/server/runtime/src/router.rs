@@ -1,0 +1,63 @@
+//! Delivers the messages of the steps to threads and to the transport.
+
+use std::sync::Arc;
+
+use member::message::{Message, ToPeers};
+use member::{Host, Shared};
+use peers::Transport;
+use tokio::sync::Notify;
+
+use crate::pinned_body::PinnedBody;
+use crate::queues::Queues;
+use crate::removal::{self, Removal};
+use crate::stop::Stop;
+
+/// The host of a member that runs on threads.
+pub(crate) struct Router {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) queues: Arc<Queues>,
+    pub(crate) stop: Stop,
+    pub(crate) removal: Arc<Removal>,
+    pub(crate) transport: Transport,
+    pub(crate) versions_wanted: Notify,
+    pub(crate) damage_found: Notify,
+}
+
+impl Host for Router {
+    fn send(&self, message: Message) {
+        let queues = &*self.queues;
+        match message {
+            Message::Raft(message) => queues.raft.control(message),
+            Message::Log(message) => queues.log.push(message),
+            Message::Apply(message) => queues.apply.push(message),
+            Message::Flush(message) => queues.flush.push(message),
+            Message::Checkpoint(message) => queues.checkpoint.push(message),
+            Message::Compact(message) => queues.compact.push(message),
+            Message::Duties(message) => queues.duties.push(message),
+            Message::Publish => queues.publish.push(()),
+            Message::CatchUp => queues.catch_up.push(()),
+            Message::V2Search(message) => queues.v2_search.push(message),
+            Message::Scrub(message) => queues.scrub.push(message),
+            Message::Damaged => self.damage_found.notify_one(),
+            Message::Peers(message) => self.send_to_peers(message),
+            Message::Removed => self.removal.record(removal::Step::Applied),
+        }
+    }
+}
+
+impl Router {
+    fn send_to_peers(&self, message: ToPeers) {
+        match message {
+            ToPeers::Send(messages) => self.transport.send(messages),
+            ToPeers::Snapshot(message, view) => {
+                let body = PinnedBody::new(view, Arc::clone(&self.shared));
+                self.transport.send_snapshot(*message, Box::new(body));
+            }
+            ToPeers::Add(id, urls) => self.transport.add_peer(id, &urls),
+            ToPeers::Update(id, urls) => self.transport.update_peer(id, &urls),
+            ToPeers::Remove(id) => self.transport.remove_peer(id),
+            ToPeers::Replace(peers) => self.transport.set_peers(&peers),
+            ToPeers::AskVersions => self.versions_wanted.notify_one(),
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Divides the file descriptors of the process, so that connections cannot use up those for files.
+
+use nix::sys::resource::{Resource, getrlimit};
+
+use crate::clients::raise_descriptor_limit;
+
+/// If fewer file descriptors than this are available at the start, a warning is logged. Some
+/// hundred clients are common, and a member also needs descriptors for files and peers.
+const FEW: u64 = 512;
+/// Descriptors for files and for outgoing connections to peers. Together with [`FOR_PEERS_MIN`],
+/// these are the 150 that etcd keeps from clients.
+const FOR_FILES: usize = 86;
+/// Connections that the peer listeners may accept, however low the limit of open files is.
+const FOR_PEERS_MIN: usize = 64;
+
+/// Raises the limit of open files to the maximum that the system allows, and logs a warning if it
+/// is low.
+pub(crate) fn prepare() {
+    raise_descriptor_limit();
+    // The process may have inherited open descriptors from its supervisor, so the open ones are
+    // subtracted from the limit.
+    let open = std::fs::read_dir("/proc/self/fd").map_or(0, Iterator::count);
+    let (limit, _) = getrlimit(Resource::RLIMIT_NOFILE).unwrap_or((u64::MAX, u64::MAX));
+    let left = limit.saturating_sub(open as u64);
+    if left < FEW {
+        tracing::warn!(
+            left,
+            clients = for_clients(),
+            "few file descriptors are left, which limits the connections of clients; raise the limit of open files"
+        );
+    }
+}
+
+/// Returns the limit for the connections of all peer listeners: a sixteenth of the descriptors.
+pub(crate) fn for_peers() -> usize {
+    (limit() / 16).clamp(FOR_PEERS_MIN, peers::limits::CONNECTIONS_MAX)
+}
+
+/// Returns the limit for the connections of clients, who get what files and peers leave.
+pub(crate) fn for_clients() -> usize {
+    limit().saturating_sub(FOR_FILES + for_peers()).max(1)
+}
+
+fn limit() -> usize {
+    let soft = getrlimit(Resource::RLIMIT_NOFILE).map_or(1024, |(soft, _)| soft);
+    usize::try_from(soft).unwrap_or(usize::MAX)
+}

@@ -1,0 +1,42 @@
+//! The server: listeners, bootstrap, the running member, its client APIs and the shutdown.
+//!
+//! Owns:       sockets, runtimes, signals; the order of start and stop.
+//! Uses:       `runtime`, `frontend`, `peers`, `config`; `v2proxy` and `client` for the v2 proxy and
+//!             discovery.
+//! Never:      takes part in the decisions of a protocol.
+//! Invariants: every listener is bound before any file is opened; clients are served only after the
+//!             member has published itself.
+//! Source:     server-config.md 8, 9, 11.
+
+mod address;
+mod api_options;
+mod bootstrap;
+mod check;
+mod clients;
+mod descriptors;
+mod dial;
+mod discovery;
+mod error;
+mod listeners;
+mod member_options;
+mod memory;
+mod peer_tls;
+mod port_user;
+mod ports;
+mod proxy_mode;
+mod ready;
+mod renewal;
+mod repair;
+mod run;
+mod secure;
+mod shutdown;
+mod waiting;
+
+pub use check::{check_cluster, check_listeners};
+pub use discovery::DiscoveryError;
+pub use error::StartError;
+pub use port_user::port_user;
+pub use ready::notify_ready;
+pub use renewal::check_files;
+pub use run::{Exit, run};
+pub use runtime::before_abort;

@@ -1,0 +1,122 @@
+//! Converts the checked settings to those of the member and of its client port.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use config::{Config, EndpointUrl};
+use disk::Disk;
+use frontend::grpc::GrpcOptions;
+use frontend::{ConsoleOptions, Limits};
+use osdisk::OsDisk;
+use runtime::{
+    CompactionBudget, HistoryLimits, Options, Paths, Policies, StoreLimits, Timing, Tuning,
+};
+
+use crate::memory;
+
+/// Limit for the threads that restore the state at a start.
+const START_THREADS_MAX: usize = 8;
+/// Size of a log segment, as in etcd.
+const SEGMENT_BYTES: u64 = 64_000_000;
+
+pub(crate) fn options_of(config: &Config) -> Options {
+    let ticks = usize::try_from(config.election_ticks()).unwrap_or(usize::MAX);
+    let timing = Timing { tick: Duration::from_millis(config.heartbeat_ms), election_ticks: ticks };
+    Options {
+        disk: Arc::new(OsDisk) as Arc<dyn Disk>,
+        paths: Paths::new(Path::new(&config.data_dir), config.wal_dir.as_deref()),
+        timing,
+        pre_vote: config.pre_vote,
+        tick_advance: config.initial_election_tick_advance,
+        snapshot_count: config.snapshot_count,
+        catchup_entries: config.snapshot_catchup_entries,
+        max_wals: config.max_wals,
+        max_snapshots: config.max_snapshots,
+        quota_bytes: config
+            .quota_limit_bytes()
+            .map_or(0, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
+        v2_history: HistoryLimits {
+            events: config.v2_history_events,
+            bytes: config.v2_history_bytes,
+        },
+        store: StoreLimits {
+            memory_bytes: memory::for_values(config.storage.value_memory_bytes),
+            delete_at_once_keys: types::limits::DELETE_AT_ONCE_KEYS,
+        },
+        max_request_bytes: config.max_request_bytes,
+        warning_apply_duration: config.serving.warning_apply_duration,
+        compaction: CompactionBudget {
+            batch_rows: config.serving.compaction_batch_rows,
+            pause: config.serving.compaction_pause,
+        },
+        policies: Policies {
+            retention: config.retention,
+            clears_quota_alarm: config.clears_quota_alarm,
+            checkpoints_leases: config.checkpoints_leases,
+            token_ttl: config.auth.token_ttl,
+            scrub_interval: config.storage.scrub_interval,
+            scrub_bytes_per_second: config.storage.scrub_bytes_per_second,
+            hash_check: config.storage.hash_check,
+            compaction_hash_check: config.storage.compaction_hash_check,
+            promotes_learners: config.promotes_learners,
+        },
+        max_learners: usize::try_from(config.max_learners).unwrap_or(usize::MAX),
+        no_sync: config.unsafe_no_fsync,
+        strict_reconfig_check: config.strict_reconfig_check,
+        force_new_cluster: config.force_new_cluster,
+        server_version: config::version::SERVER.to_owned(),
+        seed: seed(),
+        segment_bytes: SEGMENT_BYTES,
+        start_threads: start_threads(),
+    }
+}
+
+pub(crate) fn tuning_of(Config { storage, .. }: &Config) -> Tuning {
+    let default = Tuning::default();
+    Tuning {
+        flush_interval: storage.batch_interval.unwrap_or(default.flush_interval),
+        flush_rows: storage.batch_rows.unwrap_or(default.flush_rows),
+        ..default
+    }
+    .with_memory(memory::for_process())
+}
+
+pub(crate) fn grpc_options(config: &Config) -> GrpcOptions {
+    GrpcOptions {
+        extensive_metrics: config.serving.extensive_metrics,
+        warning_unary_request_duration: config.serving.warning_unary_request_duration,
+    }
+}
+
+pub(crate) fn limits_of(config: &Config) -> Limits {
+    Limits {
+        streams: config.serving.max_concurrent_streams,
+        ping_min_time: config.serving.keepalive_min_time,
+        ping_interval: config.serving.keepalive_interval,
+        ping_timeout: config.serving.keepalive_timeout,
+        ..Limits::default()
+    }
+}
+
+/// Returns how many threads restore the state at a start: one for each processor, up to a limit
+/// above which merging the results costs more than the threads save.
+fn start_threads() -> usize {
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    processors.min(START_THREADS_MAX)
+}
+
+/// Returns a seed that differs between members started at the same moment, so that their election
+/// jitter differs.
+fn seed() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let nanos = u64::try_from(now.as_nanos() & u128::from(u64::MAX)).unwrap_or(0);
+    nanos ^ (u64::from(std::process::id()) << 32)
+}
+
+pub(crate) fn console_options(config: &Config) -> ConsoleOptions {
+    let urls = config.advertise_client_urls.iter().chain(&config.console.listen_urls);
+    let listed = config.serving.hosts.iter().flatten().map(String::as_str);
+    let names = urls.map(EndpointUrl::host).chain(listed).map(str::to_ascii_lowercase);
+    ConsoleOptions { writes: config.console.writes, host_names: names.collect() }
+}

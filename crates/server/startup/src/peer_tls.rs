@@ -1,0 +1,73 @@
+//! TLS on the peer port: beyond the handshake, a peer must connect from a host in its certificate.
+//!
+//! Source:     server-config.md 7.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use peers::{BoxFuture, BoxedIo, Handshake};
+use tls::Acceptor;
+
+use crate::secure::{Side, handshake, log_rejected};
+
+/// Time limit for the handshake, and again for the DNS queries after it.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) struct PeerTls {
+    pub(crate) acceptor: Acceptor,
+    pub(crate) checks_addresses: bool,
+}
+
+impl Handshake for PeerTls {
+    fn accept(&self, io: BoxedIo, remote: Option<SocketAddr>) -> BoxFuture<'_, Option<BoxedIo>> {
+        let remote = remote.map(gonet::canonical);
+        Box::pin(async move {
+            let accepted = handshake(Side::Peer, &self.acceptor, io, remote, TIMEOUT).await?;
+            let (addresses, names) = accepted.client_hosts();
+            if let Some(address) = remote.map(|remote| remote.ip().to_canonical())
+                && self.checks_addresses
+                && !(addresses.is_empty() && names.is_empty())
+                && !addresses.contains(&address)
+                && tokio::time::timeout(TIMEOUT, has_name(address, &names)).await != Ok(true)
+            {
+                let error = format!(
+                    "{}; behind NAT, use --peer-skip-client-san-verification",
+                    mismatch(address, &addresses, &names)
+                );
+                log_rejected(
+                    Side::Peer,
+                    remote,
+                    accepted.stream.get_ref().1.server_name().unwrap_or_default(),
+                    &error,
+                );
+                return None;
+            }
+            Some(Box::new(accepted.stream) as BoxedIo)
+        })
+    }
+}
+
+/// Says that a certificate does not cover the address of a peer, in the words of Go's etcd.
+fn mismatch(address: IpAddr, addresses: &[IpAddr], names: &[String]) -> String {
+    if !names.is_empty() {
+        return format!("tls: {address} does not match any of {addresses:?} and {names:?}");
+    }
+    let valid: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
+    format!("x509: certificate is valid for {}, not {address}", valid.join(", "))
+}
+
+/// Whether one of the names leads to the address, or the address to one of the names. All questions
+/// are asked at once, so that one without an answer does not use up the time of the others.
+async fn has_name(address: IpAddr, names: &[String]) -> bool {
+    let exact: Vec<String> = names.iter().filter(|it| !it.starts_with('*')).cloned().collect();
+    let fits = |found: &String| {
+        let below = |name: &String| name.strip_prefix('*').is_some_and(|end| found.ends_with(end));
+        names.iter().any(|name| name == found || below(name))
+    };
+    let reverse = async { !names.is_empty() && gonet::names_of(address).await.iter().any(fits) };
+    tokio::select! {
+        true = gonet::leads_to(&exact, address) => true,
+        true = reverse => true,
+        else => false,
+    }
+}

@@ -1,0 +1,103 @@
+//! Decides what each listen URL serves, and with which TLS settings.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use config::url::texts;
+use config::{Config, EndpointUrl};
+use frontend::Scope;
+use peers::{Handshake, Transport};
+use tls::Acceptor;
+
+use crate::error::StartError;
+use crate::listeners::{Bound, bind};
+use crate::peer_tls::PeerTls;
+use crate::renewal;
+use crate::secure::ListenerProtocol;
+
+pub(crate) struct ClientPort {
+    pub(crate) bound: Bound,
+    pub(crate) protocol: ListenerProtocol,
+    pub(crate) scope: Scope,
+}
+
+pub(crate) struct PeerPort {
+    bound: Bound,
+    handshake: Option<Arc<dyn Handshake>>,
+}
+
+impl PeerPort {
+    /// Serves peers until the transport stops.
+    pub(crate) fn serve(self, transport: Transport) -> Result<(), StartError> {
+        let failed = |source| StartError::System { operation: "serve peers", source };
+        let listener = self.bound.into_peer_listener().map_err(failed)?;
+        tokio::spawn(async move {
+            transport.serve_secured(listener, self.handshake, std::future::pending()).await
+        });
+        Ok(())
+    }
+}
+
+pub(crate) fn for_peers(config: &Config) -> Result<Vec<PeerPort>, StartError> {
+    let acceptor = config.security.peers.as_ref().map(renewal::acceptor).transpose()?;
+    let checks_addresses = config.security.checks_peer_addresses;
+    let tls = acceptor.map(|acceptor| Arc::new(PeerTls { acceptor, checks_addresses }) as _);
+    let mut ports = Vec::new();
+    for url in &config.listen_peer_urls {
+        let handshake = tls.clone().filter(|_| url.scheme().is_tls());
+        ports.push(PeerPort { bound: bind(url, config)?, handshake });
+    }
+    tracing::info!(kind = "peer", urls = ?texts(&config.listen_peer_urls), "configured listeners");
+    Ok(ports)
+}
+
+pub(crate) fn for_clients(config: &Config) -> Result<Vec<ClientPort>, StartError> {
+    let acceptor = config.security.clients.as_ref().map(renewal::acceptor).transpose()?;
+    let main = if config.listen_client_http_urls.is_empty() { Scope::All } else { Scope::Grpc };
+    let mut ports = Vec::new();
+    for (kind, urls, scope) in [
+        ("client", &config.listen_client_urls, main),
+        ("client-http", &config.listen_client_http_urls, Scope::Http),
+        ("metrics", &config.listen_metrics_urls, Scope::Metrics),
+        ("console", &config.console.listen_urls, Scope::Console),
+    ] {
+        for (url, protocol) in protocols(urls, acceptor.as_ref()) {
+            let is_wider = |it: &EndpointUrl| {
+                it.address() == url.address() && !config.is_as_open_as_clients(it)
+            };
+            let needs_users = scope == Scope::Console && urls.iter().any(is_wider);
+            let scope = if needs_users { Scope::ConsoleForUsers } else { scope };
+            ports.push(ClientPort { bound: bind(url, config)?, protocol, scope });
+        }
+        if !urls.is_empty() {
+            tracing::info!(kind, urls = ?texts(urls), "configured listeners");
+        }
+    }
+    Ok(ports)
+}
+
+/// Returns one URL for each address. As in etcd, `http` and `https` URLs may share one.
+fn protocols<'a>(
+    urls: &'a [EndpointUrl],
+    acceptor: Option<&Acceptor>,
+) -> Vec<(&'a EndpointUrl, ListenerProtocol)> {
+    let mut listeners: BTreeMap<&str, (&EndpointUrl, ListenerProtocol)> = BTreeMap::new();
+    for url in urls {
+        let protocol = match acceptor {
+            Some(acceptor) if url.scheme().is_tls() => ListenerProtocol::Tls(acceptor.clone()),
+            _ => ListenerProtocol::Plain,
+        };
+        // The first byte of a connection over a unix socket cannot be read without consuming it, so
+        // the server could not tell plain connections from TLS. Each scheme therefore needs its own
+        // socket.
+        let address = if url.scheme().is_unix() { url.as_str() } else { url.address() };
+        let both = match (listeners.remove(address), protocol) {
+            (Some((_, ListenerProtocol::Plain)), ListenerProtocol::Tls(acceptor)) => {
+                ListenerProtocol::Either(acceptor)
+            }
+            (_, protocol) => protocol,
+        };
+        listeners.insert(address, (url, both));
+    }
+    listeners.into_values().collect()
+}

@@ -1,0 +1,181 @@
+//! Runs the process as a v2 proxy in front of a cluster instead of as a member.
+//!
+//! Owns:       the client connections and the shutdown of the proxy.
+//! Uses:       `v2proxy` to forward requests; `discovery` and the flags to find the members.
+//! Never:      has a peer listener, a log or a database.
+//! Invariants: members stored in the file of an earlier run take precedence over flags and
+//!             discovery.
+//! Source:     api-v2.md 5.6.
+
+use std::sync::Arc;
+
+use config::bootstrap::{BootstrapError, parse_initial_cluster};
+use config::datadir::DataOwner;
+use config::{Config, ProxyMode};
+use frontend::Limits;
+use http::Version;
+use httpserver::ConnectionSlots;
+use peers::Connector;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use v2proxy::{ClusterFile, Proxy, Setup};
+
+use crate::clients::{self, ACCEPT_PAUSE, Listener};
+use crate::dial::Dialer;
+use crate::discovery;
+use crate::error::StartError;
+use crate::ports::ClientPort;
+use crate::ready::notify_ready;
+use crate::run::Exit;
+use crate::secure::{Client, Connection, Frontend, ListenerProtocol, Serving};
+use crate::shutdown;
+
+/// File descriptors needed per client: its own connection, one to a member, and an idle one kept
+/// for the next request.
+const DESCRIPTORS_PER_CLIENT: usize = 3;
+
+/// Returns whether the process must run as a proxy. The content of the data directory takes
+/// precedence over `--proxy`.
+pub(crate) fn is_wanted(config: &Config, owner: Option<DataOwner>) -> bool {
+    owner.map_or(config.proxy.mode != ProxyMode::Off, |owner| owner == DataOwner::Proxy)
+}
+
+/// Runs the proxy, which serves clients until a signal stops the process.
+pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exit, StartError> {
+    tracing::info!("proxy: this proxy supports v2 API only!");
+    let dialer = Arc::new(Dialer::new(&config.proxy.tls)?);
+    let has_peer_tls =
+        config.security.to_peers.ca.is_some() || config.security.to_peers.cert.is_some();
+    let file = ClusterFile::below(&config.data_dir)?;
+    let peer_urls = peer_urls(config, &file).await?;
+    let clients_max = crate::descriptors::for_clients() / DESCRIPTORS_PER_CLIENT;
+    let clients_max = clients_max.clamp(1, Semaphore::MAX_PERMITS);
+    let proxy = Proxy::start(Setup {
+        requests_max: clients_max,
+        settings: config.proxy.clone(),
+        origins: config.serving.origins.clone(),
+        peer_urls,
+        file,
+        clients: Arc::clone(&dialer) as Arc<dyn Connector>,
+        peers: if has_peer_tls { Arc::new(Dialer::to_peers(config)?) } else { dialer },
+    })
+    .await;
+    let room = Shared {
+        connections: Arc::new(Semaphore::new(clients_max)),
+        slots: clients::slots(clients_max),
+    };
+    let (stop, stopped) = watch::channel(false);
+    let mut accepting = JoinSet::new();
+    for ClientPort { bound, protocol, scope } in ports {
+        if scope == frontend::Scope::Metrics || scope.is_console() {
+            tracing::warn!(
+                "a v2 proxy does not serve --listen-metrics-urls or --listen-console-urls"
+            );
+            continue;
+        }
+        let listener = Listener::new(bound)
+            .map_err(|source| StartError::System { operation: "serve clients", source })?;
+        accepting.spawn(accept(listener, protocol, proxy.clone(), room.clone(), stopped.clone()));
+    }
+    for url in &config.listen_client_urls {
+        tracing::info!(host = url.as_str(), "proxy started listening on client requests");
+    }
+    notify_ready();
+    let signal = shutdown::requested().await;
+    tracing::info!(signal = %signal, "received signal; shutting down");
+    stop.send_replace(true);
+    while accepting.join_next().await.is_some() {}
+    Ok(Exit::Signal(signal as i32))
+}
+
+/// Returns the peer URLs from which the proxy can request the member list.
+async fn peer_urls(config: &Config, file: &ClusterFile) -> Result<Vec<String>, StartError> {
+    if let Some(peer_urls) = file.read()? {
+        let path = file.path().display();
+        if config.discovery.is_some() {
+            tracing::warn!(
+                cluster_file = %path,
+                "discovery token ignored since the proxy has already been initialized; valid cluster file found"
+            );
+        }
+        tracing::info!(?peer_urls, cluster_file = %path, "proxy using peer URLs from cluster file");
+        return Ok(peer_urls);
+    }
+    let cluster = match (&config.discovery, &config.srv_discovery) {
+        (Some(service), _) => discovery::find_cluster(service).await?,
+        (None, Some(records)) => discovery::srv::find_cluster(records, None).await?,
+        (None, None) => config.initial_cluster.clone(),
+    };
+    let members = parse_initial_cluster(&cluster).map_err(BootstrapError::Map)?;
+    let mut peer_urls: Vec<String> =
+        members.iter().flat_map(|(_, urls)| urls).map(|url| url.as_str().to_owned()).collect();
+    if peer_urls.is_empty() {
+        return Err(BootstrapError::Unset.into());
+    }
+    peer_urls.sort();
+    tracing::info!(?peer_urls, "proxy using peer URLs");
+    Ok(peer_urls)
+}
+
+/// State shared by all listeners of the proxy.
+#[derive(Clone)]
+struct Shared {
+    connections: Arc<Semaphore>,
+    slots: Arc<ConnectionSlots>,
+}
+
+/// Accepts client connections until the proxy stops. Once the limit for connections is reached,
+/// further ones wait in the kernel.
+async fn accept(
+    listener: Listener,
+    protocol: ListenerProtocol,
+    proxy: Proxy,
+    room: Shared,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let handshake = Limits::default().start_timeout;
+    let mut served = JoinSet::new();
+    loop {
+        let next = async {
+            let permit = Arc::clone(&room.connections).acquire_owned().await;
+            (permit, listener.accept().await)
+        };
+        tokio::select! {
+            (permit, accepted) = next => match accepted {
+                Ok(socket) => {
+                    let front = ProxyFrontend(proxy.clone());
+                    let (slot, stopped) = (room.slots.take(), stopped.clone());
+                    let serving = Connection { front, handshake, slot, stopped };
+                    let protocol = protocol.clone();
+                    served.spawn(async move {
+                        serving.over(socket, protocol).await;
+                        drop(permit);
+                    });
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "failed to accept a client connection");
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
+            },
+            Some(_) = served.join_next(), if !served.is_empty() => {}
+            () = clients::stop_requested(&mut stopped) => break,
+        }
+    }
+    while served.join_next().await.is_some() {}
+}
+
+/// Passes the connections of a client listener to the proxy.
+struct ProxyFrontend(Proxy);
+
+impl Frontend for ProxyFrontend {
+    fn serve<S>(self, stream: S, client: Client, stopped: watch::Receiver<bool>) -> Serving
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let version = if client.speaks_http2 { Version::HTTP_2 } else { Version::HTTP_11 };
+        Box::pin(async move {
+            self.0.serve(stream, version, client.remote, client.slot, stopped).await;
+        })
+    }
+}

@@ -1,0 +1,90 @@
+//! Tells people and supervisors that the server is ready.
+
+use std::ffi::OsStr;
+use std::io;
+use std::net::IpAddr;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::time::Duration;
+
+use config::Config;
+use runtime::Handle;
+
+/// How long a starting server waits until the version of a new cluster is known.
+const VERSION_PATIENCE: Duration = Duration::from_secs(1);
+const VERSION_PAUSE: Duration = Duration::from_millis(2);
+/// The cluster version can be read slightly earlier than it is logged.
+const LAST_LINE_PAUSE: Duration = Duration::from_millis(20);
+
+/// Waits a moment for the version of a new cluster. Setting it takes an index of the v2 store, which
+/// would otherwise fall between the first writes of clients.
+pub(crate) async fn wait_for_cluster_version(handle: &Handle) {
+    let deadline = tokio::time::Instant::now() + VERSION_PATIENCE;
+    let is_missing = || handle.with_machine(|machine| machine.cluster_version().is_none());
+    while is_missing() && tokio::time::Instant::now() < deadline {
+        tokio::time::sleep(VERSION_PAUSE).await;
+    }
+}
+
+pub(crate) fn announce(config: &Config) {
+    log_ready(config);
+    tokio::spawn(log_endpoints(config::url::join(&config.advertise_client_urls)));
+    notify_ready();
+}
+
+/// Logs that the start is complete.
+fn log_ready(config: &Config) {
+    tracing::info!("ready to serve client requests");
+    for url in &config.listen_client_urls {
+        let address = url.address();
+        if url.scheme().is_tls() {
+            tracing::info!(address, "serving client traffic securely");
+        } else if is_local(url) {
+            tracing::info!(address, "serving client traffic of this machine");
+        } else {
+            tracing::info!(
+                address,
+                "serving client traffic insecurely; this is strongly discouraged!"
+            );
+        }
+    }
+    let urls = [&config.console.listen_urls, &config.listen_client_http_urls];
+    let urls = urls.into_iter().flatten().chain(&config.advertise_client_urls);
+    if let Some(url) = urls.take(1).find(|url| config.console.is_enabled && !url.scheme().is_unix())
+    {
+        tracing::info!("the console is at {url}/console");
+    }
+}
+
+/// Ends the log of the start with a line that can be copied into a shell.
+async fn log_endpoints(endpoints: String) {
+    tokio::time::sleep(LAST_LINE_PAUSE).await;
+    tracing::info!("clients can connect: etcdctl --endpoints={endpoints}");
+}
+
+/// Returns whether `url` accepts connections only from processes on this machine.
+fn is_local(url: &config::EndpointUrl) -> bool {
+    let ip = url.host().parse::<IpAddr>();
+    url.scheme().is_unix() || url.host() == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
+}
+
+/// Tells the process supervisor (for example systemd) that the server is ready, if `$NOTIFY_SOCKET`
+/// is set.
+pub fn notify_ready() {
+    let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return };
+    let sent = notify(&path, b"READY=1");
+    if let Err(error) = sent {
+        tracing::warn!(%error, "failed to notify the supervisor");
+    }
+}
+
+/// Sends `message` to the unix socket of the supervisor. An `address` that begins with `@` is an
+/// abstract socket address and not the path of a file.
+fn notify(address: &OsStr, message: &[u8]) -> io::Result<usize> {
+    let socket = UnixDatagram::unbound()?;
+    match address.as_bytes().strip_prefix(b"@") {
+        Some(name) => socket.send_to_addr(message, &SocketAddr::from_abstract_name(name)?),
+        None => socket.send_to(message, address),
+    }
+}

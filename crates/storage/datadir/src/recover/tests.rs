@@ -1,0 +1,101 @@
+//! Recovers clusters from stopped members on a simulated disk.
+
+use std::collections::BTreeMap;
+
+use membership::ClusterVersion;
+use runtime::boot;
+use simdisk::SimDisk;
+
+use super::*;
+use crate::v2::tests::Running;
+
+fn found(term: u64, last_index: u64, member: Option<&str>) -> Found {
+    Found {
+        path: PathBuf::new(),
+        wal_dir: None,
+        member: member.map(str::to_owned),
+        term,
+        last_index,
+        commit_index: last_index,
+        revision: 1,
+        keys: 0,
+        is_behind: false,
+        _lock: None,
+    }
+}
+
+#[test]
+fn the_longest_log_is_that_of_the_last_term() {
+    let m = Some("m");
+    for (sources, expected) in [
+        (vec![], None),
+        (vec![found(2, 90, m), found(3, 10, m)], Some(1)),
+        (vec![found(3, 11, m), found(3, 10, m), found(2, 99, m)], Some(0)),
+        // etcd 3.4 stores no term in the database.
+        (vec![found(3, 10, m), found(0, 9, None)], Some(0)),
+        (vec![found(3, 10, m), found(0, 11, None)], Some(1)),
+        (vec![found(3, 10, None), found(3, 10, m), found(3, 10, m)], Some(1)),
+    ] {
+        assert_eq!(longest(&sources), expected);
+    }
+}
+
+fn files(sim: &SimDisk) -> BTreeMap<PathBuf, Vec<u8>> {
+    sim.snapshot_files().into_iter().filter(|(path, _)| path.starts_with("/d")).collect()
+}
+
+#[test]
+fn a_member_that_runs_is_refused() {
+    let member = Running::start();
+    let refused = Found::read(&member.sim.disk(), Path::new("/d"), None).err().unwrap();
+    assert_eq!(refused.to_string(), "/d/member/snap/db is in use: stop its member first");
+}
+
+#[test]
+fn everything_is_there_in_a_new_cluster() {
+    for is_flushed in [false, true] {
+        let mut member = Running::start();
+        member.v3_put();
+        member.v2_put("/1/late", "2");
+        if is_flushed {
+            member.flush();
+        }
+        let sim = member.stop();
+        let (disk, before) = (sim.disk(), files(&sim));
+        let source = Found::read(&disk, Path::new("/d"), None).unwrap();
+        assert_eq!((source.member.as_deref(), source.term), (Some("m"), 2));
+        assert_eq!((source.last_index, source.is_behind), (6, !is_flushed));
+
+        let recovery = Recovery::begin(&disk, Path::new("/new")).unwrap();
+        let urls = ["http://new:2380".to_owned()];
+        recovery.write(&source, "n", &urls, &mut |_, _| {}).unwrap();
+        let expected = Restored { revision: 1 + i64::from(!is_flushed), raised: 8 };
+        let by = expected.raised - expected.revision;
+        assert_eq!(recovery.raise(by).unwrap(), expected);
+        recovery.finish().unwrap();
+        assert!(files(&sim) == before);
+        assert_eq!(disk.list(Path::new("/new")).unwrap(), ["member"]);
+
+        let paths = Paths::new(Path::new("/new"), None);
+        let options = runtime::Options::alone(sim.disk(), paths, ClusterVersion::new(3, 4));
+        let booted = boot::open(&options, None).unwrap();
+        let members: Vec<_> = booted.machine.membership().members.values().cloned().collect();
+        let [only] = &members[..] else { panic!("{members:?}") };
+        assert_eq!((only.name.as_str(), &only.peer_urls[..]), ("n", &urls[..]));
+        assert_eq!(only.id, booted.metadata.node_id);
+        let store = booted.machine.store();
+        assert_eq!((store.current_revision(), store.latest(b"k").is_some()), (8, !is_flushed));
+        let key = booted.machine.v2().get("/1/late", false, false).unwrap();
+        assert_eq!(key.node.value.as_deref(), Some("2"));
+    }
+}
+
+#[test]
+fn a_recovery_that_fails_leaves_nothing() {
+    let sim = Running::start().stop();
+    let disk = sim.disk();
+    drop(Recovery::begin(&disk, Path::new("/new")).unwrap());
+    assert!(!disk.exists(Path::new("/new")).unwrap());
+    let refused = Recovery::begin(&disk, Path::new("/d")).err().unwrap().to_string();
+    assert_eq!(refused, "data-dir \"/d\" not empty or could not be read");
+}
