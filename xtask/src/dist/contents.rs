@@ -11,7 +11,7 @@ use super::{Inventory, PROGRAMS, copy, output, write};
 const COPIED: &[(&str, &str)] = &[
     ("LICENSE", "share/doc/etch/LICENSE"),
     ("CHANGELOG.md", "share/doc/etch/CHANGELOG.md"),
-    ("crates/server/console/generated/licenses.txt", "share/doc/etch/CONSOLE-LICENSES"),
+    ("crates/server/frontend/generated/licenses.txt", "share/doc/etch/CONSOLE-LICENSES"),
     ("docs/guides/install.md", "share/doc/etch/install.md"),
     ("packaging/etcd.conf", "share/etch/etcd.conf"),
     ("packaging/etcd.default", "share/etch/etcd.default"),

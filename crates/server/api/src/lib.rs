@@ -19,6 +19,7 @@ mod reply;
 mod services;
 
 pub mod credentials;
+pub mod jwt;
 pub mod passwords;
 mod root;
 mod tokens;

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use jwt::{Claims, Keys};
 use runtime::Handle;
 use runtime::access::User;
 use types::EtcdError;
 use types::limits::CREDENTIALS_REMEMBERED_MAX;
+
+use crate::jwt::{Claims, Keys};
 
 /// The tokens that a member issues and accepts, `--auth-token`.
 pub enum TokenIssuer {

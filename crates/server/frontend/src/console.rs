@@ -7,6 +7,7 @@
 //!             read.
 //! Source:     docs/reference/console-api.md; docs/decisions/0049-console.md.
 
+mod bundle;
 mod files;
 mod guard;
 mod sampler;

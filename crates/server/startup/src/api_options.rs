@@ -36,13 +36,15 @@ pub(crate) fn load(config: &Config) -> Result<Options, StartError> {
 }
 
 /// Reads the keys, if tokens are signed.
-pub(crate) fn token_keys(tokens: &TokenType) -> Result<Option<Watched<jwt::Keys>>, StartError> {
+pub(crate) fn token_keys(
+    tokens: &TokenType,
+) -> Result<Option<Watched<api::jwt::Keys>>, StartError> {
     let TokenType::Jwt { method, private_key, public_key, .. } = tokens.clone() else {
         return Ok(None);
     };
     let paths = private_key.iter().chain(&public_key).cloned().collect();
     Watched::new(paths, move || {
-        Ok(jwt::Keys::new(&method, &read(&private_key)?, &read(&public_key)?)?)
+        Ok(api::jwt::Keys::new(&method, &read(&private_key)?, &read(&public_key)?)?)
     })
     .map(Some)
 }

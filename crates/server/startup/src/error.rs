@@ -41,7 +41,7 @@ pub enum StartError {
     },
     /// The keys of `--auth-token` cannot be used.
     #[error("load the keys of --auth-token")]
-    TokenKeys(#[from] jwt::KeyError),
+    TokenKeys(#[from] api::jwt::KeyError),
     /// `--initial-cluster` does not match the settings of this member.
     #[error(transparent)]
     Cluster(#[from] config::bootstrap::BootstrapError),

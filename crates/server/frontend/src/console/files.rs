@@ -1,9 +1,9 @@
 //! Serves the files of the page.
 
-use ::console::File;
 use ::http::request::Parts;
 use ::http::{Method, StatusCode, header};
 
+use super::bundle::File;
 use crate::http::reply::{self, Reply};
 
 pub(super) fn answer(parts: &Parts) -> Reply {

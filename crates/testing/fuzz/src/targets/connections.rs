@@ -19,8 +19,8 @@ use super::{chunks, texts};
 /// The client's preface and an empty SETTINGS frame.
 const HTTP2_START: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
-static KEYS: LazyLock<jwt::Keys> =
-    LazyLock::new(|| jwt::Keys::new("HS256", b"secret", b"").expect("any secret is a key"));
+static KEYS: LazyLock<api::jwt::Keys> =
+    LazyLock::new(|| api::jwt::Keys::new("HS256", b"secret", b"").expect("any secret is a key"));
 
 pub(super) fn http1_streams() -> Vec<Vec<u8>> {
     texts(&[
@@ -75,7 +75,8 @@ pub(super) fn read_http2(bytes: &[u8]) -> Option<()> {
 }
 
 pub(super) fn headers() -> Vec<Vec<u8>> {
-    let claims = jwt::Claims { exp: Some(9), nbf: None, revision: 1, username: "u".to_owned() };
+    let claims =
+        api::jwt::Claims { exp: Some(9), nbf: None, revision: 1, username: "u".to_owned() };
     texts(&[
         "application/x-www-form-urlencoded; charset=\"utf\\\"8\"; a=b",
         "Basic cm9vdDpwdw==",

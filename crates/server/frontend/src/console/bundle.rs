@@ -21,27 +21,27 @@ static FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
 /// One file of the page.
 #[derive(Debug)]
-pub struct File {
+pub(super) struct File {
     name: &'static str,
     /// The content.
-    pub bytes: &'static [u8],
+    pub(super) bytes: &'static [u8],
     /// The content in gzip.
-    pub gzip: &'static [u8],
+    pub(super) gzip: &'static [u8],
     /// The value of the header `ETag`. It is weak, because it stands for both forms.
-    pub entity_tag: &'static str,
+    pub(super) entity_tag: &'static str,
 }
 
 impl File {
     /// Returns the file with this name; the empty name stands for the page itself.
     #[must_use]
-    pub fn named(name: &str) -> Option<&'static Self> {
+    pub(super) fn named(name: &str) -> Option<&'static Self> {
         let name = if name.is_empty() { "index.html" } else { name };
         FILES.iter().find(|file| file.name == name)
     }
 
     /// The value of the header `Content-Type`.
     #[must_use]
-    pub fn media_type(&self) -> &'static str {
+    pub(super) fn media_type(&self) -> &'static str {
         match self.name.rsplit('.').next() {
             Some("html") => "text/html; charset=utf-8",
             Some("js") => "text/javascript; charset=utf-8",
