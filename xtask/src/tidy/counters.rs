@@ -5,7 +5,7 @@
 
 use super::{Finding, SourceFile};
 
-const DEFINITION: &str = "crates/server/member/src/counters.rs";
+const DEFINITION: &str = "crates/server/member/src/shared/counters.rs";
 /// The source folders of the crates that count. `frontend` only reads.
 const FOLDERS: [&str; 3] =
     ["crates/server/member/src/", "crates/server/runtime/src/", "crates/server/api/src/"];

@@ -11,6 +11,7 @@
 mod adoption;
 mod error;
 mod from_database;
+pub mod lost_log;
 mod pair;
 pub mod repair;
 
@@ -31,8 +32,8 @@ use wal::{Metadata, Replay, Wal, WalError, WalSnapshot};
 use self::adoption::Adoption;
 use self::pair::Pair;
 use self::repair::Promises;
-use crate::history::ViewSource;
 use crate::options::Options;
+use crate::shared::history::ViewSource;
 
 pub(crate) use self::adoption::adoption_op;
 pub use self::error::{BootError, Contradiction};

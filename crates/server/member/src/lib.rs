@@ -9,53 +9,26 @@
 //!             has stored it durably; a failed write or sync stops the member.
 //! Source:     ARCHITECTURE.md; docs/decisions/0046-one-member-two-drivers.md.
 
+pub mod boot;
 mod clock;
 mod host;
 pub mod message;
 mod options;
-pub mod steps;
-mod tuning;
-
-pub mod boot;
-pub mod lost_log;
-mod memory_budget;
-mod purge;
-mod snap_file;
-
-pub mod compaction_hashes;
-pub mod counters;
-pub mod history;
-mod leadership;
-pub mod leasing;
-pub mod logins;
-pub mod quota;
-pub mod raft_state;
-pub mod readers;
-pub mod releases;
-mod request_id;
-mod shared;
-mod sole_member;
-mod stall_detector;
-pub mod state;
-pub mod waiters;
-
-pub mod access;
 pub mod profile;
 pub mod requests;
-pub mod v2_history;
-mod v2_notice;
+pub mod shared;
+pub mod steps;
 pub mod v2_watch;
-mod waker;
+pub mod waiters;
 mod watch;
-mod watch_stream;
 
 pub use clock::{Clock, SystemClock};
 pub use host::{Host, Observed};
-pub use leadership::Leadership;
-pub use memory_budget::MemoryBudget;
+pub use options::memory_budget::MemoryBudget;
+pub use options::tuning::Tuning;
 pub use options::{CompactionBudget, Options, Paths, Policies, Timing};
+pub use requests::watch_stream::WatchStream;
 pub use shared::Shared;
-pub use tuning::Tuning;
-pub use v2_notice::V2Notice;
+pub use shared::raft_state::leadership::Leadership;
+pub use v2_watch::notice::V2Notice;
 pub use watch::{SharedEvents, WatchCharge, WatchFigures, WatchItem};
-pub use watch_stream::WatchStream;

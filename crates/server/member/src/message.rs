@@ -24,8 +24,8 @@ use types::{LogIndex, NodeId, RevKey, V2Error};
 use v2store::{Search, WatcherId};
 use wal::WalSnapshot;
 
-use crate::v2_notice::V2Notice;
 use crate::v2_watch::V2Registration;
+use crate::v2_watch::notice::V2Notice;
 
 /// A message with its receiver.
 pub enum Message {

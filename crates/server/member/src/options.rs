@@ -1,5 +1,8 @@
 //! Validated settings of a member.
 
+pub(crate) mod memory_budget;
+pub(crate) mod tuning;
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
 //! The ways of requests into a member. The callers add time limits, retries and forwarding.
 
+pub mod access;
+pub(crate) mod watch_stream;
+
 use bytes::Bytes;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest};
 use tokio::sync::oneshot;
@@ -7,10 +10,10 @@ use types::{EtcdError, LeaseId, NodeId, RequestId, V2Error};
 use v2store::Watch;
 
 use crate::host::Host;
-use crate::leasing::Attempt;
 use crate::message::Message;
-use crate::raft_state::RaftView;
 use crate::shared::Shared;
+use crate::shared::leasing::Attempt;
+use crate::shared::raft_state::RaftView;
 use crate::v2_watch::{Slot, V2Registered, V2Registration, V2Watch};
 use crate::waiters::{BatcherId, Outcome};
 

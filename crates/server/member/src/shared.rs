@@ -1,5 +1,17 @@
 //! What the steps publish for requests. Each part guards its own fields.
 
+pub mod compaction_hashes;
+pub mod counters;
+pub mod history;
+pub mod leasing;
+pub mod logins;
+pub mod quota;
+pub mod raft_state;
+pub mod readers;
+pub mod releases;
+pub(crate) mod request_id;
+pub mod state;
+
 use std::sync::Arc;
 
 use planted::Bug;
@@ -7,19 +19,19 @@ use tokio::sync::watch;
 use types::{NodeId, RequestId};
 
 use crate::clock::{Clock, Stopwatch};
-use crate::compaction_hashes::CompactionHashes;
-use crate::counters::Counters;
-use crate::leasing::Leasing;
-use crate::logins::Logins;
-use crate::memory_budget::MemoryBudget;
 use crate::options::Options;
-use crate::quota::Quota;
-use crate::raft_state::RaftState;
-use crate::readers::Readers;
-use crate::releases::Releases;
-use crate::request_id::RequestIds;
-use crate::state::State;
-use crate::tuning::Tuning;
+use crate::options::memory_budget::MemoryBudget;
+use crate::options::tuning::Tuning;
+use crate::shared::compaction_hashes::CompactionHashes;
+use crate::shared::counters::Counters;
+use crate::shared::leasing::Leasing;
+use crate::shared::logins::Logins;
+use crate::shared::quota::Quota;
+use crate::shared::raft_state::RaftState;
+use crate::shared::readers::Readers;
+use crate::shared::releases::Releases;
+use crate::shared::request_id::RequestIds;
+use crate::shared::state::State;
 use crate::waiters::Waiters;
 use crate::watch::{WatchFigures, WatchHub};
 

@@ -10,8 +10,10 @@ mod duties;
 mod flush;
 mod log;
 mod publish;
+pub(crate) mod purge;
 mod raft;
 mod scrub;
+pub(crate) mod snap_file;
 mod v2_search;
 
 use std::sync::Arc;
@@ -35,9 +37,9 @@ use crate::clock::Clock;
 use crate::host::Host;
 use crate::message::ToCompact;
 use crate::options::Options;
+use crate::options::tuning::Tuning;
 use crate::shared::Shared;
-use crate::state::State;
-use crate::tuning::Tuning;
+use crate::shared::state::State;
 use crate::waiters::Waiters;
 
 /// One activity of a member. The driver runs it once at the start, after it has received messages,

@@ -11,7 +11,9 @@
 //!             disconnected, never left waiting.
 //! Source:     api-v2.md 3; docs/decisions/0014-v2-watchers-and-snapshots.md.
 
+pub mod history;
 mod line;
+pub(crate) mod notice;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,9 +25,9 @@ use tokio::sync::{oneshot, watch};
 use types::{EtcdError, V2Error, limits};
 use v2store::{Event, Hub, Registered, Search, Shape, Store, Watch, WatcherId, event_rows};
 
-use crate::v2_history::EventRows;
-use crate::v2_notice::V2Notice;
-use crate::waker::RuntimeWaker;
+use crate::v2_watch::history::EventRows;
+use crate::v2_watch::notice::V2Notice;
+use crate::watch::waker::RuntimeWaker;
 use line::{Batches, EventReceiver, EventSender};
 
 pub use line::V2Leave;

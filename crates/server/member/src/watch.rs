@@ -15,6 +15,7 @@
 
 mod queue;
 mod shared_events;
+pub(crate) mod waker;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -24,8 +25,8 @@ use mvcc::Event;
 use mvcc::watch::Watchers;
 use types::limits;
 
-use crate::tuning::Tuning;
-use crate::waker::{RuntimeWaker, RuntimeWakers};
+use crate::options::tuning::Tuning;
+use crate::watch::waker::{RuntimeWaker, RuntimeWakers};
 use queue::Queues;
 pub(crate) use queue::{Queue, Taken};
 pub use queue::{WatchCharge, WatchItem};

@@ -1,5 +1,9 @@
 //! Tasks of a member that wait for other members.
 
+pub(crate) mod auto_compaction;
+pub(crate) mod hash_checks;
+pub(crate) mod restored;
+
 use std::time::Duration;
 
 use duties::Proposal;

@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 
 use apply::Machine;
 use consensus::Input;
-use member::counters::Counters;
 use member::message::{CaptureFor, Message};
+use member::shared::counters::Counters;
 use member::v2_watch::{Slot, V2Watch};
 use member::{Host as _, Leadership, Options, Shared, WatchFigures, WatchStream, requests};
 use membership::{ClusterVersion, Member, Release};
@@ -18,11 +18,11 @@ use tokio::time::{Instant, timeout_at};
 use types::{ClusterId, EtcdError, LogIndex, NodeId, Term, V2Error};
 use v2store::Watch;
 
-use crate::batcher;
-use crate::pinned_body::PinnedBody;
-use crate::read_threads::ReadThreads;
-use crate::router::Router;
-use crate::stop::{Stop, StopReason};
+use crate::threads::batcher;
+use crate::threads::pinned_body::PinnedBody;
+use crate::threads::read_threads::ReadThreads;
+use crate::threads::router::Router;
+use crate::threads::stop::{Stop, StopReason};
 
 /// Number of election timeouts without a leader after which calls that need one fail, as in etcd.
 const ELECTIONS_AWAITED: u32 = 3;

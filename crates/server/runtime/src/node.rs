@@ -13,13 +13,19 @@ use peers::{CallPool, Transport};
 use tokio::sync::{Notify, watch};
 use types::NodeId;
 
+use crate::background;
+use crate::background::auto_compaction;
+use crate::background::hash_checks;
+use crate::background::restored;
 use crate::handle::Handle;
 use crate::peer_api::NodeApi;
-use crate::queues::Queues;
-use crate::removal::Removal;
-use crate::router::Router;
-use crate::stop::{Stop, StopReason};
-use crate::{auto_compaction, background, hash_checks, promotion, quota, restored, step_thread};
+use crate::requests::promotion;
+use crate::requests::quota;
+use crate::threads::queues::Queues;
+use crate::threads::removal::Removal;
+use crate::threads::router::Router;
+use crate::threads::step_thread;
+use crate::threads::stop::{Stop, StopReason};
 
 /// If no forwarded proposal arrives for this many ticks, a former leader assumes that all members
 /// know the new leader.

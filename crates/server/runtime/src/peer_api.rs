@@ -1,5 +1,11 @@
 //! Implements the interface through which the transport calls this member.
 
+pub(crate) mod cluster;
+pub(crate) mod hash;
+pub(crate) mod leases;
+pub(crate) mod status;
+pub(crate) mod timed_sink;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -13,15 +19,11 @@ use peers::{BoxFuture, PeerApi, PeerReply, PeerRequest, SnapshotSink, StepError}
 use proto::raftpb::{Message, MessageType};
 use types::NodeId;
 
-use crate::cluster_peer;
 use crate::handle::Handle;
-use crate::hash_peer;
-use crate::lease_peer;
-use crate::promotion;
-use crate::queues::Queues;
-use crate::removal::{Removal, Step};
-use crate::status_peer;
-use crate::timed_sink::TimedSink;
+use crate::requests::promotion;
+use crate::threads::queues::Queues;
+use crate::threads::removal::{Removal, Step};
+use timed_sink::TimedSink;
 
 /// The functions of this member that its peers can call.
 pub(crate) struct NodeApi {
@@ -108,13 +110,13 @@ impl PeerApi for NodeApi {
         Box::pin(async move {
             let handle = self.handle.get()?;
             Some(match request.parts.uri.path() {
-                "/leases" => lease_peer::renew(handle, &request.body).await,
-                "/leases/internal" => lease_peer::time_to_live(handle, &request.body).await,
-                "/downgrade/enabled" => cluster_peer::downgrade_enabled(handle).await,
-                status_peer::PATH => status_peer::answer(handle),
+                "/leases" => leases::renew(handle, &request.body).await,
+                "/leases/internal" => leases::time_to_live(handle, &request.body).await,
+                "/downgrade/enabled" => cluster::downgrade_enabled(handle).await,
+                status::PATH => status::answer(handle),
                 path => match path.strip_prefix(promotion::PATH) {
-                    Some(id) => cluster_peer::promote(handle, id).await,
-                    None => hash_peer::answer(handle, request).await?,
+                    Some(id) => cluster::promote(handle, id).await,
+                    None => hash::answer(handle, request).await?,
                 },
             })
         })

@@ -4,6 +4,18 @@
 //!             with an inconsistent state, and would keep the ports and the leadership without
 //!             doing their work. The next start recovers from the files.
 
+pub(crate) mod batcher;
+pub(crate) mod inbox;
+pub(crate) mod log_thread;
+pub(crate) mod mailbox;
+pub(crate) mod pinned_body;
+pub(crate) mod queues;
+pub(crate) mod read_threads;
+pub(crate) mod removal;
+pub(crate) mod router;
+pub(crate) mod step_thread;
+pub(crate) mod stop;
+
 use std::io;
 use std::sync::OnceLock;
 use std::thread::{Builder, JoinHandle};

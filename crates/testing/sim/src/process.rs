@@ -12,7 +12,7 @@ use backend::View;
 use consensus::Driver;
 use member::boot::Booted;
 use member::message::{Message, ToRaft};
-use member::state::Published;
+use member::shared::state::Published;
 use member::steps::{Fault, Next, Setup, Step as _, Steps};
 use types::RequestId;
 

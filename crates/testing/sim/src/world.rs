@@ -37,7 +37,7 @@ use crate::watch_clients::WatchClients;
 use crate::{Config, Failure, Outcome, Tally, Violation};
 
 /// Maximum time in microseconds for which a removed member keeps running until another member knows
-/// of the removal (see `runtime::removal`).
+/// of the removal (see `runtime::threads::removal`).
 const REMOVED_TIMEOUT_US: u64 = 60_000_000;
 
 /// The whole state of a simulation run.

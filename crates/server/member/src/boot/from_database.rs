@@ -13,8 +13,8 @@ use wal::snap::SnapStore;
 use wal::{Wal, WalSnapshot};
 
 use super::{BootError, catch_up_database, consistent_index, settings_of, wal_options};
-use crate::history::ViewSource;
 use crate::options::Options;
+use crate::shared::history::ViewSource;
 
 /// Returns the newest snapshot record if its file has no v2 tree, or if it has no file and the
 /// database is of 3.6 or later. Earlier releases keep the right members only in that file. `newest`

@@ -20,12 +20,12 @@ use proto::raftpb::{ConfState, Entry, EntryType, Snapshot};
 use types::LogIndex;
 
 use super::{Fault, Next, Step};
-use crate::history::OverlayHistory;
 use crate::host::{Host, Observed};
 use crate::message::{ApplyJob, HistoryRows, Message, ToApply, ToCompact, ToFlush};
 use crate::profile::{self, Stage};
 use crate::shared::Shared;
-use crate::state::Published;
+use crate::shared::history::OverlayHistory;
+use crate::shared::state::Published;
 use crate::v2_watch::{V2Registration, V2Watchers};
 use crate::waiters::ApplyEnd;
 use checkpoint_trigger::CheckpointTrigger;

@@ -18,9 +18,9 @@ use wal::snap::SnapStore;
 use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::{Message, ToApply, ToCheckpoint, ToLog, ToRaft};
-use crate::purge::purge_files;
 use crate::shared::Shared;
-use crate::snap_file;
+use crate::steps::purge::purge_files;
+use crate::steps::snap_file;
 
 /// Writes checkpoints, makes snapshots for followers, and deletes old files. Encoding a large v2
 /// tree takes long, and delays nothing else here.

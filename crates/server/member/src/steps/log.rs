@@ -19,7 +19,7 @@ use crate::host::{Host, Observed};
 use crate::message::{ApplyJob, LogWrite, Message, ToCheckpoint, ToLog, ToPeers};
 use crate::profile::{self, Stage};
 use crate::shared::Shared;
-use crate::snap_file;
+use crate::steps::snap_file;
 
 /// Writes the log in groups: all that has arrived is written in one run and synced in the next.
 pub struct Log {

@@ -13,14 +13,14 @@ use proto::raftpb;
 use types::{EtcdError, LogIndex, NodeId};
 
 use super::{Fault, Next, Step};
+use crate::boot::lost_log;
 use crate::host::{Host, Observed};
-use crate::lost_log;
 use crate::message::{
     ApplyJob, CaptureFor, LogWrite, Message, ToApply, ToDuties, ToLog, ToPeers, ToRaft,
 };
 use crate::profile::{self, Stage};
-use crate::raft_state::RaftView;
 use crate::shared::Shared;
+use crate::shared::raft_state::RaftView;
 use crate::waiters::RaftEnd;
 use log_keeper::LogKeeper;
 use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};

@@ -17,8 +17,8 @@ use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::ToV2Search;
 use crate::shared::Shared;
-use crate::v2_history::EventRows;
-use crate::v2_notice::V2Notice;
+use crate::v2_watch::history::EventRows;
+use crate::v2_watch::notice::V2Notice;
 
 type Found = Result<Option<Arc<V2Notice>>, V2Error>;
 

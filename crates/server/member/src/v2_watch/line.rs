@@ -17,8 +17,8 @@ use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use types::limits;
 use v2store::WatcherId;
 
-use crate::v2_notice::V2Notice;
-use crate::waker::RuntimeWaker;
+use crate::v2_watch::notice::V2Notice;
+use crate::watch::waker::RuntimeWaker;
 
 /// Limit for the unread events of one watcher, even if all of them come from one log entry.
 const EVENTS_MAX: usize = limits::V2_WATCHER_EVENTS_MAX + limits::V2_WATCHER_BURST_MAX;

@@ -10,8 +10,8 @@ use tokio::sync::Notify;
 use types::limits;
 
 use super::SharedEvents;
-use crate::tuning::Tuning;
-use crate::waker::RuntimeWaker;
+use crate::options::tuning::Tuning;
+use crate::watch::waker::RuntimeWaker;
 
 /// Bytes that a response counts towards the limits in addition to its events.
 const ITEM_BYTES: usize = 128;
@@ -456,7 +456,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_reader_is_woken_when_the_sink_is_dropped() {
-        let wakers = crate::waker::RuntimeWakers::default();
+        let wakers = crate::watch::waker::RuntimeWakers::default();
         let total = Arc::default();
         let queue = Arc::new(Queue::new(total, wakers.of_current_runtime(), &Tuning::default()));
         let queues = BTreeMap::from([(7, Arc::clone(&queue))]);

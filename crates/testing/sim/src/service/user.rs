@@ -3,7 +3,7 @@
 use std::task::Poll;
 
 use apply::Machine;
-use member::access::{Checks, Context, Delivery, User, Verdict, WatchChecks};
+use member::requests::access::{Checks, Context, Delivery, User, Verdict, WatchChecks};
 use member::{WatchItem, WatchStream};
 use mvcc::watch::{Refusal, WatchSpec};
 use types::{EtcdError, KeyRange, NodeId};

@@ -18,7 +18,7 @@ use wal::{Metadata, WalSnapshot};
 
 use super::*;
 use crate::boot::{self, Booted, Founding};
-use crate::history::OverlayHistory;
+use crate::shared::history::OverlayHistory;
 use crate::{CompactionBudget, Options, Timing};
 
 const SEGMENT_BYTES: u64 = 1 << 14;

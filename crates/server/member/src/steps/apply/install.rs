@@ -14,10 +14,10 @@ use types::NodeId;
 
 use super::{Apply, Waiting};
 use crate::boot;
-use crate::history::ViewSource;
 use crate::host::{Host, Observed};
 use crate::message::{Message, ToCheckpoint, ToCompact, ToFlush, ToPeers};
-use crate::state::Published;
+use crate::shared::history::ViewSource;
+use crate::shared::state::Published;
 use crate::steps::Fault;
 
 impl Apply {

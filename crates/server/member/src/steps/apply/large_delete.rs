@@ -11,7 +11,7 @@ use proto::raftpb::EntryType;
 use super::Apply;
 use crate::host::Host;
 use crate::message::{ApplyJob, Message, ToFlush};
-use crate::state::Published;
+use crate::shared::state::Published;
 
 /// Pause before each step, in which readers get the lock.
 const PAUSE: Duration = Duration::from_micros(200);

@@ -12,8 +12,8 @@ use mvcc::{History, HistoryFault};
 use planted::Bug;
 use types::{Bucket, RevKey, limits};
 
-use crate::history::fault;
-use crate::state::State;
+use crate::shared::history::fault;
+use crate::shared::state::State;
 
 /// Reads the events from revision `from` on, for as many revisions as fit into one response.
 pub(super) fn read_chunk(

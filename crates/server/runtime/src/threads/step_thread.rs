@@ -8,10 +8,10 @@ use std::time::Instant;
 
 use member::steps::{Fault, Next, Raft, Step, Steps};
 
-use crate::log_thread::LogThread;
-use crate::queues::Queue;
-use crate::router::Router;
 use crate::threads;
+use crate::threads::log_thread::LogThread;
+use crate::threads::queues::Queue;
+use crate::threads::router::Router;
 
 /// Starts the threads. They end when the member stops.
 pub(crate) fn spawn_all(steps: Steps, router: &Arc<Router>) -> io::Result<Vec<JoinHandle<()>>> {

@@ -9,7 +9,7 @@ use consensus::Input;
 use member::message::ToRaft;
 use types::{RequestId, limits};
 
-use crate::mailbox::Mailbox;
+use crate::threads::mailbox::Mailbox;
 
 /// Limit for queued messages from peers. Once it is reached, further messages are dropped, as they
 /// are when the queue of a peer stream is full.

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use mvcc::{History, HistoryFault};
 use types::{Bucket, LogIndex, NodeId, Op, RevKey};
 
-use crate::history::{OverlayHistory, fault};
+use crate::shared::history::{OverlayHistory, fault};
 
 /// What the lock on the replicated state guards.
 pub struct Published {

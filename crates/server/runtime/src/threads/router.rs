@@ -7,10 +7,10 @@ use member::{Host, Shared};
 use peers::Transport;
 use tokio::sync::Notify;
 
-use crate::pinned_body::PinnedBody;
-use crate::queues::Queues;
-use crate::removal::{self, Removal};
-use crate::stop::Stop;
+use crate::threads::pinned_body::PinnedBody;
+use crate::threads::queues::Queues;
+use crate::threads::removal::{self, Removal};
+use crate::threads::stop::Stop;
 
 /// The host of a member that runs on threads.
 pub(crate) struct Router {

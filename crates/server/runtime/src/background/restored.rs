@@ -9,13 +9,13 @@
 use std::time::Duration;
 
 use consensus::Input;
-use member::lost_log::how_to_replace;
+use member::boot::lost_log::how_to_replace;
 use membership::Member;
 use membership::json::members_from_json;
 use peers::client::Call;
 
 use crate::handle::Handle;
-use crate::stop::StopReason;
+use crate::threads::stop::StopReason;
 
 /// Time limit for one peer to return its member list.
 const LIST_TIMEOUT: Duration = Duration::from_secs(1);

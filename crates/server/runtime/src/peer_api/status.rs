@@ -9,7 +9,7 @@ use peers::client::{Call, ServerVersions};
 use serde::{Deserialize, Serialize};
 
 use crate::handle::Handle;
-use crate::hash_peer;
+use crate::peer_api::hash;
 
 pub(crate) const PATH: &str = "/etch/status";
 /// How long a peer may take to answer at each of its URLs.
@@ -61,7 +61,7 @@ impl Handle {
 
 pub(crate) fn answer(handle: &Handle) -> PeerReply {
     let json = serde_json::to_vec(&own(handle)).expect("numbers and text are JSON");
-    hash_peer::reply(StatusCode::OK, "application/json", json, "")
+    hash::reply(StatusCode::OK, "application/json", json, "")
 }
 
 fn own(handle: &Handle) -> PeerStatus {

@@ -7,8 +7,8 @@ use member::message::{
 };
 use member::steps::Next;
 
-use crate::inbox::Inbox;
-use crate::mailbox::Mailbox;
+use crate::threads::inbox::Inbox;
+use crate::threads::mailbox::Mailbox;
 
 #[derive(Default)]
 pub(crate) struct Queues {

@@ -6,7 +6,7 @@ use member::Shared;
 use member::steps::Fault;
 use tokio::sync::watch;
 
-use crate::queues::Queues;
+use crate::threads::queues::Queues;
 
 /// Why a member stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]

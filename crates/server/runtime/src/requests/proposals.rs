@@ -17,9 +17,9 @@ use tokio::time::{Instant, timeout_at};
 use types::{EtcdError, LogIndex, NodeId, RequestId, Term, V2Error, limits};
 use v2store::Event;
 
-use crate::batcher;
 use crate::handle::{Handle, Inner};
-use crate::trail::{Trail, Wait, without_quorum};
+use crate::requests::trail::{Trail, Wait, without_quorum};
+use crate::threads::batcher;
 
 /// Limit for proposals that wait for a leader or an outcome. Once it is reached, further proposals
 /// are refused with `too many requests`.

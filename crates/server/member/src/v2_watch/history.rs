@@ -11,9 +11,9 @@ use types::{Bucket, limits};
 use v2store::event_rows::{self, row_key};
 use v2store::{EventHead, Searches};
 
-use crate::history::fault;
 use crate::shared::Shared;
-use crate::v2_notice::V2Notice;
+use crate::shared::history::fault;
+use crate::v2_watch::notice::V2Notice;
 
 /// The changes of one key among some events.
 #[derive(Clone, Debug, Default)]

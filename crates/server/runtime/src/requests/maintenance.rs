@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 use backend::Reader;
 use consensus::Input;
 use crc32c::crc32c_append;
-use member::history::fault;
 use member::message::{Message, ToFlush};
+use member::shared::history::fault;
 use mvcc::HashReply;
 use tokio::sync::oneshot;
 use types::{Bucket, EtcdError, NodeId};
 
 use crate::handle::Handle;
-use crate::reads::settle;
+use crate::requests::reads::settle;
 
 /// Rows of the bucket `meta` that the hash leaves out, because they change without any write.
 const UNHASHED_ROWS: [&[u8]; 3] = [b"consistent_index", b"term", b"storageVersion"];

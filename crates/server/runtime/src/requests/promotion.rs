@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use types::{EtcdError, NodeId};
 
 use crate::handle::Handle;
-use crate::leases::pause;
+use crate::requests::leases::pause;
 
 /// The path on the peer port, to which the learner's ID is appended as a decimal number.
 pub(crate) const PATH: &str = "/members/promote/";

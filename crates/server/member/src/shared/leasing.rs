@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use types::{LeaseId, Term};
 
 use crate::clock::{Stopwatch, millis};
-use crate::raft_state::RaftView;
+use crate::shared::raft_state::RaftView;
 
 /// The result of an attempt to renew a lease.
 pub enum Attempt {

@@ -10,7 +10,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use member::counters::Counters;
+use member::shared::counters::Counters;
 use peers::sink::DiskSink;
 use peers::{SnapshotSink, SnapshotWriter};
 use proto::raftpb::Message;

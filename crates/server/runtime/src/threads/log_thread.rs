@@ -10,7 +10,7 @@ use member::Host;
 use member::message::{LogWrite, Message, ToLog};
 use member::steps::{Fault, Log, Next, Step as _};
 
-use crate::router::Router;
+use crate::threads::router::Router;
 
 pub(crate) struct LogThread {
     log: Mutex<Option<Log>>,

@@ -13,8 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use member::Shared;
-use member::history::OverlayHistory;
-use member::v2_history::{self, V2Changes};
+use member::shared::history::OverlayHistory;
+use member::v2_watch::history::{self as v2_history, V2Changes};
 use mvcc::kv::Pair;
 use mvcc::{
     CursorStep, HashReply, History, HistoryFault, Latest, Metered, RangeCursor, RangeReply,
@@ -25,10 +25,10 @@ use tokio::time::timeout_at;
 use types::{EtcdError, V2Error, limits};
 use v2store::Event;
 
-use crate::batcher;
 use crate::handle::{Handle, Inner};
-use crate::stop::StopReason;
-use crate::trail::Wait;
+use crate::requests::trail::Wait;
+use crate::threads::batcher;
+use crate::threads::stop::StopReason;
 
 /// A transaction first runs while holding the lock on the replicated state. In this time, its
 /// compares may read this many keys, and its ranges may read as many again. Most transactions

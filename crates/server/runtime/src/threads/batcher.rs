@@ -30,7 +30,7 @@ use member::waiters::{Batcher, BatcherId, Outcome, ReadResult};
 use tokio::sync::oneshot::{self, Receiver, Sender};
 use types::{EtcdError, NodeId, RequestId};
 
-use crate::router::Router;
+use crate::threads::router::Router;
 
 /// Once this many requests are queued, they are passed to raft without waiting for the end of the
 /// event loop's iteration, so that raft can start earlier.

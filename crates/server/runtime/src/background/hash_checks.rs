@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use http::{HeaderValue, StatusCode};
-use member::lost_log::how_to_replace;
+use member::boot::lost_log::how_to_replace;
 use membership::Member;
 use mvcc::HashReply;
 use peers::client::Call;
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use types::{EtcdError, NodeId};
 
 use crate::handle::Handle;
-use crate::stop::StopReason;
+use crate::threads::stop::StopReason;
 
 /// Stands for the whole cluster in an alarm, if no majority agrees.
 const UNKNOWN: NodeId = NodeId(0);

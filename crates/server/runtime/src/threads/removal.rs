@@ -9,7 +9,7 @@
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use crate::stop::{Stop, StopReason};
+use crate::threads::stop::{Stop, StopReason};
 
 /// One of the two steps after which a removed member stops: the removal was applied, or another
 /// member has refused its messages. The step that comes first decides how long the member waits for

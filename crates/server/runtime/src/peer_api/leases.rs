@@ -13,7 +13,7 @@ use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use types::{EtcdError, LeaseId};
 
 use crate::handle::Handle;
-use crate::hash_peer::text;
+use crate::peer_api::hash::text;
 
 const UNREADABLE: &str = "error unmarshalling request";
 const APPLY_IS_LATE: &str = "waiting for node to catch up its applied index has timed out";

@@ -1,5 +1,9 @@
 //! What the step `Raft` publishes for requests and for the other steps.
 
+pub(crate) mod leadership;
+pub(crate) mod sole_member;
+pub(crate) mod stall_detector;
+
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -9,9 +13,9 @@ use tokio::sync::watch;
 use types::{LogIndex, NodeId, Term};
 
 use crate::clock::Clock;
-use crate::leadership::Leadership;
-use crate::sole_member::SoleMember;
-use crate::stall_detector::StallDetector;
+use crate::shared::raft_state::leadership::Leadership;
+use crate::shared::raft_state::sole_member::SoleMember;
+use crate::shared::raft_state::stall_detector::StallDetector;
 
 /// The term and its leader, as this member knows them.
 #[derive(Clone, Copy, Debug, Default)]

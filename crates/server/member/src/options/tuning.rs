@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use types::limits;
 
-use crate::memory_budget::MemoryBudget;
+use crate::options::memory_budget::MemoryBudget;
 
 /// Only the first two have flags. The simulation lowers them, so that short runs reach them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

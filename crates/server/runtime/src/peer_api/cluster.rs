@@ -8,8 +8,8 @@ use peers::PeerReply;
 use types::NodeId;
 
 use crate::handle::Handle;
-use crate::hash_peer::{reply, text};
-use crate::promotion;
+use crate::peer_api::hash::{reply, text};
+use crate::requests::promotion;
 
 /// Promotes the learner with this decimal ID. The forwarding member has checked the permission of
 /// its client, as it does for all other changes of the members.
