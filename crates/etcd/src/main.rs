@@ -125,7 +125,7 @@ fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note], format
         Err(error) => {
             let fields = [("error", Value::from(with_causes(&error)))];
             // etcd logs "discovery failed" for every failure at the start, which is misleading.
-            if error.is_discovery() {
+            if error.is_bootstrap() {
                 log(sink, LogLevel::Warn, line!(), "failed to start etcd", &fields);
                 log(sink, LogLevel::Fatal, line!(), "discovery failed", &fields);
             } else {

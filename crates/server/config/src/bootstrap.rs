@@ -5,6 +5,8 @@
 //!             function.
 //! Source:     reference/server-config.md 8; texts of 3.5.1.
 
+pub mod services;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

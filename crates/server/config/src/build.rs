@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::auth::{self, AuthSettings};
-use crate::discovery::{Discovery, Fallback, SrvDiscovery, V3Discovery};
+use crate::bootstrap::services::{Fallback, SrvBootstrap, V2Bootstrap, V3Bootstrap};
 use crate::duration::parse_nanos;
 use crate::flags::{self, Flag, Group, Status, find, parse_bool, parse_signed, parse_unsigned};
 use crate::gates::Gates;
@@ -164,7 +164,7 @@ impl Reader<'_> {
             initial_advertise_peer_urls: self.urls("initial-advertise-peer-urls")?,
             advertise_client_urls: self.urls("advertise-client-urls")?,
             initial_cluster: self.initial_cluster(),
-            discovery: self.discovery()?,
+            v2_bootstrap: self.v2_bootstrap()?,
             proxy: self.proxy()?,
             initial_cluster_token: self.text("initial-cluster-token").to_owned(),
             initial_cluster_state: self.value("initial-cluster-state", ClusterState::parse)?,
@@ -212,8 +212,8 @@ impl Reader<'_> {
             peer_links: crate::PeerLinks::read(self)?,
             has_own_peer_urls: self.is_given("initial-advertise-peer-urls"),
             promotes_learners: self.switch("auto-promote")?,
-            srv_discovery: SrvDiscovery::read(self),
-            v3_discovery: V3Discovery::read(self)?,
+            srv_bootstrap: SrvBootstrap::read(self),
+            v3_bootstrap: V3Bootstrap::read(self)?,
             effective: Vec::new(),
             unsafe_no_fsync: self.switch("unsafe-no-fsync")?,
             log_level: self.value("log-level", LogLevel::parse)?,
@@ -241,11 +241,11 @@ impl Reader<'_> {
         }
     }
 
-    fn discovery(&self) -> Result<Option<Discovery>, ConfigError> {
+    fn v2_bootstrap(&self) -> Result<Option<V2Bootstrap>, ConfigError> {
         let given = |name| Some(self.text(name).to_owned()).filter(|text| !text.is_empty());
         let fallback = self.value("discovery-fallback", Fallback::parse)?;
         let proxy = given("discovery-proxy");
-        Ok(given("discovery").map(|url| Discovery { url, proxy, fallback }))
+        Ok(given("discovery").map(|url| V2Bootstrap { url, proxy, fallback }))
     }
 
     fn proxy(&self) -> Result<ProxySettings, ConfigError> {
@@ -401,7 +401,7 @@ fn verify_urls(reader: &Reader<'_>, config: &Config) -> Result<(), ConfigError> 
 /// may become a proxy does not need these URLs, and etcd does not check a file for them.
 fn lacks_advertised(reader: &Reader<'_>, config: &Config) -> bool {
     let may_fall_back =
-        config.discovery.as_ref().is_some_and(|discovery| discovery.fallback == Fallback::Proxy);
+        config.v2_bootstrap.as_ref().is_some_and(|service| service.fallback == Fallback::Proxy);
     let may_be_proxy = config.proxy.mode != ProxyMode::Off || may_fall_back;
     !may_be_proxy
         && reader.is_given("listen-client-urls")

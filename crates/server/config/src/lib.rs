@@ -11,7 +11,6 @@
 //! Source:     reference/server-config.md 1-3, 6, 8, 11, 12; texts compared with 3.4.23 and 3.5.1.
 
 pub mod auth;
-pub mod discovery;
 pub mod duration;
 pub mod file;
 pub mod gates;
@@ -40,7 +39,7 @@ mod security;
 mod usage;
 
 pub use args::loggable;
-pub use discovery::{Discovery, Fallback, SrvDiscovery, V3Discovery};
+pub use bootstrap::services::{Fallback, SrvBootstrap, V2Bootstrap, V3Bootstrap};
 pub use load::{ConfigError, Note, NoteLevel, Outcome, parse};
 pub use log_choice::chooses_log;
 pub use peer_links::PeerLinks;

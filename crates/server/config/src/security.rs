@@ -72,7 +72,7 @@ impl Security {
             };
         let ca = for_peers.trusted_ca.clone();
         // Anybody can get a public certificate for the host that a forged record names.
-        let domain = config.srv_discovery.as_ref().filter(|_| ca.is_none());
+        let domain = config.srv_bootstrap.as_ref().filter(|_| ca.is_none());
         let to_peers = ClientSettings {
             ca,
             cert,

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::auth::AuthSettings;
-use crate::discovery::Discovery;
+use crate::bootstrap::services::V2Bootstrap;
 use crate::observability::{LogRotation, Tracing};
 use crate::proxy::ProxySettings;
 use crate::serving::Serving;
@@ -30,7 +30,7 @@ pub struct Config {
     /// member without a log uses it, and etcd accepts any text otherwise.
     pub initial_cluster: String,
     /// `--discovery`: an alternative to `initial_cluster` for a member without a log.
-    pub discovery: Option<Discovery>,
+    pub v2_bootstrap: Option<V2Bootstrap>,
     /// `--proxy` and the related flags.
     pub proxy: ProxySettings,
     /// `--initial-cluster-token`, which is part of the hash for the IDs of a new cluster.
@@ -102,9 +102,9 @@ pub struct Config {
     /// `--auto-promote`.
     pub promotes_learners: bool,
     /// `--discovery-srv`.
-    pub srv_discovery: Option<crate::SrvDiscovery>,
+    pub srv_bootstrap: Option<crate::SrvBootstrap>,
     /// `--discovery-endpoints`.
-    pub v3_discovery: Option<crate::V3Discovery>,
+    pub v3_bootstrap: Option<crate::V3Bootstrap>,
     /// TLS of all listeners, and of connections to peers.
     pub security: crate::Security,
     /// The value of each flag that has an effect, without passwords.

@@ -1,6 +1,13 @@
 //! Collects the member list and cluster ID for a member without a log: from its flags, from
 //! discovery or from the other members.
 
+mod error;
+mod pause;
+mod registry;
+pub(crate) mod srv;
+pub(crate) mod v2;
+pub(crate) mod v3;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -12,8 +19,9 @@ use peers::client::Client;
 use runtime::boot::Founding;
 use types::NodeId;
 
-use crate::discovery;
 use crate::error::StartError;
+
+pub use self::error::ServiceError;
 
 /// Time limit for resolving the host names in `--initial-cluster`.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -61,19 +69,19 @@ pub(crate) async fn plan(
 /// in them comes from that service.
 async fn discovered(config: &Config, attempt: Attempt) -> Result<Config, StartError> {
     let mut config = config.clone();
-    if let Some(records) = &config.srv_discovery {
-        config.initial_cluster = discovery::srv::find_cluster(records, Some(&config)).await?;
+    if let Some(records) = &config.srv_bootstrap {
+        config.initial_cluster = srv::find_cluster(records, Some(&config)).await?;
     }
-    let has_service = config.discovery.is_some() || config.v3_discovery.is_some();
+    let has_service = config.v2_bootstrap.is_some() || config.v3_bootstrap.is_some();
     if has_service && config.initial_cluster_state == ClusterState::Existing {
-        return Err(StartError::DiscoveryOfExisting);
+        return Err(StartError::BootstrapOfExisting);
     }
-    if let Some(service) = &config.v3_discovery {
-        config.initial_cluster = discovery::v3::join(service, &config).await?;
+    if let Some(service) = &config.v3_bootstrap {
+        config.initial_cluster = v3::join(service, &config).await?;
         config.initial_cluster_token.clone_from(&service.token);
     }
-    let Some(service) = &config.discovery else { return Ok(config) };
-    config.initial_cluster = discovery::join(service, &config, attempt).await?;
+    let Some(service) = &config.v2_bootstrap else { return Ok(config) };
+    config.initial_cluster = v2::join(service, &config, attempt).await?;
     // The URL of the discovery service becomes the cluster token, so that clusters found through
     // different URLs get different IDs.
     config.initial_cluster_token.clone_from(&service.url);

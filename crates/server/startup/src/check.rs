@@ -11,7 +11,7 @@ use config::{ClusterState, Config, EndpointUrl};
 use gonet::ListenOptions;
 
 use crate::error::StartError;
-use crate::{discovery, listeners, proxy_mode};
+use crate::{bootstrap, listeners, proxy_mode};
 
 /// Checks that the listeners can be bound together on this machine. A port that is in use is no
 /// mistake, because the member may be running.
@@ -103,8 +103,8 @@ pub fn check_cluster(
 }
 
 fn check_proxy(config: &Config) -> Result<(), StartError> {
-    if config.discovery.is_some() || config.srv_discovery.is_some() {
-        return Ok(discovery::check(config)?);
+    if config.v2_bootstrap.is_some() || config.srv_bootstrap.is_some() {
+        return Ok(bootstrap::v2::check(config)?);
     }
     let members = parse_initial_cluster(&config.initial_cluster).map_err(BootstrapError::Map)?;
     if members.is_empty() { Err(BootstrapError::Unset.into()) } else { Ok(()) }
@@ -115,14 +115,14 @@ fn check_member(
     resolve: config::bootstrap::Resolve<'_>,
 ) -> Result<(), StartError> {
     let joins = config.initial_cluster_state == ClusterState::Existing;
-    if config.discovery.is_some() || config.v3_discovery.is_some() {
+    if config.v2_bootstrap.is_some() || config.v3_bootstrap.is_some() {
         return if joins {
-            Err(StartError::DiscoveryOfExisting)
+            Err(StartError::BootstrapOfExisting)
         } else {
-            Ok(discovery::check(config)?)
+            Ok(bootstrap::v2::check(config)?)
         };
     }
-    if config.srv_discovery.is_none() && verify(config, resolve)?.len() == 1 && joins {
+    if config.srv_bootstrap.is_none() && verify(config, resolve)?.len() == 1 && joins {
         return Err(StartError::NobodyToJoin);
     }
     Ok(())

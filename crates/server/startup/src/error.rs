@@ -85,11 +85,11 @@ pub enum StartError {
     Incompatible,
     /// The initial cluster could not be determined through discovery.
     #[error("failed to join discovery cluster ({0})")]
-    Discovery(#[from] crate::discovery::DiscoveryError),
+    Bootstrap(#[from] crate::bootstrap::ServiceError),
     /// Discovery was configured for a member that joins an existing cluster, but it works only for
     /// new clusters.
     #[error("discovery URL should not be set when joining existing initial cluster")]
-    DiscoveryOfExisting,
+    BootstrapOfExisting,
     /// The file in which a proxy stores the member list of its cluster cannot be used.
     #[error(transparent)]
     ClusterFile(#[from] v2proxy::ClusterFileError),
@@ -116,7 +116,7 @@ impl StartError {
     /// Returns whether the member could not join or create a cluster, which etcd reports as a
     /// failed discovery.
     #[must_use]
-    pub fn is_discovery(&self) -> bool {
+    pub fn is_bootstrap(&self) -> bool {
         match self {
             Self::Cluster(_)
             | Self::Members(_)
@@ -126,8 +126,8 @@ impl StartError {
             | Self::NobodyToJoin
             | Self::PeerUrls { .. }
             | Self::Incompatible
-            | Self::Discovery(_)
-            | Self::DiscoveryOfExisting => true,
+            | Self::Bootstrap(_)
+            | Self::BootstrapOfExisting => true,
             Self::Listen { .. }
             | Self::SameAddress(_)
             | Self::Tls(_)

@@ -15,7 +15,6 @@ mod check;
 mod clients;
 mod descriptors;
 mod dial;
-mod discovery;
 mod error;
 mod listeners;
 mod member_options;
@@ -32,8 +31,8 @@ mod secure;
 mod shutdown;
 mod waiting;
 
+pub use bootstrap::ServiceError;
 pub use check::{check_cluster, check_listeners};
-pub use discovery::DiscoveryError;
 pub use error::StartError;
 pub use port_user::port_user;
 pub use ready::notify_ready;

@@ -21,9 +21,9 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use v2proxy::{ClusterFile, Proxy, Setup};
 
+use crate::bootstrap;
 use crate::clients::{self, ACCEPT_PAUSE, Listener};
 use crate::dial::Dialer;
-use crate::discovery;
 use crate::error::StartError;
 use crate::ports::ClientPort;
 use crate::ready::notify_ready;
@@ -93,7 +93,7 @@ pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exi
 async fn peer_urls(config: &Config, file: &ClusterFile) -> Result<Vec<String>, StartError> {
     if let Some(peer_urls) = file.read()? {
         let path = file.path().display();
-        if config.discovery.is_some() {
+        if config.v2_bootstrap.is_some() {
             tracing::warn!(
                 cluster_file = %path,
                 "discovery token ignored since the proxy has already been initialized; valid cluster file found"
@@ -102,9 +102,9 @@ async fn peer_urls(config: &Config, file: &ClusterFile) -> Result<Vec<String>, S
         tracing::info!(?peer_urls, cluster_file = %path, "proxy using peer URLs from cluster file");
         return Ok(peer_urls);
     }
-    let cluster = match (&config.discovery, &config.srv_discovery) {
-        (Some(service), _) => discovery::find_cluster(service).await?,
-        (None, Some(records)) => discovery::srv::find_cluster(records, None).await?,
+    let cluster = match (&config.v2_bootstrap, &config.srv_bootstrap) {
+        (Some(service), _) => bootstrap::v2::find_cluster(service).await?,
+        (None, Some(records)) => bootstrap::srv::find_cluster(records, None).await?,
         (None, None) => config.initial_cluster.clone(),
     };
     let members = parse_initial_cluster(&cluster).map_err(BootstrapError::Map)?;

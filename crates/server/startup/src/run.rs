@@ -26,8 +26,7 @@ use crate::error::StartError;
 use crate::member_options::{console_options, grpc_options, limits_of, options_of, tuning_of};
 use crate::ports::{self, ClientPort};
 use crate::{
-    address, api_options, descriptors, discovery, proxy_mode, ready, renewal, repair, shutdown,
-    waiting,
+    address, api_options, descriptors, proxy_mode, ready, renewal, repair, shutdown, waiting,
 };
 
 /// How long a start waits for the lock on the data directory, because the previous process may
@@ -98,7 +97,7 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
     };
     let client = Client::new(Arc::clone(&network.connector));
     let (booted, peer_members) = match open(&config, &options, &client).await {
-        Err(StartError::Discovery(error)) if discovery::falls_back(&config, &error) => {
+        Err(StartError::Bootstrap(error)) if bootstrap::v2::falls_back(&config, &error) => {
             drop(peers);
             return proxy_mode::serve(&config, clients).await;
         }
@@ -261,7 +260,7 @@ async fn open(
     let has_log = boot::has_log(options)
         .map_err(|source| StartError::System { operation: "look for log", source })?;
     if has_log {
-        if config.discovery.is_some() {
+        if config.v2_bootstrap.is_some() {
             tracing::warn!(
                 "discovery token is ignored since cluster already initialized; valid logs are found"
             );

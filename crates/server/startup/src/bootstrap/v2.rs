@@ -8,12 +8,6 @@
 //!             cluster.
 //! Source:     api-v2.md 5.7.
 
-mod error;
-mod pause;
-mod registry;
-pub(crate) mod srv;
-pub(crate) mod v3;
-
 #[cfg(test)]
 mod tests;
 
@@ -21,24 +15,24 @@ use std::collections::BTreeMap;
 
 use client::Node;
 use config::bootstrap::{cluster_text, parse_initial_cluster};
-use config::{Config, Discovery, Fallback};
+use config::{Config, Fallback, V2Bootstrap};
 use types::NodeId;
 
 use crate::bootstrap::Attempt;
 
-pub use self::error::DiscoveryError;
-use self::pause::Pause;
-use self::registry::{Listing, Registry};
+use super::error::ServiceError;
+use super::pause::Pause;
+use super::registry::{Listing, Registry};
 
 /// Registers this member, waits until all members have registered, and returns the initial cluster.
 ///
 /// # Errors
-/// [`DiscoveryError`]. If the service is unreachable, the call retries instead.
+/// [`ServiceError`]. If the service is unreachable, the call retries instead.
 pub(crate) async fn join(
-    service: &Discovery,
+    service: &V2Bootstrap,
     config: &Config,
     attempt: Attempt,
-) -> Result<String, DiscoveryError> {
+) -> Result<String, ServiceError> {
     let own = vec![(config.name.clone(), config.initial_advertise_peer_urls.clone())];
     let local = own_id(&service.url, config)?;
     let mut search =
@@ -54,16 +48,16 @@ pub(crate) async fn join(
 ///
 /// # Errors
 /// As [`join`].
-pub(crate) fn check(config: &Config) -> Result<(), DiscoveryError> {
-    config.discovery.as_ref().map(Registry::new).transpose()?;
-    config.v3_discovery.as_ref().map(v3::connect).transpose().map(drop)
+pub(crate) fn check(config: &Config) -> Result<(), ServiceError> {
+    config.v2_bootstrap.as_ref().map(Registry::new).transpose()?;
+    config.v3_bootstrap.as_ref().map(super::v3::connect).transpose().map(drop)
 }
 
 /// Returns whether this process becomes a proxy after discovery has failed with `error`. If not,
 /// logs how to solve the problem.
-pub(crate) fn falls_back(config: &Config, error: &DiscoveryError) -> bool {
-    let Some(service) = &config.discovery else { return false };
-    if matches!(error, DiscoveryError::Full) && service.fallback == Fallback::Proxy {
+pub(crate) fn falls_back(config: &Config, error: &ServiceError) -> bool {
+    let Some(service) = &config.v2_bootstrap else { return false };
+    if matches!(error, ServiceError::Full) && service.fallback == Fallback::Proxy {
         tracing::info!("discovery cluster full, falling back to proxy");
         return true;
     }
@@ -75,7 +69,7 @@ pub(crate) fn falls_back(config: &Config, error: &DiscoveryError) -> bool {
 ///
 /// # Errors
 /// As [`join`].
-pub(crate) async fn find_cluster(service: &Discovery) -> Result<String, DiscoveryError> {
+pub(crate) async fn find_cluster(service: &V2Bootstrap) -> Result<String, ServiceError> {
     let mut search =
         Search { registry: Registry::new(service)?, local: None, pause: Pause::default() };
     let seen = search.look().await?;
@@ -83,11 +77,11 @@ pub(crate) async fn find_cluster(service: &Discovery) -> Result<String, Discover
 }
 
 /// Computes the ID that this member will have in the new cluster.
-fn own_id(token: &str, config: &Config) -> Result<NodeId, DiscoveryError> {
+pub(super) fn own_id(token: &str, config: &Config) -> Result<NodeId, ServiceError> {
     let urls = config.initial_advertise_peer_urls.iter().map(|url| url.as_str().to_owned());
     let own = BTreeMap::from([(config.name.clone(), urls.collect())]);
     let (members, _) = membership::bootstrap::initial_members(&own, token)?;
-    members.first().map(|member| member.id).ok_or(DiscoveryError::InvalidUrl)
+    members.first().map(|member| member.id).ok_or(ServiceError::InvalidUrl)
 }
 
 struct Search {
@@ -112,15 +106,15 @@ struct Seen {
 }
 
 impl Seen {
-    fn admitted(self) -> Result<Self, DiscoveryError> {
-        if self.is_full { Err(DiscoveryError::Full) } else { Ok(self) }
+    fn admitted(self) -> Result<Self, ServiceError> {
+        if self.is_full { Err(ServiceError::Full) } else { Ok(self) }
     }
 }
 
 impl Search {
     /// Reads the cluster size and the registered members from the discovery service. Retries while
     /// the service is unreachable.
-    async fn look(&mut self) -> Result<Seen, DiscoveryError> {
+    async fn look(&mut self) -> Result<Seen, ServiceError> {
         loop {
             match self.registry.list().await {
                 Ok(listing) => return Ok(judge(listing, self.local)),
@@ -140,7 +134,7 @@ impl Search {
         local: NodeId,
         value: &str,
         attempt: Attempt,
-    ) -> Result<(), DiscoveryError> {
+    ) -> Result<(), ServiceError> {
         let mut may_be_ours = attempt == Attempt::Again;
         loop {
             let created = self.registry.create(local, value).await;
@@ -149,10 +143,10 @@ impl Search {
                     self.registry.wait_visible(local, index).await;
                     return Ok(());
                 }
-                Err(DiscoveryError::DuplicateId) if may_be_ours => {
+                Err(ServiceError::DuplicateId) if may_be_ours => {
                     match self.registry.value_of(local).await {
                         Ok(found) if found == value => return Ok(()),
-                        Ok(_) => return Err(DiscoveryError::DuplicateId),
+                        Ok(_) => return Err(ServiceError::DuplicateId),
                         Err(error) => error,
                     }
                 }
@@ -168,7 +162,7 @@ impl Search {
 
     /// Waits until all members of the new cluster have registered. Returns them in the format of
     /// `--initial-cluster`.
-    async fn wait(&mut self, mut seen: Seen) -> Result<String, DiscoveryError> {
+    async fn wait(&mut self, mut seen: Seen) -> Result<String, ServiceError> {
         let local = self.local.map(|local| local.to_string());
         for node in &seen.nodes {
             let name = name_of(node);
@@ -179,7 +173,7 @@ impl Search {
         while seen.nodes.len() < seen.size {
             let (found, missing) = (seen.nodes.len(), seen.size - seen.nodes.len());
             tracing::info!("found {found} peer(s), waiting for {missing} more");
-            match watcher.next().await.map_err(DiscoveryError::from) {
+            match watcher.next().await.map_err(ServiceError::from) {
                 Ok(event) => take(&mut seen.nodes, event),
                 Err(error) => {
                     if error.is_temporary() {
@@ -223,14 +217,14 @@ fn take(nodes: &mut Vec<Node>, event: client::Response) {
 }
 
 /// Returns the last part of the key of `node`. It is the ID under which a member registered.
-fn name_of(node: &Node) -> &str {
+pub(super) fn name_of(node: &Node) -> &str {
     node.key.rsplit('/').next().unwrap_or_default()
 }
 
 /// Joins the registered values to a text in the format of `--initial-cluster`.
-fn cluster_of(nodes: &[Node], size: usize) -> Result<String, DiscoveryError> {
+fn cluster_of(nodes: &[Node], size: usize) -> Result<String, ServiceError> {
     let values: Vec<&str> = nodes.iter().map(|node| node.value.as_str()).collect();
     let cluster = values.join(",");
-    let members = parse_initial_cluster(&cluster).map_err(|_| DiscoveryError::InvalidUrl)?;
-    if members.len() == size { Ok(cluster) } else { Err(DiscoveryError::DuplicateName) }
+    let members = parse_initial_cluster(&cluster).map_err(|_| ServiceError::InvalidUrl)?;
+    if members.len() == size { Ok(cluster) } else { Err(ServiceError::DuplicateName) }
 }

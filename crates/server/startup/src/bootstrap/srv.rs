@@ -4,12 +4,12 @@
 
 use std::time::Duration;
 
-use config::{Config, EndpointUrl, SrvDiscovery};
+use config::{Config, EndpointUrl, SrvBootstrap};
 use gonet::{Address, preferred};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::DiscoveryError;
+use super::ServiceError;
 
 /// How long DNS is asked. The records of a container often appear only after its start.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -18,15 +18,15 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Returns the initial cluster. The member `local` must be among the records; the others are named
 /// by numbers.
 pub(crate) async fn find_cluster(
-    records: &SrvDiscovery,
+    records: &SrvBootstrap,
     local: Option<&Config>,
-) -> Result<String, DiscoveryError> {
+) -> Result<String, ServiceError> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         // The resolver's own limits end each attempt.
         let error = match look_up(records, local).await {
             Ok(cluster) => return Ok(cluster),
-            Err(error) if Instant::now() >= deadline => return Err(DiscoveryError::Records(error)),
+            Err(error) if Instant::now() >= deadline => return Err(ServiceError::Records(error)),
             Err(error) => error,
         };
         tracing::warn!(error, "failed to resolve during SRV discovery; retrying");
@@ -35,7 +35,7 @@ pub(crate) async fn find_cluster(
 }
 
 async fn look_up(
-    SrvDiscovery { domain, name }: &SrvDiscovery,
+    SrvBootstrap { domain, name }: &SrvBootstrap,
     local: Option<&Config>,
 ) -> Result<String, String> {
     let found = client::discover_service("_etcd-server", domain, name).await;

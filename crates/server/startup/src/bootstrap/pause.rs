@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::error::DiscoveryError;
+use super::error::ServiceError;
 use super::registry::Registry;
 
 /// How many times the pause between two attempts can double.
@@ -16,7 +16,7 @@ pub(super) struct Pause {
 }
 
 impl Pause {
-    pub(super) async fn after(&mut self, step: &str, registry: &Registry, error: &DiscoveryError) {
+    pub(super) async fn after(&mut self, step: &str, registry: &Registry, error: &ServiceError) {
         let pause = self.next();
         let url = registry.endpoint();
         tracing::warn!(%error, "failed to get from discovery server");

@@ -8,10 +8,11 @@ use std::time::Duration;
 use client::v3::etcdserverpb::{PutRequest, RangeRequest};
 use client::v3::{Client, Error, User, prefix_end};
 use config::bootstrap::{cluster_text, parse_initial_cluster};
-use config::{Config, V3Discovery};
+use config::{Config, V3Bootstrap};
 use types::error::GrpcCode;
 
-use super::{DiscoveryError, own_id};
+use super::ServiceError;
+use super::v2::own_id;
 
 /// Pause before the registered members are read again.
 const POLL: Duration = Duration::from_millis(200);
@@ -19,7 +20,7 @@ const POLL: Duration = Duration::from_millis(200);
 const RETRY: Duration = Duration::from_secs(2);
 
 /// Registers this member, waits for all others, and returns the initial cluster.
-pub(crate) async fn join(service: &V3Discovery, config: &Config) -> Result<String, DiscoveryError> {
+pub(crate) async fn join(service: &V3Bootstrap, config: &Config) -> Result<String, ServiceError> {
     let directory = format!("/_etcd/registry/{}", service.token.trim_matches('/'));
     let own = vec![(config.name.clone(), config.initial_advertise_peer_urls.clone())];
     let key = format!("{directory}/members/{}", own_id(&service.token, config)?).into();
@@ -27,7 +28,7 @@ pub(crate) async fn join(service: &V3Discovery, config: &Config) -> Result<Strin
     let client = connect(service)?;
     loop {
         match wait(&client, &directory, &own).await {
-            Err(DiscoveryError::V3(error)) if is_temporary(&error) => {
+            Err(ServiceError::V3(error)) if is_temporary(&error) => {
                 tracing::warn!(%error, "failed to get from discovery server; retrying");
                 tokio::time::sleep(RETRY).await;
             }
@@ -36,16 +37,12 @@ pub(crate) async fn join(service: &V3Discovery, config: &Config) -> Result<Strin
     }
 }
 
-async fn wait(
-    client: &Client,
-    directory: &str,
-    own: &PutRequest,
-) -> Result<String, DiscoveryError> {
+async fn wait(client: &Client, directory: &str, own: &PutRequest) -> Result<String, ServiceError> {
     client.authenticate().await?;
     let key = format!("{directory}/_config/size");
     let size = client.range(RangeRequest { key: key.clone().into(), ..Default::default() }).await?;
-    let size = String::from_utf8_lossy(&size.kvs.first().ok_or(DiscoveryError::NoSize(key))?.value);
-    let size = size.trim().parse().ok().filter(|size| *size > 0).ok_or(DiscoveryError::BadSize)?;
+    let size = String::from_utf8_lossy(&size.kvs.first().ok_or(ServiceError::NoSize(key))?.value);
+    let size = size.trim().parse().ok().filter(|size| *size > 0).ok_or(ServiceError::BadSize)?;
     let prefix = format!("{directory}/members/");
     let range_end = prefix_end(prefix.as_bytes()).into();
     let list = RangeRequest { key: prefix.into(), range_end, ..RangeRequest::default() };
@@ -55,7 +52,7 @@ async fn wait(
         found.sort_by_key(|pair| pair.create_revision);
         found.truncate(size);
         match (found.iter().any(|pair| pair.key == own.key), found.len() == size) {
-            (false, true) => return Err(DiscoveryError::Full),
+            (false, true) => return Err(ServiceError::Full),
             (false, false) => drop(client.put(own.clone()).await?),
             (true, false) => tokio::time::sleep(POLL).await,
             (true, true) => {
@@ -63,8 +60,8 @@ async fn wait(
                     found.iter().map(|it| String::from_utf8_lossy(&it.value)).collect();
                 return match parse_initial_cluster(&members.join(",")) {
                     Ok(cluster) if cluster.len() == size => Ok(cluster_text(&cluster)),
-                    Ok(_) => Err(DiscoveryError::DuplicateName),
-                    Err(_) => Err(DiscoveryError::InvalidUrl),
+                    Ok(_) => Err(ServiceError::DuplicateName),
+                    Err(_) => Err(ServiceError::InvalidUrl),
                 };
             }
         }
@@ -74,7 +71,7 @@ async fn wait(
     }
 }
 
-pub(super) fn connect(service: &V3Discovery) -> Result<Client, DiscoveryError> {
+pub(super) fn connect(service: &V3Bootstrap) -> Result<Client, ServiceError> {
     let client = Client::new(client::v3::Config {
         is_tls_default: service.is_tls_default,
         user: service.user.clone().map(|(name, password)| User::Password { name, password }),
@@ -93,7 +90,7 @@ fn is_temporary(error: &Error) -> bool {
     !is(GrpcCode::InvalidArgument) && !is(GrpcCode::PermissionDenied)
 }
 
-impl From<Error> for DiscoveryError {
+impl From<Error> for ServiceError {
     fn from(error: Error) -> Self {
         Self::V3(Box::new(error))
     }

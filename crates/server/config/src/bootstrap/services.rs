@@ -7,7 +7,7 @@ use crate::load::ConfigError;
 
 /// The SRV records that list the members.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SrvDiscovery {
+pub struct SrvBootstrap {
     /// `--discovery-srv`.
     pub domain: String,
     /// `--discovery-srv-name`; may be empty.
@@ -16,7 +16,7 @@ pub struct SrvDiscovery {
 
 /// The v3 cluster in which the members register.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct V3Discovery {
+pub struct V3Bootstrap {
     /// `--discovery-token`. It is also the token of the new cluster.
     pub token: String,
     /// `--discovery-endpoints`.
@@ -35,14 +35,14 @@ pub struct V3Discovery {
     pub keep_alive: (Duration, Duration),
 }
 
-impl SrvDiscovery {
+impl SrvBootstrap {
     pub(crate) fn read(reader: &Reader<'_>) -> Option<Self> {
         let (domain, name) = (reader.text("discovery-srv"), reader.text("discovery-srv-name"));
         (!domain.is_empty()).then(|| Self { domain: domain.to_owned(), name: name.to_owned() })
     }
 }
 
-impl V3Discovery {
+impl V3Bootstrap {
     pub(crate) fn read(reader: &Reader<'_>) -> Result<Option<Self>, ConfigError> {
         let (token, endpoints) =
             (reader.text("discovery-token"), reader.words("discovery-endpoints"));
@@ -62,7 +62,7 @@ impl V3Discovery {
             skip_verify: reader.switch("discovery-insecure-skip-tls-verify")?,
             ..tls::ClientSettings::default()
         };
-        let discovery = Self {
+        let service = Self {
             token: token.to_owned(),
             endpoints,
             user: (!name.is_empty()).then(|| (name.to_owned(), password.to_owned())),
@@ -76,13 +76,13 @@ impl V3Discovery {
                 reader.duration("discovery-keepalive-timeout")?,
             ),
         };
-        Ok((!token.is_empty()).then_some(discovery))
+        Ok((!token.is_empty()).then_some(service))
     }
 }
 
 /// The discovery service, and what to do when the cluster is full.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Discovery {
+pub struct V2Bootstrap {
     /// `--discovery`: the URL of a v2 directory. The text is stored exactly as given, because it is
     /// also the token of the cluster.
     pub url: String,

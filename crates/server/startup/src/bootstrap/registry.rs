@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use client::{Client, Endpoint, Get, HttpProxy, Keys, Node, Watch, Watcher, unescape, within};
-use config::Discovery;
+use config::V2Bootstrap;
 use types::NodeId;
 
-use super::error::DiscoveryError;
+use super::error::ServiceError;
 
 /// Time limit for one request to the discovery service, as in etcd.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,12 +34,12 @@ pub(super) struct Listing {
 }
 
 impl Registry {
-    pub(super) fn new(service: &Discovery) -> Result<Self, DiscoveryError> {
-        let (endpoint, path) = split(&service.url).ok_or(DiscoveryError::InvalidUrl)?;
-        let parsed = Endpoint::parse(endpoint).map_err(|_| DiscoveryError::InvalidUrl)?;
+    pub(super) fn new(service: &V2Bootstrap) -> Result<Self, ServiceError> {
+        let (endpoint, path) = split(&service.url).ok_or(ServiceError::InvalidUrl)?;
+        let parsed = Endpoint::parse(endpoint).map_err(|_| ServiceError::InvalidUrl)?;
         let mut settings = client::Config::new(vec![parsed]);
         if let Some(url) = &service.proxy {
-            settings.http_proxy = HttpProxy::always(url).map_err(DiscoveryError::BadProxy)?;
+            settings.http_proxy = HttpProxy::always(url).map_err(ServiceError::BadProxy)?;
             tracing::info!("using proxy {:?}", config::without_password(url));
         }
         let keys = Client::new(settings)?.keys_below(&path);
@@ -51,23 +51,23 @@ impl Registry {
         &self.endpoint
     }
 
-    pub(super) async fn list(&self) -> Result<Listing, DiscoveryError> {
+    pub(super) async fn list(&self) -> Result<Listing, ServiceError> {
         let size = self.get(&format!("/{CONFIG}/size")).await?.node.value;
         let is_number = size.bytes().all(|byte| byte.is_ascii_digit());
         let size = size.parse().ok().filter(|size| is_number && (1..=SIZE_MAX).contains(size));
-        let size = size.ok_or(DiscoveryError::BadSize)?;
+        let size = size.ok_or(ServiceError::BadSize)?;
         let directory = self.get("").await?;
         let mut nodes = directory.node.nodes.unwrap_or_default();
-        nodes.retain(|node| super::name_of(node) != CONFIG);
+        nodes.retain(|node| super::v2::name_of(node) != CONFIG);
         Ok(Listing { size, nodes, index: directory.index })
     }
 
     /// Registers a member with the discovery service. Returns the v2 index of the registration.
-    pub(super) async fn create(&self, id: NodeId, value: &str) -> Result<u64, DiscoveryError> {
+    pub(super) async fn create(&self, id: NodeId, value: &str) -> Result<u64, ServiceError> {
         let created = within(REQUEST_TIMEOUT, self.keys.create(format!("/{id}"), value)).await;
         match created {
             Ok(response) => Ok(response.node.created_index),
-            Err(error) if error.is_code(105) => Err(DiscoveryError::DuplicateId),
+            Err(error) if error.is_code(105) => Err(ServiceError::DuplicateId),
             Err(error) => Err(error.into()),
         }
     }
@@ -80,7 +80,7 @@ impl Registry {
         let _ = within(REQUEST_TIMEOUT, watcher.next()).await.is_ok();
     }
 
-    pub(super) async fn value_of(&self, id: NodeId) -> Result<String, DiscoveryError> {
+    pub(super) async fn value_of(&self, id: NodeId) -> Result<String, ServiceError> {
         Ok(self.get(&format!("/{id}")).await?.node.value)
     }
 
@@ -89,7 +89,7 @@ impl Registry {
         self.keys.watch("", Watch { after_index, recursive: true })
     }
 
-    async fn get(&self, key: &str) -> Result<client::Response, DiscoveryError> {
+    async fn get(&self, key: &str) -> Result<client::Response, ServiceError> {
         Ok(within(REQUEST_TIMEOUT, self.keys.get(key, Get::default())).await?)
     }
 }

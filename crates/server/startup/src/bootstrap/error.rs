@@ -1,11 +1,11 @@
 //! Errors of discovery with etcd's texts, and advice for the operator.
 
 use client::Error;
-use config::{Config, Discovery};
+use config::{Config, V2Bootstrap};
 
-/// Why no cluster was found. Every error except [`DiscoveryError::Full`] ends the process.
+/// Why no cluster was found. Every error except [`ServiceError::Full`] ends the process.
 #[derive(Debug, thiserror::Error)]
-pub enum DiscoveryError {
+pub enum ServiceError {
     /// The discovery URL or a registered value is invalid.
     #[error("discovery: invalid URL")]
     InvalidUrl,
@@ -45,7 +45,7 @@ pub enum DiscoveryError {
     Service(Error),
 }
 
-impl From<Error> for DiscoveryError {
+impl From<Error> for ServiceError {
     fn from(error: Error) -> Self {
         match error {
             Error::InvalidJson | Error::EmptyBody => Self::BadEndpoint,
@@ -55,7 +55,7 @@ impl From<Error> for DiscoveryError {
     }
 }
 
-impl DiscoveryError {
+impl ServiceError {
     /// Returns whether the error may be temporary, so that the request should be repeated.
     pub(crate) fn is_temporary(&self) -> bool {
         use Error::{DeadlineExceeded, Failed, Unavailable};
@@ -69,7 +69,7 @@ impl DiscoveryError {
     }
 
     /// Logs advice for the operator on how to solve the problem behind this error.
-    pub(crate) fn advise(&self, service: &Discovery, config: &Config) {
+    pub(crate) fn advise(&self, service: &V2Bootstrap, config: &Config) {
         let (name, url) = (&config.name, &service.url);
         match self {
             Self::DuplicateId => {
