@@ -16,7 +16,7 @@ pub(crate) static PROGRAM: Program = Program {
     globals: &[],
     commands: &[
         crate::local_cluster::COMMAND,
-        crate::proxies::GATEWAY,
+        crate::proxies::TCP_PROXY,
         crate::proxies::GRPC_PROXY,
         Command::new(
             "check-config",

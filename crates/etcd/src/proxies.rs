@@ -2,14 +2,14 @@
 
 use cli::{Call, Command, Flags, Stop};
 use config::{LogLevel, LogOutput};
-use v3proxy::{GATEWAY_FLAGS, GRPC_PROXY_FLAGS, StartError};
+use v3proxy::{GRPC_PROXY_FLAGS, StartError, TCP_PROXY_FLAGS};
 
 use crate::logging::{self, Format, Sink};
 
-pub(crate) const GATEWAY: Command = Command::group(
+pub(crate) const TCP_PROXY: Command = Command::group(
     "gateway",
     "forward TCP connections to the members of a cluster",
-    &[Command::new("start", "", "run the gateway", GATEWAY_FLAGS, gateway)],
+    &[Command::new("start", "", "run the gateway", TCP_PROXY_FLAGS, tcp_proxy)],
 );
 
 pub(crate) const GRPC_PROXY: Command = Command::group(
@@ -20,8 +20,8 @@ pub(crate) const GRPC_PROXY: Command = Command::group(
 
 type Run = fn(&Flags, fn()) -> Result<(), StartError>;
 
-fn gateway(call: &Call) -> Result<(), Stop> {
-    start(call, LogLevel::Info, v3proxy::run_gateway)
+fn tcp_proxy(call: &Call) -> Result<(), Stop> {
+    start(call, LogLevel::Info, v3proxy::run_tcp_proxy)
 }
 
 fn grpc_proxy(call: &Call) -> Result<(), Stop> {

@@ -65,7 +65,7 @@ pub enum Bug {
     RepeatedProposal,
     /// The vote is not written to the log.
     ForgottenVote,
-    /// A checkpoint is written before the database has its entries.
+    /// A snapshot is written before the database has its entries.
     EarlyCut,
     /// Watchers that are behind miss changes that are not in the database yet.
     LostEvent,

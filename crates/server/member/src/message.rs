@@ -1,7 +1,7 @@
 //! All messages between the steps of a member, and from the steps to the outside.
 //!
 //! ```text
-//!  peers <--> raft <--> log <--> checkpoint <-- flush <--> compact
+//!  peers <--> raft <--> log <--> snapshots <-- flush <--> compact
 //!              ^ |       |                        ^           ^
 //!   duties ----' '-----> apply <------------------+-----------'
 //!                          '--> publish --> catch-up
@@ -37,8 +37,8 @@ pub enum Message {
     Apply(ToApply),
     /// To [`Flush`](crate::steps::Flush).
     Flush(ToFlush),
-    /// To [`Checkpoint`](crate::steps::Checkpoint).
-    Checkpoint(ToCheckpoint),
+    /// To [`Snapshots`](crate::steps::Snapshots).
+    Snapshots(ToSnapshots),
     /// To [`Compact`](crate::steps::Compact).
     Compact(ToCompact),
     /// To [`Duties`](crate::steps::Duties).
@@ -78,8 +78,8 @@ pub enum ToRaft {
 pub enum ToLog {
     /// Write what raft has asked for.
     Write(LogWrite),
-    /// Write the record of a checkpoint; answered with [`ToCheckpoint::Recorded`].
-    Checkpoint(WalSnapshot),
+    /// Write the record of a snapshot; answered with [`ToSnapshots::Recorded`].
+    SnapshotRecord(WalSnapshot),
     /// Segments that end before this index may be deleted.
     Release(u64),
     /// Tell the scrub which records it may read.
@@ -111,8 +111,8 @@ pub enum ToApply {
     Replaced(Arc<dyn View>),
     /// The answer to [`ToFlush::MakeRoom`].
     RoomMade,
-    /// A checkpoint has ended, with this index and this size of the v2 tree in bytes.
-    Checkpointed(LogIndex, u64),
+    /// A snapshot has ended, with this index and this size of the v2 tree in bytes.
+    SnapshotSaved(LogIndex, u64),
     /// The connection of this v2 watcher has closed.
     V2Leave(WatcherId),
 }
@@ -151,9 +151,9 @@ pub enum ToFlush {
 
 /// Who waits for a commit to the database.
 pub enum CaptureFor {
-    /// Answered with [`ToCheckpoint::Save`].
-    Checkpoint,
-    /// Answered with [`ToCheckpoint::ForFollower`].
+    /// Answered with [`ToSnapshots::Save`].
+    SnapFile,
+    /// Answered with [`ToSnapshots::ForFollower`].
     Follower,
     /// Answered with [`ToCompact::Continue`].
     Compaction,
@@ -162,14 +162,14 @@ pub enum CaptureFor {
 }
 
 /// A message to the step that makes snapshots.
-pub enum ToCheckpoint {
-    /// Write a checkpoint of this state, which the database has committed.
+pub enum ToSnapshots {
+    /// Write a snapshot of this state, which the database has committed.
     Save(Box<Frozen>),
-    /// The record of the checkpoint is durable in the log.
+    /// The record of the snapshot is durable in the log.
     Recorded,
     /// Make a snapshot of this state and database; answered with [`ToRaft::Snapshot`].
     ForFollower(Box<Frozen>, Arc<dyn View>),
-    /// A snapshot with this index was installed, so older checkpoints are useless.
+    /// A snapshot with this index was installed, so older snapshots are useless.
     Installed(LogIndex),
 }
 

@@ -4,7 +4,6 @@
 
 mod apply;
 mod catch_up;
-mod checkpoint;
 mod compact;
 mod duties;
 mod flush;
@@ -14,6 +13,7 @@ pub(crate) mod purge;
 mod raft;
 mod scrub;
 pub(crate) mod snap_file;
+mod snapshots;
 mod v2_search;
 
 use std::sync::Arc;
@@ -23,7 +23,6 @@ use types::with_causes;
 
 pub use self::apply::Apply;
 pub use self::catch_up::CatchUp;
-pub use self::checkpoint::Checkpoint;
 pub use self::compact::Compact;
 pub use self::duties::Duties;
 pub use self::flush::Flush;
@@ -31,6 +30,7 @@ pub use self::log::Log;
 pub use self::publish::Publish;
 pub use self::raft::Raft;
 pub use self::scrub::Scrub;
+pub use self::snapshots::Snapshots;
 pub use self::v2_search::V2Search;
 use crate::boot::Booted;
 use crate::clock::Clock;
@@ -98,7 +98,7 @@ pub struct Steps {
     pub log: Log,
     pub apply: Apply,
     pub flush: Flush,
-    pub checkpoint: Checkpoint,
+    pub snapshots: Snapshots,
     pub compact: Compact,
     pub duties: Duties,
     pub publish: Publish,
@@ -148,7 +148,7 @@ impl Steps {
             apply: Apply::new(&shared, apply_end, &host, settings, adopted, snapshot_index),
             flush: Flush::new(&shared, engine, snaps.clone()),
             scrub: Scrub::new(&shared, snaps.clone()),
-            checkpoint: Checkpoint::new(&shared, snaps, snapshot_index),
+            snapshots: Snapshots::new(&shared, snaps, snapshot_index),
             compact,
             duties: Duties::new(&shared, host, duties),
             publish: Publish::new(&shared),

@@ -125,9 +125,9 @@ pub struct Config {
     pub tick_us: u64,
     /// Number of ticks without a leader before an election starts.
     pub election_ticks: usize,
-    /// Number of applied log entries between two checkpoints.
+    /// Number of applied log entries between two snapshots.
     pub snapshot_count: u64,
-    /// Number of log entries before a checkpoint that stay in memory for slow followers.
+    /// Number of log entries before a snapshot that stay in memory for slow followers.
     pub catchup_entries: u64,
     /// Size in bytes at which a new log segment is started.
     pub segment_bytes: u64,

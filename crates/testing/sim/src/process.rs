@@ -26,7 +26,7 @@ pub(crate) enum Task {
     Log,
     Apply,
     Flush,
-    Checkpoint,
+    Snapshots,
     Compact,
     Duties,
     Publish,
@@ -43,7 +43,7 @@ impl Task {
         Self::Log,
         Self::Apply,
         Self::Flush,
-        Self::Checkpoint,
+        Self::Snapshots,
         Self::Compact,
         Self::Duties,
         Self::Publish,
@@ -52,7 +52,7 @@ impl Task {
         Self::Scrub,
         Self::Requests,
     ];
-    pub(crate) const WRITERS: [Self; 3] = [Self::Log, Self::Flush, Self::Checkpoint];
+    pub(crate) const WRITERS: [Self; 3] = [Self::Log, Self::Flush, Self::Snapshots];
 }
 
 /// When a task runs next.
@@ -103,7 +103,7 @@ impl Process {
             Message::Log(message) => (Task::Log, steps.log.receive(message)),
             Message::Apply(message) => (Task::Apply, steps.apply.receive(message)),
             Message::Flush(message) => (Task::Flush, steps.flush.receive(message)),
-            Message::Checkpoint(message) => (Task::Checkpoint, steps.checkpoint.receive(message)),
+            Message::Snapshots(message) => (Task::Snapshots, steps.snapshots.receive(message)),
             Message::Compact(message) => (Task::Compact, steps.compact.receive(message)),
             Message::Duties(message) => (Task::Duties, steps.duties.receive(message)),
             Message::Publish => (Task::Publish, steps.publish.receive(())),
@@ -125,7 +125,7 @@ impl Process {
             Task::Log => steps.log.run(host),
             Task::Apply => steps.apply.run(host),
             Task::Flush => steps.flush.run(host),
-            Task::Checkpoint => steps.checkpoint.run(host),
+            Task::Snapshots => steps.snapshots.run(host),
             Task::Compact => steps.compact.run(host),
             Task::Duties => steps.duties.run(host),
             Task::Publish => steps.publish.run(host),

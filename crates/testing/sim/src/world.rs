@@ -11,7 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use consensus::Input;
 use member::Host as _;
 use member::boot::Founding;
-use member::message::{Message, ToCheckpoint};
+use member::message::{Message, ToSnapshots};
 use member::steps::{Fault, Next};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -297,8 +297,8 @@ impl World {
             self.wake(process, Task::Requests);
         }
         for message in messages {
-            if let Message::Checkpoint(ToCheckpoint::Recorded) = message {
-                self.tally.add("checkpoints", 1);
+            if let Message::Snapshots(ToSnapshots::Recorded) = message {
+                self.tally.add("snapshots", 1);
             }
             match message {
                 Message::Peers(message) => self.send_to_peers(process, message)?,
@@ -323,7 +323,7 @@ impl World {
         let longest_us = match task {
             Task::Raft | Task::Log | Task::Requests => 100,
             Task::Apply | Task::Flush | Task::Duties => 800,
-            Task::Checkpoint => 2 * self.config.sync_us,
+            Task::Snapshots => 2 * self.config.sync_us,
             Task::Compact | Task::Publish | Task::CatchUp | Task::V2Search | Task::Scrub => 8_000,
         };
         self.wake_within(process, task, longest_us);

@@ -25,7 +25,7 @@ const INSECURE: Flag = Flag::new(
 );
 
 /// The flags of `etcd gateway start`.
-pub const GATEWAY_FLAGS: &[Flag] = &[
+pub const TCP_PROXY_FLAGS: &[Flag] = &[
     LISTEN,
     ENDPOINTS,
     SRV,

@@ -8,7 +8,7 @@
 //!             that a member may have carried out is not sent again.
 //! Source:     server-config.md 13 and 14.
 //!
-//! Reading order: `flags`, `gateway`; then `start`, `serve`, `calls`, `upstream`, `kv`, `watch`.
+//! Reading order: `flags`, `tcp_proxy`; then `start`, `serve`, `calls`, `upstream`, `kv`, `watch`.
 
 mod cache;
 mod calls;
@@ -16,7 +16,6 @@ mod codec;
 mod endpoints;
 mod error;
 mod flags;
-mod gateway;
 mod kv;
 mod listen;
 mod metrics;
@@ -26,10 +25,11 @@ mod registry;
 mod security;
 mod serve;
 mod start;
+mod tcp_proxy;
 mod upstream;
 mod watch;
 
 pub use error::StartError;
-pub use flags::{GATEWAY_FLAGS, GRPC_PROXY_FLAGS};
-pub use gateway::run as run_gateway;
+pub use flags::{GRPC_PROXY_FLAGS, TCP_PROXY_FLAGS};
 pub use start::run as run_grpc_proxy;
+pub use tcp_proxy::run as run_tcp_proxy;

@@ -2,10 +2,10 @@
 //!
 //! Invariants: jobs are done in order. While one waits for another step, so do all later ones.
 
-mod checkpoint_trigger;
 mod install;
 mod large_delete;
 mod results;
+mod snapshot_trigger;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -28,8 +28,8 @@ use crate::shared::history::OverlayHistory;
 use crate::shared::state::Published;
 use crate::v2_watch::{V2Registration, V2Watchers};
 use crate::waiters::ApplyEnd;
-use checkpoint_trigger::CheckpointTrigger;
 use large_delete::LargeDelete;
+use snapshot_trigger::SnapshotTrigger;
 
 /// Longest time for which the replicated state is locked to apply entries.
 const CHUNK_TIME: Duration = Duration::from_millis(1);
@@ -50,7 +50,7 @@ pub struct Apply {
     /// The number and size of the rows that had gathered when a large delete ended. Until their
     /// commit begins, they do not count towards the limit of the overlay.
     excused: (usize, usize),
-    checkpoints: CheckpointTrigger,
+    snapshots: SnapshotTrigger,
     v2_watchers: V2Watchers,
     /// The last applied index for which raft was woken.
     reported: LogIndex,
@@ -72,7 +72,7 @@ impl Step for Apply {
         match (message, &mut self.waiting) {
             (ToApply::Job(job), _) => self.jobs.push_back(job),
             (ToApply::V2Leave(id), _) => self.v2_watchers.leave(id),
-            (ToApply::Checkpointed(index, bytes), _) => self.checkpoints.ended(index, bytes),
+            (ToApply::SnapshotSaved(index, bytes), _) => self.snapshots.ended(index, bytes),
             (ToApply::RoomMade, Some(Waiting::Room)) => self.waiting = None,
             (ToApply::Replaced(view), Some(Waiting::Database(_, answer))) => *answer = Some(view),
             (ToApply::ConfState(index, state), Some(Waiting::ConfState(entry, _, answer)))
@@ -129,7 +129,7 @@ impl Apply {
             waiting: None,
             large_delete: None,
             excused: (0, 0),
-            checkpoints: CheckpointTrigger::new(
+            snapshots: SnapshotTrigger::new(
                 shared.options.snapshot_count,
                 shared.memory().raft.log_bytes,
                 snapshot_index,

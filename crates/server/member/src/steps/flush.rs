@@ -16,7 +16,7 @@ use wal::snap::SnapStore;
 
 use super::{Fault, Next, Step};
 use crate::host::Host;
-use crate::message::{CaptureFor, Message, ToApply, ToCheckpoint, ToCompact, ToFlush};
+use crate::message::{CaptureFor, Message, ToApply, ToCompact, ToFlush, ToSnapshots};
 use crate::shared::Shared;
 use defragment::Defragment;
 
@@ -225,8 +225,8 @@ fn measure(shared: &Shared, machine: &mut Machine, sizes: Sizes) {
 fn pass_on(purpose: CaptureFor, frozen: &Frozen, view: &Arc<dyn View>, host: &dyn Host) {
     let (frozen, view) = (|| Box::new(frozen.clone()), Arc::clone(view));
     host.send(match purpose {
-        CaptureFor::Checkpoint => Message::Checkpoint(ToCheckpoint::Save(frozen())),
-        CaptureFor::Follower => Message::Checkpoint(ToCheckpoint::ForFollower(frozen(), view)),
+        CaptureFor::SnapFile => Message::Snapshots(ToSnapshots::Save(frozen())),
+        CaptureFor::Follower => Message::Snapshots(ToSnapshots::ForFollower(frozen(), view)),
         CaptureFor::Compaction => Message::Compact(ToCompact::Continue),
         CaptureFor::Backup(client) => return drop(client.send(view)),
     });

@@ -16,7 +16,7 @@ use wal::{Wal, WalError};
 
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
-use crate::message::{ApplyJob, LogWrite, Message, ToCheckpoint, ToLog, ToPeers};
+use crate::message::{ApplyJob, LogWrite, Message, ToLog, ToPeers, ToSnapshots};
 use crate::profile::{self, Stage};
 use crate::shared::Shared;
 use crate::steps::snap_file;
@@ -68,9 +68,9 @@ impl Log {
         for job in jobs {
             match job {
                 ToLog::Write(write) => self.append(write, &mut group)?,
-                ToLog::Checkpoint(record) => {
+                ToLog::SnapshotRecord(record) => {
                     self.wal.save_snapshot(&record)?;
-                    group.to_steps.push(Message::Checkpoint(ToCheckpoint::Recorded));
+                    group.to_steps.push(Message::Snapshots(ToSnapshots::Recorded));
                 }
                 ToLog::Release(index) => group.release = Some(index),
                 ToLog::Scrub => group.to_steps.push(Message::Scrub(self.wal.scrubber().into())),

@@ -1,4 +1,4 @@
-//! Writes `.snap` files, for checkpoints and for received snapshots.
+//! Writes `.snap` files, for snapshots and for received snapshots.
 
 use proto::raftpb::Snapshot;
 use wal::snap::SnapStore;

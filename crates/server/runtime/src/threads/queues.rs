@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use member::message::{
-    ToApply, ToCheckpoint, ToCompact, ToDuties, ToFlush, ToLog, ToScrub, ToV2Search,
+    ToApply, ToCompact, ToDuties, ToFlush, ToLog, ToScrub, ToSnapshots, ToV2Search,
 };
 use member::steps::Next;
 
@@ -16,7 +16,7 @@ pub(crate) struct Queues {
     pub(crate) log: Queue<ToLog>,
     pub(crate) apply: Queue<ToApply>,
     pub(crate) flush: Queue<ToFlush>,
-    pub(crate) checkpoint: Queue<ToCheckpoint>,
+    pub(crate) snapshots: Queue<ToSnapshots>,
     pub(crate) compact: Queue<ToCompact>,
     pub(crate) duties: Queue<ToDuties>,
     pub(crate) publish: Queue<()>,
@@ -32,7 +32,7 @@ impl Queues {
         self.log.close();
         self.apply.close();
         self.flush.close();
-        self.checkpoint.close();
+        self.snapshots.close();
         self.compact.close();
         self.duties.close();
         self.publish.close();

@@ -31,7 +31,7 @@ impl Host for Router {
             Message::Log(message) => queues.log.push(message),
             Message::Apply(message) => queues.apply.push(message),
             Message::Flush(message) => queues.flush.push(message),
-            Message::Checkpoint(message) => queues.checkpoint.push(message),
+            Message::Snapshots(message) => queues.snapshots.push(message),
             Message::Compact(message) => queues.compact.push(message),
             Message::Duties(message) => queues.duties.push(message),
             Message::Publish => queues.publish.push(()),

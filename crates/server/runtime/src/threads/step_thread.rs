@@ -15,7 +15,7 @@ use crate::threads::router::Router;
 
 /// Starts the threads. They end when the member stops.
 pub(crate) fn spawn_all(steps: Steps, router: &Arc<Router>) -> io::Result<Vec<JoinHandle<()>>> {
-    let Steps { raft, apply, flush, checkpoint, compact, duties, .. } = steps;
+    let Steps { raft, apply, flush, snapshots, compact, duties, .. } = steps;
     let Steps { publish, catch_up, v2_search, scrub, .. } = steps;
     let log = Arc::new(LogThread::new(steps.log, Arc::clone(router)));
     let raft_log = Arc::clone(&log);
@@ -23,7 +23,7 @@ pub(crate) fn spawn_all(steps: Steps, router: &Arc<Router>) -> io::Result<Vec<Jo
         spawn("wal", router, move |_| log.run())?,
         spawn("apply", router, |router| run(apply, &router.queues.apply, router))?,
         spawn("flusher", router, |router| run(flush, &router.queues.flush, router))?,
-        spawn("checkpoint", router, |router| run(checkpoint, &router.queues.checkpoint, router))?,
+        spawn("snapshots", router, |router| run(snapshots, &router.queues.snapshots, router))?,
         spawn("compactor", router, |router| run(compact, &router.queues.compact, router))?,
         spawn("duties", router, |router| run(duties, &router.queues.duties, router))?,
         spawn("watch", router, |router| run(publish, &router.queues.publish, router))?,

@@ -22,7 +22,7 @@ fn any_cluster() {
     // If the runs contained too few requests and faults, their success would prove nothing.
     for (name, least) in [
         ("backups", 100),
-        ("checkpoints", 500),
+        ("snapshots", 500),
         ("clusters restored", 20),
         ("defragmentations", 30),
         ("fault: all down at once", 20),

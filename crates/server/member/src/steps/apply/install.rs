@@ -15,7 +15,7 @@ use types::NodeId;
 use super::{Apply, Waiting};
 use crate::boot;
 use crate::host::{Host, Observed};
-use crate::message::{Message, ToCheckpoint, ToCompact, ToFlush, ToPeers};
+use crate::message::{Message, ToCompact, ToFlush, ToPeers, ToSnapshots};
 use crate::shared::history::ViewSource;
 use crate::shared::state::Published;
 use crate::steps::Fault;
@@ -50,8 +50,8 @@ impl Apply {
         let peers = peers.map(|member| (member.id, member.peer_urls.clone())).collect();
         self.replace_state(Published::new(machine, restored.ops), view)?;
         host.send(Message::Publish);
-        self.checkpoints.advance(index);
-        host.send(Message::Checkpoint(ToCheckpoint::Installed(index)));
+        self.snapshots.advance(index);
+        host.send(Message::Snapshots(ToSnapshots::Installed(index)));
         host.send(Message::Flush(ToFlush::Resume));
         if let Some(revision) = restored.resume_compaction {
             // The sender had not finished this compaction.

@@ -12,7 +12,7 @@ use types::{LogIndex, Term, limits};
 use super::Apply;
 use crate::clock::millis;
 use crate::host::Host;
-use crate::message::{CaptureFor, Message, ToCheckpoint, ToCompact, ToFlush, ToPeers, ToRaft};
+use crate::message::{CaptureFor, Message, ToCompact, ToFlush, ToPeers, ToRaft, ToSnapshots};
 use crate::profile::{self, Stage};
 use crate::waiters::Outcome;
 
@@ -74,13 +74,13 @@ impl Apply {
         if self.overlay_fills_commits(1) {
             host.send(Message::Flush(ToFlush::Hurry));
         }
-        if self.checkpoints.begin(last, self.shared.raft.log_bytes()) {
+        if self.snapshots.begin(last, self.shared.raft.log_bytes()) {
             if Bug::EarlyCut.is_on()
                 && let Some(frozen) = self.shared.state.read().machine.freeze()
             {
-                return host.send(Message::Checkpoint(ToCheckpoint::Save(Box::new(frozen))));
+                return host.send(Message::Snapshots(ToSnapshots::Save(Box::new(frozen))));
             }
-            host.send(CaptureFor::Checkpoint.into());
+            host.send(CaptureFor::SnapFile.into());
         }
     }
 
@@ -124,7 +124,7 @@ impl Apply {
             Local::ClusterVersionSet(version) => {
                 tracing::info!(%version, "updated cluster version");
             }
-            Local::ClusterVersionLowered => self.checkpoints.demand(),
+            Local::ClusterVersionLowered => self.snapshots.demand(),
             Local::AlarmsChanged => tracing::warn!("the set of alarms changed"),
         }
     }

@@ -1,4 +1,4 @@
-//! The gateway: joins each TCP connection to one member, without looking at the bytes.
+//! The TCP proxy (`etcd gateway`): joins each TCP connection to one member, without looking at the bytes.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use crate::{StartError, endpoints, listen};
 /// Time limit for the lookup of a member's name, and for each of its addresses.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Runs the gateway until SIGINT or SIGTERM. Calls `ready` when clients can connect.
+/// Runs the TCP proxy until SIGINT or SIGTERM. Calls `ready` when clients can connect.
 ///
 /// # Errors
 /// Fails if the settings cannot be used. Members that are down are no error.
@@ -24,9 +24,9 @@ pub fn run(flags: &Flags, ready: fn()) -> Result<(), StartError> {
         let targets = found.iter().map(Target::new).collect::<Result<Vec<_>, _>>()?;
         let endpoints: Vec<_> = targets.iter().map(|it| it.address.to_string()).collect();
         let retry_delay = flags.time("retry-delay").unwrap_or_default();
-        let gateway = Arc::new(Gateway { targets: Mutex::new(targets), retry_delay });
+        let proxy = Arc::new(TcpProxy { targets: Mutex::new(targets), retry_delay });
         let stop = listen::stop_signal()?;
-        tokio::spawn(listen::accept(listener, move |client, _| Arc::clone(&gateway).serve(client)));
+        tokio::spawn(listen::accept(listener, move |client, _| Arc::clone(&proxy).serve(client)));
         tracing::info!(?endpoints, "ready to proxy client requests");
         ready();
         stop.await;
@@ -60,12 +60,12 @@ impl Target {
     }
 }
 
-struct Gateway {
+struct TcpProxy {
     targets: Mutex<Vec<Target>>,
     retry_delay: Duration,
 }
 
-impl Gateway {
+impl TcpProxy {
     async fn serve(self: Arc<Self>, mut client: TcpStream) {
         let mut tried = Vec::new();
         while let Some((place, address)) = self.choose(&tried) {
@@ -124,10 +124,10 @@ mod tests {
             Target::new(&SrvRecord { url: "a:1".into(), priority, weight }).unwrap()
         };
         let targets = Mutex::new([(0, 3), (0, 1), (1, 9)].map(target).into());
-        let gateway = Gateway { targets, retry_delay: Duration::MAX };
-        let choose = |tried: &[usize]| gateway.choose(tried).map(|(place, _)| place);
+        let proxy = TcpProxy { targets, retry_delay: Duration::MAX };
+        let choose = |tried: &[usize]| proxy.choose(tried).map(|(place, _)| place);
         assert_eq!([(); 4].map(|()| choose(&[]).unwrap()), [0, 0, 1, 0]);
-        gateway.targets()[0].failed_at = Some(Instant::now());
+        proxy.targets()[0].failed_at = Some(Instant::now());
         assert_eq!(
             [&[][..], &[1], &[1, 2], &[0, 1, 2]].map(choose),
             [Some(1), Some(2), Some(0), None]

@@ -1,6 +1,6 @@
 //! The step that makes snapshots.
 //!
-//! Invariants: a checkpoint becomes durable in this order: the database is committed, the `.snap`
+//! Invariants: a snapshot becomes durable in this order: the database is committed, the `.snap`
 //!             file is written, then its record in the log. Only then may older entries be deleted.
 
 use std::collections::VecDeque;
@@ -17,25 +17,25 @@ use wal::snap::SnapStore;
 
 use super::{Fault, Next, Step};
 use crate::host::Host;
-use crate::message::{Message, ToApply, ToCheckpoint, ToLog, ToRaft};
+use crate::message::{Message, ToApply, ToLog, ToRaft, ToSnapshots};
 use crate::shared::Shared;
 use crate::steps::purge::purge_files;
 use crate::steps::snap_file;
 
-/// Writes checkpoints, makes snapshots for followers, and deletes old files. Encoding a large v2
+/// Writes snapshots, makes snapshots for followers, and deletes old files. Encoding a large v2
 /// tree takes long, and delays nothing else here.
-pub struct Checkpoint {
+pub struct Snapshots {
     shared: Arc<Shared>,
     snaps: SnapStore,
-    jobs: VecDeque<ToCheckpoint>,
-    /// Index of the newest checkpoint or installed snapshot.
+    jobs: VecDeque<ToSnapshots>,
+    /// Index of the newest snapshot or installed snapshot.
     newest: LogIndex,
     /// Index and size in bytes of the last `.snap` file that this step has written.
     saved: (LogIndex, u64),
     purge_at: Instant,
 }
 
-impl Checkpoint {
+impl Snapshots {
     pub(super) fn new(shared: &Arc<Shared>, snaps: SnapStore, newest: LogIndex) -> Self {
         Self {
             shared: Arc::clone(shared),
@@ -49,13 +49,13 @@ impl Checkpoint {
 
     fn save(&mut self, frozen: &Frozen, host: &dyn Host) -> Result<(), WalError> {
         if frozen.index <= self.newest {
-            host.send(Message::Apply(ToApply::Checkpointed(self.newest, self.saved.1)));
+            host.send(Message::Apply(ToApply::SnapshotSaved(self.newest, self.saved.1)));
             return Ok(());
         }
         let snapshot = raft_snapshot(frozen);
         let record = snap_file::save(&self.shared, &self.snaps, &snapshot)?;
         self.saved = (frozen.index, snapshot.data.len() as u64);
-        host.send(Message::Log(ToLog::Checkpoint(record)));
+        host.send(Message::Log(ToLog::SnapshotRecord(record)));
         Ok(())
     }
 
@@ -68,20 +68,20 @@ impl Checkpoint {
         host.send(Message::Log(ToLog::Release(index)));
         let kept = self.shared.options.catchup_entries;
         host.send(Input::Compact(LogIndex(index.saturating_sub(kept))).into());
-        host.send(Message::Apply(ToApply::Checkpointed(self.newest, bytes)));
+        host.send(Message::Apply(ToApply::SnapshotSaved(self.newest, bytes)));
         let options = &self.shared.options;
         wal::drop_cached(options.disk.as_ref(), &options.paths.wal, previous..index);
         self.snaps.release_snap_dbs(index).map(drop)
     }
 }
 
-impl Step for Checkpoint {
-    type Message = ToCheckpoint;
+impl Step for Snapshots {
+    type Message = ToSnapshots;
 
-    fn receive(&mut self, message: ToCheckpoint) {
+    fn receive(&mut self, message: ToSnapshots) {
         match message {
-            // It overtakes the checkpoint that it makes useless.
-            ToCheckpoint::Installed(_) => self.jobs.push_front(message),
+            // It overtakes the snapshot that it makes useless.
+            ToSnapshots::Installed(_) => self.jobs.push_front(message),
             _ => self.jobs.push_back(message),
         }
     }
@@ -95,14 +95,14 @@ impl Step for Checkpoint {
         let fault = Fault::during("save snapshot");
         match self.jobs.pop_front() {
             None => {}
-            Some(ToCheckpoint::Save(frozen)) => self.save(&frozen, host).map_err(fault)?,
-            Some(ToCheckpoint::Recorded) => self.release(host).map_err(fault)?,
-            Some(ToCheckpoint::ForFollower(frozen, view)) => {
+            Some(ToSnapshots::Save(frozen)) => self.save(&frozen, host).map_err(fault)?,
+            Some(ToSnapshots::Recorded) => self.release(host).map_err(fault)?,
+            Some(ToSnapshots::ForFollower(frozen, view)) => {
                 // Damage must not spread to the follower.
                 view.check().map_err(Fault::during("send snapshot"))?;
                 host.send(Message::Raft(ToRaft::Snapshot(raft_snapshot(&frozen), view)));
             }
-            Some(ToCheckpoint::Installed(index)) => self.newest = self.newest.max(index),
+            Some(ToSnapshots::Installed(index)) => self.newest = self.newest.max(index),
         }
         Ok(if self.jobs.is_empty() { Next::At(self.purge_at) } else { Next::Again })
     }

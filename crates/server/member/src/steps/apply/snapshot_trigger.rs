@@ -1,36 +1,36 @@
-//! Decides when a checkpoint is due.
+//! Decides when a snapshot is due.
 
 use types::{LogIndex, limits};
 
-/// What is known about the last checkpoint.
+/// What is known about the last snapshot.
 #[derive(Default)]
-pub(super) struct CheckpointTrigger {
-    /// Number of applied entries between two checkpoints.
+pub(super) struct SnapshotTrigger {
+    /// Number of applied entries between two snapshots.
     every: u64,
-    /// Size of the log in memory above which a checkpoint is due earlier.
+    /// Size of the log in memory above which a snapshot is due earlier.
     log_bytes_max: u64,
     last: LogIndex,
     /// Size of the last `.snap` file that this member wrote.
     last_bytes: u64,
     is_running: bool,
     is_demanded: bool,
-    /// The smallest size that the log in memory has had since the last checkpoint began.
+    /// The smallest size that the log in memory has had since the last snapshot began.
     least_log_bytes: u64,
 }
 
-impl CheckpointTrigger {
+impl SnapshotTrigger {
     pub(super) fn new(every: u64, log_bytes_max: u64, last: LogIndex) -> Self {
         Self { every, log_bytes_max, last, ..Self::default() }
     }
 
-    /// Returns whether a checkpoint must begin: none is running, and enough entries were applied or
+    /// Returns whether a snapshot must begin: none is running, and enough entries were applied or
     /// the log in memory has grown too large.
     pub(super) fn begin(&mut self, applied: LogIndex, log_bytes: u64) -> bool {
         let since = applied.0.saturating_sub(self.last.0);
         let is_due = since > self.every
             && is_worth_it(self.last_bytes, log_bytes, since / self.every.max(1));
-        // A checkpoint may be unable to shrink the log for a while, for example because a follower
-        // needs the entries. So another checkpoint starts only when the log has grown further.
+        // A snapshot may be unable to shrink the log for a while, for example because a follower
+        // needs the entries. So another snapshot starts only when the log has grown further.
         self.least_log_bytes = self.least_log_bytes.min(log_bytes);
         let is_large = log_bytes > self.log_bytes_max
             && log_bytes - self.least_log_bytes > self.log_bytes_max / 4;
@@ -41,7 +41,7 @@ impl CheckpointTrigger {
         begins
     }
 
-    /// Makes the next checkpoint due, however few entries it covers.
+    /// Makes the next snapshot due, however few entries it covers.
     pub(super) fn demand(&mut self) {
         self.is_demanded = true;
     }
@@ -57,7 +57,7 @@ impl CheckpointTrigger {
     }
 }
 
-/// Whether the log has grown enough since the last checkpoint to justify writing the whole v2 tree
+/// Whether the log has grown enough since the last snapshot to justify writing the whole v2 tree
 /// again. For a large tree this is the case when the log is as large as the tree, or after `times`
 /// times the usual number of entries (decision 0038).
 fn is_worth_it(snap_bytes: u64, log_bytes: u64, times: u64) -> bool {
@@ -71,8 +71,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_checkpoint_runs_at_a_time() {
-        let mut trigger = CheckpointTrigger::new(10, 1_000, LogIndex(5));
+    fn one_snapshot_runs_at_a_time() {
+        let mut trigger = SnapshotTrigger::new(10, 1_000, LogIndex(5));
         assert!(!trigger.begin(LogIndex(15), 0) && trigger.begin(LogIndex(16), 0));
         assert!(!trigger.begin(LogIndex(40), 0));
         trigger.advance(LogIndex(50));
@@ -81,9 +81,9 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_stays_large_must_grow_before_the_next_checkpoint() {
+    fn a_log_that_stays_large_must_grow_before_the_next_snapshot() {
         let large = 1_001;
-        let mut trigger = CheckpointTrigger::new(10, 1_000, LogIndex(0));
+        let mut trigger = SnapshotTrigger::new(10, 1_000, LogIndex(0));
         assert!(trigger.begin(LogIndex(1), large));
         trigger.ended(LogIndex(1), 0);
         assert!(!trigger.begin(LogIndex(2), large + 1) && trigger.begin(LogIndex(3), 2 * large));
