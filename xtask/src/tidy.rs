@@ -1,5 +1,5 @@
 //! Checks rules that clippy does not know: file headers, dependencies between crates, cycles
-//! among modules, writers of counters, forbidden words, links, licences.
+//! among modules, writers of stats, forbidden words, links, licences.
 //!
 //! Owns:       the rules of CONTRIBUTING.md that are decided by looking at files.
 //! Uses:       `git ls-files` for the list of files, `cargo metadata` for crates and licences.
@@ -9,12 +9,12 @@
 
 mod arrows;
 mod citations;
-mod counters;
 mod documents;
 mod headers;
 mod licences;
 mod metadata;
 mod rings;
+mod stats;
 mod text;
 
 use std::fmt;
@@ -88,7 +88,7 @@ pub(crate) fn run() -> Result<()> {
     let mut findings = headers::check(&files);
     findings.extend(arrows::check(&metadata, &files));
     findings.extend(rings::check(&files));
-    findings.extend(counters::check(&files));
+    findings.extend(stats::check(&files));
     findings.extend(text::check(&files));
     findings.extend(documents::check(&files, &|path| root.join(path).exists()));
     findings.extend(citations::check(&files));

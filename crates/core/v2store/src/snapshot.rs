@@ -17,7 +17,7 @@ use serde::Deserialize;
 use crate::history::CAPACITY;
 use crate::json::{self, Keys};
 use crate::node::{Content, Node};
-use crate::stats::ReadCounters;
+use crate::stats::ReadStats;
 use crate::store::INDEX_MAX;
 use crate::{Action, Event, History, NodeView, Stats, Store, path, time};
 
@@ -97,7 +97,7 @@ impl Store {
         let history = parsed.watcher_hub.unwrap_or_default().event_history.unwrap_or_default();
         store.history = Arc::new(history.into_history(index)?);
         store.stats = parsed.stats.unwrap_or_default();
-        store.reads = ReadCounters::new(store.stats.gets_success, store.stats.gets_fail);
+        store.reads = ReadStats::new(store.stats.gets_success, store.stats.gets_fail);
         Ok(store)
     }
 }

@@ -80,12 +80,12 @@ impl Stats {
 
 /// Counters of reads. They are atomic, because several reads may use the store at the same time.
 #[derive(Debug, Default)]
-pub(crate) struct ReadCounters {
+pub(crate) struct ReadStats {
     success: AtomicU64,
     fail: AtomicU64,
 }
 
-impl ReadCounters {
+impl ReadStats {
     pub(crate) fn new(success: u64, fail: u64) -> Self {
         Self { success: success.into(), fail: fail.into() }
     }
@@ -100,7 +100,7 @@ impl ReadCounters {
     }
 }
 
-impl Clone for ReadCounters {
+impl Clone for ReadStats {
     fn clone(&self) -> Self {
         let (success, fail) = self.values();
         Self::new(success, fail)

@@ -15,7 +15,7 @@ use types::{V2Code, V2Error};
 
 use crate::node::{Content, Node};
 use crate::operations::Done;
-use crate::stats::ReadCounters;
+use crate::stats::ReadStats;
 use crate::{Action, Event, History, NodeView, RowChange, SavedHistory, Stats, path, rows, time};
 
 /// The v2 store. Copies are cheap (they share the tree) and independent. The first change after a
@@ -28,7 +28,7 @@ pub struct Store {
     pub(crate) deadlines: Arc<BTreeSet<(i64, String)>>,
     pub(crate) history: Arc<History>,
     pub(crate) stats: Stats,
-    pub(crate) reads: ReadCounters,
+    pub(crate) reads: ReadStats,
     pub(crate) now: Option<i64>,
 }
 
@@ -102,7 +102,7 @@ impl Store {
             deadlines: Arc::new(deadlines),
             history: Arc::new(History::empty_at(index)),
             stats: Stats::default(),
-            reads: ReadCounters::default(),
+            reads: ReadStats::default(),
             now: None,
         }
     }
@@ -125,7 +125,7 @@ impl Store {
     pub fn with_history(mut self, events: Vec<Arc<Event>>, past: SavedHistory) -> Self {
         self.history = Arc::new(History::restored(events, past.front, self.index));
         self.stats = past.stats;
-        self.reads = ReadCounters::new(past.stats.gets_success, past.stats.gets_fail);
+        self.reads = ReadStats::new(past.stats.gets_success, past.stats.gets_fail);
         self
     }
 

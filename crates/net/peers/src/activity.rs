@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use types::NodeId;
 
-use crate::counters::PeerCounters;
+use crate::stats::PeerStats;
 
 /// How long a peer may stay away after an orderly stop before that is worth a warning.
 const RESTART_PATIENCE: Duration = Duration::from_secs(5 * 60);
@@ -51,12 +51,12 @@ impl Activity {
         }
     }
 
-    pub(crate) fn deactivate(&self, id: NodeId, counters: &PeerCounters, reason: &str) {
+    pub(crate) fn deactivate(&self, id: NodeId, stats: &PeerStats, reason: &str) {
         let mut since = lock(&self.since);
         if since.take().is_none() {
             return tracing::debug!(peer = %id, reason, "peer is still inactive");
         }
-        counters.disconnects.add(1);
+        stats.disconnects.add(1);
         // A message can fail before the orderly end of a stream has been read. If that stream turns
         // out to be broken instead, its reader warns.
         if matches!(*lock(&self.last_stream), LastStream::Lost) {

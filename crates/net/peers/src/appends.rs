@@ -3,7 +3,7 @@
 //!
 //! Owns:       the last batches in both directions, and the latency measurement in progress for
 //!             each follower.
-//! Uses:       `counters`.
+//! Uses:       `stats`.
 //! Never:      reads a clock or takes a lock more than once for each batch.
 //! Invariants: memory is limited; for each follower only one measurement is in progress at a time,
 //!             with entries that were never sent to it before.
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use proto::raftpb::{Message, MessageType};
 
 use crate::activity::lock;
-use crate::counters::Counter;
+use crate::stats::Counter;
 
 /// Number of batches from which a rate is computed; etcd uses the same number of messages.
 const BATCHES_MAX: usize = 200;

@@ -11,11 +11,11 @@
 pub mod api;
 pub mod appends;
 pub mod client;
-pub mod counters;
 pub mod limits;
 pub mod message_codec;
 pub mod msgapp_codec;
 pub mod sink;
+pub mod stats;
 
 mod activity;
 mod call_pool;

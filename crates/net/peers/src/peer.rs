@@ -22,10 +22,10 @@ use types::NodeId;
 use crate::activity::{Activity, lock};
 use crate::api::{Options, PeerApi, SnapshotBody};
 use crate::appends::Flow;
-use crate::counters::{PeerCounters, Registry};
 use crate::dial::{Connection, DialError, PeerUrl};
 use crate::lost_host::{self, Contact};
 use crate::recent_warnings::RecentWarnings;
+use crate::stats::{PeerStats, Registry};
 use crate::stream_writer::StreamSlot;
 use crate::url_picker::UrlPicker;
 use crate::{limits, pipeline, probe, snapshot, stream_reader};
@@ -36,7 +36,7 @@ pub(crate) struct Shared {
     pub(crate) options: Options,
     pub(crate) api: Arc<dyn PeerApi>,
     pub(crate) runtime: Handle,
-    pub(crate) counters: Registry,
+    pub(crate) stats: Registry,
     pub(crate) appends_out: Flow,
     pub(crate) appends_in: Flow,
     pub(crate) snapshots_out: Arc<Semaphore>,
@@ -86,7 +86,7 @@ pub(crate) struct PeerCore {
     pub(crate) picker: UrlPicker,
     pub(crate) activity: Activity,
     pub(crate) contact: Contact,
-    pub(crate) counters: Arc<PeerCounters>,
+    pub(crate) stats: Arc<PeerStats>,
     append_slot: StreamSlot,
     message_slot: StreamSlot,
 }
@@ -112,14 +112,14 @@ impl PeerCore {
     /// Switches to the next URL, and marks the peer as inactive.
     pub(crate) fn failed(&self, url: &PeerUrl, reason: &str) {
         self.picker.unreachable(url);
-        self.activity.deactivate(self.id, &self.counters, reason);
+        self.activity.deactivate(self.id, &self.stats, reason);
     }
 
     /// Counts a dropped message. The caller reports the peer as unreachable.
     fn dropped(&self, is_append: bool) {
-        self.counters.dropped_outgoing.add(1);
-        self.counters.send_failures.add(1);
-        self.counters.follower.failed.add(usize::from(is_append));
+        self.stats.dropped_outgoing.add(1);
+        self.stats.send_failures.add(1);
+        self.stats.follower.failed.add(usize::from(is_append));
     }
 }
 
@@ -157,7 +157,7 @@ impl Peer {
             picker: UrlPicker::new(urls),
             activity: Activity::default(),
             contact: Contact::default(),
-            counters: shared.counters.register(id),
+            stats: shared.stats.register(id),
             append_slot: StreamSlot::default(),
             message_slot: StreamSlot::default(),
         });

@@ -76,11 +76,11 @@ async fn work(core: Arc<PeerCore>, queue: Queue) {
             Ok(()) => {
                 core.activity.activate(core.id);
                 if is_append {
-                    core.counters.follower.exchanged(began.elapsed());
+                    core.stats.follower.exchanged(began.elapsed());
                     core.shared.appends_out.note(1, body.len());
                 }
-                core.counters.sent_messages.add(1);
-                core.counters.sent_bytes.add(body.len());
+                core.stats.sent_messages.add(1);
+                core.stats.sent_bytes.add(body.len());
             }
             Err(error) => {
                 core.failed(&url, &with_causes(&error));
@@ -91,9 +91,9 @@ async fn work(core: Arc<PeerCore>, queue: Queue) {
 }
 
 fn report(core: &PeerCore, error: &PostError, is_append: bool) {
-    core.counters.follower.failed.add(usize::from(is_append));
+    core.stats.follower.failed.add(usize::from(is_append));
     tracing::debug!(peer = %core.id, %error, "message was not delivered");
-    core.counters.send_failures.add(1);
+    core.stats.send_failures.add(1);
     core.shared.api.unreachable(core.id);
     if matches!(error, PostError::Removed) {
         core.shared.api.removed_from_cluster();

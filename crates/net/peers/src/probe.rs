@@ -31,7 +31,7 @@ async fn probe(core: &PeerCore) -> Option<()> {
     let found = response.status() == StatusCode::OK;
     read_up_to(response.into_body(), limits::ERROR_BODY_BYTES_MAX).await?;
     if found {
-        core.counters.round_trips.observe(started.elapsed());
+        core.stats.round_trips.observe(started.elapsed());
     }
     Some(())
 }

@@ -35,9 +35,8 @@ struct Report {
 
 impl Drop for Report {
     fn drop(&mut self) {
-        let counters = &self.core.counters;
-        let counter =
-            if self.ok { &counters.snapshots_sent } else { &counters.snapshot_send_failures };
+        let stats = &self.core.stats;
+        let counter = if self.ok { &stats.snapshots_sent } else { &stats.snapshot_send_failures };
         counter.add(1);
         if !self.ok {
             self.core.shared.api.unreachable(self.core.id);
@@ -97,7 +96,7 @@ async fn transfer(
     let permit = core.shared.snapshots_out.try_acquire();
     let _permit = permit.map_err(|_none| SnapshotError::TooMany)?;
     let url = core.picker.pick().ok_or(SnapshotError::NoUrl)?;
-    let transfer = core.counters.snapshots_out.begin();
+    let transfer = core.stats.snapshots_out.begin();
     let sent = post(core, &url, message, body).await;
     match &sent {
         Ok(()) => transfer.done(),
@@ -131,7 +130,7 @@ async fn post(
         tokio::pin!(answer);
         tokio::select! {
             response = &mut answer => return response,
-            sent = reader => core.counters.sent_bytes.add(sent),
+            sent = reader => core.stats.sent_bytes.add(sent),
         }
         let timeout = limits::SNAPSHOT_ANSWER_TIMEOUT;
         tokio::time::timeout(timeout, answer)

@@ -141,8 +141,8 @@ async fn session(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Ended {
         core.activity.note(LastStream::Closed(Instant::now().into_std()));
     } else {
         core.activity.note(LastStream::Lost);
-        core.counters.receive_failures.add(1);
-        core.activity.deactivate(core.id, &core.counters, &with_causes(&ended));
+        core.stats.receive_failures.add(1);
+        core.activity.deactivate(core.id, &core.stats, &with_causes(&ended));
     }
     ended
 }
@@ -248,7 +248,7 @@ async fn read(core: &PeerCore, kind: StreamKind, mut body: Incoming) -> Ended {
             Ok(Some(Ok(frame))) => frame,
         };
         let Ok(data) = frame.into_data() else { continue };
-        core.counters.received_bytes.add(data.len());
+        core.stats.received_bytes.add(data.len());
         core.contact.heard();
         decoder.push(&data);
         bytes += data.len();
@@ -260,7 +260,7 @@ async fn read(core: &PeerCore, kind: StreamKind, mut body: Incoming) -> Ended {
                     if message.message_type == MessageType::Heartbeat {
                         lost_host::note_heartbeat(core);
                     }
-                    inbound::from_stream(&*core.shared.api, &core.counters, message);
+                    inbound::from_stream(&*core.shared.api, &core.stats, message);
                 }
                 Ok(None) => break,
                 Err(error) => return error.into(),

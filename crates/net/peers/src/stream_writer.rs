@@ -144,7 +144,7 @@ impl StreamBody {
                 Poll::Ready(None) | Poll::Pending => break,
             }
         }
-        self.core.counters.sent_messages.add(count);
+        self.core.stats.sent_messages.add(count);
         if self.kind == StreamKind::Append {
             self.note_appends(count, out.len(), end);
         }
@@ -155,7 +155,7 @@ impl StreamBody {
     /// their latency.
     fn note_appends(&mut self, count: usize, bytes: usize, end: Option<appends::Position>) {
         self.core.shared.appends_out.note(count, bytes);
-        let follower = &self.core.counters.follower;
+        let follower = &self.core.stats.follower;
         follower.sent.add(count);
         if let Some(end) = end.filter(|end| *end > self.sent) {
             self.sent = end;
@@ -164,7 +164,7 @@ impl StreamBody {
     }
 
     fn frame(&self, out: Vec<u8>) -> Option<Result<Frame<Bytes>, io::Error>> {
-        self.core.counters.sent_bytes.add(out.len());
+        self.core.stats.sent_bytes.add(out.len());
         Some(Ok(Frame::data(out.into())))
     }
 }
@@ -199,10 +199,10 @@ impl Drop for StreamBody {
     fn drop(&mut self) {
         let broken = self.core.slot(self.kind).detach(self.generation);
         let undelivered = self.queue.discard();
-        self.core.counters.send_failures.add(undelivered);
+        self.core.stats.send_failures.add(undelivered);
         if self.kind == StreamKind::Append {
-            self.core.counters.follower.failed.add(undelivered);
-            self.core.counters.follower.interrupted();
+            self.core.stats.follower.failed.add(undelivered);
+            self.core.stats.follower.interrupted();
         }
         // If the connection broke, messages in the socket's buffer may be lost too. Then raft must
         // probe the peer again even if the queue was empty.

@@ -21,11 +21,11 @@ use types::NodeId;
 
 use crate::api::{Options, PeerApi, SnapshotBody};
 use crate::appends::Flow;
-use crate::counters::{PeerCounters, Registry};
 use crate::limits;
 use crate::peer::{Peer, PeerCore, Relation, Shared, StreamKind};
 use crate::recent_warnings::RecentWarnings;
 use crate::server::{self, Handshake, PeerListener};
+use crate::stats::{PeerStats, Registry};
 use crate::url_picker::parse_urls;
 
 /// How long each step of a stop waits for listeners and connections. After that they are dropped,
@@ -65,7 +65,7 @@ impl Transport {
             options,
             api,
             runtime: runtime.clone(),
-            counters: Registry::default(),
+            stats: Registry::default(),
             appends_out: Flow::default(),
             appends_in: Flow::default(),
             snapshots_out: Arc::new(Semaphore::new(limits::SNAPSHOTS_OUT_MAX)),
@@ -240,15 +240,15 @@ impl Transport {
 
     /// Returns the counters of all members since the start, including removed ones.
     #[must_use]
-    pub fn counters(&self) -> Vec<(NodeId, Arc<PeerCounters>)> {
-        self.0.shared.counters.all()
+    pub fn stats(&self) -> Vec<(NodeId, Arc<PeerStats>)> {
+        self.0.shared.stats.all()
     }
 
     /// Returns the counters of the current members, ascending.
     #[must_use]
-    pub fn followers(&self) -> Vec<(NodeId, Arc<PeerCounters>)> {
-        let counters = |(id, peer): (&NodeId, &Peer)| (*id, Arc::clone(&peer.core.counters));
-        self.peers().members.iter().map(counters).collect()
+    pub fn followers(&self) -> Vec<(NodeId, Arc<PeerStats>)> {
+        let stats = |(id, peer): (&NodeId, &Peer)| (*id, Arc::clone(&peer.core.stats));
+        self.peers().members.iter().map(stats).collect()
     }
 
     /// Returns statistics about append messages sent to all members.

@@ -16,7 +16,7 @@ use proto::v2_request::V2Request;
 
 use crate::gateway::json;
 use crate::gateway::splitter::Splitter;
-use crate::grpc::Tally;
+use crate::grpc::CallStats;
 use crate::grpc::frames::{Check, Frames};
 use crate::grpc::preamble::{self, Encoding};
 use crate::http::{media_type, path};
@@ -26,9 +26,9 @@ use crate::v2http::{peer_urls, request};
 /// Splits the body of a gRPC call that allows gzip into messages of at most `limit` bytes.
 #[must_use]
 pub fn grpc_messages(chunks: Vec<Bytes>, shape: Shape, limit: usize) -> Option<Vec<Bytes>> {
-    static TALLY: LazyLock<Arc<Tally>> = LazyLock::new(|| Arc::new(Tally::new(false)));
+    static STATS: LazyLock<Arc<CallStats>> = LazyLock::new(|| Arc::new(CallStats::new(false)));
     let body = StreamBody::new(stream::iter(chunks).map(Frame::data).map(Ok::<_, Infallible>));
-    let check = Check::new(limit, Encoding::Gzip, shape, Arc::clone(&TALLY), 0);
+    let check = Check::new(limit, Encoding::Gzip, shape, Arc::clone(&STATS), 0);
     Frames::new(body, check).try_collect().now_or_never()?.ok()
 }
 

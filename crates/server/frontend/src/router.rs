@@ -183,7 +183,7 @@ impl Router {
     /// Creates the router of a member, for unencrypted connections.
     #[must_use]
     pub fn new(handle: Handle, grpc: Grpc, mut context: HttpContext) -> Self {
-        context.tally = Some(grpc.tally());
+        context.call_stats = Some(grpc.stats());
         Self {
             handle,
             grpc: Arc::new(grpc),
@@ -216,7 +216,7 @@ impl Router {
 
     /// Returns the task that samples the member's load for the console, until the member stops.
     pub fn sampler(&self) -> impl Future<Output = ()> + use<> {
-        console::sample(Arc::clone(&self.grpc.api), self.grpc.tally())
+        console::sample(Arc::clone(&self.grpc.api), self.grpc.stats())
     }
 
     /// Returns what the connection tells about the client.

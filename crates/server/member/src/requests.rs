@@ -85,7 +85,7 @@ pub async fn renew_lease<F: Future<Output = Result<(), EtcdError>>>(
             propose(lease_checkpoints(&cleared)).await?;
             shared.leasing.checkpoints_cleared(&cleared);
         }
-        shared.counters.leases_renewed.add(1);
+        shared.stats.leases_renewed.add(1);
     }
     Ok(attempt)
 }

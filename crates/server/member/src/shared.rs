@@ -1,7 +1,6 @@
 //! What the steps publish for requests. Each part guards its own fields.
 
 pub mod compaction_hashes;
-pub mod counters;
 pub mod history;
 pub mod leasing;
 pub mod logins;
@@ -11,6 +10,7 @@ pub mod readers;
 pub mod releases;
 pub(crate) mod request_id;
 pub mod state;
+pub mod stats;
 
 use std::sync::Arc;
 
@@ -23,7 +23,6 @@ use crate::options::Options;
 use crate::options::memory_budget::MemoryBudget;
 use crate::options::tuning::Tuning;
 use crate::shared::compaction_hashes::CompactionHashes;
-use crate::shared::counters::Counters;
 use crate::shared::leasing::Leasing;
 use crate::shared::logins::Logins;
 use crate::shared::quota::Quota;
@@ -32,8 +31,9 @@ use crate::shared::readers::Readers;
 use crate::shared::releases::Releases;
 use crate::shared::request_id::RequestIds;
 use crate::shared::state::State;
+use crate::shared::stats::Stats;
 use crate::waiters::Waiters;
-use crate::watch::{WatchFigures, WatchHub};
+use crate::watch::{WatchHub, WatchStats};
 
 /// The parts of a member that requests use from any thread.
 pub struct Shared {
@@ -62,7 +62,7 @@ pub struct Shared {
     /// The programs that the other members run.
     pub releases: Releases,
     /// The values for metrics.
-    pub counters: Arc<Counters>,
+    pub stats: Arc<Stats>,
     pub(crate) watch: WatchHub,
     ids: RequestIds,
     closing: watch::Sender<bool>,
@@ -94,7 +94,7 @@ impl Shared {
             readers: Arc::new(Readers::new(Arc::clone(&clock))),
             leasing,
             compaction_hashes: CompactionHashes::default(),
-            counters: Arc::default(),
+            stats: Arc::default(),
             ids: RequestIds::new(local, clock.since_epoch()),
             closing: watch::Sender::new(false),
             local,
@@ -144,8 +144,8 @@ impl Shared {
     }
 
     /// Returns numbers about watch streams and their watchers.
-    pub fn watch_figures(&self) -> WatchFigures {
-        self.watch.figures()
+    pub fn watch_stats(&self) -> WatchStats {
+        self.watch.stats()
     }
 
     /// Checks the tables of watchers and of lease deadlines, in a time linear in their size.

@@ -135,7 +135,7 @@ impl Steps {
         let (waiters, raft_end, apply_end) = Waiters::new(metadata.node_id, Arc::clone(&clock));
         let shared =
             Arc::new(Shared::new(metadata.node_id, state, waiters, options, tuning, clock));
-        shared.counters.repairs.set(u64::from(booted.is_under_repair));
+        shared.stats.repairs.set(u64::from(booted.is_under_repair));
         let (host, connected) = connect(&shared);
         let mut compact = Compact::new(&shared);
         if let Some(revision) = restored.resume_compaction {

@@ -34,7 +34,7 @@ pub use shared_events::SharedEvents;
 
 /// Numbers about watch streams and watchers, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct WatchFigures {
+pub struct WatchStats {
     /// Number of open watch streams.
     pub streams: usize,
     /// Number of watchers on all open streams.
@@ -172,9 +172,9 @@ impl WatchHub {
         self.lock_waiting().skip(revision);
     }
 
-    pub(crate) fn figures(&self) -> WatchFigures {
+    pub(crate) fn stats(&self) -> WatchStats {
         let table = self.lock_table();
-        WatchFigures {
+        WatchStats {
             streams: table.queues.len(),
             watchers: table.watchers.len(),
             slow_watchers: table.watchers.behind(),

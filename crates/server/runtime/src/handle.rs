@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 use apply::Machine;
 use consensus::Input;
 use member::message::{CaptureFor, Message};
-use member::shared::counters::Counters;
+use member::shared::stats::Stats;
 use member::v2_watch::{Slot, V2Watch};
-use member::{Host as _, Leadership, Options, Shared, WatchFigures, WatchStream, requests};
+use member::{Host as _, Leadership, Options, Shared, WatchStats, WatchStream, requests};
 use membership::{ClusterVersion, Member, Release};
 use peers::{CallPool, SnapshotBody, Transport};
 use tokio::sync::{oneshot, watch};
@@ -274,8 +274,8 @@ impl Handle {
 
     /// Returns the counters of this member.
     #[must_use]
-    pub fn counters(&self) -> &Counters {
-        &self.inner.shared.counters
+    pub fn stats(&self) -> &Stats {
+        &self.inner.shared.stats
     }
 
     /// Returns the number of proposals that wait for their outcome.
@@ -341,8 +341,8 @@ impl Handle {
 
     /// Returns numbers about watch streams and their watchers, for metrics.
     #[must_use]
-    pub fn watch_figures(&self) -> WatchFigures {
-        self.inner.shared.watch_figures()
+    pub fn watch_stats(&self) -> WatchStats {
+        self.inner.shared.watch_stats()
     }
 
     /// Returns the commit index last published by raft; takes no lock.

@@ -15,15 +15,15 @@ mod threads;
 
 pub use handle::{Handle, Status};
 pub use member::requests::access;
-pub use member::shared::counters::{self, Counters};
 pub use member::shared::history::{OverlayHistory, ViewSource};
+pub use member::shared::stats::{self, Stats};
 pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};
 pub use member::{CompactionBudget, Leadership, Options, Paths, Policies, Timing, Tuning, boot};
-pub use member::{SharedEvents, WatchCharge, WatchFigures, WatchItem, WatchStream};
+pub use member::{SharedEvents, WatchCharge, WatchItem, WatchStats, WatchStream};
 pub use membership::Release;
 pub use mvcc::Limits as StoreLimits;
 pub use node::{Node, Start};
-pub use peer_api::status::{PeerFigures, PeerStatus};
+pub use peer_api::status::{MemberStats, PeerStatus};
 pub use peer_api::version_json;
 pub use requests::leases::LeaseTtl;
 pub use requests::proposals::ProposeReply;

@@ -38,7 +38,7 @@ pub(crate) struct NodeApi {
 impl NodeApi {
     pub(crate) fn new(shared: Arc<Shared>, queues: Arc<Queues>, removal: Arc<Removal>) -> Self {
         let sink = DiskSink::new(Arc::clone(&shared.options.disk), &shared.options.paths.snap);
-        let sink = Arc::new(TimedSink { sink, counters: Arc::clone(&shared.counters) });
+        let sink = Arc::new(TimedSink { sink, stats: Arc::clone(&shared.stats) });
         Self { shared, queues, removal, sink, handle: OnceLock::new(), forwarded: 0.into() }
     }
 

@@ -140,7 +140,7 @@ impl World {
             let founding = Founding { local: id, cluster_id, members: Vec::new() };
             let disk = SimDisk::new(self.rng.random());
             self.members.insert(id, Member::new(id, founding, disk));
-            self.tally.add("members added", 1);
+            self.stats.add("members added", 1);
             self.boot(id)?;
         }
         Ok(())
@@ -182,7 +182,7 @@ impl World {
     pub(crate) fn lose_disk(&mut self, id: NodeId) -> Result<(), Violation> {
         let now_us = self.schedule.now_us();
         self.trace.line(now_us, || format!("{id}: loses its disk"));
-        self.tally.add("fault: disk lost", 1);
+        self.stats.add("fault: disk lost", 1);
         if let Some(member) = self.members.get(&id) {
             let process = member.process();
             self.leave(process);

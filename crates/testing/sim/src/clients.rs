@@ -187,7 +187,7 @@ impl World {
         };
         let (clients, rng) = (&mut self.clients, &mut self.rng);
         let (id, retry) = (clients.next_request(), clients.retries.pop());
-        self.tally.add("retries", u64::from(retry.is_some()));
+        self.stats.add("retries", u64::from(retry.is_some()));
         let request = retry.unwrap_or_else(|| clients.draw(rng, id, self.schedule.now_us()));
         let request = if self.config.auth { clients.with_auth(rng, request) } else { request };
         self.call(Caller::Keys(client), member, id, request);
@@ -243,7 +243,7 @@ impl World {
             (_, Answer::Failed(EtcdError::PermissionDenied)) => "writes denied",
             _ => "other answers",
         };
-        self.tally.add(name, 1);
+        self.stats.add(name, 1);
         self.continue_caller(call.caller, Some(answer));
         Ok(())
     }

@@ -29,7 +29,7 @@ impl World {
             1 => ("fault: write misdirected", disk.misdirect_write_after(rng.random_range(0..20))),
             _ => ("fault: bit flipped", flip_bit(disk, rng).expect("the disk works")),
         };
-        self.tally.add(name, 1);
+        self.stats.add(name, 1);
         self.trace.line(self.schedule.now_us(), || format!("{id}: {name}"));
     }
 
@@ -37,7 +37,7 @@ impl World {
         if !self.is_excused(process.id) {
             return Err(Violation::new("scrub", format!("{} has no damaged file", process.id)));
         }
-        self.tally.add("damage found by the scrub", 1);
+        self.stats.add("damage found by the scrub", 1);
         self.kill(process.id);
         Ok(())
     }
@@ -54,13 +54,13 @@ impl World {
         member.disk.crash_at_write(u64::MAX);
         let (options, peers) = (member.options(&self.config), self.peers_of(id));
         let Some(damaged) = Damaged::examine(&options, error) else {
-            self.tally.add("damage beyond repair", 1);
+            self.stats.add("damage beyond repair", 1);
             return self.lose_disk(id);
         };
         if damaged.can_repair_from(&peers) {
             let begun = damaged.begin_repair(&options, &peers);
             begun.map_err(|error| Violation::new("repair", with_causes(&error)))?;
-            self.tally.add("repairs", 1);
+            self.stats.add("repairs", 1);
             self.oracles.disk_replaced(id);
             self.members.entry(id).and_modify(|member| member.may_be_damaged = false);
             // The member may lose power while it sets the files aside or fetches their content.

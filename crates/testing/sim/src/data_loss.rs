@@ -218,7 +218,7 @@ impl World {
             && let Some(member) = self.members.get_mut(&id)
         {
             member.disk = copy.fork();
-            self.tally.add("fault: old directory", 1);
+            self.stats.add("fault: old directory", 1);
             self.trace.line(now_us, || format!("{id}: gets an outdated copy of its directory"));
         }
         self.oracles.disk_replaced(id);

@@ -57,7 +57,7 @@ impl World {
         };
         match self.rng.random_range(0..10) {
             0 => {
-                self.tally.add("fault: all down at once", 1);
+                self.stats.add("fault: all down at once", 1);
                 self.ids_up().into_iter().for_each(|id| self.power_loss(id));
             }
             1..4 => self.power_loss(id),
@@ -109,7 +109,7 @@ impl World {
         let Some(running) = member.running.take() else { return };
         // Clients may still refer to the host, and its messages may keep the database locked.
         drop((running.service.host.take_output(), running));
-        self.tally.add("fault: crash", 1);
+        self.stats.add("fault: crash", 1);
         let now_us = self.schedule.now_us();
         self.trace.line(now_us, || format!("{id}: {how}"));
         self.trace.number(id.0);
@@ -175,7 +175,7 @@ impl World {
         }
         let ids: Vec<NodeId> = self.members.keys().copied().collect();
         self.network.repartition(&mut self.rng, &ids);
-        self.tally.add("fault: partition changed", 1);
+        self.stats.add("fault: partition changed", 1);
         self.report_false_exit();
         let now_us = self.schedule.now_us();
         let network = &self.network;
@@ -186,7 +186,7 @@ impl World {
         let Some(id) = self.next_victim(self.config.faults.disk_ms, Event::DiskFault) else {
             return;
         };
-        self.tally.add("fault: disk full or failed", 1);
+        self.stats.add("fault: disk full or failed", 1);
         let (is_full, after) = (self.rng.random_bool(0.5), self.rng.random_range(0..20));
         if let Some(member) = self.members.get_mut(&id) {
             member.is_disk_faulty = true;

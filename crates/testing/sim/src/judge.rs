@@ -55,7 +55,7 @@ impl World {
             }
             Note::Applied(note) => self.judge_applied(process, *note)?,
             Note::Installed(state) => {
-                self.tally.add("snapshots installed", 1);
+                self.stats.add("snapshots installed", 1);
                 self.trace.line(now_us, || format!("{id}: installed snapshot {}", state.index));
                 self.oracles.restored(id, state)?;
             }
@@ -86,13 +86,13 @@ impl World {
     /// Checks an entry that a leader has proposed, and tells the model of an expired lease.
     fn judge_duty(&mut self, note: &mut AppliedNote) -> Result<(), Violation> {
         let request = InternalRaftRequest::decode(note.entry.data.clone()).unwrap_or_default();
-        self.tally.add("lease checkpoints", u64::from(request.lease_checkpoint.is_some()));
+        self.stats.add("lease checkpoints", u64::from(request.lease_checkpoint.is_some()));
         let (Some(revoke), Some(Answer::Revoked)) = (request.lease_revoke, &note.reply) else {
             return Ok(());
         };
         let (lease, now_us) = (revoke.id, self.schedule.now_us());
         self.trace.line(now_us, || format!("lease {lease} has expired"));
-        self.tally.add("leases expired", 1);
+        self.stats.add("leases expired", 1);
         // A member whose clock went back may use its IDs again.
         note.request = RequestId(u64::MAX - note.entry.index);
         self.oracles.invoked(note.request, &Request::Revoke { lease });

@@ -46,5 +46,5 @@ mod watch_clients;
 mod world;
 
 pub use config::{Config, Repeated, Shape};
-pub use outcome::{Failure, Outcome, Tally, Violation};
+pub use outcome::{Failure, Outcome, Stats, Violation};
 pub use world::run;

@@ -36,7 +36,7 @@ impl World {
         self.settle(limit_us)?;
         self.judge_end()?;
         self.restart_everyone(limit_us)?;
-        self.tally.add("committed entries", self.oracles.committed_entries());
+        self.stats.add("committed entries", self.oracles.committed_entries());
         if self.config.seed.is_multiple_of(4) {
             self.judge_end()?;
             self.restore_cluster()?;

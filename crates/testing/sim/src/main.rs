@@ -12,7 +12,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use planted::Bug;
-use sim::{Config, Shape, Tally, known_bugs, run};
+use sim::{Config, Shape, Stats, known_bugs, run};
 
 /// The system's allocator takes a sixth of the time of a run.
 #[global_allocator]
@@ -61,8 +61,8 @@ fn main() -> ExitCode {
             ..Config::new(arguments.from.wrapping_add(number), arguments.shape.unwrap_or(mixed))
         })
     };
-    let (mut tally, mut simulated, mut seeds, mut failed) =
-        (Tally::default(), Duration::ZERO, 0, 0);
+    let (mut stats, mut simulated, mut seeds, mut failed) =
+        (Stats::default(), Duration::ZERO, 0, 0);
     std::thread::scope(|scope| {
         let (sender, results) = mpsc::sync_channel(arguments.threads);
         for sender in std::iter::repeat_n(sender, arguments.threads) {
@@ -78,13 +78,13 @@ fn main() -> ExitCode {
             if arguments.trace {
                 println!("{}\ntrace {:016x}", outcome.lines.join("\n"), outcome.trace);
             }
-            tally.merge(&outcome.tally);
+            stats.merge(&outcome.stats);
             simulated += Duration::from_micros(outcome.simulated_us);
         }
     });
     let hours = simulated.as_secs_f64() / 3_600.0;
     let years_per_day = simulated.div_duration_f64(began.elapsed()) / 365.0;
-    println!("{tally}{failed} of {seeds} seeds failed");
+    println!("{stats}{failed} of {seeds} seeds failed");
     println!("{hours:.2} hours simulated, {years_per_day:.2} years per day of this machine");
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -13,16 +13,16 @@ pub struct Outcome {
     /// Virtual time of the whole run, in microseconds.
     pub simulated_us: u64,
     /// What happened how often.
-    pub tally: Tally,
+    pub stats: Stats,
     /// The readable trace of the run, if it was requested.
     pub lines: Vec<String>,
 }
 
 /// Counts of faults and of finished work, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tally(BTreeMap<&'static str, u64>);
+pub struct Stats(BTreeMap<&'static str, u64>);
 
-impl Tally {
+impl Stats {
     pub(crate) fn add(&mut self, name: &'static str, count: u64) {
         *self.0.entry(name).or_default() += count;
     }
@@ -39,7 +39,7 @@ impl Tally {
     }
 }
 
-impl fmt::Display for Tally {
+impl fmt::Display for Stats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|(name, count)| writeln!(f, "{count:>12} {name}"))
     }

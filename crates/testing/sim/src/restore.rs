@@ -39,7 +39,7 @@ impl World {
         }
         self.oracles.cluster_restored(voters);
         self.v2_watch_clients.end();
-        self.tally.add("clusters restored", 1);
+        self.stats.add("clusters restored", 1);
         self.trace.line(self.schedule.now_us(), || "cluster is restored".to_owned());
         Ok(())
     }

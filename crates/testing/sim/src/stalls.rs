@@ -43,7 +43,7 @@ impl World {
         }
         self.schedule.after(length_us, Event::Resume(process));
         self.admin.may_change_until(now_us + length_us);
-        self.tally.add(name, 1);
+        self.stats.add(name, 1);
         self.trace.line(now_us, || format!("{id}: stalls {tasks:?} for {length_us} us"));
     }
 
@@ -62,7 +62,7 @@ impl World {
         let Some(member) = id.and_then(|id| self.members.get_mut(&id)) else { return };
         let most_us = [1, 5, 86_400].choose(&mut self.rng).map_or(0, |seconds| seconds * 1_000_000);
         member.clock_offset_us = self.rng.random_range(-most_us..=most_us);
-        self.tally.add("fault: clock jumped", 1);
+        self.stats.add("fault: clock jumped", 1);
         self.trace.line(self.schedule.now_us(), || {
             format!("{}: clock is off by {} us", member.id, member.clock_offset_us)
         });

@@ -100,12 +100,12 @@ impl World {
                 let interest = Interest { keys, no_put: false, no_delete: false, prev_kv: false };
                 *next = self.oracles.watched(&interest, *next, &events)?;
                 self.oracles.watched_by_user(*key, *next - 1)?;
-                self.tally.add("watch events of a user", events.len() as u64);
+                self.stats.add("watch events of a user", events.len() as u64);
             }
             WatchItem::Refused { revision, .. } | WatchItem::Canceled { revision, .. } => {
                 self.oracles.watch_denied(*key, *revision)?;
                 let is_refused = matches!(item, WatchItem::Refused { .. });
-                self.tally.add(if is_refused { "watchers denied" } else { "watchers revoked" }, 1);
+                self.stats.add(if is_refused { "watchers denied" } else { "watchers revoked" }, 1);
                 return Ok(false);
             }
             WatchItem::Compacted { .. } => return Ok(false),

@@ -163,7 +163,7 @@ impl World {
             let now_us = self.schedule.now_us();
             self.trace.line(now_us, || format!("{}: v2 tells {event:?}", registered.process.id));
             self.trace.number(index);
-            self.tally.add("v2 watch events", 1);
+            self.stats.add("v2 watch events", 1);
             let right = match registered.past {
                 Some(past) => Some((past, 1)),
                 None => self.oracles.v2_next(&client.watch, registered.from),

@@ -189,7 +189,7 @@ impl World {
         let server = Rc::new(self.running(process)?.service.watch_stream());
         let mut stream = Stream { process, server, last_id: 0, progress: None };
         watchers.iter_mut().for_each(|watcher| stream.create(watcher));
-        self.tally.add("watch streams", 1);
+        self.stats.add("watch streams", 1);
         self.trace.line(self.schedule.now_us(), || {
             let from: Vec<i64> = watchers.iter().map(|watcher| watcher.next).collect();
             format!("{id}: stream with watchers from {from:?}")
@@ -241,7 +241,7 @@ impl World {
                 let events: &Vec<_> =
                     &events.iter().map(|it| WatchedEvent::of(it, *prev_kv)).collect();
                 watcher.next = self.oracles.watched(&watcher.interest, watcher.next, events)?;
-                self.tally.add("watch events", events.len() as u64);
+                self.stats.add("watch events", events.len() as u64);
                 self.trace.number(watcher.next.unsigned_abs());
             }
             WatchItem::Progress { revision, .. } => {
@@ -250,12 +250,12 @@ impl World {
                 if watcher.is_made {
                     let next = self.oracles.progress(&watcher.interest, watcher.next, *revision)?;
                     watcher.next = next;
-                    self.tally.add("watch progress", 1);
+                    self.stats.add("watch progress", 1);
                 }
             }
             WatchItem::Compacted { id, compact_revision } => {
                 self.oracles.watch_compacted(watcher.next, *compact_revision)?;
-                self.tally.add("watchers compacted", 1);
+                self.stats.add("watchers compacted", 1);
                 watcher.next = *compact_revision;
                 stream.server.cancel(*id);
                 stream.create(watcher);

@@ -34,7 +34,7 @@ use crate::trace::Trace;
 use crate::user_watcher::UserWatcher;
 use crate::v2_watch_clients::V2WatchClients;
 use crate::watch_clients::WatchClients;
-use crate::{Config, Failure, Outcome, Tally, Violation};
+use crate::{Config, Failure, Outcome, Stats, Violation};
 
 /// Maximum time in microseconds for which a removed member keeps running until another member knows
 /// of the removal (see `runtime::threads::removal`).
@@ -63,7 +63,7 @@ pub(crate) struct World {
     pub(crate) clients_work: bool,
     /// The latest time that any wall clock has shown, in microseconds.
     pub(crate) latest_wall_us: u64,
-    pub(crate) tally: Tally,
+    pub(crate) stats: Stats,
 }
 
 /// Runs a simulation with the given configuration.
@@ -114,7 +114,7 @@ impl World {
             faults_last: true,
             clients_work: true,
             latest_wall_us: 0,
-            tally: Tally::default(),
+            stats: Stats::default(),
             config,
         };
         world.found("sim");
@@ -298,7 +298,7 @@ impl World {
         }
         for message in messages {
             if let Message::Snapshots(ToSnapshots::Recorded) = message {
-                self.tally.add("snapshots", 1);
+                self.stats.add("snapshots", 1);
             }
             match message {
                 Message::Peers(message) => self.send_to_peers(process, message)?,
@@ -371,7 +371,7 @@ impl World {
         let commit = member.read_log().ok().flatten().map_or(u64::MAX, |log| log.commit);
         let booted = member.boot(&self.config, self.schedule.now_us());
         let index = member.running.as_ref().map(|it| it.state().machine.consistent_index().0);
-        self.tally.add("starts with a database ahead of the log", u64::from(index > Some(commit)));
+        self.stats.add("starts with a database ahead of the log", u64::from(index > Some(commit)));
         let (process, is_cut) = (member.process(), member.is_cut());
         let found = if booted.is_ok() && !is_cut { Some(member.read_log()) } else { None };
         self.members.insert(id, member);
@@ -408,7 +408,7 @@ impl World {
             trace: self.trace.hash(),
             simulated_us: self.schedule.now_us(),
             lines: self.trace.take_lines(),
-            tally: self.tally,
+            stats: self.stats,
         }
     }
 }

@@ -70,16 +70,16 @@ async fn step_one(transport: &Transport, request: Request<Incoming>) -> Reply {
     let Ok(message) = Message::decode(body) else {
         return reply::error(StatusCode::BAD_REQUEST, "error unmarshalling raft message");
     };
-    let counters = transport.shared().counters.find(NodeId(message.from));
-    counters.received_bytes.add(length);
+    let stats = transport.shared().stats.find(NodeId(message.from));
+    stats.received_bytes.add(length);
     if message.message_type == MessageType::Snap {
         // A snapshot message to `/raft` comes without its database, so the node could never install
         // the snapshot.
-        counters.receive_failures.add(1);
+        stats.receive_failures.add(1);
         return reply::error(StatusCode::BAD_REQUEST, "wrong raft message type");
     }
-    counters.received_messages.add(1);
-    counters.follower.answered(&message);
+    stats.received_messages.add(1);
+    stats.follower.answered(&message);
     if message.message_type == MessageType::App {
         transport.shared().appends_in.note(1, length);
     }
@@ -87,8 +87,8 @@ async fn step_one(transport: &Transport, request: Request<Incoming>) -> Reply {
         Ok(()) => reply::empty(StatusCode::NO_CONTENT),
         Err(error) => {
             match error {
-                StepError::Busy => counters.dropped_incoming.add(1),
-                _ => counters.receive_failures.add(1),
+                StepError::Busy => stats.dropped_incoming.add(1),
+                _ => stats.receive_failures.add(1),
             }
             refused(&error)
                 .unwrap_or_else(|| closing(error_processing("error processing raft message")))

@@ -69,10 +69,10 @@ async fn store(transport: Transport, mut body: Incoming) -> Reply {
         return closing(reply::error(StatusCode::BAD_REQUEST, "wrong raft message type"));
     }
     let shared = transport.shared();
-    let counters = shared.counters.find(NodeId(message.from));
+    let stats = shared.stats.find(NodeId(message.from));
     let from = NodeId(message.from);
     let sink = shared.api.receive_snapshot();
-    let transfer = counters.snapshots_in.begin();
+    let transfer = stats.snapshots_in.begin();
     let place = shared.snapshots_in.try_acquire();
     let saved = match place {
         Ok(_place) => save(sink, &message, rest, &mut body).await,
@@ -80,11 +80,11 @@ async fn store(transport: Transport, mut body: Incoming) -> Reply {
     };
     match saved {
         Ok(length) => {
-            counters.received_bytes.add(length);
+            stats.received_bytes.add(length);
             tracing::info!(from = %from, bytes = length, "received and saved a database snapshot");
         }
         Err(error) => {
-            counters.snapshot_receive_failures.add(1);
+            stats.snapshot_receive_failures.add(1);
             tracing::warn!(from = %from, %error, "database snapshot was not saved");
             let text = format!("failed to save KV snapshot ({error})");
             return closing(error_processing(&text));
@@ -92,12 +92,12 @@ async fn store(transport: Transport, mut body: Incoming) -> Reply {
     }
     match shared.api.raft_message(message) {
         Ok(()) => {
-            counters.snapshots_received.add(1);
+            stats.snapshots_received.add(1);
             transfer.done();
             reply::empty(StatusCode::NO_CONTENT)
         }
         Err(error) => {
-            counters.snapshot_receive_failures.add(1);
+            stats.snapshot_receive_failures.add(1);
             let text = format!("failed to process raft message ({error})");
             refused(&error).unwrap_or_else(|| closing(error_processing(&text)))
         }

@@ -54,11 +54,11 @@ async fn streams_carry_every_kind_both_ways() {
     }
     assert!(a.transport.active_since(b.id).is_some());
     assert_eq!(a.transport.connected_peers(), [b.id]);
-    let counters = a.transport.counters();
-    assert_eq!(counters.len(), 1);
-    assert_eq!(counters[0].1.sent_messages.value(), 13);
-    assert!(counters[0].1.sent_bytes.value() > 0);
-    until(|| counters[0].1.round_trips.count.value() > 0).await;
+    let stats = a.transport.stats();
+    assert_eq!(stats.len(), 1);
+    assert_eq!(stats[0].1.sent_messages.value(), 13);
+    assert!(stats[0].1.sent_bytes.value() > 0);
+    until(|| stats[0].1.round_trips.count.value() > 0).await;
     a.stop().await;
     b.stop().await;
 }
@@ -125,7 +125,7 @@ async fn full_queue_drops_and_reports_once() {
     a.transport.send(sent);
     assert_eq!(a.node.with(|seen| seen.unreachable.clone()), [b.id]);
     assert_eq!(b.received(4096).await.len(), 4096);
-    assert_eq!(a.transport.counters()[0].1.dropped_outgoing.value(), 5000 - 4096);
+    assert_eq!(a.transport.stats()[0].1.dropped_outgoing.value(), 5000 - 4096);
     a.stop().await;
     b.stop().await;
 }

@@ -59,14 +59,14 @@ async fn streams_come_back_after_a_cut() {
     until(|| a.transport.active_since(b.id).is_none()).await;
     until(|| a.node.with(|seen| seen.unreachable.contains(&b.id))).await;
     a.transport.send(vec![a.message(&b, MessageType::Vote, 1)]);
-    until(|| a.transport.counters()[0].1.send_failures.value() > 0).await;
+    until(|| a.transport.stats()[0].1.send_failures.value() > 0).await;
 
     cut.send_replace(true);
     until(connected).await;
     until(|| a.transport.active_since(b.id).is_some()).await;
     a.transport.send(vec![a.message(&b, MessageType::Vote, 2)]);
     assert_eq!(b.received(1).await[0].term, 2);
-    assert!(a.transport.counters()[0].1.disconnects.value() >= 1);
+    assert!(a.transport.stats()[0].1.disconnects.value() >= 1);
     a.stop().await;
     b.stop().await;
 }

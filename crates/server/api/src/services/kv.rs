@@ -17,7 +17,7 @@ pub(crate) async fn range(call: &mut Call, request: pb::RangeRequest) -> Result<
     prepare_read(call, &request).await?;
     let began = Instant::now();
     let read = call.handle().range(&request).await;
-    call.handle().counters().range_times[usize::from(read.is_ok())].observe(began.elapsed());
+    call.handle().stats().range_times[usize::from(read.is_ok())].observe(began.elapsed());
     let (found, revision) = read?;
     call.reauthorize(|may| may.read(&request.key, &request.range_end))?;
     Ok(reply::range(call.header(revision), found))

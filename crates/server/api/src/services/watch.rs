@@ -160,7 +160,7 @@ impl Session {
     fn notify_progress(&self) {
         let began = Instant::now();
         self.stream.notify_progress();
-        self.call.handle().counters().watch_progress_rounds.observe(began.elapsed());
+        self.call.handle().stats().watch_progress_rounds.observe(began.elapsed());
     }
 
     async fn request(&mut self, request: WatchRequest) -> Result<(), Error> {
@@ -206,14 +206,12 @@ impl Session {
             self.encode_permitted(item, &mut batch).map_err(End::Failed)?;
         }
         self.replies.send(Ok((batch, charge))).await.map_err(|_| End::Gone)?;
-        let (counters, took) = (self.call.handle().counters(), began.elapsed());
+        let (stats, took) = (self.call.handle().stats(), began.elapsed());
         if events == 0 {
-            counters.watch_control_sends.observe(took);
+            stats.watch_control_sends.observe(took);
         } else {
-            counters.watch_sends.observe(took);
-            counters
-                .watch_sends_per_event
-                .observe(took / u32::try_from(events).unwrap_or(u32::MAX));
+            stats.watch_sends.observe(took);
+            stats.watch_sends_per_event.observe(took / u32::try_from(events).unwrap_or(u32::MAX));
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use proto::etch::Sample;
 use runtime::Handle;
 use tokio::time::Instant;
 
-use crate::grpc::Tally;
+use crate::grpc::CallStats;
 
 /// How often something has happened, and how long that took in all.
 #[derive(Clone, Copy)]
@@ -25,11 +25,11 @@ struct Reading {
 }
 
 /// Takes samples until the member stops.
-pub(crate) async fn sample(api: Arc<Api>, tally: Arc<Tally>) {
+pub(crate) async fn sample(api: Arc<Api>, stats: Arc<CallStats>) {
     let handle = api.handle();
-    let mut before = Reading::take(handle, &tally);
+    let mut before = Reading::take(handle, &stats);
     while tokio::time::timeout(SAMPLE_INTERVAL, handle.stopped()).await.is_err() {
-        let (now, status) = (Reading::take(handle, &tally), handle.status());
+        let (now, status) = (Reading::take(handle, &stats), handle.status());
         let seconds = (now.at - before.at).as_secs_f32();
         let rate = |now: Total, before: Total| now.0.saturating_sub(before.0) as f32 / seconds;
         let mean_ms = |now: Total, before: Total| {
@@ -54,21 +54,21 @@ pub(crate) async fn sample(api: Arc<Api>, tally: Arc<Tally>) {
 }
 
 impl Reading {
-    fn take(handle: &Handle, tally: &Tally) -> Self {
+    fn take(handle: &Handle, call_stats: &CallStats) -> Self {
         let calls = |names: &'static [&str]| {
-            let methods = METHODS.iter().zip(tally.methods());
+            let methods = METHODS.iter().zip(call_stats.methods());
             let named = methods.filter(|(method, _)| names.contains(&method.name));
-            named.flat_map(|(_, tally)| &tally.requests)
+            named.flat_map(|(_, call_stats)| &call_stats.requests)
         };
-        let counters = handle.counters();
-        let v2 = counters.v2.reads().into_iter().chain(counters.v2.writes());
+        let stats = handle.stats();
+        let v2 = stats.v2.reads().into_iter().chain(stats.v2.writes());
         Self {
             at: Instant::now(),
-            reads: sum(calls(&["Range"]).chain(&tally.read_txns).map(|times| times.total())),
+            reads: sum(calls(&["Range"]).chain(&call_stats.read_txns).map(|times| times.total())),
             writes: sum(calls(&["Put", "DeleteRange", "Txn"]).map(|times| times.total())),
             v2: Total(v2.flat_map(|(_, counts)| counts).sum(), Duration::ZERO),
-            log_syncs: sum([counters.wal_syncs.total()]),
-            commits: sum([counters.commits.total()]),
+            log_syncs: sum([stats.wal_syncs.total()]),
+            commits: sum([stats.commits.total()]),
         }
     }
 }

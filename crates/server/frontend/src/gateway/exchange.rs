@@ -54,7 +54,7 @@ impl Exchange {
         let splitter = Splitter::new(chunks, self.request_max_bytes());
         let Self { api, calls, observers, trace, index, caller, deadline } = self;
         let (method, limit) = (&METHODS[index], api.message_max_bytes());
-        let tally = Arc::clone(&observers.tally);
+        let stats = Arc::clone(&observers.stats);
         let account = Account::open(observers, index, caller.address, trace);
         let requests = stream::try_unfold(splitter, move |mut splitter| async move {
             let Some(text) = splitter.next().await? else { return Ok(None) };
@@ -65,8 +65,8 @@ impl Exchange {
             Ok(Some((request, splitter)))
         });
         let requests = requests.inspect_ok(move |request| {
-            tally.received(index);
-            tally.received_bytes(request.len());
+            stats.received(index);
+            stats.received_bytes(request.len());
         });
         let mut call = api.begin(method, caller, deadline, Requests::Many(requests.boxed()));
         let responses = async move {

@@ -9,14 +9,14 @@ use api::METHODS;
 use runtime::Trail;
 use tonic::Code;
 
-use super::tally::Tally;
+use super::stats::CallStats;
 use crate::slow_request::SlowRequest;
 use crate::traces::{Context, FinishedCall, Tracer};
 
 /// Where the end of a call is reported.
 #[derive(Clone)]
 pub(crate) struct Observers {
-    pub(crate) tally: Arc<Tally>,
+    pub(crate) stats: Arc<CallStats>,
     /// A request that takes longer is logged.
     pub(crate) slow: Duration,
     pub(super) tracer: Option<Tracer>,
@@ -51,7 +51,7 @@ impl Account {
         remote: Option<SocketAddr>,
         trace: Option<Box<Context>>,
     ) -> Box<Self> {
-        observers.tally.started(method);
+        observers.stats.started(method);
         Box::new(Self {
             observers,
             method,
@@ -66,7 +66,7 @@ impl Account {
 
     pub(crate) fn sent(&mut self, messages: usize, bytes: usize) {
         self.sent_bytes += bytes as u64;
-        self.observers.tally.sent(self.method, messages as u64, bytes as u64);
+        self.observers.stats.sent(self.method, messages as u64, bytes as u64);
     }
 
     pub(crate) fn end_with(&mut self, code: Code) {
@@ -76,13 +76,13 @@ impl Account {
 
 impl Drop for Account {
     fn drop(&mut self) {
-        let Observers { tally, slow, tracer } = &*self.observers;
+        let Observers { stats, slow, tracer } = &*self.observers;
         let (method, remote, code) = (&METHODS[self.method], self.remote, self.code);
         let took = self.began.elapsed();
-        tally.handled(self.method, code, took);
+        stats.handled(self.method, code, took);
         let is_read_txn = method.name == "Txn" && self.trail.is_read_only();
         let times =
-            if is_read_txn { &tally.read_txns } else { &tally.methods()[self.method].requests };
+            if is_read_txn { &stats.read_txns } else { &stats.methods()[self.method].requests };
         times[usize::from(code == Code::Ok)].observe(took);
         let stages =
             || (!method.is_open_ended()).then(|| self.trail.stages(self.began, self.began + took));

@@ -22,7 +22,7 @@ use types::error::GrpcCode::{Internal, ResourceExhausted, Unknown};
 use types::{EtcdError, grpc_text};
 
 use super::preamble::Encoding;
-use super::tally::Tally;
+use super::stats::CallStats;
 
 /// How much room is reserved for the rest of a message, per byte of its first part. An announced
 /// length alone must not cost memory.
@@ -46,7 +46,7 @@ pub(crate) struct Check {
     shape: Shape,
     state: State,
     messages: u64,
-    tally: Arc<Tally>,
+    stats: Arc<CallStats>,
     method: usize,
     /// An error found in the received data. The error is returned after the messages before it have
     /// been passed on.
@@ -72,7 +72,7 @@ impl Check {
         limit: usize,
         encoding: Encoding,
         shape: Shape,
-        tally: Arc<Tally>,
+        stats: Arc<CallStats>,
         method: usize,
     ) -> Self {
         Self {
@@ -81,7 +81,7 @@ impl Check {
             shape,
             state: State::Prefix(Vec::new()),
             messages: 0,
-            tally,
+            stats,
             method,
             refusal: None,
         }
@@ -175,7 +175,7 @@ impl Check {
         match (flag, self.encoding) {
             (0, _) => {
                 out.extend_from_slice(&prefix);
-                self.tally.received_bytes(length);
+                self.stats.received_bytes(length);
                 self.state = State::Plain(length);
                 if length == 0 {
                     self.ended(0);
@@ -224,8 +224,8 @@ impl Check {
     /// yet.
     fn ended(&mut self, length: usize) {
         self.messages += 1;
-        self.tally.received_bytes(length);
-        self.tally.received(self.method);
+        self.stats.received_bytes(length);
+        self.stats.received(self.method);
         self.state = if self.has_one() { State::Done } else { State::Prefix(Vec::new()) };
     }
 
@@ -303,7 +303,7 @@ impl<B: Body<Data = Bytes> + Unpin> Stream for Frames<B> {
                 Err(refusal) => break refusal,
             }
         };
-        self.check.tally.broken(self.check.method);
+        self.check.stats.broken(self.check.method);
         Poll::Ready(Some(Err(refusal)))
     }
 }
@@ -315,7 +315,7 @@ mod tests {
     use super::*;
 
     fn check(limit: usize, encoding: Encoding, shape: Shape) -> Check {
-        Check::new(limit, encoding, shape, Arc::new(Tally::new(false)), 0)
+        Check::new(limit, encoding, shape, Arc::new(CallStats::new(false)), 0)
     }
 
     /// Passes the chunks of a request body through `check`. Returns the bytes that the method would

@@ -5,7 +5,7 @@ use api::{Caller, Method, Shape};
 use bytes::Bytes;
 use types::EtcdError;
 
-use super::tally::Tally;
+use super::stats::CallStats;
 
 /// Adds all metadata to what is known about the client, and returns the client's API version.
 pub(super) fn read_all<'a>(caller: &mut Caller, headers: &'a HeaderMap) -> Option<&'a HeaderValue> {
@@ -34,7 +34,7 @@ pub(crate) fn read(caller: &mut Caller, name: &str, value: &HeaderValue) {
 
 /// Counts a call by the API version of its client.
 pub(super) fn count_version(
-    tally: &Tally,
+    stats: &CallStats,
     method: &Method,
     version: Option<&HeaderValue>,
 ) -> Result<(), EtcdError> {
@@ -44,7 +44,7 @@ pub(super) fn count_version(
             std::str::from_utf8(value.as_bytes()).map_err(|_| EtcdError::InvalidClientAPIVersion)?
         }
     };
-    tally.version(if method.shape() == Shape::Unary { "unary" } else { "stream" }, version);
+    stats.version(if method.shape() == Shape::Unary { "unary" } else { "stream" }, version);
     Ok(())
 }
 

@@ -12,8 +12,8 @@ pub(crate) mod metadata;
 mod methods;
 mod outgoing;
 pub(crate) mod preamble;
+mod stats;
 pub(crate) mod status;
-mod tally;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -32,10 +32,10 @@ use frames::{Check, Frames};
 use methods::Found;
 
 pub use outgoing::Outgoing;
-pub use tally::Tally;
+pub use stats::CallStats;
 
 pub(crate) use account::{Account, Observers};
-pub(crate) use tally::{BOUNDS_MS, CODES, MethodTally, Times, value};
+pub(crate) use stats::{BOUNDS_MS, CODES, MethodStats, Times, value};
 
 /// Settings for observing gRPC calls.
 #[derive(Clone, Debug)]
@@ -59,10 +59,10 @@ impl Grpc {
     /// Offers the methods of `api` over gRPC.
     #[must_use]
     pub fn new(api: Arc<Api>, options: &GrpcOptions) -> Self {
-        let tally = Arc::new(Tally::new(options.extensive_metrics));
+        let stats = Arc::new(CallStats::new(options.extensive_metrics));
         let slow = options.warning_unary_request_duration;
         let gateway_calls = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
-        Self { api, observers: Arc::new(Observers { tally, slow, tracer: None }), gateway_calls }
+        Self { api, observers: Arc::new(Observers { stats, slow, tracer: None }), gateway_calls }
     }
 
     /// Limits the open calls of the JSON gateway, `--max-concurrent-streams`. As in etcd, all its
@@ -82,8 +82,8 @@ impl Grpc {
 
     /// The counters of all calls.
     #[must_use]
-    pub fn tally(&self) -> Arc<Tally> {
-        Arc::clone(&self.observers.tally)
+    pub fn stats(&self) -> Arc<CallStats> {
+        Arc::clone(&self.observers.stats)
     }
 
     /// Checks the headers of a call, and takes its request if that has arrived. `caller` has what
@@ -111,12 +111,12 @@ impl Grpc {
             knows_3_6: metadata::knows_3_6(version),
             content_type: preamble.content_type.map(Box::new),
         };
-        metadata::count_version(&self.observers.tally, method, version)
+        metadata::count_version(&self.observers.stats, method, version)
             .map_err(|error| reply.response(Err(error.into())))?;
         // If the deadline is too far away for the clock to represent, the call has none.
         let deadline = preamble.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let limit = self.api.message_max_bytes();
-        let check = Check::new(limit, preamble.encoding, method.shape(), self.tally(), index);
+        let check = Check::new(limit, preamble.encoding, method.shape(), self.stats(), index);
         let frames = Frames::new(request.into_body(), check);
         let requests = match method.shape() {
             Shape::Unary => Requests::unary(frames),

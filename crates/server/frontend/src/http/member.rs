@@ -142,11 +142,11 @@ impl Member for Handle {
 
     fn follower_stats(&self) -> Vec<FollowerStats> {
         let followers = self.transport().followers().into_iter();
-        let stats = followers.map(|(id, counters)| FollowerStats {
+        let stats = followers.map(|(id, stats)| FollowerStats {
             id,
-            latency: counters.follower.latency(),
-            failed: counters.follower.failed.value(),
-            sent: counters.follower.sent.value(),
+            latency: stats.follower.latency(),
+            failed: stats.follower.failed.value(),
+            sent: stats.follower.sent.value(),
         });
         stats.collect()
     }

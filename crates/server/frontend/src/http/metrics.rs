@@ -2,7 +2,7 @@
 //! placeholder.
 //!
 //! Owns:       the counters of the HTTP endpoints.
-//! Uses:       `runtime::Counters`, `grpc::Tally`, and the member's state at the time of a scrape.
+//! Uses:       `runtime::Stats`, `grpc::CallStats`, and the member's state at the time of a scrape.
 //! Never:      exports metrics for parts that this server lacks. The metrics of etcd that are
 //!             missing here are listed with reasons in `tests/it/testdata/missing.txt`. There are
 //!             no metrics of Go's runtime (`go_*`); `process_*` and the scrape counters exist,
@@ -12,7 +12,7 @@
 mod calls;
 mod counted;
 mod families;
-mod figures;
+mod readings;
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -23,12 +23,12 @@ use prometheus::{
     Opts, Registry, TextEncoder,
 };
 
-use runtime::Counters;
+use runtime::Stats;
 
-use crate::grpc::Tally;
+use crate::grpc::CallStats;
 
 pub use self::families::Families;
-pub(crate) use self::figures::Figures;
+pub(crate) use self::readings::Readings;
 
 /// Content type of the Prometheus text format.
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -85,7 +85,7 @@ impl Metrics {
     pub fn new() -> Self {
         let registry = Registry::new();
         let all = &registry;
-        let scrapes = counters(
+        let scrapes = labelled_counter(
             all,
             "promhttp_metric_handler_requests_total",
             "Scrapes by HTTP status code.",
@@ -111,19 +111,19 @@ impl Metrics {
                 "Result of the last run of a health check.",
                 &["type", "name"],
             ),
-            checks_total: counters(
+            checks_total: labelled_counter(
                 all,
                 "etcd_server_healthchecks_total",
                 "Runs of health checks by result.",
                 &["type", "name", "status"],
             ),
-            v2_received: counters(
+            v2_received: labelled_counter(
                 all,
                 "etcd_http_received_total",
                 "Requests for v2 keys, watches apart.",
                 &["method"],
             ),
-            v2_failed: counters(
+            v2_failed: labelled_counter(
                 all,
                 "etcd_http_failed_total",
                 "Requests for v2 keys that failed, watches apart.",
@@ -191,21 +191,21 @@ impl Metrics {
     /// Returns all metrics in the Prometheus text format, sorted by name.
     pub(crate) fn text(
         &self,
-        figures: &Figures,
-        counters: &Counters,
-        tally: Option<&Tally>,
+        readings: &Readings,
+        stats: &Stats,
+        call_stats: Option<&CallStats>,
     ) -> prometheus::Result<Vec<u8>> {
         let mut families = Families::default();
-        figures.add_to(&mut families);
-        counted::add_counted(&mut families, counters);
+        readings.add_to(&mut families);
+        counted::add_counted(&mut families, stats);
         families.counter(
             "etcd_http_requests_refused_total",
             "Requests that were refused as malformed HTTP, or for a limit of their connection.",
             &[],
             super::process::as_f64(httpserver::refused_requests()),
         );
-        if let Some(tally) = tally {
-            calls::add_calls(&mut families, tally);
+        if let Some(call_stats) = call_stats {
+            calls::add_calls(&mut families, call_stats);
         }
         for source in &*self.sources.lock().unwrap_or_else(PoisonError::into_inner) {
             source(&mut families);
@@ -227,7 +227,7 @@ fn gauge(registry: &Registry, name: &str, help: &str) -> IntGauge {
     registered(registry, IntGauge::new(name, help))
 }
 
-fn counters(registry: &Registry, name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
+fn labelled_counter(registry: &Registry, name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
     registered(registry, IntCounterVec::new(Opts::new(name, help), labels))
 }
 

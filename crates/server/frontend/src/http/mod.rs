@@ -28,7 +28,7 @@ use bytes::Bytes;
 use runtime::Handle;
 
 use crate::console::ConsoleOptions;
-use crate::grpc::Tally;
+use crate::grpc::CallStats;
 use crate::v2http::Auth;
 
 use self::member::Member;
@@ -61,7 +61,7 @@ pub struct HttpContext {
     /// Caches and limits for checking the passwords of v2 clients.
     pub v2_auth: Arc<Auth>,
     /// Counters of the gRPC services on the same port.
-    pub tally: Option<Arc<Tally>>,
+    pub call_stats: Option<Arc<CallStats>>,
 }
 
 impl HttpContext {
@@ -82,7 +82,7 @@ impl HttpContext {
             access: Access::default(),
             client_cert_auth: false,
             v2_auth: Arc::default(),
-            tally: None,
+            call_stats: None,
         }
     }
 }
@@ -184,8 +184,9 @@ async fn metrics(handle: &Handle, context: &HttpContext) -> Reply {
     // The process data is read on another thread: a thread that serves clients must never access
     // files, not even in `/proc`.
     let process = tokio::task::spawn_blocking(process::Process::read).await.ok().flatten();
-    let figures = metrics::Figures::collect(handle, &handle.announced_version(), process);
-    let reply = match context.metrics.text(&figures, handle.counters(), context.tally.as_deref()) {
+    let readings = metrics::Readings::collect(handle, &handle.announced_version(), process);
+    let reply = match context.metrics.text(&readings, handle.stats(), context.call_stats.as_deref())
+    {
         Ok(text) => reply::with_type(StatusCode::OK, metrics::CONTENT_TYPE, text),
         Err(error) => {
             tracing::warn!(%error, "metrics could not be encoded");

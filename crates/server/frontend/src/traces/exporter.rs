@@ -8,7 +8,7 @@ use ::http::HeaderMap;
 use ::http::uri::PathAndQuery;
 use config::observability::Tracing;
 use proto::codec::GoCodec;
-use runtime::counters::Count;
+use runtime::stats::Count;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};

@@ -230,11 +230,11 @@ impl Apply {
                 self.warn_if_slow(entry, took);
                 shared.leasing.applied(&applied.local);
                 shared.logins.applied(machine.auth(), &applied.local);
-                shared.counters.applied(&applied, took);
+                shared.stats.applied(&applied, took);
                 host.observe(Observed::Applied(entry, &applied, machine));
                 done.push(applied);
             }
-            shared.counters.v2.wrote(&v2_before, &machine.v2().stats());
+            shared.stats.v2.wrote(&v2_before, &machine.v2().stats());
             machine.store().unfinished_delete()
         };
         if let Some(revision) = unfinished_delete {
@@ -251,7 +251,7 @@ impl Apply {
     fn warn_if_slow(&self, entry: &Entry, took: Duration) {
         let expected_duration = self.shared.options.warning_apply_duration;
         if took > expected_duration {
-            self.shared.counters.slow_applies.add(1);
+            self.shared.stats.slow_applies.add(1);
             let (index, size) = (entry.index, entry.data.len());
             tracing::warn!(?took, ?expected_duration, index, size, "apply request took too long");
         }
@@ -277,7 +277,7 @@ impl Apply {
             let Published { machine, overlay } = &mut *self.shared.state.write();
             let v2_before = machine.v2().stats();
             let mut applied = machine.apply_conf_change(entry, decision, conf_state)?;
-            self.shared.counters.v2.wrote(&v2_before, &machine.v2().stats());
+            self.shared.stats.v2.wrote(&v2_before, &machine.v2().stats());
             overlay.extend(std::mem::take(&mut applied.ops));
             self.shared.state.copy_flags(self.shared.local, machine);
             host.observe(Observed::Applied(entry, &applied, machine));
@@ -289,25 +289,25 @@ impl Apply {
     }
 
     fn compact_rows(&self, rows: &HistoryRows, at: i64) {
-        let Shared { counters, clock, state, .. } = &*self.shared;
+        let Shared { stats, clock, state, .. } = &*self.shared;
         let Published { machine, overlay } = &mut *state.write();
         let began = clock.now();
         let ops = machine.compact_step(rows, at);
-        counters.compacted_rows.add(ops.len() as u64);
+        stats.compacted_rows.add(ops.len() as u64);
         overlay.extend(ops);
         let pause = clock.now() - began;
-        counters.index_pauses.observe(pause);
-        counters.compaction_pauses.observe(pause);
+        stats.index_pauses.observe(pause);
+        stats.compaction_pauses.observe(pause);
     }
 
     fn compact_finish(&self, at: i64) {
         let Published { machine, overlay } = &mut *self.shared.state.write();
         overlay.extend(machine.compact_finish(at));
-        self.shared.counters.compaction_last.set(self.shared.clock.since_epoch().as_secs());
+        self.shared.stats.compaction_last.set(self.shared.clock.since_epoch().as_secs());
     }
 
     fn register_v2(&mut self, registrations: Vec<V2Registration>) {
-        self.shared.counters.v2.watch_requests.add(registrations.len() as u64);
+        self.shared.stats.v2.watch_requests.add(registrations.len() as u64);
         let mut registrations = registrations.into_iter().peekable();
         while registrations.peek().is_some() {
             let published = self.shared.state.read();

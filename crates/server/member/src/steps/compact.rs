@@ -164,7 +164,7 @@ impl Step for Compact {
             // Otherwise a restart could resume a compaction that the client was told is done.
             Stage::CommitEnd => self.ask(host, CaptureFor::Compaction, Stage::Report),
             Stage::Report => {
-                self.shared.counters.compactions.observe(now - self.began);
+                self.shared.stats.compactions.observe(now - self.began);
                 self.finished.send_replace(at);
                 tracing::info!(revision = at, "finished scheduled compaction");
                 self.scheduled.pop_front();

@@ -112,7 +112,7 @@ impl Flush {
         let batch = if is_first { rows.to_first_batch() } else { rows.to_batch() };
         let began = shared.clock.now();
         engine.commit(&batch).map_err(Fault::during("commit database"))?;
-        shared.counters.commits.observe(shared.clock.now() - began);
+        shared.stats.commits.observe(shared.clock.now() - began);
         let view = engine.view();
         shared.state.set_view(Arc::clone(&view), engine.sizes());
         {
@@ -133,7 +133,7 @@ impl Flush {
         }
         self.commit_at = self.shared.clock.now() + self.shared.tuning.flush_interval;
         let is_defragmenting = self.defragment.is_wanted();
-        self.shared.counters.defragmenting.set(u64::from(is_defragmenting));
+        self.shared.stats.defragmenting.set(u64::from(is_defragmenting));
         let has_work = self.is_hurried || is_defragmenting || self.replacement != Replacement::None;
         if has_work { Next::Again } else { Next::At(self.commit_at) }
     }
@@ -143,7 +143,7 @@ impl Flush {
         let finished = self.defragment.move_pages(engine.as_mut())?;
         self.shared.state.set_view(engine.view(), engine.sizes());
         measure(&self.shared, &mut self.shared.state.write().machine, engine.sizes());
-        self.shared.counters.defragmenting.set(u64::from(self.defragment.is_wanted()));
+        self.shared.stats.defragmenting.set(u64::from(self.defragment.is_wanted()));
         for client in finished {
             let _ = client.send(());
         }

@@ -79,7 +79,7 @@ impl Log {
         let began = self.shared.clock.now();
         self.wal.flush(false)?;
         let written = self.shared.clock.now();
-        self.shared.counters.wal_writes.observe(written - began);
+        self.shared.stats.wal_writes.observe(written - began);
         Ok((group, written))
     }
 
@@ -105,13 +105,13 @@ impl Log {
         (group, written): (Group, Instant),
         host: &dyn Host,
     ) -> Result<Option<u64>, WalError> {
-        let counters = &self.shared.counters;
+        let stats = &self.shared.stats;
         if group.must_sync {
             self.wal.flush(true)?;
             profile::mark(Stage::Durable);
-            counters.wal_syncs.observe(self.shared.clock.now() - written);
+            stats.wal_syncs.observe(self.shared.clock.now() - written);
         }
-        counters.wal_bytes.set(self.wal.written_bytes());
+        stats.wal_bytes.set(self.wal.written_bytes());
         if let Some(index) = group.release {
             self.wal.release_to(index)?;
         }

@@ -155,7 +155,7 @@ impl Raft {
         let tick = self.shared.options.timing.tick;
         let was_held_up = self.shared.raft.stall_detector.record_tick(now, tick);
         if was_held_up && self.shared.raft.view().is_leader {
-            self.shared.counters.late_heartbeats.add(1);
+            self.shared.stats.late_heartbeats.add(1);
         }
         let mut ticks = 0;
         while self.next_tick <= now && ticks < LATE_TICKS_MAX {
@@ -293,7 +293,7 @@ impl Raft {
         } else {
             tracing::info!(%local, %term, %leader, "leader elected");
             self.shared.raft.leader_found(leader, self.shared.clock.as_ref());
-            self.shared.counters.leader_changes.add(1);
+            self.shared.stats.leader_changes.add(1);
             self.waiters.leader_found(leader);
         }
     }

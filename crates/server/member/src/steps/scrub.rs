@@ -70,8 +70,8 @@ impl Scrub {
 
     fn end_pass(&mut self, finding: Option<Finding>, host: &dyn Host) {
         (self.stage, self.due) = (Stage::Pause, next_pass(&self.shared));
-        self.shared.counters.scrub_passes.add(1);
-        self.shared.counters.damaged.set(u64::from(finding.is_some()));
+        self.shared.stats.scrub_passes.add(1);
+        self.shared.stats.damaged.set(u64::from(finding.is_some()));
         let Some(finding) = finding else { return };
         tracing::error!(error = with_causes(&finding), "scrub found a damaged or unreadable file");
         let is_damage = match finding {
@@ -103,7 +103,7 @@ impl Step for Scrub {
         let rate = self.shared.options.policies.scrub_bytes_per_second.max(1);
         match self.advance((rate / 10).clamp(1, PART_BYTES_MAX)) {
             Ok(Some(bytes)) => {
-                self.shared.counters.scrubbed_bytes.add(bytes);
+                self.shared.stats.scrubbed_bytes.add(bytes);
                 self.due = Some(now + Duration::from_micros(bytes * 1_000_000 / rate));
             }
             ended => self.end_pass(ended.err(), host),

@@ -12,15 +12,15 @@ pub(crate) fn save(
     snaps: &SnapStore,
     snapshot: &Snapshot,
 ) -> Result<WalSnapshot, WalError> {
-    let (counters, metadata) = (&shared.counters, &snapshot.metadata);
+    let (stats, metadata) = (&shared.stats, &snapshot.metadata);
     let began = shared.clock.now();
     let encoded = wal::snap::encode_file(snapshot);
     let encoded_at = shared.clock.now();
     snaps.save_encoded(metadata, &encoded)?;
     let ended = shared.clock.now();
-    counters.snap_encodings.observe(encoded_at - began);
-    counters.snap_syncs.observe(ended - encoded_at);
-    counters.snap_saves.observe(ended - began);
+    stats.snap_encodings.observe(encoded_at - began);
+    stats.snap_syncs.observe(ended - encoded_at);
+    stats.snap_saves.observe(ended - began);
     let conf_state = Some(metadata.conf_state.clone());
     Ok(WalSnapshot { index: metadata.index, term: metadata.term, conf_state })
 }

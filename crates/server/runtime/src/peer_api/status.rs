@@ -22,13 +22,14 @@ pub struct PeerStatus {
     /// The version of etcd that the member announces.
     pub version: String,
     /// `None` for a member that runs Go's etcd.
-    pub figures: Option<PeerFigures>,
+    #[serde(rename = "figures")]
+    pub stats: Option<MemberStats>,
 }
 
 /// The progress and the database of a member.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
-pub struct PeerFigures {
+pub struct MemberStats {
     /// Index of the last applied entry.
     pub applied: u64,
     /// Size of the database file.
@@ -53,7 +54,7 @@ impl Handle {
             }
             let answer = calls.call(url, &Call::get("/version"), TIMEOUT).await.ok()?;
             let versions: ServerVersions = serde_json::from_slice(&answer.body).ok()?;
-            return Some(PeerStatus { version: versions.etcdserver, figures: None });
+            return Some(PeerStatus { version: versions.etcdserver, stats: None });
         }
         None
     }
@@ -66,11 +67,11 @@ pub(crate) fn answer(handle: &Handle) -> PeerReply {
 
 fn own(handle: &Handle) -> PeerStatus {
     let status = handle.status();
-    let figures = PeerFigures {
+    let stats = MemberStats {
         applied: status.applied.0,
         database_bytes: status.db_size,
         used_bytes: status.db_size_in_use,
         quota_bytes: handle.options().quota_bytes,
     };
-    PeerStatus { version: handle.announced_version(), figures: Some(figures) }
+    PeerStatus { version: handle.announced_version(), stats: Some(stats) }
 }

@@ -1,7 +1,7 @@
 //! Measures how long it takes to store a database received from the leader.
 //!
 //! Owns:       nothing.
-//! Uses:       the sink that stores the database; `counters`.
+//! Uses:       the sink that stores the database; `stats`.
 //! Never:      looks at the content of the database.
 //! Invariants: only completely received databases are counted.
 //! Source:     etcd's `snap/db.go`.
@@ -10,7 +10,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use member::shared::counters::Counters;
+use member::shared::stats::Stats;
 use peers::sink::DiskSink;
 use peers::{SnapshotSink, SnapshotWriter};
 use proto::raftpb::Message;
@@ -18,20 +18,20 @@ use proto::raftpb::Message;
 /// Wraps the sink that stores a received database, and measures its operations.
 pub(crate) struct TimedSink {
     pub(crate) sink: DiskSink,
-    pub(crate) counters: Arc<Counters>,
+    pub(crate) stats: Arc<Stats>,
 }
 
 impl SnapshotSink for TimedSink {
     fn begin(&self, message: &Message) -> io::Result<Box<dyn SnapshotWriter>> {
         let began = Instant::now();
         let writer = self.sink.begin(message)?;
-        Ok(Box::new(TimedWriter { writer, counters: Arc::clone(&self.counters), began }))
+        Ok(Box::new(TimedWriter { writer, stats: Arc::clone(&self.stats), began }))
     }
 }
 
 struct TimedWriter {
     writer: Box<dyn SnapshotWriter>,
-    counters: Arc<Counters>,
+    stats: Arc<Stats>,
     began: Instant,
 }
 
@@ -41,11 +41,11 @@ impl SnapshotWriter for TimedWriter {
     }
 
     fn finish(self: Box<Self>) -> io::Result<()> {
-        let Self { writer, counters, began } = *self;
+        let Self { writer, stats, began } = *self;
         let received = Instant::now();
         writer.finish()?;
-        counters.snap_db_syncs.observe(received.elapsed());
-        counters.snap_db_saves.observe(began.elapsed());
+        stats.snap_db_syncs.observe(received.elapsed());
+        stats.snap_db_saves.observe(began.elapsed());
         Ok(())
     }
 
@@ -67,8 +67,8 @@ mod tests {
         let disk = SimDisk::new(1).disk();
         let dir = Path::new("/snap");
         disk.create_dir_all(dir).unwrap();
-        let counters = Arc::new(Counters::default());
-        let sink = TimedSink { sink: DiskSink::new(disk, dir), counters: Arc::clone(&counters) };
+        let stats = Arc::new(Stats::default());
+        let sink = TimedSink { sink: DiskSink::new(disk, dir), stats: Arc::clone(&stats) };
         let begin = || {
             let mut writer = sink.begin(&Message::default()).unwrap();
             writer.write(b"chunk").unwrap();
@@ -76,8 +76,8 @@ mod tests {
         };
         begin().abort();
         drop(begin());
-        assert_eq!(counters.snap_db_saves.total().0, 0);
+        assert_eq!(stats.snap_db_saves.total().0, 0);
         begin().finish().unwrap();
-        assert_eq!((counters.snap_db_saves.total().0, counters.snap_db_syncs.total().0), (1, 1));
+        assert_eq!((stats.snap_db_saves.total().0, stats.snap_db_syncs.total().0), (1, 1));
     }
 }

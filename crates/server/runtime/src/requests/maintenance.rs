@@ -53,7 +53,7 @@ impl Handle {
             () = self.streams_closing() => return Err(EtcdError::Stopped),
         }
         let (took, size) = (began.elapsed(), shared.state.sizes().total_bytes);
-        shared.counters.defragments.observe(took);
+        shared.stats.defragments.observe(took);
         tracing::info!(size_before, size, ?took, "finished defragmenting the database");
         Ok(())
     }
@@ -100,7 +100,7 @@ impl Handle {
                 });
                 settle(inner, scanned.map(Ok).map_err(|error| fault(&error)))?;
             }
-            shared.counters.hashes.observe(began.elapsed());
+            shared.stats.hashes.observe(began.elapsed());
             Ok((hash, revision))
         })
         .await

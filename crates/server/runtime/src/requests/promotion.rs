@@ -90,10 +90,10 @@ impl Handle {
             self.change_members(ConfChangeType::AddNode, id, context).await
         };
         let promoted = promoted.await;
-        let counters = self.counters();
+        let stats = self.stats();
         match &promoted {
-            Ok(_) => counters.promotions.add(1),
-            Err(error) => counters.promotions_failed.add(*error),
+            Ok(_) => stats.promotions.add(1),
+            Err(error) => stats.promotions_failed.add(*error),
         }
         promoted
     }

@@ -197,7 +197,7 @@ impl Handle {
     ) -> Result<Outcome, EtcdError> {
         let outcome = self.try_submit(id, data, size_max).await;
         if outcome.is_err() {
-            self.inner().shared.counters.proposals_failed.add(1);
+            self.inner().shared.stats.proposals_failed.add(1);
         }
         outcome
     }

@@ -79,7 +79,7 @@ pub(crate) async fn monitor(handle: Handle) {
     let space = &handle.inner().shared.quota;
     // An alarm from before the start counts as raised by the quota, which may be larger now.
     space.replace_refused(0, i64::from(handle.has_quota_alarm()));
-    let warning = &handle.counters().quota_warning;
+    let warning = &handle.stats().quota_warning;
     while handle.sleep(CHECK_INTERVAL).await {
         let (size, quota) = (space.used_bytes(), handle.options().quota_bytes);
         let is_near = !space.is_below(WARN_PERCENT, 0);

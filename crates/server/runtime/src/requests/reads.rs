@@ -73,16 +73,16 @@ impl Handle {
         if shared.is_up_to_date() {
             return Ok(());
         }
-        let counters = &shared.counters;
+        let stats = &shared.stats;
         let _wait = Wait::begin(|began| shared.waiters.read_passage(began));
         let receiver = batcher::post_read(&self.inner().router);
         match timeout_at(self.deadline(), receiver).await {
-            Ok(Ok(result)) => result.inspect_err(|_| counters.read_indexes_failed.add(1)),
+            Ok(Ok(result)) => result.inspect_err(|_| stats.read_indexes_failed.add(1)),
             Ok(Err(_)) => Err(EtcdError::Stopped),
             // A read changes nothing, so etcd's error texts for proposals with an unknown outcome
             // do not apply.
             Err(_) => {
-                counters.slow_read_indexes.add(1);
+                stats.slow_read_indexes.add(1);
                 Err(EtcdError::Timeout)
             }
         }
@@ -95,7 +95,7 @@ impl Handle {
     /// The errors of the request itself, and `Compacted` when a compaction removes the revision
     /// during the read.
     pub async fn range(&self, request: &RangeRequest) -> Result<(RangeReply, i64), EtcdError> {
-        self.inner().shared.counters.ranges.add(1);
+        self.inner().shared.stats.ranges.add(1);
         let (mut cursor, open, revision) = {
             let shared = &self.inner().shared;
             let published = shared.state.read();
@@ -129,7 +129,7 @@ impl Handle {
     /// As [`Handle::range`].
     pub async fn read_txn(&self, request: &TxnRequest) -> Result<TxnReply, EtcdError> {
         let reply = self.run_read_txn(request).await?;
-        self.inner().shared.counters.txn(&reply);
+        self.inner().shared.stats.txn(&reply);
         Ok(reply)
     }
 
@@ -190,7 +190,7 @@ impl Handle {
     /// Errors of the v2 tree.
     pub fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
         let found = self.with_machine(|machine| machine.v2().get(path, recursive, sorted));
-        self.inner().shared.counters.v2.read(recursive, found.is_ok());
+        self.inner().shared.stats.v2.read(recursive, found.is_ok());
         found
     }
 
@@ -243,7 +243,7 @@ impl Handle {
             let history = OverlayHistory { overlay: &overlay, view: &view };
             let began = Instant::now();
             let hash = settle(inner, prepared.run(&history).map(Ok))?;
-            inner.shared.counters.revision_hashes.observe(began.elapsed());
+            inner.shared.stats.revision_hashes.observe(began.elapsed());
             Ok((hash, current))
         })
         .await

@@ -22,7 +22,7 @@ impl PinnedBody {
 
 impl Drop for PinnedBody {
     fn drop(&mut self) {
-        self.shared.counters.database_reads.observe(self.began.elapsed());
+        self.shared.stats.database_reads.observe(self.began.elapsed());
     }
 }
 

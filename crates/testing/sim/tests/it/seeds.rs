@@ -3,15 +3,15 @@
 //!
 //! To run more seeds: `cargo xtask sim --seeds N --from S`.
 
-use sim::{Config, Shape, Tally, run};
+use sim::{Config, Shape, Stats, run};
 
 /// Runs a simulation for each seed, and returns the combined results. Panics at the first failure,
 /// with the command that repeats the run.
-fn check(shape: Shape, seeds: std::ops::Range<u64>) -> Tally {
-    let mut total = Tally::default();
+fn check(shape: Shape, seeds: std::ops::Range<u64>) -> Stats {
+    let mut total = Stats::default();
     for seed in seeds {
         let outcome = run(&Config::new(seed, shape)).unwrap_or_else(|failure| panic!("{failure}"));
-        total.merge(&outcome.tally);
+        total.merge(&outcome.stats);
     }
     total
 }

@@ -17,7 +17,7 @@ pub(crate) async fn members(call: &mut Call, _: pb::MembersRequest) -> Result<pb
     let lags = lags(own.commit.0, &answers);
     let state = |((member, answer), lag): ((membership::Member, Option<PeerStatus>), u64)| {
         let answer = answer.unwrap_or_default();
-        let figures = answer.figures.unwrap_or_default();
+        let stats = answer.stats.unwrap_or_default();
         // An alarm for no member, or for one that has been removed, concerns all of them.
         let concerns = |id: u64| id == member.id.0 || members.keys().all(|known| known.0 != id);
         let alarms = own.alarms.iter().filter(|alarm| concerns(alarm.member_id));
@@ -28,11 +28,11 @@ pub(crate) async fn members(call: &mut Call, _: pb::MembersRequest) -> Result<pb
             client_urls: member.client_urls,
             is_learner: member.is_learner,
             version: answer.version,
-            has_figures: answer.figures.is_some(),
+            has_figures: answer.stats.is_some(),
             lag,
-            database_bytes: figures.database_bytes,
-            used_bytes: figures.used_bytes,
-            quota_bytes: figures.quota_bytes,
+            database_bytes: stats.database_bytes,
+            used_bytes: stats.used_bytes,
+            quota_bytes: stats.quota_bytes,
         }
     };
     Ok(pb::MembersResponse {
@@ -48,22 +48,22 @@ pub(crate) async fn members(call: &mut Call, _: pb::MembersRequest) -> Result<pb
 /// Returns how many committed entries each member has yet to apply, or 0 if that is unknown. This
 /// member may be the one that is behind, so what any other has applied counts as committed too.
 fn lags(own_commit: u64, answers: &[Option<PeerStatus>]) -> Vec<u64> {
-    let applied = || answers.iter().map(|answer| Some(answer.as_ref()?.figures?.applied));
+    let applied = || answers.iter().map(|answer| Some(answer.as_ref()?.stats?.applied));
     let commit = applied().flatten().fold(own_commit, u64::max);
     applied().map(|applied| commit - applied.unwrap_or(commit)).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use runtime::PeerFigures;
+    use runtime::MemberStats;
 
     use super::*;
 
     #[test]
     fn a_member_that_is_behind_sees_its_own_lag() {
         let at = |applied| {
-            let figures = Some(PeerFigures { applied, ..PeerFigures::default() });
-            Some(PeerStatus { figures, ..PeerStatus::default() })
+            let stats = Some(MemberStats { applied, ..MemberStats::default() });
+            Some(PeerStatus { stats, ..PeerStatus::default() })
         };
         let answers = [at(40), at(100), None, Some(PeerStatus::default())];
         assert_eq!(lags(40, &answers), [60, 0, 0, 0]);

@@ -5,54 +5,54 @@ use prometheus::proto::MetricType;
 
 use super::counted::seconds;
 use super::families::{Families, Observed, counter_metric};
-use crate::grpc::{BOUNDS_MS, CODES, MethodTally, Tally, Times, value};
+use crate::grpc::{BOUNDS_MS, CODES, CallStats, MethodStats, Times, value};
 use crate::http::process::as_f64;
 
 /// A metric that is counted per gRPC method: its name, its help text, and the function that reads
 /// the counter.
-type MethodCounter = (&'static str, &'static str, fn(&MethodTally) -> u64);
+type MethodCounter = (&'static str, &'static str, fn(&MethodStats) -> u64);
 
 const PER_METHOD: [MethodCounter; 3] = [
-    ("grpc_server_started_total", "Calls that began.", |tally| value(&tally.started)),
+    ("grpc_server_started_total", "Calls that began.", |call_stats| value(&call_stats.started)),
     ("grpc_server_msg_received_total", "Messages received in calls.", |t| value(&t.received)),
-    ("grpc_server_msg_sent_total", "Messages sent in calls.", |tally| value(&tally.sent)),
+    ("grpc_server_msg_sent_total", "Messages sent in calls.", |call_stats| value(&call_stats.sent)),
 ];
 
 /// The gRPC streams for which etcd counts failures, with their label values. Failures to send are
 /// not counted, because they mean that the client has disconnected; etcd does the same.
 const STREAMS: [(&str, &str); 2] = [("Watch", "watch"), ("LeaseKeepAlive", "lease-keepalive")];
 
-pub(super) fn add_calls(families: &mut Families, tally: &Tally) {
+pub(super) fn add_calls(families: &mut Families, call_stats: &CallStats) {
     for (name, help, counter) in PER_METHOD {
-        let rows = METHODS.iter().zip(tally.methods()).map(|(method, counts)| {
+        let rows = METHODS.iter().zip(call_stats.methods()).map(|(method, counts)| {
             let labels = labels(method, None);
             (labels, as_f64(counter(counts)))
         });
-        families.counters(name, help, rows);
+        families.labelled_counter(name, help, rows);
     }
     let codes: Vec<String> = (0..CODES).map(code_name).collect();
-    let handled = METHODS.iter().zip(tally.methods()).flat_map(|(method, counts)| {
+    let handled = METHODS.iter().zip(call_stats.methods()).flat_map(|(method, counts)| {
         let codes = &codes;
         counts.handled.iter().zip(codes).map(move |(count, code)| {
             let labels = labels(method, Some(code));
             (labels, as_f64(value(count)))
         })
     });
-    families.counters("grpc_server_handled_total", "Calls that ended, by code.", handled);
-    if tally.keeps_times() {
-        for (method, counts) in METHODS.iter().zip(tally.methods()) {
+    families.labelled_counter("grpc_server_handled_total", "Calls that ended, by code.", handled);
+    if call_stats.keeps_times() {
+        for (method, counts) in METHODS.iter().zip(call_stats.methods()) {
             let name = "grpc_server_handling_seconds";
             let labels = labels(method, None);
             families.histogram(name, "Time that calls took.", &labels, &observed(&counts.times));
         }
     }
-    add_requests(families, tally);
-    let (received, sent) = tally.bytes();
+    add_requests(families, call_stats);
+    let (received, sent) = call_stats.bytes();
     let name = "etcd_network_client_grpc_received_bytes_total";
     families.counter(name, "Bytes received from gRPC clients.", &[], as_f64(received));
     let name = "etcd_network_client_grpc_sent_bytes_total";
     families.counter(name, "Bytes sent to gRPC clients.", &[], as_f64(sent));
-    for (method, counts) in METHODS.iter().zip(tally.methods()) {
+    for (method, counts) in METHODS.iter().zip(call_stats.methods()) {
         let broken = value(&counts.broken);
         let stream = STREAMS.iter().find(|(name, _)| *name == method.name && broken > 0);
         if let Some((_, api)) = stream.filter(|_| method.shape() == Shape::BidiStream) {
@@ -61,7 +61,7 @@ pub(super) fn add_calls(families: &mut Families, tally: &Tally) {
             families.counter(name, "Streams that failed.", &labels, as_f64(broken));
         }
     }
-    for (kind, version, count) in tally.versions() {
+    for (kind, version, count) in call_stats.versions() {
         let name = "etcd_server_client_requests_total";
         let labels = [("client_api_version", version.as_str()), ("type", kind)];
         families.counter(name, "Calls by version of the client.", &labels, as_f64(count));
@@ -69,11 +69,11 @@ pub(super) fn add_calls(families: &mut Families, tally: &Tally) {
 }
 
 /// Adds the durations of the types of requests that have occurred.
-fn add_requests(families: &mut Families, tally: &Tally) {
-    let methods = METHODS.iter().zip(tally.methods());
+fn add_requests(families: &mut Families, call_stats: &CallStats) {
+    let methods = METHODS.iter().zip(call_stats.methods());
     let rows =
         methods.filter_map(|(method, counts)| Some((request_type(method)?, &counts.requests)));
-    for (kind, outcomes) in rows.chain([("ReadonlyTxn".to_owned(), &tally.read_txns)]) {
+    for (kind, outcomes) in rows.chain([("ReadonlyTxn".to_owned(), &call_stats.read_txns)]) {
         for (success, times) in ["false", "true"].into_iter().zip(outcomes) {
             if times.total().0 > 0 {
                 let name = "etcd_server_request_duration_seconds";
@@ -130,7 +130,7 @@ fn observed(times: &Times) -> Observed {
 
 impl Families {
     /// Adds a metric that has one counter per gRPC method.
-    fn counters<'a>(
+    fn labelled_counter<'a>(
         &mut self,
         name: &str,
         help: &str,
@@ -160,10 +160,10 @@ mod tests {
 
     #[test]
     fn every_method_and_code_is_there_from_the_start() {
-        let tally = Tally::new(true);
-        tally.handled(0, tonic::Code::Ok, Duration::from_millis(7));
+        let call_stats = CallStats::new(true);
+        call_stats.handled(0, tonic::Code::Ok, Duration::from_millis(7));
         let mut families = Families::default();
-        add_calls(&mut families, &tally);
+        add_calls(&mut families, &call_stats);
         let families = families.finish();
         let count = |name: &str| {
             let family = families.iter().find(|family| family.name() == name);

@@ -1,8 +1,8 @@
 //! Exports the counters of a member as metrics.
 
 use apply::RequestKind;
-use runtime::Counters;
-use runtime::counters::{Bounds, Count, Times, V2Counters};
+use runtime::Stats;
+use runtime::stats::{Bounds, Count, Times, V2Stats};
 use types::EtcdError;
 
 use super::families::{Families, Observed};
@@ -10,7 +10,7 @@ use crate::http::process::as_f64;
 
 /// A metric with a single value: its name, its help text, and the function that reads the member's
 /// counter.
-type Row = (&'static str, &'static str, fn(&Counters) -> &Count);
+type Row = (&'static str, &'static str, fn(&Stats) -> &Count);
 
 const COUNTERS: [Row; 24] = [
     ("etcd_disk_scrub_bytes_total", "Bytes checked by the scrub.", |c| &c.scrubbed_bytes),
@@ -83,24 +83,24 @@ const GAUGES: [Row; 7] = [
     ("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", |c| &c.wal_bytes),
 ];
 
-pub(super) fn add_counted(families: &mut Families, counters: &Counters) {
+pub(super) fn add_counted(families: &mut Families, stats: &Stats) {
     for (name, help, count) in COUNTERS {
-        families.counter(name, help, &[], as_f64(count(counters).value()));
+        families.counter(name, help, &[], as_f64(count(stats).value()));
     }
     for (name, help, count) in GAUGES {
-        families.gauge(name, help, as_f64(count(counters).value()));
+        families.gauge(name, help, as_f64(count(stats).value()));
     }
-    for (name, help, times) in histograms(counters) {
+    for (name, help, times) in histograms(stats) {
         families.histogram(name, help, &[], &times);
     }
-    add_applies(families, counters);
-    add_v2(families, &counters.v2);
-    add_watch_sends(families, counters);
-    for (success, times) in ["false", "true"].into_iter().zip(&counters.range_times) {
+    add_applies(families, stats);
+    add_v2(families, &stats.v2);
+    add_watch_sends(families, stats);
+    for (success, times) in ["false", "true"].into_iter().zip(&stats.range_times) {
         let (name, help) = ("etcd_server_range_duration_seconds", "Reads of the store by ranges.");
         families.histogram(name, help, &[("success", success)], &seconds(times));
     }
-    let mut failures = counters.promotions_failed.by_reason();
+    let mut failures = stats.promotions_failed.by_reason();
     // The usual reason starts at 0, so that its first increase can be seen.
     failures.entry(EtcdError::LearnerNotReady.to_string()).or_default();
     for (reason, count) in failures {
@@ -109,7 +109,7 @@ pub(super) fn add_counted(families: &mut Families, counters: &Counters) {
     }
 }
 
-fn add_watch_sends(families: &mut Families, c: &Counters) {
+fn add_watch_sends(families: &mut Families, c: &Stats) {
     for (part, help, times) in [
         ("watch_stream_duration", "Sends of batches of events.", &c.watch_sends),
         ("watch_stream_duration_per_event", "Sends, per event.", &c.watch_sends_per_event),
@@ -121,8 +121,8 @@ fn add_watch_sends(families: &mut Families, c: &Counters) {
     }
 }
 
-fn histograms(counters: &Counters) -> [(&'static str, &'static str, Observed); 16] {
-    let c = counters;
+fn histograms(stats: &Stats) -> [(&'static str, &'static str, Observed); 16] {
+    let c = stats;
     [
         ("etcd_disk_wal_fsync_duration_seconds", "Syncs of the log.", seconds(&c.wal_syncs)),
         ("etcd_disk_wal_write_duration_seconds", "Writes to the log.", seconds(&c.wal_writes)),
@@ -185,9 +185,9 @@ fn histograms(counters: &Counters) -> [(&'static str, &'static str, Observed); 1
 
 /// Adds a metric row for each kind of request that this member has applied. Like etcd, omits the
 /// other kinds.
-fn add_applies(families: &mut Families, counters: &Counters) {
+fn add_applies(families: &mut Families, stats: &Stats) {
     let name = "etcd_server_apply_duration_seconds";
-    for (kind, outcomes) in RequestKind::ALL.iter().zip(&counters.applies.0) {
+    for (kind, outcomes) in RequestKind::ALL.iter().zip(&stats.applies.0) {
         for (success, times) in ["false", "true"].into_iter().zip(outcomes) {
             if times.total().0 == 0 {
                 continue;
@@ -202,10 +202,10 @@ fn add_applies(families: &mut Families, counters: &Counters) {
 /// Adds a metric row for each action of the v2 store that has occurred. Like etcd, omits the other
 /// actions. The totals include failures. etcd also counts the failures alone, but does not export
 /// that counter.
-fn add_v2(families: &mut Families, counters: &V2Counters) {
+fn add_v2(families: &mut Families, stats: &V2Stats) {
     let tables = [
-        ("reads", "Reads of the v2 tree of this member", counters.reads().to_vec()),
-        ("writes", "Writes to the v2 tree by this member", counters.writes().to_vec()),
+        ("reads", "Reads of the v2 tree of this member", stats.reads().to_vec()),
+        ("writes", "Writes to the v2 tree by this member", stats.writes().to_vec()),
     ];
     for (kind, help, rows) in tables {
         for (action, [worked, failed]) in rows {
@@ -221,7 +221,7 @@ fn add_v2(families: &mut Families, counters: &V2Counters) {
         }
     }
     let name = "etcd_debugging_store_expires_total";
-    families.counter(name, "Expired nodes of the v2 tree.", &[], as_f64(counters.expires.value()));
+    families.counter(name, "Expired nodes of the v2 tree.", &[], as_f64(stats.expires.value()));
 }
 
 pub(super) fn seconds<B: Bounds>(times: &Times<B>) -> Observed {

@@ -1,22 +1,22 @@
 use std::sync::Arc;
 
 use membership::ClusterVersion;
-use peers::counters::PeerCounters;
-use runtime::{Status, WatchFigures};
+use peers::stats::PeerStats;
+use runtime::{Status, WatchStats};
 use types::{ClusterId, LogIndex, NodeId, Term};
 
-use super::figures::Peer;
+use super::readings::Peer;
 use super::*;
 use crate::http::process::Process;
 
-fn figures() -> Figures {
-    let counters = PeerCounters::default();
-    counters.sent_bytes.add(100);
-    counters.received_bytes.add(200);
-    counters.round_trips.buckets[1].add(2);
-    counters.round_trips.buckets[3].add(1);
-    counters.round_trips.count.add(4);
-    counters.round_trips.sum_micros.add(2_500_000);
+fn readings() -> Readings {
+    let stats = PeerStats::default();
+    stats.sent_bytes.add(100);
+    stats.received_bytes.add(200);
+    stats.round_trips.buckets[1].add(2);
+    stats.round_trips.buckets[3].add(1);
+    stats.round_trips.count.add(4);
+    stats.round_trips.sum_micros.add(2_500_000);
     let status = Status {
         member_id: NodeId(0xab),
         cluster_id: ClusterId(1),
@@ -41,7 +41,7 @@ fn figures() -> Figures {
         open_files_max: 10,
         network_bytes: Some((11, 12)),
     };
-    Figures {
+    Readings {
         status,
         compact_revision: -1,
         auth_revision: 1,
@@ -50,7 +50,7 @@ fn figures() -> Figures {
         value_memory: (300, 4000),
         proposals_pending: 1,
         v2_watchers: 7,
-        watches: WatchFigures {
+        watches: WatchStats {
             streams: 2,
             watchers: 5,
             slow_watchers: 1,
@@ -59,7 +59,7 @@ fn figures() -> Figures {
         },
         open_reads: 4,
         server_version: "3.5.33".to_owned(),
-        peers: vec![Peer { id: NodeId(0xcd), is_active: Some(true), counters: Arc::new(counters) }],
+        peers: vec![Peer { id: NodeId(0xcd), is_active: Some(true), stats: Arc::new(stats) }],
         process: Some(process),
     }
 }
@@ -168,7 +168,7 @@ promhttp_metric_handler_requests_total{code=\"503\"} 0
 
 #[test]
 fn a_scrape_has_every_metric_once_sorted_by_name() {
-    let text = Metrics::new().text(&figures(), &Counters::default(), None).unwrap();
+    let text = Metrics::new().text(&readings(), &Stats::default(), None).unwrap();
     let text = String::from_utf8(text).unwrap();
     let is_shown = |line: &&str| {
         let is_middle_bucket = (4..15).any(|power| {
@@ -188,7 +188,7 @@ fn a_scrape_has_every_metric_once_sorted_by_name() {
 #[test]
 fn types_are_those_of_etcd() {
     let text =
-        String::from_utf8(Metrics::new().text(&figures(), &Counters::default(), None).unwrap())
+        String::from_utf8(Metrics::new().text(&readings(), &Stats::default(), None).unwrap())
             .unwrap();
     for line in [
         "# TYPE etcd_server_proposals_committed_total gauge",
@@ -204,14 +204,13 @@ fn types_are_those_of_etcd() {
 
 #[test]
 fn without_peers_and_process_the_rest_is_shown() {
-    let mut figures = figures();
-    figures.peers.clear();
-    figures.process = None;
-    figures.status.leader = NodeId(0);
-    figures.status.cluster_version = None;
-    let text =
-        String::from_utf8(Metrics::new().text(&figures, &Counters::default(), None).unwrap())
-            .unwrap();
+    let mut readings = readings();
+    readings.peers.clear();
+    readings.process = None;
+    readings.status.leader = NodeId(0);
+    readings.status.cluster_version = None;
+    let text = String::from_utf8(Metrics::new().text(&readings, &Stats::default(), None).unwrap())
+        .unwrap();
     assert!(text.contains("\netcd_server_has_leader 0\n"));
     assert!(text.contains("\netcd_server_is_leader 0\n"));
     assert!(

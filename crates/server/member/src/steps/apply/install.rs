@@ -25,7 +25,7 @@ impl Apply {
     pub(super) fn begin_install(&mut self, snapshot: Box<Snapshot>, host: &dyn Host) {
         let (index, term) = (snapshot.metadata.index, snapshot.metadata.term);
         tracing::info!(index, term, "installing snapshot");
-        self.shared.counters.snapshot_installs.set(1);
+        self.shared.stats.snapshot_installs.set(1);
         host.send(Message::Flush(ToFlush::Replace(index)));
         self.waiting = Some(Waiting::Database(snapshot, None));
     }
@@ -63,7 +63,7 @@ impl Apply {
         self.waiters.applied(index, Vec::new());
         self.waiters.overtaken();
         host.send(Input::SnapshotInstalled(snapshot.metadata).into());
-        self.shared.counters.snapshot_installs.set(0);
+        self.shared.stats.snapshot_installs.set(0);
         Ok(())
     }
 

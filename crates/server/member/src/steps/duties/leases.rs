@@ -50,7 +50,7 @@ fn revoke_ended(shared: &Shared, lease: LeaseId, result: Result<(), EtcdError>) 
     shared.leasing.revoke_finished(lease);
     match result {
         Ok(()) => {
-            shared.counters.leases_expired.add(1);
+            shared.stats.leases_expired.add(1);
             tracing::debug!(%lease, "revoked expired lease");
         }
         // A client has revoked the lease, or this member is no longer the leader, or it stops.

@@ -14,11 +14,10 @@ use apply::{Applied, Local, Reply, RequestKind, Response};
 use mvcc::kv::KvView;
 use mvcc::{EventKind, OpReply, TxnReply};
 use types::EtcdError;
-use v2store::Stats;
 
 /// All counters of a member.
 #[derive(Debug, Default)]
-pub struct Counters {
+pub struct Stats {
     /// `etcd_server_leader_changes_seen_total`.
     pub leader_changes: Count,
     /// `etcd_server_proposals_failed_total`.
@@ -96,7 +95,7 @@ pub struct Counters {
     /// `etcd_snap_db_save_total_duration_seconds`.
     pub snap_db_saves: Times<DatabaseBounds>,
     /// Operations on the v2 tree.
-    pub v2: V2Counters,
+    pub v2: V2Stats,
     /// Learners that this member has promoted as the leader.
     pub promotions: Count,
     /// Promotions that failed while this member was the leader.
@@ -164,7 +163,7 @@ impl Default for ApplyTimes {
 /// Operations on the v2 tree, `etcd_debugging_store_*`: successful and failed ones for each action,
 /// named as in etcd's own statistics.
 #[derive(Debug, Default)]
-pub struct V2Counters {
+pub struct V2Stats {
     reads: [[Count; 2]; 2],
     writes: [[Count; 2]; WRITES.len()],
     /// `etcd_debugging_store_expires_total`.
@@ -178,7 +177,7 @@ const READS: [&str; 2] = ["get", "getRecursive"];
 
 /// A write action on the v2 tree: its name, and a function that reads the numbers of successful and
 /// failed operations from the tree's statistics.
-type Write = (&'static str, fn(&Stats) -> [u64; 2]);
+type Write = (&'static str, fn(&v2store::Stats) -> [u64; 2]);
 
 const WRITES: [Write; 6] = [
     ("set", |stats| [stats.sets_success, stats.sets_fail]),
@@ -189,7 +188,7 @@ const WRITES: [Write; 6] = [
     ("compareAndDelete", |stats| [stats.compare_and_delete_success, stats.compare_and_delete_fail]),
 ];
 
-impl V2Counters {
+impl V2Stats {
     /// Returns the read actions on the v2 tree, each with the numbers of successful and failed
     /// operations.
     #[must_use]
@@ -210,7 +209,7 @@ impl V2Counters {
     }
 
     /// Adds the operations done between two states of the v2 tree's statistics.
-    pub(crate) fn wrote(&self, before: &Stats, after: &Stats) {
+    pub(crate) fn wrote(&self, before: &v2store::Stats, after: &v2store::Stats) {
         for (counts, (_, of)) in self.writes.iter().zip(WRITES) {
             for (count, (after, before)) in counts.iter().zip(of(after).into_iter().zip(of(before)))
             {
@@ -419,7 +418,7 @@ impl Operations {
     }
 }
 
-impl Counters {
+impl Stats {
     /// Counts the operations of an applied entry, and records how long applying it took.
     pub(crate) fn applied(&self, applied: &Applied, took: Duration) {
         self.leases(&applied.local);
@@ -506,30 +505,31 @@ mod tests {
 
     #[test]
     fn operations_of_nested_transactions_count() {
-        let counters = Counters::default();
+        let stats = Stats::default();
         let txn = |responses| TxnReply { succeeded: true, responses, revision: 0 };
         let put = || OpReply::Put(mvcc::PutReply { prev_kv: None, revision: 2 });
         let nested = OpReply::Txn(txn(vec![put(), OpReply::Range(mvcc::RangeReply::default())]));
-        counters.txn(&txn(vec![put(), nested]));
-        counters.txn(&txn(vec![put()]));
-        let values = [&counters.puts, &counters.ranges, &counters.deletes, &counters.txns];
+        stats.txn(&txn(vec![put(), nested]));
+        stats.txn(&txn(vec![put()]));
+        let values = [&stats.puts, &stats.ranges, &stats.deletes, &stats.txns];
         assert_eq!(values.map(Count::value), [3, 1, 0, 1]);
     }
 
     #[test]
     fn v2_operations_are_counted_by_difference() {
-        let counters = V2Counters::default();
+        let stats = V2Stats::default();
         // Operations contained in the statistics of a received snapshot were not done by this
         // member.
-        let before = Stats { sets_success: 7, expire_count: 2, ..Stats::default() };
-        let after = Stats { sets_success: 9, expire_count: 5, delete_fail: 1, ..before };
-        counters.wrote(&before, &after);
-        counters.read(true, true);
-        counters.read(false, false);
-        let gained: Vec<_> = counters.writes().into_iter().filter(|(_, n)| *n != [0, 0]).collect();
+        let before =
+            v2store::Stats { sets_success: 7, expire_count: 2, ..v2store::Stats::default() };
+        let after = v2store::Stats { sets_success: 9, expire_count: 5, delete_fail: 1, ..before };
+        stats.wrote(&before, &after);
+        stats.read(true, true);
+        stats.read(false, false);
+        let gained: Vec<_> = stats.writes().into_iter().filter(|(_, n)| *n != [0, 0]).collect();
         assert_eq!(gained, [("set", [2, 0]), ("delete", [0, 1])]);
-        assert_eq!(counters.reads(), [("get", [0, 1]), ("getRecursive", [1, 0])]);
-        assert_eq!(counters.expires.value(), 3);
+        assert_eq!(stats.reads(), [("get", [0, 1]), ("getRecursive", [1, 0])]);
+        assert_eq!(stats.expires.value(), 3);
     }
 
     #[test]

@@ -3,15 +3,15 @@
 
 use std::sync::Arc;
 
-use peers::counters::{Counter, PeerCounters, Transfers};
-use runtime::{Handle, Status, WatchFigures};
+use peers::stats::{Counter, PeerStats, Transfers};
+use runtime::{Handle, Status, WatchStats};
 use types::NodeId;
 
 use super::families::{Families, Observed};
 use crate::http::process::{Process, as_f64};
 
 /// Everything that `/metrics` reports except the counters of the HTTP and gRPC endpoints.
-pub(crate) struct Figures {
+pub(crate) struct Readings {
     pub(super) status: Status,
     pub(super) compact_revision: i64,
     pub(super) auth_revision: u64,
@@ -22,7 +22,7 @@ pub(crate) struct Figures {
     pub(super) value_memory: (usize, usize),
     pub(super) proposals_pending: usize,
     pub(super) v2_watchers: usize,
-    pub(super) watches: WatchFigures,
+    pub(super) watches: WatchStats,
     pub(super) open_reads: usize,
     pub(super) server_version: String,
     pub(super) peers: Vec<Peer>,
@@ -34,12 +34,12 @@ pub(super) struct Peer {
     pub(super) id: NodeId,
     /// Whether the connection to the peer is up, or `None` for a former peer.
     pub(super) is_active: Option<bool>,
-    pub(super) counters: Arc<PeerCounters>,
+    pub(super) stats: Arc<PeerStats>,
 }
 
 /// A metric that is counted per peer: its name, its help text, the label that names the peer, and
 /// the function that reads the counter.
-type PeerCounter = (&'static str, &'static str, &'static str, fn(&PeerCounters) -> &Counter);
+type PeerCounter = (&'static str, &'static str, &'static str, fn(&PeerStats) -> &Counter);
 
 const PEER_COUNTERS: [PeerCounter; 8] = [
     ("sent_bytes_total", "Bytes sent to peers.", "To", |c| &c.sent_bytes),
@@ -54,7 +54,7 @@ const PEER_COUNTERS: [PeerCounter; 8] = [
     }),
 ];
 
-impl Figures {
+impl Readings {
     /// Reads the state of a running member.
     pub(crate) fn collect(handle: &Handle, server_version: &str, process: Option<Process>) -> Self {
         let transport = handle.transport();
@@ -63,10 +63,10 @@ impl Figures {
             let store = machine.store();
             (members, store.compacted_revision(), store.key_count(), store.held_bytes())
         });
-        let peers = transport.counters().into_iter().map(|(id, counters)| {
+        let peers = transport.stats().into_iter().map(|(id, stats)| {
             let is_member = members.contains(&id);
             let is_active = is_member.then(|| transport.active_since(id).is_some());
-            Peer { id, is_active, counters }
+            Peer { id, is_active, stats }
         });
         Self {
             status: handle.status(),
@@ -77,7 +77,7 @@ impl Figures {
             value_memory: (held_bytes, handle.options().store.memory_bytes),
             proposals_pending: handle.proposals_pending(),
             v2_watchers: handle.v2_watchers(),
-            watches: handle.watch_figures(),
+            watches: handle.watch_stats(),
             open_reads: handle.open_reads(),
             server_version: server_version.to_owned(),
             peers: peers.collect(),
@@ -236,22 +236,22 @@ impl Figures {
             let name = "etcd_network_known_peers";
             families.labelled_gauge(name, "Members that this one talks to.", &both, 1.0);
         }
-        let disconnects = as_f64(peer.counters.disconnects.value());
+        let disconnects = as_f64(peer.stats.disconnects.value());
         let name = "etcd_network_disconnected_peers_total";
         families.counter(name, "Lost connections to peers.", &both, disconnects);
         for (name, help, label, counter) in PEER_COUNTERS {
             let is_snapshot = name.starts_with("snapshot");
             let prefix = if is_snapshot { "etcd_network_" } else { "etcd_network_peer_" };
-            let value = as_f64(counter(&peer.counters).value());
+            let value = as_f64(counter(&peer.stats).value());
             families.counter(&format!("{prefix}{name}"), help, &[(label, &remote)], value);
         }
         let name = "etcd_network_peer_round_trip_time_seconds";
-        let trips = &peer.counters.round_trips;
+        let trips = &peer.stats.round_trips;
         let observed = observed(0.0001, &trips.buckets, &trips.count, &trips.sum_micros);
         families.histogram(name, "Round trips of probes.", &[("To", &remote)], &observed);
         let ways = [
-            ("send", "To", "Snapshots being sent.", &peer.counters.snapshots_out),
-            ("receive", "From", "Snapshots being received.", &peer.counters.snapshots_in),
+            ("send", "To", "Snapshots being sent.", &peer.stats.snapshots_out),
+            ("receive", "From", "Snapshots being received.", &peer.stats.snapshots_in),
         ];
         for (way, label, help, transfers) in ways {
             let labels = [(label, remote.as_str())];

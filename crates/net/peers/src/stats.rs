@@ -126,7 +126,7 @@ impl Drop for Transfer<'_> {
 /// Counters of one peer.
 #[derive(Debug, Default)]
 #[expect(missing_docs, reason = "the names describe them")]
-pub struct PeerCounters {
+pub struct PeerStats {
     pub sent_bytes: Counter,
     pub received_bytes: Counter,
     pub sent_messages: Counter,
@@ -153,25 +153,25 @@ pub struct PeerCounters {
 /// Counters of all peers since the start, including removed ones.
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
-    peers: Mutex<BTreeMap<NodeId, Arc<PeerCounters>>>,
+    peers: Mutex<BTreeMap<NodeId, Arc<PeerStats>>>,
     /// Common counters for senders that are neither peers nor remotes, so that unknown senders use
     /// no memory.
-    unknown_senders: Arc<PeerCounters>,
+    unknown_senders: Arc<PeerStats>,
 }
 
 impl Registry {
     /// Returns the counters of a peer, and creates them if needed.
-    pub(crate) fn register(&self, id: NodeId) -> Arc<PeerCounters> {
+    pub(crate) fn register(&self, id: NodeId) -> Arc<PeerStats> {
         Arc::clone(lock(&self.peers).entry(id).or_default())
     }
 
     /// Returns the counters of the sender `id`. All unknown senders share one set of counters.
-    pub(crate) fn find(&self, id: NodeId) -> Arc<PeerCounters> {
+    pub(crate) fn find(&self, id: NodeId) -> Arc<PeerStats> {
         Arc::clone(lock(&self.peers).get(&id).unwrap_or(&self.unknown_senders))
     }
 
-    pub(crate) fn all(&self) -> Vec<(NodeId, Arc<PeerCounters>)> {
-        lock(&self.peers).iter().map(|(id, counters)| (*id, Arc::clone(counters))).collect()
+    pub(crate) fn all(&self) -> Vec<(NodeId, Arc<PeerStats>)> {
+        lock(&self.peers).iter().map(|(id, stats)| (*id, Arc::clone(stats))).collect()
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use api::METHODS;
-use runtime::counters::{self, DiskBounds};
+use runtime::stats::{self, DiskBounds};
 
 /// Number of gRPC status codes.
 pub(crate) const CODES: usize = 17;
@@ -23,21 +23,21 @@ const OTHER: &str = "other";
 const KINDS: [&str; 2] = ["unary", "stream"];
 
 /// Durations of failed and of successful requests, for `etcd_server_request_duration_seconds`.
-type RequestTimes = [counters::Times<DiskBounds>; 2];
+type RequestTimes = [stats::Times<DiskBounds>; 2];
 
 /// The counters of all gRPC calls.
 #[derive(Debug)]
-pub struct Tally {
-    methods: Vec<MethodTally>,
+pub struct CallStats {
+    methods: Vec<MethodStats>,
     /// Transactions that only read; their method counts the others.
     pub(crate) read_txns: RequestTimes,
     received_bytes: AtomicU64,
     sent_bytes: AtomicU64,
     /// Number of calls by kind and `client-api-version`, in the order in which these were first
     /// seen.
-    versions: Vec<VersionTally>,
+    versions: Vec<VersionStats>,
     /// Number of calls by kind, from clients whose versions are not counted separately.
-    other_versions: [VersionTally; KINDS.len()],
+    other_versions: [VersionStats; KINDS.len()],
     /// Whether durations are recorded, as `--metrics=extensive` requests.
     times: bool,
 }
@@ -45,12 +45,12 @@ pub struct Tally {
 /// The number of calls of one kind from clients of one API version. The first call sets the kind
 /// and the version.
 #[derive(Debug, Default)]
-struct VersionTally {
+struct VersionStats {
     name: OnceLock<(&'static str, String)>,
     calls: AtomicU64,
 }
 
-impl VersionTally {
+impl VersionStats {
     fn is_of(&self, kind: &'static str, version: &str) -> bool {
         let named = self.name.get();
         named.is_some_and(|(of, name)| *of == kind && name == version)
@@ -65,7 +65,7 @@ impl VersionTally {
 
 /// The counters of one gRPC method.
 #[derive(Debug, Default)]
-pub(crate) struct MethodTally {
+pub(crate) struct MethodStats {
     pub(crate) started: AtomicU64,
     pub(crate) received: AtomicU64,
     pub(crate) sent: AtomicU64,
@@ -84,15 +84,15 @@ pub(crate) struct Times {
     pub(crate) sum_micros: AtomicU64,
 }
 
-impl Tally {
+impl CallStats {
     pub(crate) fn new(times: bool) -> Self {
         Self {
-            methods: METHODS.iter().map(|_| MethodTally::default()).collect(),
+            methods: METHODS.iter().map(|_| MethodStats::default()).collect(),
             read_txns: RequestTimes::default(),
             received_bytes: AtomicU64::new(0),
             sent_bytes: AtomicU64::new(0),
-            versions: (0..VERSIONS_MAX).map(|_| VersionTally::default()).collect(),
-            other_versions: KINDS.map(|kind| VersionTally {
+            versions: (0..VERSIONS_MAX).map(|_| VersionStats::default()).collect(),
+            other_versions: KINDS.map(|kind| VersionStats {
                 name: (kind, OTHER.to_owned()).into(),
                 calls: AtomicU64::new(0),
             }),
@@ -123,24 +123,24 @@ impl Tally {
 
     /// Counts a call that ended with this status code.
     pub(crate) fn handled(&self, method: usize, code: tonic::Code, took: Duration) {
-        let tally = &self.methods[method];
-        add(&tally.handled[code as usize], 1);
+        let stats = &self.methods[method];
+        add(&stats.handled[code as usize], 1);
         if self.times {
             let millis = took.as_micros().div_ceil(1000);
             let bucket = BOUNDS_MS.iter().position(|bound| millis <= u128::from(*bound));
-            add(&tally.times.buckets[bucket.unwrap_or(BOUNDS_MS.len())], 1);
-            add(&tally.times.sum_micros, u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
+            add(&stats.times.buckets[bucket.unwrap_or(BOUNDS_MS.len())], 1);
+            add(&stats.times.sum_micros, u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
         }
     }
 
     /// Counts a call by its kind (one of `KINDS`) and the API version that its client names.
     pub(crate) fn version(&self, kind: &'static str, version: &str) {
         let named = if version == OTHER { &[] } else { &*self.versions };
-        for tally in named {
-            let is_mine = tally.is_of(kind, version)
-                || (tally.name.get().is_none() && tally.take(kind, version));
+        for stats in named {
+            let is_mine = stats.is_of(kind, version)
+                || (stats.name.get().is_none() && stats.take(kind, version));
             if is_mine {
-                return add(&tally.calls, 1);
+                return add(&stats.calls, 1);
             }
         }
         let other = self.other_versions.iter().find(|other| other.is_of(kind, OTHER));
@@ -149,7 +149,7 @@ impl Tally {
         }
     }
 
-    pub(crate) fn methods(&self) -> &[MethodTally] {
+    pub(crate) fn methods(&self) -> &[MethodStats] {
         &self.methods
     }
 
@@ -164,9 +164,9 @@ impl Tally {
 
     pub(crate) fn versions(&self) -> Vec<(&'static str, String, u64)> {
         let counted = self.versions.iter().chain(&self.other_versions);
-        let row = |tally: &VersionTally| {
-            let (kind, version) = tally.name.get()?;
-            let calls = value(&tally.calls);
+        let row = |stats: &VersionStats| {
+            let (kind, version) = stats.name.get()?;
+            let calls = value(&stats.calls);
             (calls > 0).then(|| (*kind, version.clone(), calls))
         };
         let mut rows: Vec<_> = counted.filter_map(row).collect();
@@ -189,14 +189,14 @@ mod tests {
 
     #[test]
     fn clients_cannot_grow_the_table_of_versions() {
-        let tally = Tally::new(false);
+        let stats = CallStats::new(false);
         for number in 0..3 * VERSIONS_MAX {
-            tally.version("unary", &number.to_string());
+            stats.version("unary", &number.to_string());
         }
-        tally.version("stream", "7");
-        tally.version("stream", "other");
+        stats.version("stream", "7");
+        stats.version("stream", "other");
         let streams = ("stream", "other".to_owned(), 2);
-        let mut versions = tally.versions();
+        let mut versions = stats.versions();
         assert_eq!(versions.iter().position(|row| *row == streams), Some(0));
         versions.remove(0);
         assert_eq!(versions.len(), VERSIONS_MAX + 1);
@@ -205,11 +205,11 @@ mod tests {
 
     #[test]
     fn durations_are_counted_in_their_buckets() {
-        let tally = Tally::new(true);
+        let stats = CallStats::new(true);
         for millis in [0, 5, 6, 10_000, 10_001] {
-            tally.handled(0, tonic::Code::Ok, Duration::from_millis(millis));
+            stats.handled(0, tonic::Code::Ok, Duration::from_millis(millis));
         }
-        let counts: Vec<u64> = tally.methods()[0].times.buckets.iter().map(value).collect();
+        let counts: Vec<u64> = stats.methods()[0].times.buckets.iter().map(value).collect();
         assert_eq!(counts, [2, 1, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1]);
     }
 }

@@ -1,11 +1,11 @@
 //! Checks that each counter of a member is changed by few modules.
 //!
-//! `Counters` is a list of independent numbers, so what counts is who changes each of them. A file
-//! counts if it names the counter as a field of `counters`, however it then uses it.
+//! `Stats` is a list of independent numbers, so what counts is who changes each of them. A file
+//! counts if it names the counter as a field of `stats`, however it then uses it.
 
 use super::{Finding, SourceFile};
 
-const DEFINITION: &str = "crates/server/member/src/shared/counters.rs";
+const DEFINITION: &str = "crates/server/member/src/shared/stats.rs";
 /// The source folders of the crates that count. `frontend` only reads.
 const FOLDERS: [&str; 3] =
     ["crates/server/member/src/", "crates/server/runtime/src/", "crates/server/api/src/"];
@@ -14,7 +14,7 @@ const WRITERS_MAX: usize = 3;
 /// Reports each counter that too many files name.
 pub(super) fn check(files: &[SourceFile]) -> Vec<Finding> {
     let Some(definition) = files.iter().find(|file| file.path == DEFINITION) else {
-        return vec![Finding::whole(DEFINITION, "the counters have moved; tell this check")];
+        return vec![Finding::whole(DEFINITION, "the stats have moved; tell this check")];
     };
     let counting = files.iter().filter(|file| {
         !file.is_test() && FOLDERS.iter().any(|folder| file.path.starts_with(folder))
@@ -31,11 +31,11 @@ pub(super) fn check(files: &[SourceFile]) -> Vec<Finding> {
     fields.filter_map(finding).collect()
 }
 
-/// Returns the fields that follow `counters` or `counters()`, and in the definition `self`.
+/// Returns the fields that follow `stats` or `stats()`, and in the definition `self`.
 fn counters_in(file: &SourceFile) -> Vec<String> {
     let code = file.text.split("#[cfg(test)]").next().unwrap_or_default();
-    let code = code.split_whitespace().collect::<String>().replace("counters()", "counters");
-    let owner = if file.path == DEFINITION { "self." } else { "counters." };
+    let code = code.split_whitespace().collect::<String>().replace("stats()", "stats");
+    let owner = if file.path == DEFINITION { "self." } else { "stats." };
     let field =
         |rest: &str| rest.chars().take_while(|it| it.is_alphanumeric() || *it == '_').collect();
     code.split(owner).skip(1).map(field).collect()
@@ -50,16 +50,13 @@ mod tests {
     fn a_fourth_writer_is_reported() {
         let mut files = vec![
             file(DEFINITION, "    pub puts: Count,\n    pub put: Count,\n self.puts.add(1)"),
-            file("crates/server/member/src/a.rs", "shared.counters\n    .puts.add(1)"),
-            file("crates/server/runtime/src/b.rs", "handle.counters().puts.add(1)"),
-            file(
-                "crates/server/runtime/src/c.rs",
-                "counters.put.add(1)\n#[cfg(test)] counters.puts",
-            ),
-            file("crates/server/frontend/src/d.rs", "counters.puts.value()"),
+            file("crates/server/member/src/a.rs", "shared.stats\n    .puts.add(1)"),
+            file("crates/server/runtime/src/b.rs", "handle.stats().puts.add(1)"),
+            file("crates/server/runtime/src/c.rs", "stats.put.add(1)\n#[cfg(test)] stats.puts"),
+            file("crates/server/frontend/src/d.rs", "stats.puts.value()"),
         ];
         assert_eq!(check(&files), []);
-        files.push(file("crates/server/api/src/e.rs", "counters.puts.add(1)"));
+        files.push(file("crates/server/api/src/e.rs", "stats.puts.add(1)"));
         assert_eq!(check(&files).len(), 1);
     }
 }
