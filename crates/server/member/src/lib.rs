@@ -14,7 +14,6 @@ mod clock;
 mod host;
 pub mod message;
 mod options;
-pub mod profile;
 pub mod requests;
 pub mod shared;
 pub mod steps;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use consensus::Input;
 use member::boot::Booted;
 use member::steps::{Setup, Steps};
-use member::{Options, Shared, SystemClock, Tuning, profile};
+use member::{Options, Shared, SystemClock, Tuning};
 use membership::Member;
 use peers::{CallPool, Transport};
 use tokio::sync::{Notify, watch};
@@ -134,7 +134,6 @@ impl Node {
             }
         });
         drop(joined.await);
-        profile::report();
         self.handle.transport().stop().await;
         self.handle.stop().reason().unwrap_or(StopReason::Requested)
     }

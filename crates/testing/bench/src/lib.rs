@@ -34,7 +34,6 @@
 pub mod compare;
 pub mod floor;
 pub mod load;
-pub mod profile;
 pub mod report;
 
 mod numbers;

@@ -14,8 +14,7 @@ const USAGE: &str = "usage: bench <command>
 
   load ...     load servers that run, print a report (bench load --help)
   compare ...  start servers, load them in turn, print a table (bench compare --help)
-  floor ADDR   serve calls without any work, for bench load --load put
-  profile ...  where the time of a single put goes (an etcd with --features profile)";
+  floor ADDR   serve calls without any work, for bench load --load put";
 
 fn main() -> Result<ExitCode> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -23,7 +22,6 @@ fn main() -> Result<ExitCode> {
     let is_good = match command.as_str() {
         "compare" => bench::compare::run(rest).map(|()| true)?,
         "floor" => bench::floor::run(rest).map(|()| true)?,
-        "profile" => bench::profile::run(rest).map(|()| true)?,
         "load" => bench::load::run(rest)?,
         // Users do not need this command. `bench load` uses it to start further generator
         // processes.

@@ -22,7 +22,6 @@ use types::LogIndex;
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
 use crate::message::{ApplyJob, HistoryRows, Message, ToApply, ToCompact, ToFlush};
-use crate::profile::{self, Stage};
 use crate::shared::Shared;
 use crate::shared::history::OverlayHistory;
 use crate::shared::state::Published;
@@ -183,7 +182,6 @@ impl Apply {
 
     /// Applies the first of the entries, and queues the rest again.
     fn entries(&mut self, mut entries: vec::IntoIter<Entry>, host: &dyn Host) -> Result<(), Fault> {
-        profile::mark(Stage::Applying);
         let Some(first) = entries.as_slice().first() else { return Ok(()) };
         let taken = match first.entry_type {
             EntryType::Normal => self.normal_chunk(entries.as_slice(), host)?,

@@ -17,7 +17,6 @@ use wal::{Wal, WalError};
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
 use crate::message::{ApplyJob, LogWrite, Message, ToLog, ToPeers, ToSnapshots};
-use crate::profile::{self, Stage};
 use crate::shared::Shared;
 use crate::steps::snap_file;
 
@@ -108,7 +107,6 @@ impl Log {
         let stats = &self.shared.stats;
         if group.must_sync {
             self.wal.flush(true)?;
-            profile::mark(Stage::Durable);
             stats.wal_syncs.observe(self.shared.clock.now() - written);
         }
         stats.wal_bytes.set(self.wal.written_bytes());

@@ -18,7 +18,6 @@ use crate::host::{Host, Observed};
 use crate::message::{
     ApplyJob, CaptureFor, LogWrite, Message, ToApply, ToDuties, ToLog, ToPeers, ToRaft,
 };
-use crate::profile::{self, Stage};
 use crate::shared::Shared;
 use crate::shared::raft_state::RaftView;
 use crate::waiters::RaftEnd;
@@ -69,7 +68,6 @@ impl Step for Raft {
         }
         match &input {
             Input::Propose(proposals) => {
-                profile::mark(Stage::Stepped);
                 self.waiters.taken(proposals.iter().map(|(id, _)| *id));
             }
             Input::ProposeConfChange(id, _) => self.waiters.taken(std::iter::once(*id)),
@@ -212,14 +210,12 @@ impl Raft {
                     self.release_filter.outgoing(&self.shared, &mut then);
                     if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
                         self.waiters.write_began(number, (first.index, last.index));
-                        profile::mark(Stage::Written);
                     }
                     let received = snapshot.and_then(|_| received.take());
                     let write = LogWrite { number, entries, hard_state, received, must_sync, then };
                     written = self.persist(write, host).or(written);
                 }
                 Effect::Apply(entries) => {
-                    profile::mark(Stage::Committed);
                     if let Some(last) = entries.last() {
                         self.waiters.committed(last.index);
                     }

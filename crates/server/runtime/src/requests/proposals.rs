@@ -6,7 +6,6 @@ use std::time::Duration;
 use apply::{Reply, Response};
 use bytes::Bytes;
 use consensus::Input;
-use member::profile::{self, Stage};
 use member::waiters::{BatcherId, Outcome};
 use membership::Member;
 use proto::etcdserverpb::InternalRaftRequest;
@@ -136,7 +135,6 @@ impl Handle {
         id: RequestId,
         data: Bytes,
     ) -> Result<ProposeReply, EtcdError> {
-        profile::mark(Stage::Received);
         let outcome = self.submit(id, data, self.inner().shared.options.max_request_bytes).await?;
         let Outcome { reply, revision, term, .. } = outcome;
         match reply? {
@@ -285,7 +283,6 @@ impl Handle {
         match timeout_at(deadline, receiver).await {
             Ok(Ok(outcome)) => {
                 registered.answered(&outcome, deadline);
-                profile::mark(Stage::Answered);
                 Ok(outcome)
             }
             Ok(Err(_)) => Err(EtcdError::Stopped),

@@ -23,7 +23,6 @@ use bytes::Bytes;
 use consensus::Input;
 use member::Host as _;
 use member::message::ApplyJob;
-use member::profile::{self, Stage};
 use member::requests::{self, Proposal};
 use member::v2_watch::V2Registration;
 use member::waiters::{Batcher, BatcherId, Outcome, ReadResult};
@@ -170,7 +169,6 @@ pub(crate) fn post_watch(router: &Arc<Router>, order: V2Registration) {
 
 fn propose(router: &Router, batcher: BatcherId, proposals: impl Iterator<Item = Proposal>) {
     let proposals = requests::register(&router.shared, batcher, proposals);
-    profile::mark(Stage::Posted);
     let refused = router.queues.raft.propose(proposals, router.shared.memory().proposal_bytes());
     router.shared.waiters.reject(&refused, EtcdError::RequestTooManyRequests);
 }

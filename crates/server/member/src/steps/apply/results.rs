@@ -13,7 +13,6 @@ use super::Apply;
 use crate::clock::millis;
 use crate::host::Host;
 use crate::message::{CaptureFor, Message, ToCompact, ToFlush, ToPeers, ToRaft, ToSnapshots};
-use crate::profile::{self, Stage};
 use crate::waiters::Outcome;
 
 /// Writes that are applied above the quota propose the alarm at most this often.
@@ -65,7 +64,6 @@ impl Apply {
         if has_events {
             host.send(Message::Publish);
         }
-        profile::mark(Stage::Applied);
         self.waiters.applied(last, outcomes);
         if is_removed {
             host.send(Message::Removed);
