@@ -10,6 +10,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
@@ -133,8 +134,17 @@ impl Exchange {
         }
     }
 
-    /// Sends a request to `endpoint`, and follows redirects.
-    pub(crate) async fn ask(&self, endpoint: &Endpoint, ask: &dyn Ask) -> Result<Reply, Failure> {
+    /// Sends a request to `endpoint`, and follows redirects. The future is boxed, or else each crate
+    /// that uses the client would compile an HTTP client of its own.
+    pub(crate) fn ask<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
+        ask: &'a dyn Ask,
+    ) -> BoxFuture<'a, Result<Reply, Failure>> {
+        Box::pin(self.follow_redirects(endpoint, ask))
+    }
+
+    async fn follow_redirects(&self, endpoint: &Endpoint, ask: &dyn Ask) -> Result<Reply, Failure> {
         let request = ask.request();
         let path = request.path_and_query();
         let mut url = endpoint.url(&path);

@@ -1,12 +1,20 @@
 //! Starts the threads on which commands run.
 
 use std::future::Future;
+use std::pin::Pin;
 
 use cli::Stop;
+
+/// What a command does. Code that takes it in this form is compiled once, not once for each command.
+pub(crate) type Work<'a> = Pin<Box<dyn Future<Output = Result<(), Stop>> + 'a>>;
 
 /// Runs a command until it ends. Other threads do not handle signals, so that the thread that asks
 /// for a password can restore the terminal.
 pub(crate) fn run(work: impl Future<Output = Result<(), Stop>>) -> Result<(), Stop> {
+    run_boxed(Box::pin(work))
+}
+
+fn run_boxed(work: Work<'_>) -> Result<(), Stop> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .on_thread_start(cli::leave_signals)

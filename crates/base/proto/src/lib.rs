@@ -10,6 +10,7 @@
 pub mod codec;
 pub mod entry;
 pub mod raftpb;
+pub mod raw;
 mod stored;
 pub mod v2_request;
 

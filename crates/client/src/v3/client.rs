@@ -6,14 +6,16 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::uri::PathAndQuery;
+use proto::raw::{self, Raw};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::time::Instant;
 use tonic::client::Grpc;
 use tonic::transport::Channel;
 use tonic::{Code, Extensions, Request, Status};
-use tonic_prost::ProstCodec;
 
 use super::balance::{Member, Members};
 use super::config::{Config, User};
@@ -36,10 +38,22 @@ pub(super) enum Repeat {
 }
 
 /// A method, and the way in which its answer arrives.
-pub(super) struct Method<A> {
-    pub(super) path: &'static str,
-    /// Adds a chunk to the answer. `None` if the answer is a single message.
-    pub(super) append: Option<fn(&mut A, A)>,
+#[derive(Clone, Copy)]
+pub(super) enum Method {
+    /// The answer is a single message.
+    Unary(&'static str),
+    /// The answer is a stream of chunks.
+    Chunked(&'static str),
+}
+
+/// The encoded messages of an answer.
+pub(super) struct Answer(pub(super) Vec<Bytes>);
+
+impl Answer {
+    /// Decodes the answer of a [`Method::Unary`].
+    pub(super) fn decode<A: prost::Message + Default>(&self) -> Result<A, Status> {
+        self.0.first().map_or_else(|| Ok(A::default()), raw::decode)
+    }
 }
 
 /// A client for all members of a cluster. Clones share connections and the auth token.
@@ -151,51 +165,42 @@ impl Client {
     }
 
     /// Sends a request to one member after the other until one answers, or until it must not be repeated.
-    pub(super) async fn call<Q, A>(
+    pub(super) async fn call<A: prost::Message + Default>(
         &self,
         path: &'static str,
         repeat: Repeat,
-        request: Q,
-    ) -> Result<A, Error>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: prost::Message + Default + 'static,
-    {
-        self.call_method(&Method { path, append: None }, repeat, request).await
+        request: impl prost::Message,
+    ) -> Result<A, Error> {
+        Ok(self.call_method(Method::Unary(path), repeat, raw::encode(&request)).await?.decode()?)
     }
 
     /// Like [`Self::call`], also for an answer in chunks. A repetition starts at the first chunk.
-    pub(super) async fn call_method<Q, A>(
+    /// The future is boxed, or else each caller would compile all of it again.
+    pub(super) fn call_method(
         &self,
-        method: &Method<A>,
+        method: Method,
         repeat: Repeat,
-        request: Q,
-    ) -> Result<A, Error>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: prost::Message + Default + 'static,
-    {
-        let deadline = self.time_limit.map(|limit| Instant::now() + limit);
-        let mut last = None;
-        let work = self.call_until_answered(method, repeat, request, deadline, &mut last);
-        match self.in_time(work).await {
-            Some(answer) => answer,
-            None => Err(Error::DeadlineExceeded { last: last.map(Box::new) }),
-        }
+        request: Bytes,
+    ) -> BoxFuture<'_, Result<Answer, Error>> {
+        Box::pin(async move {
+            let deadline = self.time_limit.map(|limit| Instant::now() + limit);
+            let mut last = None;
+            let work = self.call_until_answered(method, repeat, request, deadline, &mut last);
+            match self.in_time(work).await {
+                Some(answer) => answer,
+                None => Err(Error::DeadlineExceeded { last: last.map(Box::new) }),
+            }
+        })
     }
 
-    async fn call_until_answered<Q, A>(
+    async fn call_until_answered(
         &self,
-        method: &Method<A>,
+        method: Method,
         repeat: Repeat,
-        request: Q,
+        request: Bytes,
         deadline: Option<Instant>,
         last: &mut Option<Error>,
-    ) -> Result<A, Error>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: prost::Message + Default + 'static,
-    {
+    ) -> Result<Answer, Error> {
         let mut outage = Outage::default();
         loop {
             let members = self.reachable_first().await;
@@ -232,17 +237,13 @@ impl Client {
         }
     }
 
-    async fn call_member<Q, A>(
+    async fn call_member(
         &self,
         member: &Member,
-        method: &Method<A>,
-        request: &Q,
+        method: Method,
+        request: &Bytes,
         deadline: Option<Instant>,
-    ) -> Result<A, Error>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: prost::Message + Default + 'static,
-    {
+    ) -> Result<Answer, Error> {
         let send = |metadata| async move {
             let mut request = Request::from_parts(metadata, Extensions::new(), request.clone());
             if let Some(deadline) = deadline {
@@ -253,33 +254,32 @@ impl Client {
         self.signed(member, |_| false, send).await
     }
 
-    pub(super) async fn exchange<Q, A>(
-        &self,
-        member: &Member,
-        method: &Method<A>,
-        request: Request<Q>,
-    ) -> Result<A, Status>
-    where
-        Q: prost::Message + 'static,
-        A: prost::Message + Default + 'static,
-    {
-        let (bytes, max) = (request.get_ref().encoded_len(), self.shared.config.request_max_bytes);
-        if bytes > max {
-            let text = format!("trying to send message larger than max ({bytes} vs. {max})");
-            return Err(Status::resource_exhausted(text));
-        }
-        let mut grpc = self.ready(member).await?;
-        let path = PathAndQuery::from_static(method.path);
-        let codec = ProstCodec::<Q, A>::default();
-        let Some(append) = method.append else {
-            return Ok(grpc.unary(request, path, codec).await?.into_inner());
-        };
-        let mut chunks = grpc.server_streaming(request, path, codec).await?.into_inner();
-        let mut answer = A::default();
-        while let Some(chunk) = chunks.message().await? {
-            append(&mut answer, chunk);
-        }
-        Ok(answer)
+    /// Sends a request to one member, once.
+    pub(super) fn exchange<'a>(
+        &'a self,
+        member: &'a Member,
+        method: Method,
+        request: Request<Bytes>,
+    ) -> BoxFuture<'a, Result<Answer, Status>> {
+        Box::pin(async move {
+            let (bytes, max) = (request.get_ref().len(), self.shared.config.request_max_bytes);
+            if bytes > max {
+                let text = format!("trying to send message larger than max ({bytes} vs. {max})");
+                return Err(Status::resource_exhausted(text));
+            }
+            let mut grpc = self.ready(member).await?;
+            let (Method::Unary(path) | Method::Chunked(path)) = method;
+            let path = PathAndQuery::from_static(path);
+            if let Method::Unary(_) = method {
+                return Ok(Answer(vec![grpc.unary(request, path, Raw).await?.into_inner()]));
+            }
+            let mut stream = grpc.server_streaming(request, path, Raw).await?.into_inner();
+            let mut chunks = Vec::new();
+            while let Some(chunk) = stream.message().await? {
+                chunks.push(chunk);
+            }
+            Ok(Answer(chunks))
+        })
     }
 
     /// Returns the connection to a member as soon as it can take a request.

@@ -2,6 +2,8 @@
 //!
 //! Source:     api-v3.md 2.
 
+use proto::raw;
+
 use super::client::{Client, Method, Repeat};
 use super::error::Error;
 use super::etcdserverpb::request_op::Request;
@@ -25,8 +27,14 @@ impl Client {
     /// # Errors
     /// As for [`Self::range`]. Members refuse filters, and an explicit order other than that of keys.
     pub async fn range_stream(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
-        let method = Method { path: "/etcdserverpb.KV/RangeStream", append: Some(Chunk::append) };
-        Ok(self.call_method(&method, Repeat::Freely, request).await?.range.unwrap_or_default())
+        let method = Method::Chunked("/etcdserverpb.KV/RangeStream");
+        let mut whole = RangeResponse::default();
+        for chunk in self.call_method(method, Repeat::Freely, raw::encode(&request)).await?.0 {
+            let Some(next) = raw::decode::<Chunk>(&chunk)?.range else { continue };
+            whole.kvs.extend(next.kvs);
+            whole = RangeResponse { kvs: whole.kvs, ..next };
+        }
+        Ok(whole)
     }
 
     /// Writes a key.
@@ -72,15 +80,6 @@ impl Client {
 struct Chunk {
     #[prost(message, optional, tag = "1")]
     range: Option<RangeResponse>,
-}
-
-impl Chunk {
-    fn append(&mut self, next: Self) {
-        let Some(next) = next.range else { return };
-        let mut kvs = self.range.take().unwrap_or_default().kvs;
-        kvs.extend(next.kvs);
-        self.range = Some(RangeResponse { kvs, ..next });
-    }
 }
 
 fn is_read_only(request: &TxnRequest) -> bool {

@@ -8,6 +8,7 @@
 use std::future::Future;
 use std::sync::{Mutex, PoisonError};
 
+use proto::raw;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Request, Status};
 
@@ -118,10 +119,9 @@ impl Client {
             return Ok(Some(token));
         }
         let request = AuthenticateRequest { name: name.clone(), password: password.clone() };
-        let method = &Method { path: "/etcdserverpb.Auth/Authenticate", append: None };
-        let answer: Result<AuthenticateResponse, _> =
-            self.exchange(member, method, Request::new(request)).await;
-        match answer {
+        let method = Method::Unary("/etcdserverpb.Auth/Authenticate");
+        let answer = self.exchange(member, method, Request::new(raw::encode(&request))).await;
+        match answer.and_then(|answer| answer.decode::<AuthenticateResponse>()) {
             Ok(answer) => {
                 login.keep(answer.token.clone());
                 Ok(Some(answer.token))

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use proto::raw;
 use tokio::time::Instant;
 use tonic::Request;
 use tonic::metadata::MetadataValue;
@@ -69,12 +70,12 @@ impl Client {
     }
 
     async fn condition(&self, member: &Member, deadline: Instant) -> Condition {
-        let method =
-            Method::<StatusResponse> { path: "/etcdserverpb.Maintenance/Status", append: None };
+        let method = Method::Unary("/etcdserverpb.Maintenance/Status");
         let ask =
-            |request| tokio::time::timeout_at(deadline, self.exchange(member, &method, request));
-        let mut request = Request::new(StatusRequest {});
-        match ask(Request::new(StatusRequest {})).await {
+            |request| tokio::time::timeout_at(deadline, self.exchange(member, method, request));
+        let mut request = Request::new(raw::encode(&StatusRequest {}));
+        let answer = ask(Request::new(request.get_ref().clone())).await;
+        match answer.map(|answer| answer?.decode::<StatusResponse>()) {
             Err(_) => return Condition::Silent,
             Ok(Ok(status)) if status.leader == 0 => return Condition::NoLeader,
             Ok(Ok(_)) => return Condition::HasLeader,

@@ -13,6 +13,7 @@ use tls::ClientSettings;
 
 use super::advice;
 use super::show::{Format, Show};
+use crate::runtime::Work;
 
 /// Exit code if a server returns an error or no member can be reached.
 pub(crate) const FAILED: i32 = 1;
@@ -49,10 +50,14 @@ pub(crate) struct Session {
 }
 
 /// Runs a command that sends requests to a cluster.
-pub(crate) fn run<F>(call: &Call, work: impl FnOnce(Session) -> F) -> Result<(), Stop>
+pub(crate) fn run<'a, F>(call: &Call, work: impl FnOnce(Session) -> F + 'a) -> Result<(), Stop>
 where
-    F: Future<Output = Result<(), Stop>>,
+    F: Future<Output = Result<(), Stop>> + 'a,
 {
+    run_boxed(call, Box::new(|session| Box::pin(work(session))))
+}
+
+fn run_boxed<'a>(call: &Call, work: Box<dyn FnOnce(Session) -> Work<'a> + 'a>) -> Result<(), Stop> {
     let call = with_environment(call)?;
     crate::runtime::run(async {
         let session = Session::open(call.clone()).await.map_err(|stop| call.with_choices(stop))?;

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::net::IpAddr;
 
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesOrdered;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ResolverConfig, ResolverOpts};
@@ -31,7 +32,12 @@ pub struct Service {
 ///
 /// # Errors
 /// No spelling of the name has records.
-pub async fn services(name: &str) -> Result<Vec<Service>, LookupError> {
+pub fn services(name: &str) -> BoxFuture<'_, Result<Vec<Service>, LookupError>> {
+    // Boxed, or else each crate that asks would compile the resolver again.
+    Box::pin(find_services(name))
+}
+
+async fn find_services(name: &str) -> Result<Vec<Service>, LookupError> {
     let failed = |error| LookupError::new(name, error);
     let (config, options) = system_settings().map_err(failed)?;
     let names = spellings(name, &config, options.ndots);
@@ -57,7 +63,11 @@ pub async fn services(name: &str) -> Result<Vec<Service>, LookupError> {
 }
 
 /// Returns the names that DNS has for an address, in lower case and without the dot of the root.
-pub async fn names_of(address: IpAddr) -> Vec<String> {
+pub fn names_of(address: IpAddr) -> BoxFuture<'static, Vec<String>> {
+    Box::pin(find_names(address))
+}
+
+async fn find_names(address: IpAddr) -> Vec<String> {
     let resolver = system_settings().and_then(|(config, options)| resolver(config, options));
     let Ok(resolver) = resolver else { return Vec::new() };
     let Ok(found) = resolver.reverse_lookup(address).await else { return Vec::new() };

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use httpserver::RequestBody;
+use proto::raw::Raw;
 use tokio::sync::mpsc;
 use tonic::body::Body;
 use tonic::{Code, Request, Response, Status, Streaming};
 
-use crate::codec::Raw;
 use crate::kv::{self, Kv};
 use crate::namespace::Namespace;
 use crate::registry::Registry;

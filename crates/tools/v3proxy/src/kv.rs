@@ -9,10 +9,10 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, ResponseHeader, TxnRequest,
 };
+use proto::raw::{decode, edit, encode};
 use tonic::Status;
 
 use crate::cache::{Cache, Span};
-use crate::codec::{decode, edit, encode};
 use crate::metrics;
 use crate::upstream::{Caller, Mode, Upstream};
 

@@ -12,7 +12,6 @@
 
 mod cache;
 mod calls;
-mod codec;
 mod endpoints;
 mod error;
 mod flags;

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, Response, StatusCode};
 use http_body_util::Full;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use proto::raw::encode;
 use serde_json::json;
 use tokio::time::timeout;
 use tonic::Code;
 use tonic::body::Body;
 
 use crate::calls::Proxy;
-use crate::codec::encode;
 use crate::upstream::{Caller, Mode};
 
 /// A check that takes longer has failed.

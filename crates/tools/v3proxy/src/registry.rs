@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::v3::{Error, RangeResponse, Session, prefix_end};
 use proto::etcdserverpb::{Member, MemberListResponse, PutRequest, RangeRequest};
+use proto::raw::{decode, encode};
 use serde_json::{Value, json};
 use tonic::Status;
 
 use crate::StartError;
-use crate::codec::{decode, encode};
 use crate::upstream::{Caller, Mode, Upstream};
 
 /// Pause between two attempts to register.

@@ -9,11 +9,10 @@ use client::v3::{Client, Error, Member};
 use futures_util::stream::{self, StreamExt as _};
 use http::{HeaderMap, HeaderValue};
 use proto::etcdserverpb::MemberListRequest;
+use proto::raw::Raw;
 use tokio::sync::mpsc;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Status, Streaming};
-
-use crate::codec::Raw;
 
 /// Pause before members are tried again.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);

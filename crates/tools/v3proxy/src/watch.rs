@@ -19,12 +19,12 @@ use client::v3::WatchResponse;
 use prost::Message as _;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest};
+use proto::raw::{decode, encode};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tonic::{Status, Streaming};
 
 use crate::calls::{Answers, receive};
-use crate::codec::{decode, encode};
 use crate::upstream::Caller;
 pub(crate) use hub::Hub;
 use queue::Queue;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use client::v3::{Event, WatchResponse};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest};
+use proto::raw::{decode, encode};
 use tokio::sync::Notify;
 use tonic::{Code, Status};
 
 use super::{NO_WATCH, PATH};
-use crate::codec::{decode, encode};
 use crate::upstream::{Call, Caller, Mode, RETRY_PAUSE, Upstream};
 
 /// Who watches what. Sources with equal topics deliver equal events.

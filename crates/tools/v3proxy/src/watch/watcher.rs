@@ -7,6 +7,7 @@ use std::time::Duration;
 use client::v3::WatchResponse;
 use prost::Message as _;
 use proto::etcdserverpb::WatchCreateRequest;
+use proto::raw::encode;
 use tokio::sync::Notify;
 use tonic::Status;
 
@@ -14,7 +15,6 @@ use super::NO_WATCH;
 use super::hub::{Hub, Subscription};
 use super::queue::{Queue, Room};
 use super::source::{Source, event_revision};
-use crate::codec::encode;
 
 /// If the client reads nothing for this long, the watch at the member is closed until it does, so
 /// that unread events do not fill the connection that all clients share.

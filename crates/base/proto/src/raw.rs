@@ -1,4 +1,5 @@
-//! Passes gRPC messages on as bytes, so that methods and fields of later releases get through.
+//! gRPC messages as bytes. Fields of later releases get through, and the code of a call is compiled
+//! once, not once for each type of message.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use prost::Message;
@@ -6,7 +7,8 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 /// The codec that changes nothing.
-pub(crate) struct Raw;
+#[derive(Clone, Copy, Debug)]
+pub struct Raw;
 
 impl Codec for Raw {
     type Encode = Bytes;
@@ -42,16 +44,24 @@ impl Decoder for Raw {
     }
 }
 
-pub(crate) fn decode<M: Message + Default>(bytes: &Bytes) -> Result<M, Status> {
+/// Decodes a message.
+///
+/// # Errors
+/// `Internal` if it is malformed, as gRPC demands.
+pub fn decode<M: Message + Default>(bytes: &Bytes) -> Result<M, Status> {
     M::decode(bytes.clone()).map_err(|error| Status::internal(error.to_string()))
 }
 
-pub(crate) fn encode(message: &impl Message) -> Bytes {
+/// Encodes a message.
+pub fn encode(message: &impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
 /// Changes an encoded message.
-pub(crate) fn edit<M: Message + Default>(
+///
+/// # Errors
+/// See [`decode`].
+pub fn edit<M: Message + Default>(
     bytes: &Bytes,
     change: impl FnOnce(&mut M),
 ) -> Result<Bytes, Status> {
