@@ -61,7 +61,7 @@ impl Page {
             Entry::Folder { prefix, .. } => prefix.len(),
             Entry::Row { row, .. } => {
                 let fields = row.fields();
-                fields.key.len() + if size.with_values { fields.value.len() } else { 0 }
+                fields.key.len() + if size.with_values { fields.value.size() } else { 0 }
             }
         };
         self.entries.push(entry);
@@ -151,7 +151,7 @@ impl<S: Source> View<'_, S> {
                     return Page { next: Some(fields.key.to_vec()), ..page };
                 }
                 bytes = if bytes >= CHECK_BYTES { 0 } else { bytes };
-                bytes += fields.key.len() + fields.value.len();
+                bytes += fields.key.len() + if needs_values { fields.value.size() } else { 0 };
                 page.searched += u64::from(!fields.is_directory);
                 if let Some(found) = pattern.map_or(Some(None), |pattern| pattern.find(&fields)) {
                     page.push(Entry::Row { row, found }, size);

@@ -78,7 +78,7 @@ impl Pattern {
         if self.regex.is_match(row.key) {
             return Some(None);
         }
-        let found = self.searches_values.then(|| self.regex.find(row.value))??;
+        let found = self.regex.find(row.value.in_memory().filter(|_| self.searches_values)?)?;
         Some(Some(found.range()))
     }
 }

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use mvcc::Latest;
 use mvcc::kv::{KvView, Pair};
+use mvcc::{Latest, Value};
 use v2store::NodeView;
 
 use crate::span::Span;
@@ -36,14 +36,12 @@ pub enum Row<'a> {
 }
 
 /// The content of a [`Row`].
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub struct Fields<'a> {
     /// The key; that of a directory ends with a slash.
     pub key: &'a [u8],
-    /// The value, if it is in memory.
-    pub value: &'a [u8],
-    /// The length of the value in any case.
-    pub value_len: usize,
+    /// The value. It is in memory if the page shows or searches values.
+    pub value: Value<'a>,
     /// Whether the row is a v2 directory.
     pub is_directory: bool,
     /// The revision or v2 index of the last change.
@@ -58,18 +56,19 @@ impl Row<'_> {
     /// Returns the content of this row.
     #[must_use]
     pub fn fields(&self) -> Fields<'_> {
-        fn of_pair(view: KvView<'_>, missing_bytes: Option<usize>) -> Fields<'_> {
-            let KvView { key, value, mod_revision, lease, .. } = view;
-            let value_len = missing_bytes.unwrap_or(value.len());
-            Fields { key, value, value_len, mod_revision, lease, ..Fields::default() }
+        fn of_pair<'a>(view: KvView<'a>, value: Value<'a>) -> Fields<'a> {
+            let KvView { key, mod_revision, lease, .. } = view;
+            Fields { key, value, is_directory: false, mod_revision, lease, expiration: None }
         }
         match self {
-            Self::V3(pair) => of_pair(pair.view(), pair.missing_bytes()),
-            Self::Loaded(pair) => of_pair(KvView::parse(pair).unwrap_or_default(), None),
+            Self::V3(pair) => of_pair(pair.without_value(), pair.value()),
+            Self::Loaded(pair) => {
+                let view = KvView::parse(pair).unwrap_or_default();
+                of_pair(view, Value::InMemory(view.value))
+            }
             Self::V2(node) => Fields {
                 key: node.key.as_bytes(),
-                value: node.value.as_deref().unwrap_or_default().as_bytes(),
-                value_len: node.value.as_deref().map_or(0, str::len),
+                value: Value::InMemory(node.value.as_deref().unwrap_or_default().as_bytes()),
                 is_directory: node.dir,
                 mod_revision: node.modified_index.cast_signed(),
                 lease: 0,

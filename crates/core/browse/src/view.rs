@@ -34,7 +34,7 @@ impl<S: Source> View<'_, S> {
                 let fields = row.fields();
                 if !fields.is_directory {
                     totals.keys += 1;
-                    totals.bytes += (fields.key.len() + fields.value_len) as u64;
+                    totals.bytes += (fields.key.len() + fields.value.size()) as u64;
                 }
             });
             match next {

@@ -43,7 +43,7 @@ impl Store {
             if compare.target == CompareTarget::Value as i32 {
                 holds_for(compare, &latest.load_locked(history)?)
             } else {
-                Ok(holds(compare, &latest.view()))
+                Ok(holds(compare, &latest.without_value()))
             }
         };
         holds_for_all(compare, self.entries(&range, None).filter_map(KeyEntry::latest).map(verdict))

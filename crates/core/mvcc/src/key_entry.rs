@@ -148,7 +148,7 @@ impl KeyEntry {
 
     /// The create revision and the version of the put at `position`.
     pub(crate) fn origin(&self, position: usize) -> Origin {
-        if let Some(view) = self.latest_at(position).map(Latest::view) {
+        if let Some(view) = self.latest_at(position).map(Latest::without_value) {
             return Origin::of(&view);
         }
         match self {
@@ -287,13 +287,13 @@ fn says_all(view: &KvView<'_>, only: Change) -> bool {
 
 /// The change of an entry that consists of a single pair.
 fn only_change(pair: &Latest) -> Change {
-    let main = pair.view().mod_revision;
+    let main = pair.without_value().mod_revision;
     Change::new(RevKey::new(main, 0), false)
 }
 
 impl Chain {
     fn of(pair: &Latest) -> Self {
-        let view = pair.view();
+        let view = pair.without_value();
         let change = Change::new(RevKey::new(view.mod_revision, 0), false);
         let (first, changes) = (Origin::of(&view), Changes::one(change));
         Self { key: None, first, changes, latest: Some(pair.clone()) }
@@ -311,7 +311,7 @@ impl Chain {
     fn single(&self) -> Option<&Latest> {
         let pair = self.latest.as_ref()?;
         let only = (self.key.is_none() && self.changes.len() == 1).then(|| self.changes.last())?;
-        let view = pair.view();
+        let view = pair.without_value();
         let key = pair.leading_key()?;
         (self.first == Origin::of(&view) && view.key == key && says_all(&view, only))
             .then_some(pair)
@@ -391,7 +391,7 @@ impl KeyEntry {
         assert!(last.main <= current_revision, "key {key:?} changed at {last:?} in the future");
         let Self::Chain(chain) = self else {
             let pair = self.latest().expect("a single entry has a pair");
-            let view = pair.view();
+            let view = pair.without_value();
             assert_eq!(view.key, key, "key of the only pair");
             return;
         };
@@ -411,7 +411,7 @@ impl KeyEntry {
         let Some(latest) = chain.latest.as_ref().filter(|latest| latest.bytes() > 0) else {
             return;
         };
-        let view = latest.view();
+        let view = latest.without_value();
         assert_eq!(view.key, key, "key of the latest pair");
         assert_eq!(view.mod_revision, last.main, "mod revision of key {key:?}");
         let counted = chain.counted_origin(self.len() - 1);

@@ -23,6 +23,38 @@ const STUB_HEAD_BYTES: usize = 13;
 #[derive(Clone, Debug)]
 pub struct Latest(Pair);
 
+/// The value of a [`Latest`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Value<'a> {
+    /// The whole value.
+    InMemory(&'a [u8]),
+    /// Only the database has the value; [`Latest::load`] reads it.
+    OnDisk {
+        /// Its length in bytes.
+        len: usize,
+    },
+}
+
+impl<'a> Value<'a> {
+    /// The length of the value in bytes.
+    #[must_use]
+    pub fn size(self) -> usize {
+        match self {
+            Self::InMemory(value) => value.len(),
+            Self::OnDisk { len } => len,
+        }
+    }
+
+    /// The value, if it is in memory.
+    #[must_use]
+    pub fn in_memory(self) -> Option<&'a [u8]> {
+        match self {
+            Self::InMemory(value) => Some(value),
+            Self::OnDisk { .. } => None,
+        }
+    }
+}
+
 struct StubHead {
     value_len: u32,
     sub: u32,
@@ -68,16 +100,20 @@ impl Latest {
         (self.0.first() != Some(&STUB_MARK)).then_some(&self.0)
     }
 
-    /// The fields of the pair. The value is empty unless the pair is [whole](Self::whole).
+    /// All fields of the pair but its value, wherever that is.
+    #[inline]
     #[must_use]
-    pub fn view(&self) -> KvView<'_> {
-        KvView::parse(self.fields()).unwrap_or_default()
+    pub fn without_value(&self) -> KvView<'_> {
+        KvView { value: &[], ..KvView::parse(self.fields()).unwrap_or_default() }
     }
 
-    /// The length in bytes of the value, if that is not in memory.
+    /// The value, as far as the index knows it.
     #[must_use]
-    pub fn missing_bytes(&self) -> Option<usize> {
-        self.stub_head().map(|head| head.value_len as usize)
+    pub fn value(&self) -> Value<'_> {
+        match self.stub_head() {
+            Some(head) => Value::OnDisk { len: head.value_len as usize },
+            None => Value::InMemory(KvView::parse(&self.0).unwrap_or_default().value),
+        }
     }
 
     /// The whole pair, from memory or else from its row. `None` if the key has changed since, and
@@ -88,13 +124,13 @@ impl Latest {
     /// If the row cannot be read.
     pub fn load(&self, history: &dyn History) -> Result<Option<Pair>, HistoryFault> {
         let Some(head) = self.stub_head() else { return Ok(Some(self.0.clone())) };
-        let revision = RevKey::new(self.view().mod_revision, head.sub.into());
+        let revision = RevKey::new(self.without_value().mod_revision, head.sub.into());
         Ok(history.value(revision)?.map(|row| Pair::from(&row[..])))
     }
 
     /// Like [`Self::load`] while the store is locked, when the row must exist.
     pub(crate) fn load_locked(&self, history: &dyn History) -> Result<Pair, HistoryFault> {
-        let missing = || HistoryFault(format!("no row at revision {}", self.view().mod_revision));
+        let missing = || HistoryFault(format!("no row at revision {}", self.without_value().mod_revision));
         self.load(history)?.ok_or_else(missing)
     }
 

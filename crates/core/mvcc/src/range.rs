@@ -386,7 +386,7 @@ impl RangeCursor {
             return;
         }
         let pair = entry.latest_at(position).and_then(|latest| match self.shape {
-            Shape::Keys => Some(KvView { value: &[], ..latest.view() }.encode_pair()),
+            Shape::Keys => Some(latest.without_value().encode_pair()),
             Shape::Full | Shape::CountOnly | Shape::KeysByValue => latest.whole().cloned(),
         });
         let source = pair.map_or(Source::Stored(revision), Source::Ready);

@@ -148,7 +148,7 @@ impl Restorer {
         let entries = merge_runs(self.runs);
         store.index = Tree::from_sorted(entries.inspect(|it| store.held_bytes += it.held_bytes()));
         let attached = |entry: &KeyEntry| {
-            let lease = entry.latest()?.view().lease;
+            let lease = entry.latest()?.without_value().lease;
             (lease != 0).then(|| (LeaseId(lease), Bytes::copy_from_slice(entry.key())))
         };
         let attachments = match names_leases {

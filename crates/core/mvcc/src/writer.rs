@@ -187,7 +187,7 @@ impl<'a> Writer<'a> {
             });
             (None, previous)
         })?;
-        let old_lease = previous.view().lease;
+        let old_lease = previous.without_value().lease;
         let row = KvView { key, ..KvView::default() }.encode();
         let kv = KvView { key, mod_revision: self.main, ..KvView::default() }.encode_pair();
         self.ops.push(Op::put(Bucket::Key, revision.to_tombstone().to_vec(), row));
@@ -226,7 +226,7 @@ impl<'a> Writer<'a> {
             return latest;
         }
         let changed_before = match latest {
-            Some(pair) => pair.view().mod_revision == self.main,
+            Some(pair) => pair.without_value().mod_revision == self.main,
             None => self.is_deleted_by_this(key),
         };
         if !changed_before {
@@ -265,7 +265,7 @@ fn replace(
     if (request.ignore_value || request.ignore_lease) && previous.is_none() {
         return Err(EtcdError::KeyNotFound);
     }
-    let old = previous.as_ref().map(Latest::view).unwrap_or_default();
+    let old = previous.as_ref().map(Latest::without_value).unwrap_or_default();
     let origin = match &previous {
         Some(_) => Origin { version: old.version.saturating_add(1), ..Origin::of(&old) },
         None => Origin { create_revision: revision.main, version: 1 },

@@ -179,7 +179,7 @@ impl Handle {
             if let Some(pair) = self.settle(latest.load(state).map(Ok)).ok()? {
                 return Some(pair);
             }
-            latest = state.read().machine.store().latest(latest.view().key)?.clone();
+            latest = state.read().machine.store().latest(latest.without_value().key)?.clone();
         }
         None
     }

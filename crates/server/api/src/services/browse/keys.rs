@@ -155,15 +155,17 @@ fn message(page: Page, size: PageSize) -> pb::Page {
         },
         Entry::Row { row, found } => {
             let row = row.fields();
-            let excerpt = found.map(|found| browse::excerpt(row.value, found.start));
+            let value = row.value.in_memory();
+            let excerpt = value.zip(found).map(|(value, at)| browse::excerpt(value, at.start));
+            let value = value.filter(|_| size.with_values);
             pb::PageEntry {
                 key: Bytes::copy_from_slice(row.key),
                 is_folder: row.is_directory,
-                bytes: number(row.value_len),
+                bytes: number(row.value.size()),
                 mod_revision: row.mod_revision,
                 lease: row.lease,
                 ttl: row.expiration.map_or(0, |at| v2store::time::ttl_seconds(at, now).max(1)),
-                value: Bytes::copy_from_slice(if size.with_values { row.value } else { &[] }),
+                value: Bytes::copy_from_slice(value.unwrap_or_default()),
                 excerpt: Bytes::copy_from_slice(excerpt.unwrap_or_default()),
                 ..pb::PageEntry::default()
             }

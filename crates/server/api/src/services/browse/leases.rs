@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use apply::Machine;
 use bytes::Bytes;
+use mvcc::Latest;
 use mvcc::kv::KvView;
 use proto::etch as pb;
+use runtime::Handle;
 use types::{EtcdError, LeaseId};
 
 use super::rights::Rights;
@@ -57,34 +59,41 @@ pub(crate) async fn leases(
 pub(crate) async fn locks(call: &mut Call, request: pb::LocksRequest) -> Result<pb::LocksResponse> {
     catch_up(call).await?;
     let rights = Rights::of(call, false).await?;
-    let (mut queues, mut found) = (BTreeMap::<Bytes, Vec<pb::Contender>>::new(), 0);
+    let mut found = Vec::new();
     visit(call, None, |machine, id, lease| {
         let suffix = format!("/{:x}", id.0);
-        for key in lease.keys().filter(|key| key.ends_with(suffix.as_bytes())) {
-            let name = key.slice(..key.len() - suffix.len());
-            let pair = machine.store().latest(key).map(mvcc::Latest::view);
+        let contenders = lease.keys().filter_map(|key| {
+            let name = key.strip_suffix(suffix.as_bytes())?;
             let is_wanted = name.starts_with(&request.prefix) && rights.may_read(key);
-            let Some(KvView { create_revision, value, .. }) = pair.filter(|_| is_wanted) else {
-                continue;
-            };
-            found += 1;
-            if found > CONTENDERS_MAX {
-                return false;
-            }
-            let excerpt = Bytes::copy_from_slice(browse::excerpt(value, 0));
-            let contender = pb::Contender { lease: id.0, create_revision, excerpt };
-            queues.entry(name).or_default().push(contender);
-        }
-        true
+            let latest = machine.store().latest(key).filter(|_| is_wanted)?;
+            Some((key.slice_ref(name), latest.clone()))
+        });
+        found.extend(contenders.take(CONTENDERS_MAX + 1 - found.len()));
+        found.len() <= CONTENDERS_MAX
     })
     .await;
+    let is_cut = found.len() > CONTENDERS_MAX;
+    found.truncate(CONTENDERS_MAX);
+    let handle = call.handle().clone();
+    let locks = call.api.browsing.pages.run(move || queues(&handle, found)).await?;
     rights.confirm(call, false).await?;
+    Ok(pb::LocksResponse { locks, is_cut })
+}
+
+/// Groups contenders by the names of their locks. Blocks while it reads values from the database.
+fn queues(handle: &Handle, contenders: Vec<(Bytes, Latest)>) -> Vec<pb::LockQueue> {
+    let mut queues = BTreeMap::<Bytes, Vec<pb::Contender>>::new();
+    for (name, latest) in contenders {
+        let Some(pair) = handle.load_pair(&latest) else { continue };
+        let KvView { create_revision, value, lease, .. } = KvView::parse(&pair).unwrap_or_default();
+        let excerpt = Bytes::copy_from_slice(browse::excerpt(value, 0));
+        queues.entry(name).or_default().push(pb::Contender { lease, create_revision, excerpt });
+    }
     let queue = |(name, mut contenders): (Bytes, Vec<pb::Contender>)| {
         contenders.sort_by_key(|contender| contender.create_revision);
         pb::LockQueue { name, contenders }
     };
-    let locks = queues.into_iter().map(queue).collect();
-    Ok(pb::LocksResponse { locks, is_cut: found > CONTENDERS_MAX })
+    queues.into_iter().map(queue).collect()
 }
 
 /// Passes the leases behind `after` to `wants_more` until that says no, and lets others run between

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::Place;
 use super::api::{self, TXN_OPS};
-use crate::calls::Caller;
+use crate::calls::{Caller, text};
 
 const LIMIT_BYTES: u64 = 100_000;
 const VALUES: usize = 100;
@@ -50,6 +50,14 @@ fn values_beyond_the_limit_come_from_the_database() {
     let event = &watch.next()["events"][0];
     assert_eq!((&put["prev_kv"], &event["prev_kv"]), (&before, &before));
     assert_eq!(event["kv"]["value"], before["value"]);
+
+    let lease = api::grant(&Client::new(etcd.client()), 600).expect("a lease");
+    let key = format!("lock/{lease:x}").into();
+    let contender = PutRequest { key, value: value(7), lease, ..PutRequest::default() };
+    api::put_all(&Client::new(etcd.client()), vec![contender]).expect("a put");
+    let locks = caller.ok("etch/locks", "{}");
+    let excerpt = &locks["locks"][0]["contenders"][0]["excerpt"];
+    assert!(excerpt.is_string() && text(excerpt).starts_with("7xxx"), "{locks}");
 
     for is_restarted in [false, true] {
         let found = api::range(&Client::new(etcd.client()), &all("k/")).expect("a list").kvs;
