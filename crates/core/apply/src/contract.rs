@@ -147,7 +147,8 @@ pub struct Applied {
     pub request_id: RequestId,
     /// The kind of request that the entry contained; `None` for replayed and empty entries.
     pub kind: Option<RequestKind>,
-    /// The reply for the request that waits for the result; `None` for replayed and empty entries.
+    /// The reply for the request that waits for the result; `None` for replayed and empty entries,
+    /// and if [`crate::Machine::delete_step`] returns it later.
     pub reply: Option<Reply>,
     /// Revision of the key-value store after the entry.
     pub revision: i64,
@@ -156,6 +157,8 @@ pub struct Applied {
     pub ops: Vec<Op>,
     /// Changes of v3 keys. All of them have the revision in the field `revision`.
     pub events: Vec<mvcc::Event>,
+    /// Number of keys that were deleted with their lease.
+    pub revoked_keys: u64,
     /// Changes of the v2 tree, including changes of the members that are stored there.
     pub v2_events: Vec<Arc<v2store::Event>>,
     /// For each element of `v2_events`, the paths of all nodes that it removed (see

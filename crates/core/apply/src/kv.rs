@@ -116,12 +116,6 @@ impl Machine {
         if is_reply_too_large { Err(EtcdError::ResponseTooLarge) } else { Ok(reply) }
     }
 
-    /// Deletes the keys attached to a revoked lease. All of them are deleted in the same revision.
-    pub(crate) fn delete_lease_keys(&mut self, keys: &[Bytes], applied: &mut Applied) {
-        let outcome = self.kv.delete_keys(keys);
-        let _ = self.add_results(outcome, applied);
-    }
-
     /// Returns whether a request that adds `cost` bytes exceeds the quota of this member. The
     /// databases of other members may have other sizes. Therefore the result decides only about the
     /// reply, and never about the data.

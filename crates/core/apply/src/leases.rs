@@ -44,7 +44,8 @@ impl Machine {
     ) -> V3Result {
         self.alarms.check_corrupt()?;
         let keys = self.leases.revoke(LeaseId(request.id))?;
-        self.delete_lease_keys(&keys, applied);
+        let outcome = self.kv.delete_keys(keys);
+        applied.revoked_keys = self.add_results(outcome, applied)?.deleted.cast_unsigned();
         applied.ops.push(Op::delete(Bucket::Lease, lease_key(request.id)));
         applied.local.push(Local::LeaseRevoked(LeaseId(request.id)));
         Ok(Response::LeaseRevoke)

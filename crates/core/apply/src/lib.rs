@@ -23,11 +23,11 @@ mod v2;
 
 mod conf_change;
 mod kv;
+mod large_delete;
 mod leases;
 mod restore;
 mod state_hash;
 mod system;
-mod unfinished_delete;
 mod users;
 
 pub use alarms::{Alarms, lease_cost, put_cost, txn_cost};
@@ -36,6 +36,7 @@ pub use contract::{
     Source,
 };
 pub use kind::RequestKind;
+pub use large_delete::Continued;
 pub use machine::Machine;
 pub use request::is_known_entry;
 pub use restore::{V2_ROWS_DIFFER, collect_run, read_run};

@@ -54,6 +54,8 @@ pub struct Machine {
     /// last replayed entry.
     pub(crate) v2_applied: Position,
     pub(crate) storage_bytes: i64,
+    /// The reply that an unfinished delete is completing.
+    pub(crate) held: Option<Box<Applied>>,
 }
 
 impl Machine {
@@ -84,8 +86,12 @@ impl Machine {
             }
             EntryPayload::V3(request) => {
                 applied.request_id = request_id(&request);
+                let had_delete = self.kv.unfinished_delete().is_some();
                 let reply = self.apply_v3(stage, entry, &request, history, &mut applied)?;
                 applied.reply = Some(Reply::V3(reply));
+                if self.kv.unfinished_delete().is_some() && !had_delete {
+                    self.delete_began(&mut applied);
+                }
             }
         }
         self.finish(stage, &mut applied);

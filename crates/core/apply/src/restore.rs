@@ -76,6 +76,7 @@ impl Machine {
             }
         };
         let mut machine = Self {
+            held: None,
             kv,
             leases,
             auth,

@@ -46,7 +46,7 @@ impl Machine {
         for (id, lease) in self.leases.iter() {
             hasher.number(id.0.cast_unsigned());
             hasher.number(lease.ttl_seconds.cast_unsigned());
-            lease.keys().for_each(|key| hasher.field(key));
+            self.leases.keys(id).for_each(|key| hasher.field(key));
         }
         hasher.number(self.auth.revision());
         hasher.number(u64::from(self.auth.is_enabled()));

@@ -98,13 +98,15 @@ impl<'a> Authorizer<'a> {
 
     /// Requires the permission to write all keys of a lease.
     pub fn write_lease(&self, id: LeaseId) -> Verdict {
-        let Some(lease) = self.leases.get(id) else { return Ok(()) };
-        self.root().or_else(|_| lease.keys().try_for_each(|key| self.write(key, &[])))
+        if !self.leases.exists(id) {
+            return Ok(());
+        }
+        self.root().or_else(|_| self.leases.keys(id).try_for_each(|key| self.write(key, &[])))
     }
 
     /// Requires the permission to read the keys of all leases.
     pub fn read_leases(&self) -> Verdict {
-        let mut keys = self.leases.iter().flat_map(|(_, lease)| lease.keys());
+        let mut keys = self.leases.ids().flat_map(|id| self.leases.keys(id));
         self.root().or_else(|_| keys.try_for_each(|key| self.read(key, &[])))
     }
 

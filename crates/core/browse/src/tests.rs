@@ -112,7 +112,7 @@ proptest! {
         let (mut store, mut model) = v3_store(&keys);
         for key in deleted {
             model.remove(&key);
-            drop(store.delete_keys(&[key.into()]));
+            drop(store.delete_keys([key.into()].into()));
         }
         check(&View { source: &store, readable: &readable }, model, &prefix, entries);
     }
@@ -171,7 +171,9 @@ fn large_keys_end_a_page_early() {
 
 #[test]
 fn patterns_mean_what_their_options_say() {
-    let row = Fields { key: b"a.b", value: b"\xffHello", ..Fields::default() };
+    let pair = mvcc::kv::KvView { key: b"a.b", value: b"\xffHello", ..Default::default() };
+    let row = crate::Row::Loaded(pair.encode_pair());
+    let row: Fields<'_> = row.fields();
     for (text, [is_regex, ignores_case, searches_values], expected) in [
         ("a.", [false; 3], Some(None)),
         ("..b", [false; 3], None),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
-use types::{EtcdError, LeaseId};
+use types::{EtcdError, KeyRange, LeaseId};
 
 /// The longest TTL that a client may request, in seconds.
 pub const TTL_MAX_SECONDS: i64 = 9_000_000_000;
@@ -19,17 +19,12 @@ pub struct Lease {
     keys: BTreeSet<Bytes>,
 }
 
-impl Lease {
-    /// The attached keys in order.
-    pub fn keys(&self) -> impl ExactSizeIterator<Item = &Bytes> {
-        self.keys.iter()
-    }
-}
-
 /// All leases by ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Table {
     leases: BTreeMap<LeaseId, Lease>,
+    /// The keys in these ranges are deleted, but not detached yet.
+    hidden: Vec<KeyRange>,
 }
 
 impl Table {
@@ -71,14 +66,13 @@ impl Table {
         Ok(ttl_seconds)
     }
 
-    /// Removes a lease and returns its keys in order; the caller must delete them.
+    /// Removes a lease and returns its keys, hidden ones included; the caller must delete them.
     ///
     /// # Errors
     ///
     /// If there is no such lease.
-    pub fn revoke(&mut self, id: LeaseId) -> Result<Vec<Bytes>, EtcdError> {
-        let lease = self.leases.remove(&id).ok_or(EtcdError::LeaseNotFound)?;
-        Ok(lease.keys.into_iter().collect())
+    pub fn revoke(&mut self, id: LeaseId) -> Result<BTreeSet<Bytes>, EtcdError> {
+        Ok(self.leases.remove(&id).ok_or(EtcdError::LeaseNotFound)?.keys)
     }
 
     /// Whether the lease exists.
@@ -120,10 +114,21 @@ impl Table {
         self.leases.get(&id)
     }
 
-    /// The keys of a lease in order; empty if there is no such lease.
+    /// The keys of a lease in order; none if there is no such lease.
+    pub fn keys(&self, id: LeaseId) -> impl Iterator<Item = &Bytes> {
+        let attached = self.get(id).into_iter().flat_map(|lease| &lease.keys);
+        attached.filter(|key| !self.hidden.iter().any(|range| range.contains(key)))
+    }
+
+    /// The number of keys that [`Table::revoke`] would return.
     #[must_use]
-    pub fn keys(&self, id: LeaseId) -> Vec<Bytes> {
-        self.get(id).map(|lease| lease.keys.iter().cloned().collect()).unwrap_or_default()
+    pub fn attached(&self, id: LeaseId) -> usize {
+        self.get(id).map_or(0, |lease| lease.keys.len())
+    }
+
+    /// Leaves the keys in these ranges out of [`Table::keys`], until the next call.
+    pub fn hide(&mut self, ranges: impl Iterator<Item = KeyRange>) {
+        self.hidden = ranges.collect();
     }
 
     /// All IDs in order.

@@ -40,8 +40,11 @@ fn revoking_returns_the_keys_in_order() {
         assert!(table.attach(LeaseId(7), key(name)));
     }
     assert!(table.detach(LeaseId(7), b"c"));
-    assert_eq!(table.keys(LeaseId(7)), [key("a"), key("b")]);
-    assert_eq!(table.revoke(LeaseId(7)), Ok(vec![key("a"), key("b")]));
+    assert!(table.keys(LeaseId(7)).eq(["a", "b"]));
+    table.hide([types::KeyRange::From(key("b"))].into_iter());
+    assert!(table.keys(LeaseId(7)).eq(["a"]));
+    table.hide(std::iter::empty());
+    assert_eq!(table.revoke(LeaseId(7)), Ok([key("a"), key("b")].into()));
     assert_eq!(table.revoke(LeaseId(7)), Err(EtcdError::LeaseNotFound));
     assert_eq!(table.revoke(LeaseId(0)), Err(EtcdError::LeaseNotFound));
     assert_eq!(table, Table::new());
@@ -52,7 +55,7 @@ fn revoked_leases_are_skipped() {
     let mut table = Table::new();
     table.restore(LeaseId(8), 60, 0);
     table.reattach(&[(key("a"), LeaseId(7), LeaseId(8)), (key("b"), LeaseId(0), LeaseId(9))]);
-    assert_eq!(table.keys(LeaseId(8)), [key("a")]);
+    assert!(table.keys(LeaseId(8)).eq(["a"]));
     assert!(!table.exists(LeaseId(9)));
     assert!(!table.attach(LeaseId(9), key("b")) && !table.detach(LeaseId(9), b"b"));
 }
@@ -86,7 +89,7 @@ proptest! {
                 let keys = table.revoke(id).unwrap_or_default();
                 let expected: Vec<_> =
                     model.iter().filter(|(_, lease)| **lease == id).map(|(key, _)| key.clone()).collect();
-                prop_assert_eq!(keys, expected);
+                prop_assert_eq!(Vec::from_iter(keys), expected);
                 model.retain(|_, lease| *lease != id);
             } else if id == LeaseId(0) || table.exists(id) {
                 let old = model.remove(&key).unwrap_or_default();
@@ -98,7 +101,7 @@ proptest! {
             table.check_invariants();
             for id in 1..6 {
                 let attached = model.values().filter(|lease| **lease == LeaseId(id)).count();
-                prop_assert_eq!(table.keys(LeaseId(id)).len(), attached);
+                prop_assert_eq!(table.keys(LeaseId(id)).count(), attached);
             }
         }
     }

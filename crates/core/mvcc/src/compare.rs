@@ -13,7 +13,6 @@ use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use types::KeyRange;
 
 use crate::history::{History, HistoryFault};
-use crate::key_entry::KeyEntry;
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
 use crate::store::Store;
@@ -46,7 +45,8 @@ impl Store {
                 Ok(holds(compare, &latest.without_value()))
             }
         };
-        holds_for_all(compare, self.entries(&range, None).filter_map(KeyEntry::latest).map(verdict))
+        let pairs = self.entries(&range, None).filter_map(|entry| self.live(entry));
+        holds_for_all(compare, pairs.map(verdict))
     }
 }
 

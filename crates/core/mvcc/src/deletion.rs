@@ -1,124 +1,232 @@
-//! A delete of many keys that is carried out in steps.
+//! A delete of many keys that is carried out in steps: of a range, of several ranges in one
+//! transaction, or of the keys of a lease.
 //!
-//! The delete takes its revision at once, and readers see all its keys as deleted from then on. Its
-//! tombstones, rows and events follow step by step. Meanwhile other keys can be written.
+//! The request takes its revision and reserves a sub revision for each key at once. From then on
+//! the store shows the keys as deleted. Their tombstones, rows, events and previous pairs follow
+//! step by step. Meanwhile other keys can be written.
 //!
 //! Owns:       the keys that still lack their tombstones.
-//! Uses:       `store`, `writer`.
-//! Never:      has more than one such delete at a time.
-//! Invariants: the steps together return the rows and events of a delete in one go. The caller
-//!             applies nothing that touches the remaining keys, and neither commits nor reads rows
-//!             from the revision of the delete on before the last step.
+//! Uses:       `store`, `writer`; `History` for previous pairs that are not in memory.
+//! Never:      has more than one such request at a time; a second one is carried out at once.
+//! Invariants: the steps together return the rows, events and pairs of a delete in one go. Before
+//!             the last step, the caller puts no key that [`Store::is_being_deleted`] names, and
+//!             neither compacts, commits nor reads rows from the revision of the delete on.
 //! Source:     docs/decisions/0051-large-deletes-in-steps.md.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use bytes::Bytes;
-use proto::etcdserverpb::DeleteRangeRequest;
-use types::{KeyRange, RevKey};
+use types::{KeyRange, RevKey, limits};
 
+use crate::history::{History, HistoryFault, Metered};
+use crate::key_entry::KeyEntry;
+use crate::kv::Pair;
+use crate::latest::Latest;
 use crate::store::Store;
-use crate::txn::{DeleteReply, Outcome};
+use crate::txn::Outcome;
 use crate::writer::Writer;
 
-/// A delete that has not written all its tombstones.
+/// A request that has not written all its tombstones.
 #[derive(Clone, Debug)]
 pub(crate) struct Deletion {
-    pub(crate) rest: KeyRange,
-    /// The revision of the next tombstone.
-    pub(crate) next: RevKey,
+    pub(crate) revision: i64,
+    /// In the order of the request. A key in two parts belongs to the first.
+    parts: VecDeque<Part>,
+    keys_left: usize,
+    /// What may still be read from the database for the reply; see [`Metered`].
+    read_bytes_left: Option<usize>,
 }
 
-impl Store {
-    /// The revision of the delete that needs more calls of [`Store::delete_step`], if any.
-    #[inline]
-    #[must_use]
-    pub fn unfinished_delete(&self) -> Option<i64> {
-        self.deletion.as_ref().map(|deletion| deletion.next.main)
-    }
+/// What is left of one operation.
+#[derive(Clone, Debug)]
+pub(crate) struct Part {
+    pub(crate) keys: Keys,
+    /// The revision of the next tombstone.
+    pub(crate) next: RevKey,
+    /// If the reply needs the deleted pairs: see [`DeleteStep::prev_kvs`].
+    pub(crate) reply: Option<usize>,
+}
 
-    /// Whether a key is among those that an unfinished delete has not reached.
-    #[inline]
-    #[must_use]
-    pub fn is_being_deleted(&self, key: &[u8]) -> bool {
-        self.deletion.as_ref().is_some_and(|deletion| deletion.rest.contains(key))
-    }
+#[derive(Clone, Debug)]
+pub(crate) enum Keys {
+    /// The keys with a value, from a start to before an end, if there is one.
+    Range(Bytes, Option<Bytes>),
+    Listed(BTreeSet<Bytes>),
+}
 
-    /// Like [`Store::is_being_deleted`], for any key in the range of a request.
-    #[must_use]
-    pub fn overlaps_delete(&self, key: &Bytes, range_end: &Bytes) -> bool {
-        let range = KeyRange::from_request(key.clone(), range_end.clone());
-        self.deletion.as_ref().is_some_and(|Deletion { rest, .. }| {
-            rest.contains(range.start()) || range.contains(rest.start())
-        })
-    }
+/// What one step adds to the results of its request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeleteStep {
+    /// The revision of the step's first row and event.
+    pub first: RevKey,
+    /// The number of keys that later steps delete.
+    pub keys_left: usize,
+    /// The number of a delete among those that the request has executed, counted from zero, and the
+    /// next pairs for its reply.
+    pub prev_kvs: Option<(usize, Vec<Pair>)>,
+}
 
-    /// The number of keys that a request deletes, if it is carried out in steps.
-    #[must_use]
-    pub fn deletes_in_steps(&self, request: &DeleteRangeRequest) -> Option<usize> {
-        let keys_max = self.limits.delete_at_once_keys;
-        let can_be_large = !request.range_end.is_empty() || keys_max == 0;
-        (can_be_large && !request.prev_kv)
-            .then(|| self.count_live(&range_of(request)))
-            .filter(|keys| *keys > keys_max)
-    }
-
-    pub(crate) fn begin_deletion(
-        &mut self,
-        request: &DeleteRangeRequest,
-        keys: usize,
-    ) -> DeleteReply {
-        self.current_revision += 1;
-        let revision = self.current_revision;
-        self.deletion = Some(Deletion { rest: range_of(request), next: RevKey::new(revision, 0) });
-        let deleted = i64::try_from(keys).unwrap_or(i64::MAX);
-        DeleteReply { deleted, prev_kvs: Vec::new(), revision }
-    }
-
-    /// Writes the next tombstones of the unfinished delete, after visiting at most as many keys as
-    /// are deleted at once.
-    pub fn delete_step(&mut self) -> Outcome<()> {
-        let Some(Deletion { rest, next }) = self.deletion.take() else { return Outcome::of(()) };
-        let mut entries = self.entries(&rest, None);
-        let visited = entries.by_ref().take(self.limits.delete_at_once_keys.max(1));
-        let live = visited.filter(|entry| entry.latest().is_some());
-        let keys: Vec<Bytes> = live.map(|entry| Bytes::copy_from_slice(entry.key())).collect();
-        let start = entries.next().map(|entry| Bytes::copy_from_slice(entry.key()));
-        drop(entries);
-        let mut writer = Writer::continuing(self, next);
-        keys.iter().for_each(|key| drop(writer.delete(key)));
-        let next = writer.next_revision();
-        let outcome = writer.commit(());
-        self.deletion = match (start, rest) {
-            (Some(start), KeyRange::Interval(_, end)) => Some(KeyRange::Interval(start, end)),
-            (Some(start), KeyRange::From(_)) => Some(KeyRange::From(start)),
-            (None, _) | (_, KeyRange::One(_)) => None,
+impl Keys {
+    pub(crate) fn of(range: KeyRange) -> Self {
+        match range {
+            KeyRange::One(key) => Self::Range(key.clone(), Some([&key[..], &[0]].concat().into())),
+            KeyRange::Interval(start, end) => Self::Range(start, Some(end)),
+            KeyRange::From(start) => Self::Range(start, None),
         }
-        .map(|rest| Deletion { rest, next });
-        outcome
+    }
+
+    fn contains(&self, key: &[u8]) -> bool {
+        match self {
+            Self::Range(start, end) => start <= key && end.as_ref().is_none_or(|end| key < end),
+            Self::Listed(keys) => keys.contains(key),
+        }
+    }
+
+    /// Removes the first keys, after a look at no more than `keys_max`. Also says if more are left.
+    fn take(&mut self, store: &Store, keys_max: usize) -> (Vec<Bytes>, bool) {
+        match self {
+            Self::Range(start, end) => {
+                let mut entries = store.index.range(Bound::Included(start), before(end.as_deref()));
+                let copy = |entry: &KeyEntry| Bytes::copy_from_slice(entry.key());
+                let live = entries.by_ref().take(keys_max).filter(|entry| entry.latest().is_some());
+                let keys = live.map(copy).collect();
+                (keys, entries.next().map(|next| *start = copy(next)).is_some())
+            }
+            Self::Listed(keys) => {
+                let first = std::iter::from_fn(|| keys.pop_first()).take(keys_max).collect();
+                (first, !keys.is_empty())
+            }
+        }
+    }
+}
+
+/// What the rest of the store needs to show the keys as deleted.
+impl Store {
+    /// The latest pair of an entry, unless the key is deleted.
+    #[inline]
+    pub(crate) fn live<'a>(&self, entry: &'a KeyEntry) -> Option<&'a Latest> {
+        entry.latest().filter(|_| self.pending_tombstone(entry).is_none())
+    }
+
+    /// The revision of a delete of this key that its entry does not show yet.
+    #[inline]
+    pub(crate) fn pending_tombstone(&self, entry: &KeyEntry) -> Option<i64> {
+        let revision = self.unfinished_delete()?;
+        (entry.latest().is_some() && self.is_being_deleted(entry.key())).then_some(revision)
     }
 
     /// The number of keys from `from` to before `until` that have a value now.
     #[must_use]
     pub fn count_between(&self, from: &[u8], until: Option<&[u8]>) -> usize {
         let count = |from: &[u8], until: Option<&[u8]>| {
-            let until = until.map_or(Bound::Unbounded, Bound::Excluded);
-            self.index.count(Bound::Included(from), until).live
+            self.index.count(Bound::Included(from), before(until)).live
         };
-        let doomed = match self.deletion.as_ref().map(|deletion| &deletion.rest) {
-            None => 0,
-            Some(KeyRange::One(key)) => {
-                usize::from(from <= &key[..] && until.is_none_or(|until| &key[..] < until))
+        let all = count(from, until);
+        let Some(deletion) = self.deletion.as_ref().filter(|_| all > 0) else { return all };
+        let (mut deleted, mut ranges) = (0, Vec::new());
+        for part in &deletion.parts {
+            match &part.keys {
+                Keys::Range(start, end) => ranges.push((&start[..], end.as_deref())),
+                Keys::Listed(keys) => {
+                    deleted +=
+                        keys.range::<[u8], _>((Bound::Included(from), before(until))).count();
+                }
             }
-            Some(KeyRange::From(start)) => count(from.max(start), until),
-            Some(KeyRange::Interval(start, end)) => {
-                count(from.max(start), Some(until.map_or(end, |until| until.min(end))))
-            }
-        };
-        count(from, until) - doomed
+        }
+        // The ranges may overlap, so each is counted from the end of those before it.
+        ranges.sort_unstable();
+        let mut counted_until = from;
+        for (start, end) in ranges {
+            deleted += count(start.max(counted_until), end.into_iter().chain(until).min());
+            let Some(end) = end else { break };
+            counted_until = counted_until.max(end);
+        }
+        all.saturating_sub(deleted)
+    }
+
+    /// Whether the request that creates `revision` may leave keys to later steps.
+    pub(crate) fn can_defer(&self, revision: i64) -> bool {
+        self.unfinished_delete().is_none_or(|unfinished| unfinished == revision)
+    }
+
+    /// Leaves `count` keys to later steps.
+    pub(crate) fn defer(&mut self, part: Part, count: usize) {
+        let deletion = self.deletion.get_or_insert_with(|| Deletion {
+            revision: part.next.main,
+            parts: VecDeque::new(),
+            keys_left: 0,
+            read_bytes_left: Some(limits::REPLY_READ_BYTES_MAX),
+        });
+        deletion.parts.push_back(part);
+        deletion.keys_left += count;
     }
 }
 
-fn range_of(request: &DeleteRangeRequest) -> KeyRange {
-    KeyRange::from_request(request.key.clone(), request.range_end.clone())
+/// What the one who makes the steps needs.
+impl Store {
+    /// The revision of the request that needs more calls of [`Store::delete_step`], if any.
+    #[inline]
+    #[must_use]
+    pub fn unfinished_delete(&self) -> Option<i64> {
+        self.deletion.as_ref().map(|deletion| deletion.revision)
+    }
+
+    /// Whether an unfinished delete covers this key and has not reached it.
+    #[must_use]
+    pub fn is_being_deleted(&self, key: &[u8]) -> bool {
+        self.parts().any(|part| part.keys.contains(key))
+    }
+
+    /// The ranges that an unfinished delete has not reached.
+    pub fn ranges_being_deleted(&self) -> impl Iterator<Item = KeyRange> {
+        self.parts().filter_map(|part| match &part.keys {
+            Keys::Range(start, Some(end)) => Some(KeyRange::Interval(start.clone(), end.clone())),
+            Keys::Range(start, None) => Some(KeyRange::From(start.clone())),
+            Keys::Listed(_) => None,
+        })
+    }
+
+    /// Whether later steps return pairs that the reply of their request lacks.
+    #[must_use]
+    pub fn owes_prev_kvs(&self) -> bool {
+        self.parts().any(|part| part.reply.is_some())
+    }
+
+    /// Writes the next tombstones of the unfinished delete, if there is one, after visiting at most
+    /// as many keys as are deleted at once.
+    ///
+    /// # Errors
+    ///
+    /// If the deleted values cannot be read.
+    pub fn delete_step(
+        &mut self,
+        history: &dyn History,
+    ) -> Result<Option<Outcome<DeleteStep>>, HistoryFault> {
+        let Some(mut deletion) = self.deletion.take() else { return Ok(None) };
+        let Some(mut part) = deletion.parts.pop_front() else { return Ok(None) };
+        let (keys, has_more) = part.keys.take(self, self.limits.delete_at_once_keys.max(1));
+        let (first, mut writer) = (part.next, Writer::continuing(self, part.next));
+        let pairs: Vec<Latest> = keys.iter().filter_map(|key| writer.delete(key)).collect();
+        part.next = writer.next_revision();
+        deletion.keys_left = deletion.keys_left.saturating_sub(pairs.len());
+        let history = Metered::resume(history, deletion.read_bytes_left);
+        let load = || pairs.iter().map(|it| it.load_locked(&history)).collect::<Result<_, _>>();
+        let prev_kvs = part.reply.map(|reply| load().map(|pairs| (reply, pairs))).transpose()?;
+        deletion.read_bytes_left = history.bytes_left();
+        let outcome = writer.commit(DeleteStep { first, keys_left: deletion.keys_left, prev_kvs });
+        if has_more {
+            deletion.parts.push_front(part);
+        }
+        self.deletion = (!deletion.parts.is_empty()).then_some(deletion);
+        Ok(Some(Outcome { is_reply_too_large: history.check().is_err(), ..outcome }))
+    }
+
+    fn parts(&self) -> impl Iterator<Item = &Part> {
+        self.deletion.iter().flat_map(|deletion| &deletion.parts)
+    }
+}
+
+fn before(end: Option<&[u8]>) -> Bound<&[u8]> {
+    end.map_or(Bound::Unbounded, Bound::Excluded)
 }

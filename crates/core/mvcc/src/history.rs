@@ -80,7 +80,16 @@ pub struct Metered<'a> {
 impl<'a> Metered<'a> {
     /// Allows `bytes_max` bytes to be read from `history`.
     pub fn new(history: &'a dyn History, bytes_max: usize) -> Self {
-        Self { history, bytes_left: Cell::new(Some(bytes_max)) }
+        Self::resume(history, Some(bytes_max))
+    }
+
+    /// Continues with what [`Metered::bytes_left`] of another one has returned.
+    pub(crate) fn resume(history: &'a dyn History, bytes_left: Option<usize>) -> Self {
+        Self { history, bytes_left: Cell::new(bytes_left) }
+    }
+
+    pub(crate) fn bytes_left(&self) -> Option<usize> {
+        self.bytes_left.get()
     }
 
     /// Tells whether all rows that were asked for have been read.

@@ -130,7 +130,8 @@ impl Latest {
 
     /// Like [`Self::load`] while the store is locked, when the row must exist.
     pub(crate) fn load_locked(&self, history: &dyn History) -> Result<Pair, HistoryFault> {
-        let missing = || HistoryFault(format!("no row at revision {}", self.without_value().mod_revision));
+        let missing =
+            || HistoryFault(format!("no row at revision {}", self.without_value().mod_revision));
         self.load(history)?.ok_or_else(missing)
     }
 

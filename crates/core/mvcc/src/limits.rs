@@ -9,7 +9,7 @@ const LARGE_BYTES: usize = 4096;
 pub struct Limits {
     /// While the latest pairs take more bytes than this, new values are left to the database.
     pub memory_bytes: usize,
-    /// A plain delete of more keys is carried out in steps of this many; see
+    /// A request that deletes more keys is carried out in steps of this many; see
     /// [`Store::delete_step`](crate::Store::delete_step).
     pub delete_at_once_keys: usize,
 }

@@ -2,7 +2,6 @@
 
 use std::ops::Bound;
 
-use crate::key_entry::KeyEntry;
 use crate::latest::Latest;
 use crate::store::Store;
 
@@ -27,14 +26,7 @@ impl Store {
     ) -> Option<Vec<u8>> {
         let until = until.map_or(Bound::Unbounded, Bound::Excluded);
         let mut entries = self.index.range(Bound::Included(from), until);
-        let is_left =
-            |entry: &&KeyEntry| self.deletion.is_none() || !self.is_being_deleted(entry.key());
-        entries
-            .by_ref()
-            .take(keys_max)
-            .filter(is_left)
-            .filter_map(KeyEntry::latest)
-            .for_each(visit);
+        entries.by_ref().take(keys_max).filter_map(|entry| self.live(entry)).for_each(visit);
         entries.next().map(|entry| entry.key().to_vec())
     }
 
@@ -47,8 +39,7 @@ impl Store {
         let oldest = entry.newest_at(self.compacted_revision).unwrap_or(0);
         let changes = (oldest..=newest).rev().map(|position| entry.change(position));
         let changes = changes.map(|change| (change.main, change.is_tombstone()));
-        let is_doomed = entry.latest().is_some() && self.is_being_deleted(key);
-        let unfinished = self.unfinished_delete().filter(|at| is_doomed && *at < before);
+        let unfinished = self.pending_tombstone(entry).filter(|at| *at < before);
         (unfinished.map(|at| (at, true)).into_iter().chain(changes))
             .map(|(revision, is_delete)| KeyChange { revision, is_delete })
             .filter(|change| !change.is_delete || change.revision >= self.compacted_revision)

@@ -120,7 +120,7 @@ impl Store {
     /// The latest pair of a key.
     #[must_use]
     pub fn latest(&self, key: &[u8]) -> Option<&Latest> {
-        self.index.get(key)?.latest().filter(|_| !self.is_being_deleted(key))
+        self.live(self.index.get(key)?)
     }
 
     /// CRC-32C over the current revision, the compacted revision and all live pairs. It is equal on
@@ -184,7 +184,8 @@ impl Store {
     }
 
     /// The number of keys in a range that have a value at the current revision.
-    pub(crate) fn count_live(&self, range: &KeyRange) -> usize {
+    #[must_use]
+    pub fn count_live(&self, range: &KeyRange) -> usize {
         match range {
             KeyRange::One(key) => usize::from(self.latest(key).is_some()),
             KeyRange::Interval(start, end) => self.count_between(start, Some(end)),

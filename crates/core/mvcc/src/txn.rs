@@ -4,13 +4,16 @@
 //! Uses:       `store`, `writer`, `compare`; the caller's `LeaseView` and `History`.
 //! Never:      applies a request partially: a failed request changes nothing.
 //! Invariants: a request has one main revision; its changes have sub revisions counted from zero.
+//!             A request that deletes many keys is only begun; see [`Store::delete_step`].
 //! Source:     api-v3.md 2.3 to 2.5, peer-protocol.md 15.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use planted::Bug;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
-use types::{EtcdError, LeaseId, Op};
+use types::{EtcdError, KeyRange, LeaseId, Op};
 
 use crate::history::{History, HistoryFault, LeaseView};
 use crate::kv::{KvView, Pair};
@@ -33,14 +36,6 @@ pub struct Outcome<R> {
     /// Whether the client gets `ResponseTooLarge` in place of the reply. The changes are made
     /// anyway, because other members may have the values in memory.
     pub is_reply_too_large: bool,
-}
-
-impl<R> Outcome<R> {
-    /// An outcome without changes.
-    pub(crate) fn of(reply: R) -> Self {
-        let (ops, events, attach) = Default::default();
-        Self { reply, ops, events, attach, is_reply_too_large: false }
-    }
 }
 
 /// The kind of an [`Event`].
@@ -116,6 +111,18 @@ pub struct TxnReply {
     pub revision: i64,
 }
 
+impl TxnReply {
+    /// The replies to all deletes, also of nested transactions, in the order of their execution.
+    pub fn deletes_mut(&mut self) -> Vec<&mut DeleteReply> {
+        let deletes = self.responses.iter_mut().flat_map(|reply| match reply {
+            OpReply::DeleteRange(delete) => vec![delete],
+            OpReply::Txn(nested) => nested.deletes_mut(),
+            OpReply::Range(_) | OpReply::Put(_) => Vec::new(),
+        });
+        deletes.collect()
+    }
+}
+
 /// The reply to one operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each variant is the answer to the operation it is named after")]
@@ -147,7 +154,7 @@ impl Store {
         writer.finish(reply)
     }
 
-    /// Applies a delete of a range. A large one is only begun; see [`Store::delete_step`].
+    /// Applies a delete of a range.
     ///
     /// # Errors
     ///
@@ -157,23 +164,16 @@ impl Store {
         request: &DeleteRangeRequest,
         history: &dyn History,
     ) -> Result<Outcome<DeleteReply>, HistoryFault> {
-        if let Some(keys) = self.deletes_in_steps(request) {
-            return Ok(Outcome::of(self.begin_deletion(request, keys)));
-        }
         let (mut writer, reads) = (Writer::new(self), Reads::new(history));
-        let reply = writer.delete_range(request, &reads)?;
+        let reply = writer.delete_range(request, &reads, 0, &|_| false)?;
         Ok(Outcome { is_reply_too_large: reads.is_too_large(), ..writer.commit(reply) })
     }
 
-    /// Deletes the keys of a revoked lease in the given order, under one revision.
-    pub fn delete_keys(&mut self, keys: &[Bytes]) -> Outcome<DeleteReply> {
+    /// Deletes the keys of a revoked lease under one revision.
+    pub fn delete_keys(&mut self, keys: BTreeSet<Bytes>) -> Outcome<DeleteReply> {
         let mut writer = Writer::new(self);
-        let mut deleted = 0;
-        for key in keys {
-            deleted += i64::from(writer.delete(key).is_some());
-        }
-        let revision = writer.revision();
-        writer.commit(DeleteReply { deleted, prev_kvs: Vec::new(), revision })
+        let reply = writer.delete_keys(keys);
+        writer.commit(reply)
     }
 
     /// Applies a transaction.
@@ -200,10 +200,8 @@ impl Store {
             return Ok(Err(error));
         }
         let (mut writer, reads) = (Writer::new(self), Reads::new(history));
-        let reply = execute(&mut writer, &path, &reads).map(|responses| TxnReply {
-            succeeded: path.succeeded,
-            responses,
-            revision: writer.revision(),
+        let reply = execute(&mut writer, &path, &reads, &mut (&path, 0)).map(|responses| {
+            TxnReply { succeeded: path.succeeded, responses, revision: writer.revision() }
         });
         let is_reply_too_large = reads.is_too_large();
         Ok(writer.finish(reply)?.map(|outcome| Outcome { is_reply_too_large, ..outcome }))
@@ -280,10 +278,22 @@ struct Path<'a> {
     nested: Vec<Path<'a>>,
 }
 
+impl Path<'_> {
+    fn puts_into(&self, range: &KeyRange) -> bool {
+        let is_inside = |op: &RequestOp| match &op.request {
+            Some(Request::RequestPut(put)) => range.contains(&put.key),
+            _ => false,
+        };
+        self.ops.iter().any(is_inside) || self.nested.iter().any(|path| path.puts_into(range))
+    }
+}
+
+/// Executes `path`. `whole` is the path of the request, and the number of its deletes so far.
 fn execute(
     writer: &mut Writer<'_>,
     path: &Path<'_>,
     reads: &Reads<'_>,
+    whole: &mut (&Path<'_>, usize),
 ) -> Result<Vec<OpReply>, Abort> {
     let mut nested = path.nested.iter();
     let mut replies = Vec::with_capacity(path.ops.len());
@@ -292,11 +302,14 @@ fn execute(
             Some(Request::RequestRange(range)) => OpReply::Range(writer.range(range, reads)?),
             Some(Request::RequestPut(put)) => OpReply::Put(writer.put(put, reads)?),
             Some(Request::RequestDeleteRange(delete)) => {
-                OpReply::DeleteRange(writer.delete_range(delete, reads)?)
+                let (root, number) = *whole;
+                whole.1 += 1;
+                let has_put = |range: &KeyRange| root.puts_into(range);
+                OpReply::DeleteRange(writer.delete_range(delete, reads, number, &has_put)?)
             }
             Some(Request::RequestTxn(_)) => {
                 let Some(path) = nested.next() else { continue };
-                let responses = execute(writer, path, reads)?;
+                let responses = execute(writer, path, reads, whole)?;
                 OpReply::Txn(TxnReply { succeeded: path.succeeded, responses, revision: 0 })
             }
             // An operation without content. Every etcd release refuses it before it is proposed.

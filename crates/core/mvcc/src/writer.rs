@@ -1,15 +1,19 @@
 //! Makes the changes of one revision in the index, and collects their rows and events.
 //!
 //! Owns:       the changes of one request until they are committed or undone.
-//! Uses:       `store`, `range`, `key_entry`, `latest`; `History` for values that are not in memory.
+//! Uses:       `store`, `range`, `key_entry`, `latest`, `deletion`; `History` for values that are
+//!             not in memory.
 //! Never:      drops a value from memory before the commit, when its row does not exist yet.
-//! Invariants: the changes have consecutive sub revisions.
+//! Invariants: the changes have consecutive sub revisions, those left to later steps included.
 //! Source:     api-v3.md 2.3 to 2.6.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 use types::{Bucket, EtcdError, KeyRange, LeaseId, Op, RevKey, limits};
 
+use crate::deletion::{Keys, Part};
 use crate::history::{History, HistoryFault, Metered};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair, leading_key};
@@ -58,7 +62,8 @@ impl From<HistoryFault> for Abort {
 pub(crate) struct Writer<'a> {
     store: &'a mut Store,
     main: i64,
-    first_sub: i64,
+    /// The number of changes of this revision that earlier or later steps make.
+    other_changes: i64,
     ops: Vec<Op>,
     events: Vec<Event>,
     attach: Vec<(Bytes, LeaseId, LeaseId)>,
@@ -75,13 +80,13 @@ impl<'a> Writer<'a> {
     /// Adds changes to a revision that may already have some. The next change gets `first`.
     pub(crate) fn continuing(store: &'a mut Store, first: RevKey) -> Self {
         let (ops, events, attach, replaced) = Default::default();
-        Self { store, main: first.main, first_sub: first.sub, ops, events, attach, replaced }
+        Self { store, main: first.main, other_changes: first.sub, ops, events, attach, replaced }
     }
 
     /// The revision that this request reads. Once the request has changed something, this is the
     /// revision that it creates.
     pub(crate) fn revision(&self) -> i64 {
-        if self.replaced.is_empty() { self.main - 1 } else { self.main }
+        if self.replaced.is_empty() && self.other_changes == 0 { self.main - 1 } else { self.main }
     }
 
     /// Commits the changes if there is a reply, and undoes them otherwise.
@@ -94,6 +99,7 @@ impl<'a> Writer<'a> {
             Ok(reply) => return Ok(Ok(self.commit(reply))),
             Err(abort) => abort,
         };
+        self.store.deletion.take_if(|deletion| deletion.revision == self.main);
         for (key, latest) in self.replaced.into_iter().rev() {
             self.store.index.retain(&key, |entry| entry.undo(latest));
         }
@@ -160,20 +166,67 @@ impl<'a> Writer<'a> {
         Ok(PutReply { prev_kv: old.filter(|_| request.prev_kv), revision: self.main })
     }
 
+    /// Deletes a range, or leaves a large one to later steps. `number` counts the earlier deletes
+    /// of the request, and `has_put` says whether the request also puts a key of a range.
     pub(crate) fn delete_range(
         &mut self,
         request: &DeleteRangeRequest,
         reads: &Reads<'_>,
+        number: usize,
+        has_put: &dyn Fn(&KeyRange) -> bool,
     ) -> Result<DeleteReply, HistoryFault> {
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
-        let live = self.store.entries(&range, None).filter(|entry| entry.latest().is_some());
-        let keys: Vec<Bytes> = live.map(|entry| Bytes::copy_from_slice(entry.key())).collect();
+        let (store, mut keys) = (&*self.store, Vec::new());
+        let limit = store.limits.delete_at_once_keys;
+        // The ranges of a transaction share the limit.
+        let room = limit.saturating_sub(self.replaced.len());
+        let room = if request.range_end.is_empty() { limit } else { room };
+        let mut entries = store.entries(&range, None);
+        let is_large = loop {
+            let Some(entry) = entries.next() else { break false };
+            if store.live(entry).is_none() {
+                continue;
+            }
+            if keys.len() == room && store.can_defer(self.main) && !has_put(&range) {
+                break true;
+            }
+            keys.push(Bytes::copy_from_slice(entry.key()));
+        };
+        drop(entries);
+        if is_large {
+            let count = store.count_live(&range);
+            return Ok(self.defer(Keys::of(range), count, request.prev_kv.then_some(number)));
+        }
         let pairs: Vec<Latest> = keys.iter().filter_map(|key| self.delete(key)).collect();
         let deleted = i64::try_from(pairs.len()).unwrap_or(i64::MAX);
         let wanted = pairs.iter().filter(|_| request.prev_kv);
         let prev_kvs =
             wanted.map(|it| it.load_locked(&reads.for_reply)).collect::<Result<_, _>>()?;
         Ok(DeleteReply { deleted, prev_kvs, revision: self.revision() })
+    }
+
+    /// Deletes keys, or leaves many to later steps.
+    pub(crate) fn delete_keys(&mut self, keys: BTreeSet<Bytes>) -> DeleteReply {
+        let count = keys.len();
+        if count > self.store.limits.delete_at_once_keys && self.store.can_defer(self.main) {
+            return self.defer(Keys::Listed(keys), count, None);
+        }
+        let mut deleted = 0;
+        for key in keys {
+            let is_left = self.store.deletion.is_none() || !self.store.is_being_deleted(&key);
+            deleted += i64::from(is_left && self.delete(&key).is_some());
+        }
+        DeleteReply { deleted, prev_kvs: Vec::new(), revision: self.revision() }
+    }
+
+    /// Reserves sub revisions for `count` keys, which later steps delete.
+    #[cold]
+    fn defer(&mut self, keys: Keys, count: usize, reply: Option<usize>) -> DeleteReply {
+        self.store.defer(Part { keys, next: self.next_revision(), reply }, count);
+        let deleted = i64::try_from(count).unwrap_or(i64::MAX);
+        self.other_changes += deleted;
+        let prev_kvs = Vec::with_capacity(reply.map_or(0, |_| count));
+        DeleteReply { deleted, prev_kvs, revision: self.main }
     }
 
     /// Deletes a key and returns its pair, if it had one.
@@ -197,7 +250,7 @@ impl<'a> Writer<'a> {
 
     pub(crate) fn next_revision(&self) -> RevKey {
         let done = i64::try_from(self.replaced.len()).unwrap_or(i64::MAX);
-        RevKey::new(self.main, self.first_sub.saturating_add(done))
+        RevKey::new(self.main, self.other_changes.saturating_add(done))
     }
 
     fn record(

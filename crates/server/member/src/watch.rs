@@ -20,6 +20,7 @@ pub(crate) mod waker;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::vec::Drain;
 
 use mvcc::Event;
 use mvcc::watch::Watchers;
@@ -73,9 +74,8 @@ pub(crate) struct Waiting {
     /// If set, the events up to this revision were dropped, and must be read from history.
     pub(crate) skip_to: Option<i64>,
     pub(crate) revisions: VecDeque<(i64, Vec<Event>)>,
-    bytes: usize,
-    /// How many of the revisions came through [`WatchHub::add_held`].
-    held: usize,
+    /// The number and size of the revisions behind the first batch.
+    backlog: (usize, usize),
 }
 
 /// Connects the apply thread with the watch streams of all clients.
@@ -136,29 +136,18 @@ impl WatchHub {
         self.streams.fetch_sub(1, Ordering::AcqRel);
     }
 
-    /// Accepts the events of one revision; revisions must ascend. Returns whether the step
-    /// `Publish` must run. Without streams the events are dropped.
-    pub(crate) fn add(&self, revision: i64, events: Vec<Event>) -> bool {
+    /// Accepts a batch of revisions with their events; revisions must ascend. Returns whether the
+    /// step `Publish` must run. Without streams the events are dropped.
+    pub(crate) fn add(&self, batch: Drain<'_, (i64, Vec<Event>)>) -> bool {
+        let Some(&(last, _)) = batch.as_slice().last() else { return false };
         let mut waiting = self.lock_waiting();
-        if !self.has_streams() {
-            waiting.skip(revision);
-            return false;
+        let has_streams = self.has_streams();
+        if has_streams && waiting.admits(batch.as_slice(), &self.tuning) {
+            waiting.revisions.extend(batch);
+        } else {
+            waiting.skip(last);
         }
-        waiting.push(revision, events, &self.tuning);
-        true
-    }
-
-    /// Like [`Self::add`] for revisions that apply has held back, within limits of its own. They do
-    /// not count towards the limits here.
-    pub(crate) fn add_held(&self, revisions: Vec<(i64, Vec<Event>)>) {
-        let mut waiting = self.lock_waiting();
-        match revisions.last() {
-            Some((last, _)) if !self.has_streams() || waiting.held > 0 => waiting.skip(*last),
-            _ => {
-                waiting.held = revisions.len();
-                waiting.revisions.extend(revisions);
-            }
-        }
+        has_streams
     }
 
     /// Whether any client has a watch stream.
@@ -212,21 +201,21 @@ impl WatchHub {
 }
 
 impl Waiting {
-    fn push(&mut self, revision: i64, events: Vec<Event>, tuning: &Tuning) {
-        let bytes: usize = events.iter().map(Event::bytes).sum();
-        let is_full = self.revisions.len() >= tuning.watch_revisions + self.held
-            || self.bytes + bytes > tuning.memory.watch_publish_bytes;
-        if is_full && !self.revisions.is_empty() {
-            self.skip(revision);
-            return;
+    /// Counts a batch, and says whether there is room for it. The first one always has room: it is
+    /// in memory already, and its size does not show that `Publish` is behind.
+    fn admits(&mut self, batch: &[(i64, Vec<Event>)], tuning: &Tuning) -> bool {
+        if self.revisions.is_empty() {
+            return true;
         }
-        self.bytes += bytes;
-        self.revisions.push_back((revision, events));
+        let (revisions, bytes) = &mut self.backlog;
+        *revisions += batch.len();
+        *bytes += batch.iter().flat_map(|(_, events)| events).map(Event::bytes).sum::<usize>();
+        *revisions < tuning.watch_revisions && *bytes <= tuning.memory.watch_publish_bytes
     }
 
     fn skip(&mut self, revision: i64) {
         self.revisions.clear();
-        (self.bytes, self.held) = (0, 0);
+        self.backlog = (0, 0);
         self.skip_to = Some(revision);
     }
 }

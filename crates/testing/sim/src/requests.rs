@@ -204,19 +204,25 @@ impl Request {
                     username: user.into(),
                     auth_revision: u64::MAX,
                 });
-                InternalRaftRequest { header, ..self.to_v3() }.encode_to_vec().into()
+                InternalRaftRequest { header, ..self.to_v3(id) }.encode_to_vec().into()
             }
         }
     }
 
-    fn to_v3(&self) -> InternalRaftRequest {
+    fn to_v3(&self, id: RequestId) -> InternalRaftRequest {
         let mut request = InternalRaftRequest::default();
         match self {
             Self::Put { key, value, lease } => request.put = Some(put(*key, value, *lease)),
             Self::Delete { key } => {
-                let key = v3_key(*key);
-                request.delete_range =
-                    Some(DeleteRangeRequest { key, ..DeleteRangeRequest::default() });
+                // The same delete takes each way that a member may carry out in steps.
+                let (key, prev_kv) = (v3_key(*key), !id.0.is_multiple_of(3));
+                let delete = DeleteRangeRequest { key, prev_kv, ..DeleteRangeRequest::default() };
+                if id.0 % 3 == 2 {
+                    let delete = RequestOp { request: Some(OpRequest::RequestDeleteRange(delete)) };
+                    request.txn = Some(TxnRequest { success: vec![delete], ..Default::default() });
+                } else {
+                    request.delete_range = Some(delete);
+                }
             }
             Self::Swap { key, expected, value } => {
                 let expected = TargetUnion::Value(Bytes::copy_from_slice(expected.as_bytes()));
@@ -234,7 +240,7 @@ impl Request {
                 txn.success.insert(0, RequestOp { request: Some(read) });
             }
             Self::Auth(change) => return change.to_request(),
-            Self::AsUser { request, .. } => return request.to_v3(),
+            Self::AsUser { request, .. } => return request.to_v3(id),
             Self::Compact { revision } => {
                 request.compaction =
                     Some(CompactionRequest { revision: *revision, physical: false });
@@ -368,6 +374,11 @@ fn v3_answer(response: &Response) -> Answer {
                         revision: reply.revision,
                         seen: value_of(&range.kvs),
                     };
+                }
+                [OpReply::DeleteRange(delete)]
+                    if usize::try_from(delete.deleted) == Ok(delete.prev_kvs.len()) =>
+                {
+                    return Answer::Deleted { revision: reply.revision, count: delete.deleted };
                 }
                 _ => return Answer::Strange,
             };

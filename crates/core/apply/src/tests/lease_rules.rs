@@ -148,7 +148,7 @@ fn attachments_survive_a_restart_and_unknown_ones_are_noted() {
     let mut rows = peer.durable.clone();
     let (machine, restored) =
         crate::Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap();
-    assert_eq!(machine.leases().keys(LeaseId(9)), ["a"]);
+    assert!(machine.leases().keys(LeaseId(9)).eq(["a"]));
     assert!(restored.notes.is_empty());
     rows.0.remove(&(Bucket::Lease, Bytes::copy_from_slice(&9_i64.to_be_bytes())));
     let (_, restored) =

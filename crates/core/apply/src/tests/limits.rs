@@ -1,6 +1,7 @@
 //! Compares a member without limits with one that leaves values to the database and deletes in
 //! steps. Both get the same entries.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -14,10 +15,11 @@ use proto::etcdserverpb::{
     CompactionRequest, Compare, DeleteRangeRequest, InternalRaftRequest, LeaseGrantRequest,
     LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
-use types::{EtcdError, RevKey};
+use proto::raftpb::Entry;
+use types::{EtcdError, LeaseId, RevKey};
 
 use super::harness::{Peer, put, settings, v3, with_header};
-use crate::{Reply, Settings, SnapshotBase};
+use crate::{Applied, Continued, Reply, Settings, SnapshotBase};
 
 const KEYS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 const LONG_VALUE: &str = "longer than the head of a stub";
@@ -49,7 +51,7 @@ fn put_request() -> impl Strategy<Value = PutRequest> {
 }
 
 fn delete_request() -> impl Strategy<Value = DeleteRangeRequest> {
-    (span(), prop::bool::weighted(0.2)).prop_map(|((key, range_end), prev_kv)| DeleteRangeRequest {
+    (span(), any::<bool>()).prop_map(|((key, range_end), prev_kv)| DeleteRangeRequest {
         key,
         range_end,
         prev_kv,
@@ -69,7 +71,7 @@ fn range_request() -> impl Strategy<Value = RangeRequest> {
     )
 }
 
-fn txn_request() -> impl Strategy<Value = TxnRequest> {
+fn txn_request(depth: u32) -> BoxedStrategy<TxnRequest> {
     let compare =
         (span(), value(), any::<bool>()).prop_map(|((key, range_end), value, by_value)| {
             let target = if by_value { CompareTarget::Value } else { CompareTarget::Lease }.into();
@@ -77,15 +79,21 @@ fn txn_request() -> impl Strategy<Value = TxnRequest> {
             Compare { key, range_end, target, target_union, ..Compare::default() }
         });
     let operations = || {
+        let nested = match depth {
+            0 => Just(TxnRequest::default()).boxed(),
+            _ => txn_request(depth - 1),
+        };
         let request = prop_oneof![
+            1 => nested.prop_map(Request::RequestTxn),
             3 => put_request().prop_map(Request::RequestPut),
-            1 => delete_request().prop_map(Request::RequestDeleteRange),
+            3 => delete_request().prop_map(Request::RequestDeleteRange),
             2 => range_request().prop_map(Request::RequestRange),
         ];
         vec(request.prop_map(|request| RequestOp { request: Some(request) }), 0..4)
     };
     (vec(compare, 0..2), operations(), operations())
         .prop_map(|(compare, success, failure)| TxnRequest { compare, success, failure })
+        .boxed()
 }
 
 fn request() -> impl Strategy<Value = InternalRaftRequest> {
@@ -96,9 +104,9 @@ fn request() -> impl Strategy<Value = InternalRaftRequest> {
     }
     let compaction = |revision| CompactionRequest { revision, physical: false };
     prop_oneof![
-        20 => entry!(put: put_request()),
+        30 => entry!(put: put_request()),
         5 => entry!(delete_range: delete_request()),
-        6 => entry!(txn: txn_request()),
+        6 => entry!(txn: txn_request(1)),
         1 => entry!(range: range_request()),
         1 => entry!(compaction: (1..20_i64).prop_map(compaction)),
         4 => entry!(lease_grant: (1..3_i64).prop_map(|id| LeaseGrantRequest { id, ttl: 9 })),
@@ -106,25 +114,67 @@ fn request() -> impl Strategy<Value = InternalRaftRequest> {
     ]
 }
 
-/// Makes one step of the unfinished delete; returns whether there was one.
-fn step(peer: &mut Peer, events: &mut Vec<(i64, Event)>) -> bool {
-    let is_unfinished = peer.machine.store().unfinished_delete().is_some();
-    let applied = peer.machine.delete_step();
-    peer.rows.write(&applied.ops);
-    events.extend(applied.events.into_iter().map(|event| (applied.revision, event)));
-    is_unfinished
+/// A member, with the replies and events that it has passed on.
+struct Member {
+    peer: Peer,
+    /// By the index of the entry.
+    replies: BTreeMap<u64, String>,
+    /// By revision.
+    events: BTreeMap<i64, Vec<Event>>,
 }
 
-/// Asserts that all ways to read the current keys agree.
-fn assert_same_reads(free: &Peer, tight: &Peer, range: &RangeRequest) {
-    let reads = |peer: &Peer| {
-        let store = peer.machine.store();
+impl Member {
+    fn new(store: Limits) -> Self {
+        let peer = Peer::with(Settings { store, ..settings() });
+        Self { peer, replies: BTreeMap::new(), events: BTreeMap::new() }
+    }
+
+    fn apply(&mut self, entry: &Entry) {
+        while !self.peer.machine.can_apply(entry) {
+            assert!(self.step());
+        }
+        let applied = self.peer.apply(entry);
+        self.record(applied, 0);
+    }
+
+    /// Makes one step of the unfinished delete; returns whether there was one.
+    fn step(&mut self) -> bool {
+        let Peer { machine, rows, .. } = &mut self.peer;
+        let is_unfinished = machine.store().unfinished_delete().is_some();
+        let Continued { applied, position, .. } = machine.delete_step(rows).unwrap();
+        rows.write(&applied.ops);
+        self.record(applied, position);
+        is_unfinished
+    }
+
+    fn record(&mut self, applied: Applied, position: usize) {
+        if let Some(reply) = applied.reply {
+            self.replies.insert(applied.index.0, format!("{reply:?} at {}", applied.revision));
+        }
+        if !applied.events.is_empty() {
+            let events = self.events.entry(applied.revision).or_default();
+            events.splice(position..position, applied.events);
+        }
+    }
+
+    /// Loses what is not durable, and applies the log again.
+    fn crash(&mut self, log: &[Entry]) {
+        let (durable, settings) = (self.peer.durable.clone(), self.peer.machine.settings().clone());
+        self.peer = Peer::restored(durable, settings, SnapshotBase::default());
+        let revision = self.peer.machine.store().current_revision();
+        self.events.retain(|at, _| *at <= revision);
+        log.iter().for_each(|entry| self.apply(entry));
+    }
+
+    /// Reads the current keys in all ways that there are.
+    fn reads(&self, range: &RangeRequest) -> impl PartialEq + std::fmt::Debug {
+        let (store, leases) = (self.peer.machine.store(), self.peer.machine.leases());
         let mut listed = Vec::new();
         store.scan_latest(&range.key, None, usize::MAX, |pair| listed.push(pair.clone()));
-        let of_key = (store.latest(&range.key).cloned(), store.changes_of(&range.key, i64::MAX, 3));
-        (store.range(range, &peer.rows), store.key_count(), listed, of_key)
-    };
-    assert_eq!(reads(tight), reads(free));
+        let of_key = (store.latest(&range.key), store.changes_of(&range.key, i64::MAX, 3));
+        let of_leases = [1, 2].map(|id| Vec::from_iter(leases.keys(LeaseId(id))));
+        (store.range(range, &self.peer.rows), store.key_count(), listed, of_key, of_leases)
+    }
 }
 
 proptest! {
@@ -132,37 +182,67 @@ proptest! {
     fn limits_change_no_reply_row_or_event(
         memory_bytes in select(&[0, 150, usize::MAX][..]),
         delete_at_once_keys in 0..3_usize,
-        script in vec((request(), range_request(), prop::bool::weighted(0.3)), 1..80),
+        script in vec((request(), range_request(), 0..20_u8), 1..80),
     ) {
-        let limited = Settings { store: Limits { memory_bytes, delete_at_once_keys }, ..settings() };
-        let (mut free, mut tight) = (Peer::new(), Peer::with(limited.clone()));
-        let (mut expected, mut events) = (Vec::new(), Vec::new());
-        for (request, range, steps) in script {
-            let entry = free.next(v3(&request));
-            while !tight.machine.can_apply(&entry) {
-                prop_assert!(step(&mut tight, &mut events));
+        let mut free = Member::new(Limits::NONE);
+        let mut tight = Member::new(Limits { memory_bytes, delete_at_once_keys });
+        let mut log = Vec::new();
+        for (request, range, then) in script {
+            let entry = free.peer.next(v3(&request));
+            free.apply(&entry);
+            tight.apply(&entry);
+            log.push(entry);
+            match then {
+                0 => tight.crash(&log),
+                1..4 if tight.peer.machine.store().unfinished_delete().is_none() => tight.peer.flush(),
+                1..8 => drop(tight.step()),
+                _ => {}
             }
-            let (one, other) = (free.apply(&entry), tight.apply(&entry));
-            prop_assert_eq!(format!("{:?}", other.reply), format!("{:?}", one.reply));
-            expected.extend(one.events.into_iter().map(|event| (one.revision, event)));
-            events.extend(other.events.into_iter().map(|event| (other.revision, event)));
-            if steps {
-                step(&mut tight, &mut events);
-            }
-            assert_same_reads(&free, &tight, &range);
+            prop_assert_eq!(tight.reads(&range), free.reads(&range));
         }
-        while step(&mut tight, &mut events) {}
-        prop_assert_eq!(&tight.rows, &free.rows);
-        prop_assert_eq!(tight.machine.state_hash(), free.machine.state_hash());
-        events.sort_by_key(|(revision, _)| *revision);
-        for ((_, event), (_, expected)) in events.iter_mut().zip(&expected) {
+        while tight.step() {}
+        let [free_state, tight_state] = [&mut free.peer, &mut tight.peer].map(|peer| {
+            peer.flush();
+            let hash = peer.machine.store().hash_kv(0, &peer.rows);
+            (peer.rows.clone(), hash, peer.machine.state_hash(), peer.machine.leases().clone())
+        });
+        prop_assert_eq!(tight_state, free_state);
+        prop_assert_eq!(tight.replies, free.replies);
+        let events = tight.events.values_mut().flatten();
+        for (event, expected) in events.zip(free.events.values().flatten()) {
             if std::mem::take(&mut event.lacks_prev) {
                 event.prev = Some(expected.prev.clone().expect("there was a pair before"));
             }
         }
-        prop_assert_eq!(events, expected);
-        let restarted = Peer::restored(tight.rows, limited, SnapshotBase::default());
-        prop_assert_eq!(restarted.machine.store().digest(), free.machine.store().digest());
+        prop_assert_eq!(tight.events, free.events);
+    }
+}
+
+#[test]
+fn each_way_to_delete_takes_steps_and_lets_other_entries_pass() {
+    let delete = |prev_kv| DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv };
+    let success = vec![RequestOp { request: Some(Request::RequestDeleteRange(delete(true))) }];
+    let txn = Some(TxnRequest { success, ..TxnRequest::default() });
+    let revoke = Some(LeaseRevokeRequest { id: 1 });
+    for (request, is_answered_at_once) in [
+        (InternalRaftRequest { delete_range: Some(delete(false)), ..with_header(1) }, true),
+        (InternalRaftRequest { delete_range: Some(delete(true)), ..with_header(1) }, false),
+        (InternalRaftRequest { txn, ..with_header(1) }, false),
+        (InternalRaftRequest { lease_revoke: revoke, ..with_header(1) }, true),
+    ] {
+        let mut member = Member::new(Limits { delete_at_once_keys: 2, ..Limits::NONE });
+        let (peer, lease_grant) = (&mut member.peer, Some(LeaseGrantRequest { id: 1, ttl: 9 }));
+        drop(peer.request(&InternalRaftRequest { lease_grant, ..with_header(1) }));
+        for key in KEYS {
+            let put = Some(PutRequest { key: key.into(), lease: 1, ..PutRequest::default() });
+            drop(peer.request(&InternalRaftRequest { put, ..with_header(1) }));
+        }
+        let applied = peer.request(&request);
+        assert_eq!((applied.events.len(), applied.reply.is_some()), (0, is_answered_at_once));
+        let can_put = |key| peer.machine.can_apply(&peer.next(v3(&put(key, ""))));
+        assert!(can_put("zz") && !can_put("h"));
+        assert_eq!(std::iter::from_fn(|| member.step().then_some(())).count(), KEYS.len() / 2);
+        assert_eq!(member.replies.len(), usize::from(!is_answered_at_once));
     }
 }
 
@@ -224,14 +304,18 @@ fn a_write_whose_reply_is_too_large_still_happens() {
     let delete = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: true };
     let success = vec![RequestOp { request: Some(Request::RequestDeleteRange(delete.clone())) }];
     let txn = Some(TxnRequest { success, ..TxnRequest::default() });
-    for request in [
+    let requests = [
         InternalRaftRequest { delete_range: Some(delete), ..with_header(1) },
         InternalRaftRequest { txn, ..with_header(1) },
-    ] {
-        let store = Limits { memory_bytes: 0, ..Limits::NONE };
+    ];
+    for (request, delete_at_once_keys) in requests.iter().flat_map(|it| [(it, 0), (it, 1)]) {
+        let store = Limits { memory_bytes: 0, delete_at_once_keys };
         let mut peer = Peer::with(Settings { store, ..settings() });
         drop(peer.request(&put("a", LONG_VALUE)));
-        let applied = peer.machine.apply(&peer.next(v3(&request)), &rows).unwrap();
+        let mut applied = peer.machine.apply(&peer.next(v3(request)), &rows).unwrap();
+        if delete_at_once_keys == 0 {
+            applied = peer.machine.delete_step(&rows).unwrap().applied;
+        }
         assert!(matches!(applied.reply, Some(Reply::V3(Err(EtcdError::ResponseTooLarge)))));
         assert_eq!((applied.events.len(), peer.machine.store().key_count()), (1, 0));
     }

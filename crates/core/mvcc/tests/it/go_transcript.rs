@@ -103,8 +103,7 @@ impl Replayer {
             return Err(EtcdError::LeaseNotFound);
         }
         let keys = self.attached.iter().filter(|(_, lease)| **lease == id);
-        let keys: Vec<Bytes> = keys.map(|(key, _)| key.clone()).collect();
-        let outcome = self.fixture.store.delete_keys(&keys);
+        let outcome = self.fixture.store.delete_keys(keys.map(|(key, _)| key.clone()).collect());
         self.took(&outcome.ops, &outcome.attach);
         Ok(json!({"rev": outcome.reply.revision}))
     }

@@ -98,7 +98,9 @@ fn the_row_of_a_raise_is_hashed_and_compacted_as_in_etcd_but_is_no_key() {
         assert_eq!(hash(&fixture, 0).unwrap().hash, crc32c::crc32c(&all));
         assert_eq!(fixture.store, fixture.rows.restore().store);
         let mut keys = Vec::new();
-        fixture.store.scan_latest(b"", None, 9, |pair| keys.push(pair.without_value().key.to_vec()));
+        fixture
+            .store
+            .scan_latest(b"", None, 9, |pair| keys.push(pair.without_value().key.to_vec()));
         assert_eq!((keys, fixture.store.key_count()), (vec![b"a".to_vec(), b"b".to_vec()], 2));
         assert_eq!(fixture.store.changes_of(b"", i64::MAX, 9), []);
     }

@@ -141,7 +141,7 @@ impl Fixture {
     }
 
     pub(crate) fn delete_keys(&mut self, keys: &[Bytes]) -> Outcome<mvcc::DeleteReply> {
-        let outcome = self.store.delete_keys(keys);
+        let outcome = self.store.delete_keys(keys.iter().cloned().collect());
         self.took(outcome)
     }
 

@@ -12,6 +12,7 @@ use apply::Machine;
 use backend::{Engine, Overlay, Sizes, View};
 use bytes::Bytes;
 use mvcc::{History, HistoryFault};
+use tokio::sync::Notify;
 use types::{Bucket, LogIndex, NodeId, Op, RevKey};
 
 use crate::shared::history::{OverlayHistory, fault};
@@ -32,6 +33,16 @@ impl Published {
     }
 }
 
+/// All rows of one moment, which can be read without a lock.
+pub struct AllRows {
+    /// The changes that `view` may lack.
+    pub overlay: Overlay,
+    /// The database.
+    pub view: Arc<dyn View>,
+    /// The revision of the key-value store.
+    pub revision: i64,
+}
+
 /// The replicated state, with copies of the values that requests need without a lock.
 pub struct State {
     published: RwLock<Published>,
@@ -41,6 +52,8 @@ pub struct State {
     applied: AtomicU64,
     is_learner: AtomicBool,
     is_v2_auth_on: AtomicBool,
+    /// Notified whenever `Flush` finds the rows complete.
+    pub rows_taken: Notify,
 }
 
 impl State {
@@ -53,6 +66,7 @@ impl State {
             applied: AtomicU64::default(),
             is_learner: AtomicBool::default(),
             is_v2_auth_on: AtomicBool::default(),
+            rows_taken: Notify::new(),
         };
         state.copy_flags(local, &state.read().machine);
         state
@@ -67,6 +81,15 @@ impl State {
     /// Returns the view of the database after the newest commit.
     pub fn view(&self) -> Arc<dyn View> {
         Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns all rows, and what `look` finds in the store at the same moment. `None` while an
+    /// entry has not written all its rows; try again after [`State::rows_taken`].
+    pub fn all_rows<R>(&self, look: impl FnOnce(&mvcc::Store) -> R) -> Option<(AllRows, R)> {
+        let Published { machine, overlay } = &*self.read();
+        let store = Some(machine.store()).filter(|store| store.unfinished_delete().is_none())?;
+        let revision = store.current_revision();
+        Some((AllRows { overlay: overlay.clone(), view: self.view(), revision }, look(store)))
     }
 
     /// Returns the size of the database file after the newest commit.

@@ -15,6 +15,7 @@ use std::vec;
 use apply::{ConfDecision, Local, Settings};
 use backend::View;
 use consensus::Input;
+use mvcc::Event;
 use planted::Bug;
 use proto::raftpb::{ConfState, Entry, EntryType, Snapshot};
 use types::LogIndex;
@@ -46,9 +47,9 @@ pub struct Apply {
     jobs: VecDeque<ApplyJob>,
     waiting: Option<Waiting>,
     large_delete: Option<LargeDelete>,
-    /// The number and size of the rows that had gathered when a large delete ended. Until their
-    /// commit begins, they do not count towards the limit of the overlay.
-    excused: (usize, usize),
+    /// The events of revisions that are not passed on yet, in order. Only a large delete keeps
+    /// them for long.
+    events: Vec<(i64, Vec<Event>)>,
     snapshots: SnapshotTrigger,
     v2_watchers: V2Watchers,
     /// The last applied index for which raft was woken.
@@ -84,7 +85,7 @@ impl Step for Apply {
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
-        self.continue_delete(host);
+        self.continue_delete(host)?;
         match self.waiting.take() {
             None => self.next_job(host)?,
             Some(Waiting::ConfState(entry, decision, Some(conf_state))) => {
@@ -127,7 +128,7 @@ impl Apply {
             jobs: VecDeque::new(),
             waiting: None,
             large_delete: None,
-            excused: (0, 0),
+            events: Vec::new(),
             snapshots: SnapshotTrigger::new(
                 shared.options.snapshot_count,
                 shared.memory().raft.log_bytes,
@@ -167,17 +168,12 @@ impl Apply {
     }
 
     /// Whether enough changes wait to fill this many commits to the database, and one is possible.
-    fn overlay_fills_commits(&mut self, commits: usize) -> bool {
+    fn overlay_fills_commits(&self, commits: usize) -> bool {
         let published = self.shared.state.read();
         let rows = published.overlay.active();
-        if rows.ops() < self.excused.0 {
-            self.excused = (0, 0);
-        }
-        let (ops, bytes) =
-            (rows.ops() - self.excused.0, rows.bytes().saturating_sub(self.excused.1));
         self.large_delete.is_none()
-            && (ops >= commits * self.shared.tuning.flush_rows
-                || bytes >= commits * self.shared.memory().overlay_bytes)
+            && (rows.ops() >= commits * self.shared.tuning.flush_rows
+                || rows.bytes() >= commits * self.shared.memory().overlay_bytes)
     }
 
     /// Applies the first of the entries, and queues the rest again.

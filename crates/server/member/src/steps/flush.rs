@@ -31,7 +31,6 @@ pub struct Flush {
     flushed: Option<LogIndex>,
     commit_at: Instant,
     is_hurried: bool,
-    apply_waits: bool,
     /// While the log is replayed, these stay here: parts of the state are at different indexes.
     captures: Vec<CaptureFor>,
     taken: Option<Taken>,
@@ -63,7 +62,6 @@ impl Flush {
             flushed: None,
             commit_at: shared.clock.now() + shared.tuning.flush_interval,
             is_hurried: false,
-            apply_waits: false,
             captures: Vec::new(),
             taken: None,
             replacement: Replacement::None,
@@ -78,6 +76,7 @@ impl Flush {
         if published.machine.store().unfinished_delete().is_some() {
             return;
         }
+        self.shared.state.rows_taken.notify_waiters();
         self.defragment.begin_if_ready(published.machine.store());
         let index = published.machine.consistent_index();
         if let Some(row) = self.shared.releases.take_change(published.machine.membership()) {
@@ -127,10 +126,7 @@ impl Flush {
     }
 
     /// Starts the next interval after a commit, or after there was nothing to commit.
-    fn start_interval(&mut self, host: &dyn Host) -> Next {
-        if std::mem::take(&mut self.apply_waits) {
-            host.send(Message::Apply(ToApply::RoomMade));
-        }
+    fn start_interval(&mut self) -> Next {
         self.commit_at = self.shared.clock.now() + self.shared.tuning.flush_interval;
         let is_defragmenting = self.defragment.is_wanted();
         self.shared.stats.defragmenting.set(u64::from(is_defragmenting));
@@ -171,8 +167,7 @@ impl Step for Flush {
     fn receive(&mut self, message: ToFlush) {
         self.is_hurried = true;
         match message {
-            ToFlush::Hurry => {}
-            ToFlush::MakeRoom => self.apply_waits = true,
+            ToFlush::Hurry | ToFlush::MakeRoom => {}
             ToFlush::Capture(purpose) => self.captures.push(purpose),
             ToFlush::Replace(index) => self.replacement = Replacement::Requested(index),
             ToFlush::Resume => self.replacement = Replacement::None,
@@ -183,7 +178,7 @@ impl Step for Flush {
     fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
         if self.taken.is_some() {
             self.commit(host)?;
-            return Ok(self.start_interval(host));
+            return Ok(self.start_interval());
         }
         if let Replacement::Requested(index) = self.replacement {
             self.replacement = Replacement::AwaitsState;
@@ -202,8 +197,13 @@ impl Step for Flush {
             return Ok(Next::At(self.commit_at));
         }
         self.take_rows();
+        // Apply need not wait for the commit, which can be long. It is told unasked, because its
+        // request for room may be on the way.
+        if self.taken.is_some() {
+            host.send(Message::Apply(ToApply::RoomMade));
+        }
         self.defragment.plan_round();
-        Ok(if self.taken.is_some() { Next::Again } else { self.start_interval(host) })
+        Ok(if self.taken.is_some() { Next::Again } else { self.start_interval() })
     }
 
     fn finish(&mut self, host: &dyn Host) -> Result<(), Fault> {

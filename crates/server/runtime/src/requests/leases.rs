@@ -175,9 +175,7 @@ impl Handle {
         let published = shared.state.read();
         let lease = published.machine.leases().get(id).ok_or(EtcdError::LeaseNotFound)?;
         let ttl_seconds = shared.leasing.remaining_seconds(id);
-        let store = published.machine.store();
-        let keys = lease.keys().filter(|key| with_keys && !store.is_being_deleted(key));
-        let keys = keys.cloned().collect();
+        let keys = published.machine.leases().keys(id).take_while(|_| with_keys).cloned().collect();
         Ok(LeaseTtl {
             ttl_seconds: ttl_seconds.ok_or(EtcdError::LeaderChanged)?,
             granted_ttl_seconds: lease.ttl_seconds,

@@ -11,6 +11,7 @@ use consensus::Input;
 use crc32c::crc32c_append;
 use member::message::{Message, ToFlush};
 use member::shared::history::fault;
+use member::shared::state::AllRows;
 use mvcc::HashReply;
 use tokio::sync::oneshot;
 use types::{Bucket, EtcdError, NodeId};
@@ -81,13 +82,9 @@ impl Handle {
     /// # Errors
     /// `Stopped` if the database cannot be read.
     pub async fn hash(&self) -> Result<(u32, i64), EtcdError> {
-        self.blocking(|inner, wanted| {
+        let (AllRows { overlay, view, revision }, ()) = self.all_rows(|_| ()).await?;
+        self.blocking(move |inner, wanted| {
             let (shared, began) = (&inner.shared, Instant::now());
-            let (overlay, view, revision) = {
-                let published = shared.state.read();
-                let revision = published.machine.store().current_revision();
-                (published.overlay.clone(), shared.state.view(), revision)
-            };
             let mut hash = 0;
             for bucket in Bucket::ALL.into_iter().filter(|it| !UNHASHED_BUCKETS.contains(it)) {
                 hash = crc32c_append(hash, bucket.name());

@@ -10,10 +10,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use member::Shared;
 use member::shared::history::OverlayHistory;
+use member::shared::state::AllRows;
 use member::v2_watch::history::{self as v2_history, V2Changes};
 use mvcc::kv::Pair;
 use mvcc::{
@@ -34,9 +35,6 @@ use crate::threads::stop::StopReason;
 /// compares may read this many keys, and its ranges may read as many again. Most transactions
 /// finish within these limits; the others continue without holding the lock.
 const READ_TXN_STEP_KEYS: usize = limits::RANGE_CHUNK_KEYS / 2;
-
-/// How often a hash looks whether a large delete has written all its rows.
-const DELETE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How far a read-only transaction got while it first held the lock on the replicated state.
 enum Begun {
@@ -225,28 +223,35 @@ impl Handle {
     /// # Errors
     /// `Compacted` when the revision was compacted, `FutureRev` when it does not exist yet.
     pub async fn hash_kv(&self, revision: i64) -> Result<(HashReply, i64), EtcdError> {
-        self.blocking(move |inner, wanted| {
-            let (overlay, view, prepared, current) = loop {
-                let published = inner.shared.state.read();
-                let store = published.machine.store();
-                if store.unfinished_delete().is_some() {
-                    drop(published);
-                    check_wanted(wanted)?;
-                    inner.router.stop.reason().map_or(Ok(()), |_| Err(EtcdError::Stopped))?;
-                    std::thread::sleep(DELETE_POLL_INTERVAL);
-                    continue;
-                }
-                let prepared = store.hash_plan(revision)?;
-                let current = store.current_revision();
-                break (published.overlay.clone(), inner.shared.state.view(), prepared, current);
-            };
-            let history = OverlayHistory { overlay: &overlay, view: &view };
+        let (rows, plan) = self.all_rows(move |store| store.hash_plan(revision)).await?;
+        let plan = plan?;
+        self.blocking(move |inner, _| {
+            let history = OverlayHistory { overlay: &rows.overlay, view: &rows.view };
             let began = Instant::now();
-            let hash = settle(inner, prepared.run(&history).map(Ok))?;
+            let hash = settle(inner, plan.run(&history).map(Ok))?;
             inner.shared.stats.revision_hashes.observe(began.elapsed());
-            Ok((hash, current))
+            Ok((hash, rows.revision))
         })
         .await
+    }
+
+    /// Waits until all applied entries have their rows. Returns these, and what `look` finds in the
+    /// store at the same moment.
+    pub(crate) async fn all_rows<R: Send + 'static>(
+        &self,
+        look: impl FnOnce(&mvcc::Store) -> R + Copy + Send + 'static,
+    ) -> Result<(AllRows, R), EtcdError> {
+        loop {
+            let taken = self.inner().shared.state.rows_taken.notified();
+            let found = self.blocking(move |inner, _| Ok(inner.shared.state.all_rows(look)));
+            if let Some(found) = found.await? {
+                return Ok(found);
+            }
+            tokio::select! {
+                () = taken => {}
+                _ = self.stopped() => return Err(EtcdError::Stopped),
+            }
+        }
     }
 
     /// Runs a function that may take long or read files, on a thread for blocking work. The flag

@@ -29,14 +29,15 @@ pub(crate) async fn leases(
     let rights = Rights::of(call, false).await?;
     let mut found = Vec::new();
     let after = (request.after != 0).then_some(LeaseId(request.after));
-    visit(call, after, |_, id, lease| {
-        if lease.keys().all(|key| rights.may_read(key)) {
+    visit(call, after, |machine, id, lease| {
+        let keys = || machine.leases().keys(id);
+        if keys().all(|key| rights.may_read(key)) {
             found.push(pb::LeaseEntry {
                 id: id.0,
                 granted_ttl: lease.ttl_seconds,
                 ttl: 0,
-                key_count: number(lease.keys().len()),
-                keys: lease.keys().take(KEYS_PER_LEASE_MAX).cloned().collect(),
+                key_count: number(keys().count()),
+                keys: keys().take(KEYS_PER_LEASE_MAX).cloned().collect(),
             });
         }
         found.len() <= LEASES_MAX
@@ -60,9 +61,9 @@ pub(crate) async fn locks(call: &mut Call, request: pb::LocksRequest) -> Result<
     catch_up(call).await?;
     let rights = Rights::of(call, false).await?;
     let mut found = Vec::new();
-    visit(call, None, |machine, id, lease| {
+    visit(call, None, |machine, id, _| {
         let suffix = format!("/{:x}", id.0);
-        let contenders = lease.keys().filter_map(|key| {
+        let contenders = machine.leases().keys(id).filter_map(|key| {
             let name = key.strip_suffix(suffix.as_bytes())?;
             let is_wanted = name.starts_with(&request.prefix) && rights.may_read(key);
             let latest = machine.store().latest(key).filter(|_| is_wanted)?;
@@ -107,7 +108,7 @@ async fn visit(
         after = call.handle().with_machine(|machine| {
             let mut seen = 0;
             for (id, lease) in machine.leases().after(after) {
-                seen += 1 + lease.keys().len();
+                seen += 1 + machine.leases().attached(id);
                 if !wants_more(machine, id, lease) {
                     break;
                 } else if seen >= STEP_KEYS {

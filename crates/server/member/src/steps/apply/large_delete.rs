@@ -1,17 +1,20 @@
-//! Carries out a large delete between other entries.
+//! Makes the steps of a large delete between other jobs.
 //!
 //! Invariants: watchers learn of no revision from that of the delete on until all its rows exist.
 //! Source:     docs/decisions/0051-large-deletes-in-steps.md.
 
 use std::time::{Duration, Instant};
 
-use mvcc::Event;
+use apply::{Applied, Continued};
 use proto::raftpb::EntryType;
 
 use super::Apply;
 use crate::host::Host;
 use crate::message::{ApplyJob, Message, ToFlush};
+use crate::shared::history::OverlayHistory;
 use crate::shared::state::Published;
+use crate::steps::Fault;
+use crate::waiters::Outcome;
 
 /// Pause before each step, in which readers get the lock.
 const PAUSE: Duration = Duration::from_micros(200);
@@ -21,72 +24,66 @@ const HELD_COMMITS_MAX: usize = 10;
 
 /// A delete that has its revision, but not all its tombstones.
 pub(super) struct LargeDelete {
-    revision: i64,
+    pub(super) revision: i64,
     pub(super) step_at: Instant,
     /// Whether the next job waits for more steps.
     pub(super) blocks_jobs: bool,
-    /// The events of the delete; `None` if some were dropped because nobody watched.
-    events: Option<Vec<Event>>,
-    /// The events of other revisions since the delete began, in order.
-    held: Vec<(i64, Vec<Event>)>,
+    /// Whether there was a watch stream at each step. If not, the events are not kept.
+    is_watched: bool,
     /// The number and size of the delete's own rows.
     rows: (usize, usize),
 }
 
 impl LargeDelete {
     pub(super) fn new(revision: i64, now: Instant) -> Self {
-        let (events, held) = (Some(Vec::new()), Vec::new());
-        Self { revision, step_at: now + PAUSE, blocks_jobs: false, events, held, rows: (0, 0) }
-    }
-
-    /// Keeps the events of another revision until the delete is complete.
-    pub(super) fn hold(&mut self, revision: i64, events: Vec<Event>) {
-        self.held.push((revision, events));
+        Self { revision, step_at: now + PAUSE, blocks_jobs: false, is_watched: true, rows: (0, 0) }
     }
 }
 
 impl Apply {
     /// Makes the next step of the large delete, if there is one and its pause is over.
-    pub(super) fn continue_delete(&mut self, host: &dyn Host) {
+    pub(super) fn continue_delete(&mut self, host: &dyn Host) -> Result<(), Fault> {
         let shared = &*self.shared;
         let Some(delete) = self.large_delete.as_mut().filter(|it| it.step_at <= shared.clock.now())
         else {
-            return;
+            return Ok(());
         };
-        let (events, is_complete) = {
+        let (Continued { applied, position, events_left }, is_complete) = {
             let Published { machine, overlay } = &mut *shared.state.write();
-            let apply::Applied { ops, events, .. } = machine.delete_step();
+            let view = &shared.state.view();
+            let mut step = machine.delete_step(&OverlayHistory { overlay, view })?;
             let before = overlay.active().bytes();
-            delete.rows.0 += ops.len();
-            overlay.extend(ops);
-            let rows = overlay.active();
-            delete.rows.1 += rows.bytes() - before;
-            self.excused = (rows.ops(), rows.bytes());
-            (events, machine.store().unfinished_delete().is_none())
+            delete.rows.0 += step.applied.ops.len();
+            overlay.extend(std::mem::take(&mut step.applied.ops));
+            delete.rows.1 += overlay.active().bytes() - before;
+            (step, machine.store().unfinished_delete().is_none())
         };
-        match &mut delete.events {
-            Some(all) if shared.watch.has_streams() => all.extend(events),
-            all => drop((all.take(), events)),
+        shared.stats.applied(&applied, Duration::ZERO);
+        let Applied { request_id, reply, revision, term, events, .. } = applied;
+        // The events of earlier revisions are published, so those of the delete come first.
+        if self.events.first().is_none_or(|(first, _)| *first != revision) {
+            self.events.insert(0, (revision, Vec::new()));
+        }
+        delete.is_watched &= shared.watch.has_streams();
+        if delete.is_watched {
+            let all = &mut self.events[0].1;
+            all.reserve(events.len() + events_left);
+            all.splice(position..position, events);
         }
         delete.step_at = shared.clock.now() + PAUSE;
-        if let Some(delete) = self.large_delete.take_if(|_| is_complete) {
-            self.publish_held(delete);
+        let Some(delete) = self.large_delete.take_if(|_| is_complete) else { return Ok(()) };
+        host.send(Message::Flush(ToFlush::Hurry));
+        if !delete.is_watched {
+            self.events.remove(0);
+            shared.watch.skip_to(revision);
             host.send(Message::Publish);
-            host.send(Message::Flush(ToFlush::Hurry));
         }
-    }
-
-    fn publish_held(&self, LargeDelete { revision, events, mut held, .. }: LargeDelete) {
-        let hub = &self.shared.watch;
-        let position = held.partition_point(|(at, _)| *at < revision);
-        match events {
-            Some(events) => held.insert(position, (revision, events)),
-            None => {
-                hub.skip_to(revision);
-                held.drain(..position);
-            }
+        self.publish_events(host);
+        if let Some(reply) = reply {
+            let outcome = Outcome { reply: Ok(reply), revision, term, passage: None };
+            self.waiters.settle(vec![(request_id, outcome)]);
         }
-        hub.add_held(held);
+        Ok(())
     }
 
     /// Whether the next job must wait for more steps of the large delete.

@@ -24,7 +24,7 @@ impl Apply {
         let Some(last) = results.last().map(|applied| applied.index) else { return };
         self.shared.state.set_applied(last);
         let mut outcomes = Vec::with_capacity(results.len());
-        let (mut is_removed, mut has_events) = (false, false);
+        let mut is_removed = false;
         for applied in results {
             let Applied { request_id, revision, term, .. } = applied;
             for local in applied.local {
@@ -47,10 +47,7 @@ impl Apply {
             }
             self.v2_watchers.notify(applied.v2_events.into_iter().zip(&applied.v2_removed));
             if !applied.events.is_empty() {
-                match &mut self.large_delete {
-                    Some(delete) => delete.hold(revision, applied.events),
-                    None => has_events |= self.shared.watch.add(revision, applied.events),
-                }
+                self.events.push((revision, applied.events));
             }
             if request_id.0 != 0
                 && let Some(reply) = applied.reply
@@ -61,9 +58,7 @@ impl Apply {
                 ));
             }
         }
-        if has_events {
-            host.send(Message::Publish);
-        }
+        self.publish_events(host);
         self.waiters.applied(last, outcomes);
         if is_removed {
             host.send(Message::Removed);
@@ -79,6 +74,16 @@ impl Apply {
                 return host.send(Message::Snapshots(ToSnapshots::Save(Box::new(frozen))));
             }
             host.send(CaptureFor::SnapFile.into());
+        }
+    }
+
+    /// Passes on the events up to a delete that is unfinished.
+    pub(super) fn publish_events(&mut self, host: &dyn Host) {
+        let ready = self.large_delete.as_ref().map_or(self.events.len(), |delete| {
+            self.events.partition_point(|(revision, _)| *revision < delete.revision)
+        });
+        if ready > 0 && self.shared.watch.add(self.events.drain(..ready)) {
+            host.send(Message::Publish);
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-use backend::{Overlay, Rows, View};
+use backend::{Rows, View};
 use bytes::Bytes;
 use mvcc::watch::Chunk;
 use mvcc::{History, HistoryFault};
@@ -13,7 +13,7 @@ use planted::Bug;
 use types::{Bucket, RevKey, limits};
 
 use crate::shared::history::fault;
-use crate::shared::state::State;
+use crate::shared::state::{Published, State};
 
 /// Reads the events from revision `from` on, for as many revisions as fit into one response.
 pub(super) fn read_chunk(
@@ -21,32 +21,43 @@ pub(super) fn read_chunk(
     (from, to): (i64, i64),
     bytes_max: usize,
 ) -> Result<Chunk, HistoryFault> {
-    let (pinned, compacted) = {
-        let published = state.read();
-        let compacted = published.machine.store().compacted_revision();
+    let (flushing, active, view, compacted) = {
+        let Published { machine, overlay } = &*state.read();
+        let active = rows_between(overlay.active(), (from, to));
         // The view of the database is taken after reading the overlay (the changes not yet
         // committed to disk), so that no row is missing in both.
-        let (rows, last) = newest_rows(&published.overlay, from);
-        let rows = if Bug::LostEvent.is_on() { BTreeMap::new() } else { rows };
-        let to = last.map_or(to, |last| to.min(last));
-        (Pinned { rows, view: state.view(), to }, compacted)
+        (overlay.flushing().cloned(), active, state.view(), machine.store().compacted_revision())
     };
+    // One revision can have a million rows, so these are copied without the lock.
+    let older = flushing.map(|rows| rows_between(&rows, (from, to))).unwrap_or_default();
+    let (rows, last) = join(older, active);
+    let rows = if Bug::LostEvent.is_on() { BTreeMap::new() } else { rows };
+    let pinned = Pinned { rows, view, to: last.unwrap_or(to) };
     Chunk::read(&pinned, from, pinned.to, compacted, bytes_max)
 }
 
-/// Returns the rows of the overlay from revision `from` on, which may not be in the database yet.
-/// At most as many are returned as fit into a chunk. If there are more, also returns the last
-/// revision whose rows are all included.
-fn newest_rows(overlay: &Overlay, from: i64) -> (BTreeMap<RevKey, (bool, Bytes)>, Option<i64>) {
+/// Rows of the overlay. If some were left out, also the last revision whose rows are all included.
+type Copied = (BTreeMap<RevKey, (bool, Bytes)>, Option<i64>);
+
+fn join((mut rows, last): Copied, (mut newer, newer_last): Copied) -> Copied {
+    if last.is_none() {
+        rows.append(&mut newer);
+    }
+    (rows, last.or(newer_last))
+}
+
+/// Copies the rows of the revisions `from` to `to`, but at most as many as fit into a chunk.
+fn rows_between(changes: &Rows, (from, to): (i64, i64)) -> Copied {
     let from = RevKey::new(from, 0).to_live();
     let mut rows = BTreeMap::new();
     let (mut bytes, mut last) = (0, None);
-    let parts = overlay.flushing().map(AsRef::<Rows>::as_ref).into_iter().chain([overlay.active()]);
-    for (key, row) in parts
-        .filter_map(|rows| rows.bucket(Bucket::Key))
-        .flat_map(|rows| rows.range::<[u8], _>((Bound::Included(&from[..]), Bound::Unbounded)))
-    {
+    let bounds = (Bound::Included(&from[..]), Bound::Unbounded);
+    let bucket = changes.bucket(Bucket::Key).into_iter();
+    for (key, row) in bucket.flat_map(|rows| rows.range::<[u8], _>(bounds)) {
         let (Some((revision, tombstone)), Some(row)) = (RevKey::parse(key), row) else { continue };
+        if revision.main > to {
+            break;
+        }
         let is_full =
             rows.len() > limits::WATCH_CATCH_UP_REVISIONS || bytes > limits::WATCH_CATCH_UP_BYTES;
         if is_full && last.is_some_and(|last| last != revision.main) {
@@ -112,7 +123,7 @@ impl History for Pinned {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use backend::{Engine, MemoryEngine};
+    use backend::{Engine, MemoryEngine, Overlay};
     use types::Op;
 
     /// Builds the operation that puts key `k` at a revision.
@@ -140,7 +151,8 @@ mod tests {
         // The database view with the committed rows is published before the overlay drops them, so
         // for a moment a row is in both.
         overlay.extend([row(4, 0), Op::delete(Bucket::Key, RevKey::new(2, 0).to_live().to_vec())]);
-        let (rows, last) = newest_rows(&overlay, 3);
+        let older = rows_between(overlay.flushing().unwrap(), (3, 4));
+        let (rows, last) = join(older, rows_between(overlay.active(), (3, 4)));
         assert_eq!(last, None);
         let pinned = Pinned { rows, view: engine.view(), to: 4 };
         assert_eq!(revisions(&pinned, 3), [(3, 0), (3, 1), (4, 0)]);
@@ -153,7 +165,9 @@ mod tests {
         let many = i64::try_from(limits::WATCH_CATCH_UP_REVISIONS).unwrap();
         overlay.extend((0..=many + 5).map(|sub| row(2, sub)));
         overlay.extend([row(3, 0), row(4, 0)]);
-        let (rows, last) = newest_rows(&overlay, 2);
+        assert_eq!(rows_between(overlay.active(), (1, 1)), Copied::default());
+        let newer = rows_between(overlay.active(), (4, 4));
+        let (rows, last) = join(rows_between(overlay.active(), (2, 4)), newer);
         assert_eq!(last, Some(2));
         assert!(rows.keys().all(|revision| revision.main == 2));
         assert_eq!(rows.len() as i64, many + 6);

@@ -1,9 +1,17 @@
-//! Tests more values than a member may keep in memory, and a delete of many keys.
+//! Tests more values than a member may keep in memory, and deletes of many keys.
+
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use e2e::v3::Client;
 use e2e::{Etcd, http};
-use proto::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, RangeRequest};
+use prost::Message as _;
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::response_op::Response;
+use proto::etcdserverpb::{
+    DeleteRangeRequest, DeleteRangeResponse, HashKvRequest, HashKvResponse, LeaseRevokeRequest,
+    PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
+};
 use serde_json::json;
 
 use super::Place;
@@ -12,8 +20,8 @@ use crate::calls::{Caller, text};
 
 const LIMIT_BYTES: u64 = 100_000;
 const VALUES: usize = 100;
-/// Number of transactions that write the keys of the large delete.
-const BLOCKS: usize = 80;
+/// Number of keys in a large delete, unless `ETCH_DELETE_KEYS` says otherwise.
+const DELETE_KEYS: usize = 3500;
 
 fn value(number: usize) -> Bytes {
     format!("{number:x<5000}").into()
@@ -70,37 +78,150 @@ fn values_beyond_the_limit_come_from_the_database() {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Way {
+    Plain,
+    PrevKv,
+    Txn,
+    Lease,
+}
+
+const WAYS: [Way; 4] = [Way::Plain, Way::PrevKv, Way::Txn, Way::Lease];
+
+fn key(number: usize) -> Bytes {
+    format!("d/{number:07}").into()
+}
+
+/// Writes keys below `d/`, and returns their lease.
+fn fill(client: &Client, keys: usize) -> i64 {
+    let lease = api::grant(client, 3600).expect("a lease");
+    let put = |at| PutRequest { key: key(at), value: "v".into(), lease, ..PutRequest::default() };
+    for first in (0..keys).step_by(TXN_OPS) {
+        let puts = (first..keys.min(first + TXN_OPS)).map(put);
+        api::put_all(client, puts.collect()).expect("a transaction");
+    }
+    lease
+}
+
+/// Deletes all keys below `d/`, and returns the encoded response. A transaction also writes `c`
+/// before that, and `e` after it.
+fn delete(client: &Client, way: Way, lease: i64) -> Bytes {
+    let RangeRequest { key, range_end, .. } = all("d/");
+    let delete = DeleteRangeRequest { key, range_end, prev_kv: way == Way::PrevKv };
+    let put = |key: &'static str| PutRequest { key: key.into(), ..PutRequest::default() };
+    let (method, request) = match way {
+        Way::Plain | Way::PrevKv => ("KV/DeleteRange", delete.encode_to_vec()),
+        Way::Txn => {
+            let (first, last) = (Request::RequestPut(put("c")), Request::RequestPut(put("e")));
+            let ops = [first, Request::RequestDeleteRange(delete), last];
+            let success = ops.map(|op| RequestOp { request: Some(op) }).into();
+            ("KV/Txn", TxnRequest { success, ..TxnRequest::default() }.encode_to_vec())
+        }
+        Way::Lease => ("Lease/LeaseRevoke", LeaseRevokeRequest { id: lease }.encode_to_vec()),
+    };
+    let path = format!("/etcdserverpb.{method}");
+    client.unary_bytes(&path, &[], request.into()).expect("a delete")
+}
+
+/// Checks the response of [`delete`], and returns its revision.
+fn check_response(way: Way, response: Bytes, keys: usize) -> i64 {
+    let reply = if way == Way::Txn {
+        let mut txn = TxnResponse::decode(response).expect("a response");
+        let Some(Response::ResponseDeleteRange(reply)) = txn.responses.remove(1).response else {
+            panic!("no delete in {txn:?}");
+        };
+        reply
+    } else {
+        // The response to a revocation has the same header, and nothing else.
+        DeleteRangeResponse::decode(response).expect("a response")
+    };
+    assert_eq!(usize::try_from(reply.deleted), Ok(if way == Way::Lease { 0 } else { keys }));
+    let previous = reply.prev_kvs.iter().map(|pair| api::pair(pair).key);
+    assert!(previous.eq((0..keys).filter(|_| way == Way::PrevKv).map(key)), "{way:?}");
+    api::revision(&reply.header)
+}
+
+fn hash(client: &Client, revision: i64) -> u32 {
+    let reply = client.unary("/etcdserverpb.Maintenance/HashKV", &HashKvRequest { revision });
+    reply.map(|reply: HashKvResponse| reply.hash).expect("a hash")
+}
+
 #[test]
 fn a_large_delete_is_one_revision_in_front_of_later_writes() {
     let place = Place::new("large-delete");
     let mut etcd = place.single("m").start();
-    for is_killed in [false, true] {
+    for way in WAYS {
         let client = Client::new(etcd.client());
-        for block in 0..BLOCKS {
-            let key = |number| format!("d/{block:03}/{number:03}").into();
-            let put = |number| PutRequest { key: key(number), ..PutRequest::default() };
-            api::put_all(&client, (0..TXN_OPS).map(put).collect()).expect("a transaction");
+        let lease = fill(&client, DELETE_KEYS);
+        let mut live = api::watch(&client, "c", "g", 0);
+        let at = check_response(way, delete(&client, way, lease), DELETE_KEYS);
+        assert_eq!(api::put(&client, "f", "v").expect("a put"), at + 1);
+        assert_eq!(api::range(&client, &all("d/")).expect("a list").count, 0);
+        let hash_before = hash(&client, at + 1);
+        let mut found = Vec::new();
+        while found.last().is_none_or(|(revision, _)| *revision == at) {
+            let events = api::events(&mut live).into_iter();
+            found.extend(events.map(|pair| (pair.mod_revision, pair.key)));
         }
-        let mut watch = api::watch(&client, "d/", "f", 0);
-        let RangeRequest { key, range_end, .. } = all("d/");
-        let request = DeleteRangeRequest { key, range_end, prev_kv: false };
-        let reply: DeleteRangeResponse =
-            client.unary("/etcdserverpb.KV/DeleteRange", &request).expect("a delete");
-        let at = api::revision(&reply.header);
-        assert_eq!(usize::try_from(reply.deleted), Ok(BLOCKS * TXN_OPS));
-        assert_eq!(api::put(&client, "elsewhere", "v").expect("a put"), at + 1);
-        if is_killed {
-            etcd.kill9();
-            etcd.restart();
-            watch = api::watch(&Client::new(etcd.client()), "d/", "f", at);
-        }
+        let put = |key| (way == Way::Txn).then(|| Bytes::from(key));
+        let keys = put("c").into_iter().chain((0..DELETE_KEYS).map(key)).chain(put("e"));
+        let expected = keys.map(|key| (at, key)).chain([(at + 1, "f".into())]);
+        assert!(found.into_iter().eq(expected), "{way:?}");
+
+        // Now the member dies as soon as it has answered.
+        let lease = fill(&client, DELETE_KEYS);
+        let again = check_response(way, delete(&client, way, lease), DELETE_KEYS);
+        etcd.kill9();
+        etcd.restart();
         let client = Client::new(etcd.client());
         assert_eq!(api::range(&client, &all("d/")).expect("a list").count, 0);
-        assert_eq!(api::put(&client, "d/079/127", "again").expect("a put"), at + 2);
-        let mut revisions = Vec::new();
-        while revisions.last() != Some(&(at + 2)) {
-            revisions.extend(api::events(&mut watch).iter().map(|pair| pair.mod_revision));
-        }
-        assert!(revisions == [vec![at; BLOCKS * TXN_OPS], vec![at + 1, at + 2]].concat());
+        assert_eq!(api::put(&client, "h", "v").expect("a put"), again + 1);
+        assert_eq!(hash(&client, at + 1), hash_before);
+        let mut past = api::watch(&client, "d/", "d0", again);
+        assert_eq!(api::events(&mut past).len(), DELETE_KEYS);
+    }
+}
+
+/// With `--nocapture`, this prints the longest put beside a delete of `ETCH_DELETE_KEYS` keys.
+#[test]
+fn puts_go_on_beside_a_large_delete() {
+    let keys = std::env::var("ETCH_DELETE_KEYS").map_or(Ok(DELETE_KEYS), |keys| keys.parse());
+    let keys = keys.expect("ETCH_DELETE_KEYS is a number");
+    for way in WAYS {
+        let place = Place::new("beside-delete");
+        let etcd = place.single("m").start();
+        let (client, other) = (Client::new(etcd.client()), Client::new(etcd.client()));
+        let lease = fill(&client, keys);
+        // The member keeps the events only if somebody watches something.
+        let _watch = api::watch(&client, "unchanged", "", 0);
+        // A snapshot begins after a commit of all rows.
+        let await_commit = || {
+            let mut snapshot = client.stream("/etcdserverpb.Maintenance/Snapshot", &[]);
+            snapshot.send(&());
+            snapshot.half_close();
+            snapshot.next_within::<()>(Duration::from_secs(60));
+        };
+        await_commit();
+        let mut last = api::put(&other, "other", "v").expect("a put");
+        let (first, began, mut times) = (last, Instant::now(), Vec::new());
+        let response = std::thread::scope(|scope| {
+            let deleting = scope.spawn(|| {
+                let response = delete(&client, way, lease);
+                await_commit();
+                response
+            });
+            while !deleting.is_finished() || times.is_empty() {
+                let sent = Instant::now();
+                last = api::put(&other, "other", "v").expect("a put");
+                times.push(sent.elapsed());
+            }
+            deleting.join().expect("the delete")
+        });
+        let (took, puts, longest) =
+            (began.elapsed(), times.len(), times.iter().max().expect("a put"));
+        println!("{way:?}: {keys} keys in {took:.1?}, longest of {puts} puts {longest:.1?}");
+        let at = check_response(way, response, keys);
+        assert_eq!(usize::try_from(last.max(at) - first), Ok(puts + 1), "one revision each");
+        assert_eq!(api::range(&client, &all("d/")).expect("a list").count, 0);
     }
 }
