@@ -172,7 +172,7 @@ fn large_keys_end_a_page_early() {
 #[test]
 fn patterns_mean_what_their_options_say() {
     let pair = mvcc::kv::KvView { key: b"a.b", value: b"\xffHello", ..Default::default() };
-    let row = crate::Row::Loaded(pair.encode_pair());
+    let row = Row::Loaded(pair.encode_pair());
     let row: Fields<'_> = row.fields();
     for (text, [is_regex, ignores_case, searches_values], expected) in [
         ("a.", [false; 3], Some(None)),

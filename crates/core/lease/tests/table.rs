@@ -89,7 +89,7 @@ proptest! {
                 let keys = table.revoke(id).unwrap_or_default();
                 let expected: Vec<_> =
                     model.iter().filter(|(_, lease)| **lease == id).map(|(key, _)| key.clone()).collect();
-                prop_assert_eq!(Vec::from_iter(keys), expected);
+                prop_assert!(keys.iter().eq(&expected));
                 model.retain(|_, lease| *lease != id);
             } else if id == LeaseId(0) || table.exists(id) {
                 let old = model.remove(&key).unwrap_or_default();

@@ -172,7 +172,7 @@ impl Member {
         let mut listed = Vec::new();
         store.scan_latest(&range.key, None, usize::MAX, |pair| listed.push(pair.clone()));
         let of_key = (store.latest(&range.key), store.changes_of(&range.key, i64::MAX, 3));
-        let of_leases = [1, 2].map(|id| Vec::from_iter(leases.keys(LeaseId(id))));
+        let of_leases = [1, 2].map(|id| leases.keys(LeaseId(id)).collect::<Vec<_>>());
         (store.range(range, &self.peer.rows), store.key_count(), listed, of_key, of_leases)
     }
 }
@@ -192,9 +192,10 @@ proptest! {
             free.apply(&entry);
             tight.apply(&entry);
             log.push(entry);
+            let is_complete = tight.peer.machine.store().unfinished_delete().is_none();
             match then {
                 0 => tight.crash(&log),
-                1..4 if tight.peer.machine.store().unfinished_delete().is_none() => tight.peer.flush(),
+                1..4 if is_complete => tight.peer.flush(),
                 1..8 => drop(tight.step()),
                 _ => {}
             }
