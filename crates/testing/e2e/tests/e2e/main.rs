@@ -56,10 +56,10 @@ mod gate;
 #[cfg(feature = "real")]
 mod go_libraries;
 #[cfg(feature = "real")]
-mod kill;
-#[cfg(feature = "real")]
 mod mixed;
 #[cfg(feature = "real")]
 mod releases;
+#[cfg(feature = "real")]
+mod timed;
 #[cfg(feature = "real")]
 mod transcripts;

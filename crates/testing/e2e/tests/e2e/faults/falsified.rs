@@ -1,6 +1,8 @@
 //! Tests that the checks accept correct histories, and reject wrong ones by the right rule.
 
-use sim::recorded::{self, Action, Call, Change, Found, Record, Reply, key_name};
+use sim::recorded::{Action, Call, Change, Found, Record, Reply, key_name};
+
+use super::checker::{self, Event, Keys, Seen};
 
 #[test]
 fn a_lost_write_is_rejected() {
@@ -74,13 +76,58 @@ fn different_hashes_are_rejected() {
     assert_eq!(verdict([hashed(1, 7), hashed(2, 8)]), Err("state hash"));
 }
 
-/// Returns the rule that `rest` violates after a key became "a" at revision 2 and "b" at 3.
+#[test]
+fn a_watcher_of_some_keys_must_get_exactly_their_events() {
+    let seen = |key, events: &[(i64, &str)]| {
+        let events = events.iter().map(|it| told(key_name(0), it)).collect();
+        verdict_with([], &[Seen { keys: Keys::V3(key..key + 1), events }])
+    };
+    assert_eq!(seen(0, &[(2, "a"), (3, "b")]), Ok(()));
+    assert_eq!(seen(1, &[]), Ok(()));
+    assert_eq!(seen(0, &[(3, "b")]), Err("watch of some keys"));
+    assert_eq!(seen(0, &[(3, "b"), (2, "a")]), Err("watch of some keys"));
+    assert_eq!(seen(0, &[(2, "a"), (3, "b"), (3, "b")]), Err("watch of some keys"));
+    assert_eq!(seen(1, &[(2, "a")]), Err("watch of some keys"));
+}
+
+#[test]
+fn a_v2_watcher_must_get_each_acknowledged_write_once() {
+    let seen = |key, events: &[(i64, &str)]| {
+        let set = |id, value: &str| sent(id, Action::V2Set(value.into()));
+        let events = events.iter().map(|it| told("/0".into(), it)).collect();
+        let seen = Seen { keys: Keys::V2(key..key + 1), events };
+        verdict_with([set(3, "x"), wrote(3, 9), set(4, "y")], &[seen])
+    };
+    assert_eq!(seen(0, &[(9, "x")]), Ok(()));
+    assert_eq!(seen(0, &[(9, "x"), (10, "y")]), Ok(()));
+    assert_eq!(seen(1, &[]), Ok(()));
+    assert_eq!(seen(1, &[(9, "x")]), Err("v2 watch"));
+    for wrong in [
+        &[(10, "y")][..],
+        &[(8, "x")],
+        &[(10, "y"), (9, "x")],
+        &[(9, "x"), (10, "y"), (11, "y")],
+        &[(9, "x"), (10, "z")],
+    ] {
+        assert_eq!(seen(0, wrong), Err("v2 watch"), "{wrong:?}");
+    }
+}
+
 fn verdict(rest: impl IntoIterator<Item = Record>) -> Result<(), &'static str> {
+    verdict_with(rest, &[])
+}
+
+/// Returns the rule that `rest` violates after a key became "a" at revision 2 and "b" at 3.
+fn verdict_with(rest: impl IntoIterator<Item = Record>, seen: &[Seen]) -> Result<(), &'static str> {
     let mut history = vec![Record::Watching { watcher: 0, from: 1 }];
     history.extend([sent(1, Action::Put("a".into())), wrote(1, 2), event(2, Some("a"), "")]);
     history.extend([sent(2, Action::Put("b".into())), event(3, Some("b"), "a"), wrote(2, 3)]);
     history.extend(rest);
-    recorded::check(&history).map_err(|violation| violation.invariant)
+    checker::check(&history, seen).map_err(|violation| violation.invariant)
+}
+
+fn told(key: bytes::Bytes, (revision, value): &(i64, &str)) -> Event {
+    Event { revision: *revision, key, value: Some((*value).to_owned()) }
 }
 
 fn sent(id: u64, action: Action) -> Record {

@@ -1,22 +1,31 @@
 //! The faults: how each begins, what shows its effect, and how it ends.
 
+use std::time::Duration;
+
+use e2e::etcd::peer_url;
 use e2e::{Exit, eventually};
 use nix::sys::signal::Signal;
 use rand::Rng;
 use rand::rngs::StdRng;
-use sim::recorded::{Action, Call};
+use serde_json::json;
+use sim::recorded::Action;
 
 use super::disk::SlowSyncs;
 use super::load::{CLIENTS, Load};
 use super::member::Member;
-use super::network::{Direction, Partition};
-use super::requests::Connection;
-use super::{MEMBERS, PATIENCE, Tally};
+use super::network::{self, Direction, Partition};
+use super::{CALL_PATIENCE, MEMBERS, PATIENCE};
+use crate::calls::Caller;
 
 /// Writes that a member acknowledges to show that it works: more than can have been under way.
 const PROOF_WRITES: usize = CLIENTS.len() + 1;
-/// Most writes that each other member acknowledges before a fault ends.
-const MISSED_WRITES_MAX: usize = 100;
+/// Most writes that each other member acknowledges before a fault ends. A member that misses so
+/// many needs a snapshot.
+const MISSED_WRITES_MAX: usize = 75;
+/// A member that is killed while it starts lives at most so many milliseconds each time.
+const SHORT_LIVES_MS: [u64; 5] = [20, 50, 100, 200, 400];
+/// Delay of a sync that keeps a member busy with a snapshot until it is killed.
+const INSTALL_DELAY_MS: u32 = 50;
 /// Number of syncs for which a disk stays slow.
 const SLOW_SYNCS: usize = 8;
 /// Delays of a sync, from below an election time-out to above it.
@@ -28,6 +37,8 @@ pub(super) enum Fault {
     KillFollower,
     KillLeader,
     KillAll,
+    KillWhileStarting,
+    Replace,
     PauseLeader,
     Partition,
     PartitionOutgoing,
@@ -39,6 +50,8 @@ pub(super) enum Fault {
 impl Fault {
     pub(super) const KILLS: &[Self] = &[Self::KillFollower, Self::KillLeader, Self::KillAll];
     pub(super) const OTHERS: &[Self] = &[
+        Self::KillWhileStarting,
+        Self::Replace,
         Self::PauseLeader,
         Self::Partition,
         Self::PartitionOutgoing,
@@ -53,7 +66,6 @@ pub(super) struct Target<'a> {
     pub(super) members: &'a mut [Member],
     pub(super) load: &'a Load,
     pub(super) random: &'a mut StdRng,
-    pub(super) tally: &'a mut Tally,
 }
 
 impl Target<'_> {
@@ -67,13 +79,15 @@ impl Target<'_> {
             _ if self.random.random_bool(0.5) => leader,
             _ => follower,
         };
-        if self.random.random_bool(0.3) {
-            self.count("compactions", self.load.compact(leader).into());
-        }
         println!("  {fault:?} at m{victim}, leader m{leader}");
         match fault {
             Fault::KillFollower | Fault::KillLeader => self.kill(victim),
             Fault::KillAll => self.kill_all(),
+            Fault::KillWhileStarting => {
+                self.members[victim].kill();
+                self.kill_while_starting(victim);
+            }
+            Fault::Replace => self.replace(victim),
             Fault::PauseLeader => self.pause(victim),
             Fault::Partition => self.partition(victim, Direction::Both),
             Fault::PartitionOutgoing => self.partition(victim, Direction::Outgoing),
@@ -83,7 +97,7 @@ impl Target<'_> {
         }
         self.members.iter_mut().for_each(Member::restart_if_down);
         self.wait_all_work();
-        self.count(&format!("faults: {fault:?}"), 1);
+        self.load.count(&format!("faults: {fault:?}"), 1);
     }
 
     /// Waits until every member has acknowledged new writes.
@@ -93,7 +107,6 @@ impl Target<'_> {
 
     fn kill(&mut self, victim: usize) {
         self.members[victim].kill();
-        self.count("processes killed", 1);
         // Otherwise the member returns while the others still deal with its end.
         if self.random.random_bool(0.3) {
             self.continue_without(victim);
@@ -104,7 +117,44 @@ impl Target<'_> {
         // No member gets time to finish its writes while the test waits for the end of another.
         self.members.iter_mut().for_each(|member| member.etcd.signal(Signal::SIGKILL));
         self.members.iter_mut().for_each(Member::kill);
-        self.count("processes killed", MEMBERS);
+    }
+
+    /// Lets a member that is down fall behind. Then kills it several times during its start, and
+    /// once when it begins to install a snapshot.
+    fn kill_while_starting(&mut self, victim: usize) {
+        self.wait_writes(&others(victim), MISSED_WRITES_MAX);
+        let member = &mut self.members[victim];
+        let snapshots = member.received_snapshots();
+        for longest in SHORT_LIVES_MS {
+            member.restart_if_down();
+            std::thread::sleep(Duration::from_millis(self.random.random_range(0..longest)));
+            member.kill();
+        }
+        member.restart_if_down();
+        let _syncs = SlowSyncs::begin(member.etcd.id(), INSTALL_DELAY_MS);
+        self.wait("a snapshot", |members| {
+            (members[victim].received_snapshots() > snapshots).then_some(())
+        });
+        self.members[victim].kill();
+    }
+
+    /// Kills a member, erases its data, and lets it join with a new ID.
+    fn replace(&mut self, victim: usize) {
+        self.members[victim].kill();
+        self.members[victim].erase();
+        let other = Caller::new(network::server(others(victim)[0]));
+        let urls = json!([peer_url(network::host(victim))]);
+        // A change whose answer is an error may have happened, so the list decides.
+        self.wait("a new ID", |_| {
+            let list = other.call("cluster/member/list", r#"{"linearizable":true}"#);
+            match list["members"].as_array()?.iter().find(|it| it["peerURLs"] == urls) {
+                Some(new) if new["name"].is_null() => return Some(()),
+                Some(old) => other.call("cluster/member/remove", json!({"ID": old["ID"]})),
+                None => other.call("cluster/member/add", json!({ "peerURLs": urls })),
+            };
+            None
+        });
+        self.kill_while_starting(victim);
     }
 
     fn pause(&mut self, victim: usize) {
@@ -121,7 +171,7 @@ impl Target<'_> {
         let dropped = self.wait("dropped packets", |_| {
             Some(partition.dropped_packets()).filter(|count| *count > 0)
         });
-        self.count("packets dropped", dropped);
+        self.load.count("packets dropped", dropped);
         partition.heal();
     }
 
@@ -144,12 +194,12 @@ impl Target<'_> {
         let delay_ms = self.random.random_range(SYNC_DELAYS_MS);
         let syncs = SlowSyncs::begin(self.members[victim].etcd.id(), delay_ms);
         self.wait("delayed syncs", |_| (syncs.delayed() >= SLOW_SYNCS).then_some(()));
-        self.count("syncs delayed", syncs.delayed());
+        self.load.count("syncs delayed", syncs.delayed());
     }
 
     /// Waits until one of the other members leads, and both have acknowledged writes.
     fn continue_without(&mut self, victim: usize) {
-        let others: Vec<usize> = (0..MEMBERS).filter(|member| *member != victim).collect();
+        let others = others(victim);
         self.wait("a leader among the others", |members| {
             others.iter().any(|other| members[*other].is_leader()).then_some(())
         });
@@ -158,8 +208,7 @@ impl Target<'_> {
     }
 
     fn check_cannot_read(&self, victim: usize) {
-        let read = Call { key: 0, action: Action::Read };
-        let reply = self.load.recorder.call(&Connection::new(victim), &read);
+        let reply = self.load.call(victim, CALL_PATIENCE, Action::Read);
         assert!(reply.is_none(), "m{victim} answers without a quorum: {reply:?}");
     }
 
@@ -178,8 +227,8 @@ impl Target<'_> {
             probe(self.members)
         })
     }
+}
 
-    fn count(&mut self, name: &str, count: usize) {
-        *self.tally.entry(name.to_owned()).or_default() += count;
-    }
+fn others(victim: usize) -> Vec<usize> {
+    (0..MEMBERS).filter(|member| *member != victim).collect()
 }

@@ -1,32 +1,41 @@
-//! The clients that work during the faults. Each stays with one member, whatever happens to it.
+//! The load on a cluster that is being harmed: clients that read and write, watchers, lease holders
+//! and compactions. It is paced, so that other tests can run beside it.
 
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::sync::Mutex;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize};
-use std::thread::Scope;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
-use e2e::wait::until;
-use proto::etcdserverpb::{CompactionRequest, CompactionResponse};
+use e2e::{SetAtEnd, eventually, until, v3};
+use proto::etcdserverpb::{CompactionRequest, CompactionResponse, HashKvRequest, HashKvResponse};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use sim::recorded::{Action, Call};
+use sim::recorded::{Action, Call, Record, Reply};
 
-use super::MEMBERS;
+use super::leases::{self, Holder};
+use super::poller::Poller;
 use super::recorder::Recorder;
 use super::requests::Connection;
 use super::watcher::Watcher;
+use super::{CALL_PATIENCE, MEMBERS, PATIENCE, Stats, checker};
 
 /// Number of keys of each API. It is small, so that requests meet.
 pub(super) const KEYS: u8 = 8;
-/// The clients of each member.
-pub(super) const CLIENTS: [Role; 5] = [Role::V3, Role::V3, Role::V3, Role::V2, Role::Reader];
-/// How long a client waits for its member before it checks whether the round is over.
-const STOP_CHECK: Duration = Duration::from_millis(100);
+/// The clients of each member. They stay with it, whatever happens to it.
+pub(super) const CLIENTS: [Role; 4] = [Role::V3, Role::V3, Role::V2, Role::Reader];
+/// The keys of each v3 watcher: all, a range, or one.
+const WATCHED: [Option<Range<u8>>; 5] = [None, None, None, Some(2..6), Some(1..2)];
+/// Pause of a client between two requests.
+const PAUSE_MS: Range<u64> = 0..80;
+const COMPACT_EVERY: Duration = Duration::from_secs(1);
 /// A compaction keeps this many revisions before the slowest watcher.
-const KEPT_REVISIONS: i64 = 500;
+const KEPT_REVISIONS: i64 = 200;
 
 /// What a client requests.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     V3,
     V2,
@@ -34,78 +43,151 @@ pub(super) enum Role {
     Reader,
 }
 
-/// What the clients of a round share.
-#[derive(Default)]
-pub(super) struct Load {
+/// What the clients of a cluster share.
+pub(crate) struct Load {
+    pub(super) servers: [SocketAddr; MEMBERS],
     pub(super) recorder: Recorder,
-    pub(super) stop: AtomicBool,
+    stop: AtomicBool,
+    stats: Mutex<Stats>,
     last_value: AtomicUsize,
     acknowledged: [AtomicUsize; MEMBERS],
-    watched_revisions: [AtomicI64; MEMBERS],
+    watched_revisions: [AtomicI64; WATCHED.len()],
+    longest_wait_ms: AtomicU64,
+}
+
+/// Runs `harm` while a new cluster is under load, and then judges all that the clients saw. They
+/// wait for an answer at most `patience`. All members must run when `harm` returns.
+pub(crate) fn run(
+    servers: [SocketAddr; MEMBERS],
+    patience: Duration,
+    seed: u64,
+    harm: impl FnOnce(&Load),
+) -> Stats {
+    let load = &Load::new(servers);
+    let index = eventually("a read", PATIENCE, || load.call(0, patience, Action::V2Read)).revision;
+    let mut pollers = [true, false].map(|is_recursive| Poller::new(servers, is_recursive, index));
+    let mut holders: Vec<_> = (0..MEMBERS).map(|member| Holder::new(load, member)).collect();
+    let mut watchers: Vec<_> =
+        (0..).zip(WATCHED).map(|(at, keys)| Watcher::new(load, at % MEMBERS, keys)).collect();
+    let mut random = StdRng::seed_from_u64(seed);
+    std::thread::scope(|scope| {
+        let _stop = SetAtEnd(&load.stop);
+        for (member, holder) in holders.iter_mut().enumerate() {
+            for role in CLIENTS {
+                let random = StdRng::from_rng(&mut random);
+                scope.spawn(move || load.work(member, patience, role, random));
+            }
+            scope.spawn(|| load.repeat(leases::PAUSE, || holder.turn()));
+        }
+        for (watcher, revision) in watchers.iter_mut().zip(&load.watched_revisions) {
+            scope.spawn(|| load.repeat(Duration::ZERO, || revision.store(watcher.look(), Relaxed)));
+        }
+        for poller in &mut pollers {
+            scope.spawn(|| load.repeat(Duration::ZERO, || poller.look()));
+        }
+        scope
+            .spawn(|| load.repeat(COMPACT_EVERY, || load.compact(random.random_range(0..MEMBERS))));
+        harm(load);
+    });
+
+    let index = eventually("the last v2 write", PATIENCE, || {
+        load.call(0, v3::PATIENCE, Action::V2Set(load.new_value()))
+    });
+    let revision = load.read_all_keys();
+    let compacted = load.record_hashes(revision).max(0);
+    // The first watchers saw each write when it was new. These show that every member still has it.
+    watchers.extend((0..MEMBERS).map(|member| Watcher::new(load, member, None)));
+    // If a watcher stays behind, the verdict says what it lacks.
+    until(PATIENCE, || watchers.iter_mut().all(|it| it.look() >= revision).then_some(()));
+    for poller in &mut pollers {
+        until(PATIENCE, || (poller.look() >= index.revision).then_some(()));
+    }
+    let begins: Vec<i64> = watchers[WATCHED.len()..].iter().map(|it| it.compacted).collect();
+    let seen = watchers.into_iter().filter_map(Watcher::into_seen);
+    let seen: Vec<_> = seen.chain(pollers.map(Poller::into_seen)).collect();
+    checker::judge(&load.recorder.records(), &seen);
+    assert_eq!(begins, [compacted; MEMBERS], "late watchers are told of the last compaction");
+    eventually("all leases to expire", PATIENCE, || {
+        sleep(leases::PAUSE);
+        holders.retain_mut(|holder| !holder.have_all_ended());
+        holders.is_empty().then_some(())
+    });
+    load.stats.lock().expect("no holder panics").clone()
 }
 
 impl Load {
-    /// Runs the clients, and one watcher for each member, until `stop` is set.
-    pub(super) fn start<'scope>(
-        &'scope self,
-        scope: &'scope Scope<'scope, '_>,
-        watchers: &'scope mut [Watcher<'_>],
-        random: &mut StdRng,
-    ) {
-        for (member, watcher) in watchers.iter_mut().enumerate() {
-            for role in CLIENTS {
-                let random = StdRng::from_rng(random);
-                scope.spawn(move || self.work(member, role, random));
-            }
-            scope.spawn(move || {
-                while !self.stop.load(Relaxed) {
-                    let watched = &self.watched_revisions[member];
-                    let seen = watched.load(Relaxed);
-                    let newer = until(STOP_CHECK, || Some(watcher.poll()).filter(|it| *it > seen));
-                    watched.store(newer.unwrap_or(seen), Relaxed);
-                }
-            });
+    fn new(servers: [SocketAddr; MEMBERS]) -> Self {
+        Self {
+            servers,
+            recorder: Recorder::default(),
+            stop: AtomicBool::default(),
+            stats: Mutex::default(),
+            last_value: AtomicUsize::default(),
+            acknowledged: Default::default(),
+            watched_revisions: Default::default(),
+            longest_wait_ms: AtomicU64::default(),
         }
     }
 
     /// Returns how many writes each member has acknowledged.
-    pub(super) fn acknowledged(&self) -> [usize; MEMBERS] {
+    pub(crate) fn acknowledged(&self) -> [usize; MEMBERS] {
         self.acknowledged.each_ref().map(|count| count.load(Relaxed))
     }
 
-    /// Asks for a compaction that no client may notice. Returns whether it was acknowledged.
-    pub(super) fn compact(&self, member: usize) -> bool {
-        let slowest = self.watched_revisions.iter().map(|revision| revision.load(Relaxed)).min();
-        let revision = slowest.unwrap_or(0) - KEPT_REVISIONS;
-        let request = CompactionRequest { revision, physical: false };
-        let grpc = Connection::new(member).grpc;
-        revision > 0
-            && grpc.unary::<CompactionResponse>("/etcdserverpb.KV/Compact", &request).is_ok()
+    /// Returns the longest time that a v3 client has waited for an answer or an error.
+    pub(crate) fn longest_wait(&self) -> Duration {
+        Duration::from_millis(self.longest_wait_ms.load(Relaxed))
     }
 
-    fn work(&self, member: usize, role: Role, mut random: StdRng) {
-        let connection = Connection::new(member);
+    /// Returns whether a member acknowledges a new write soon.
+    pub(crate) fn can_write(&self, member: usize) -> bool {
+        self.call(member, CALL_PATIENCE, Action::Put(self.new_value())).is_some()
+    }
+
+    /// Makes a request for key 0, on a new connection.
+    pub(super) fn call(&self, member: usize, patience: Duration, action: Action) -> Option<Reply> {
+        let connection = Connection::new(self.servers[member], patience);
+        self.recorder.call(&connection, &Call { key: 0, action })
+    }
+
+    pub(super) fn count(&self, name: &str, count: usize) {
+        *self.stats.lock().expect("no holder panics").entry(name.to_owned()).or_default() += count;
+    }
+
+    fn repeat<T>(&self, pause: Duration, mut step: impl FnMut() -> T) {
+        while !self.stop.load(Relaxed) {
+            step();
+            sleep(pause);
+        }
+    }
+
+    fn work(&self, member: usize, patience: Duration, role: Role, mut random: StdRng) {
+        let connection = Connection::new(self.servers[member], patience);
         let (mut key, mut expected) = (0, String::new());
-        let mut request = || {
+        while !self.stop.load(Relaxed) {
+            sleep(Duration::from_millis(random.random_range(PAUSE_MS)));
             let action = self.draw(role, &expected, &mut random);
             // A swap has a chance only with a value that the client has just seen.
             if !matches!(action, Action::Swap { .. }) {
                 key = random.random_range(0..KEYS);
             }
-            let call = Call { key, action };
-            let reply = self.recorder.call(&connection, &call)?;
+            let (call, sent) = (Call { key, action }, Instant::now());
+            let reply = self.recorder.call(&connection, &call);
+            if role != Role::V2 {
+                let waited = sent.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
+                self.longest_wait_ms.fetch_max(waited, Relaxed);
+            }
+            self.count("requests", 1);
+            let Some(reply) = reply else { continue };
+            self.count("writes acknowledged", reply.has_written.into());
             self.acknowledged[member].fetch_add(reply.has_written.into(), Relaxed);
             let found = reply.found.as_ref().map(|found| found.value.as_str());
             expected = found.or(call.action.value()).unwrap_or_default().to_owned();
-            Some(())
-        };
-        while !self.stop.load(Relaxed) {
-            until(STOP_CHECK, &mut request);
         }
     }
 
     fn draw(&self, role: Role, expected: &str, random: &mut StdRng) -> Action {
-        let value = format!("v{}", self.last_value.fetch_add(1, Relaxed));
+        let value = self.new_value();
         match (role, random.random_range(0..10)) {
             (Role::V3, 0..5) => Action::Put(value),
             (Role::V3, 5..8) => Action::Swap { expected: expected.to_owned(), value },
@@ -115,5 +197,52 @@ impl Load {
             (Role::V2, 0..6) => Action::V2Set(value),
             (Role::V2, _) => Action::V2Read,
         }
+    }
+
+    fn new_value(&self) -> String {
+        format!("v{}", self.last_value.fetch_add(1, Relaxed))
+    }
+
+    /// Asks for a compaction that no client may notice.
+    fn compact(&self, member: usize) {
+        let slowest = self.watched_revisions.iter().map(|revision| revision.load(Relaxed)).min();
+        let revision = slowest.unwrap_or(0) - KEPT_REVISIONS;
+        if revision > 1 {
+            let request = CompactionRequest { revision, physical: false };
+            let grpc = Connection::new(self.servers[member], CALL_PATIENCE).grpc;
+            let reply = grpc.unary::<CompactionResponse>("/etcdserverpb.KV/Compact", &request);
+            self.count("compactions", reply.is_ok().into());
+        }
+    }
+
+    /// Reads every key of both APIs at every member. Returns the revision in the last answer.
+    fn read_all_keys(&self) -> i64 {
+        let mut revision = 0;
+        for connection in self.servers.map(|server| Connection::new(server, v3::PATIENCE)) {
+            for action in [Action::V2Read, Action::Read] {
+                for call in (0..KEYS).map(|key| Call { key, action: action.clone() }) {
+                    let read = || self.recorder.call(&connection, &call);
+                    revision = eventually("a read", PATIENCE, read).revision;
+                }
+            }
+        }
+        revision
+    }
+
+    /// Records the hash of each member at `revision`. Returns the revision of the last compaction.
+    fn record_hashes(&self, revision: i64) -> i64 {
+        let (clients, request) = (self.servers.map(v3::Client::new), HashKvRequest { revision });
+        let ask = |it: &v3::Client| it.unary("/etcdserverpb.Maintenance/HashKV", &request).ok();
+        // A compaction that got no answer may still be on its way.
+        let replies = eventually("hashes after the same compaction", PATIENCE, || {
+            let replies: Vec<HashKvResponse> = clients.iter().map(ask).collect::<Option<_>>()?;
+            let compacted = replies[0].compact_revision;
+            replies.iter().all(|reply| reply.compact_revision == compacted).then_some(replies)
+        });
+        for reply in &replies {
+            let member = reply.header.as_ref().expect("a header").member_id;
+            self.recorder.add(Record::Hashed { member, revision, hash: reply.hash });
+        }
+        replies[0].compact_revision
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use e2e::etcd::peer_url;
-use e2e::{Etcd, Exit, Program, TempDir, v3};
+use e2e::{Etcd, Exit, Program, Spec, TempDir, v3};
 use proto::etcdserverpb::{StatusRequest, StatusResponse};
 
 use super::disk::SmallDisk;
@@ -11,12 +11,13 @@ use super::namespace::Namespace;
 use super::{MEMBERS, network};
 
 /// Elections are quick, so that many faults fit into a run. Members keep few entries, so that they
-/// catch up sometimes from the log and sometimes from a snapshot.
-const SETTINGS: [(&str, &str); 4] = [
+/// catch up sometimes from the log and sometimes from a snapshot. A member can be replaced at once.
+const SETTINGS: [(&str, &str); 5] = [
     ("heartbeat-interval", "20"),
     ("election-timeout", "200"),
     ("snapshot-count", "100"),
     ("snapshot-catchup-entries", "30"),
+    ("strict-reconfig-check", "false"),
 ];
 /// A member that takes longer to tell its status is asked again later.
 const STATUS_PATIENCE: Duration = Duration::from_secs(1);
@@ -34,6 +35,8 @@ pub(super) struct Member {
     pub(super) small_disk: Option<SmallDisk>,
     /// Whether the test knows that the process has ended.
     pub(super) is_down: bool,
+    /// The settings of the next start.
+    spec: Spec,
     client: v3::Client,
     namespace: Namespace,
     directory: TempDir,
@@ -60,7 +63,7 @@ impl Member {
         let small_disk = (storage == Storage::SmallDisk).then(|| SmallDisk::mount(disk));
         let etcd = namespace.enter(|| spec.spawn());
         let client = v3::Client::new(etcd.client()).with_patience(STATUS_PATIENCE);
-        Self { etcd, small_disk, is_down: false, client, namespace, directory }
+        Self { etcd, small_disk, is_down: false, spec, client, namespace, directory }
     }
 
     /// Kills the process, which must not have ended in another way.
@@ -70,9 +73,15 @@ impl Member {
         self.is_down = true;
     }
 
+    /// Removes the data of a member that is down, so that it joins at its next start.
+    pub(super) fn erase(&mut self) {
+        std::fs::remove_dir_all(self.spec.data_dir()).expect("remove the data directory");
+        self.spec = self.spec.clone().set("initial-cluster-state", "existing");
+    }
+
     pub(super) fn restart_if_down(&mut self) {
         if std::mem::take(&mut self.is_down) {
-            self.etcd = self.namespace.enter(|| self.etcd.spec().spawn());
+            self.etcd = self.namespace.enter(|| self.spec.spawn());
         }
     }
 

@@ -18,11 +18,6 @@ use serde_json::Value;
 use sim::recorded::{Action, Call, Found, Reply, key_name};
 use types::EtcdError;
 
-use super::network;
-
-/// Clients give up early, so that a member that is paused or cut off gets new requests after the
-/// others have moved on.
-const CALL_PATIENCE: Duration = Duration::from_millis(400);
 const V2_KEY_NOT_FOUND: u64 = 100;
 
 /// Why a call has no answer.
@@ -44,12 +39,12 @@ impl From<v3::Failure> for NoReply {
 pub(super) struct Connection {
     pub(super) grpc: v3::Client,
     server: SocketAddr,
+    patience: Duration,
 }
 
 impl Connection {
-    pub(super) fn new(member: usize) -> Self {
-        let server = network::server(member);
-        Self { grpc: v3::Client::new(server).with_patience(CALL_PATIENCE), server }
+    pub(super) fn new(server: SocketAddr, patience: Duration) -> Self {
+        Self { grpc: v3::Client::new(server).with_patience(patience), server, patience }
     }
 
     pub(super) fn send(&self, call: &Call) -> Result<Reply, NoReply> {
@@ -71,7 +66,7 @@ impl Connection {
             }
             Action::V2Read => {
                 let path = format!("/v2/keys/{key}?quorum=true");
-                v2_reply(http::get_within(self.server, &path, CALL_PATIENCE))
+                v2_reply(http::get_within(self.server, &path, self.patience))
                     .ok_or(NoReply::Unknown)
             }
         }

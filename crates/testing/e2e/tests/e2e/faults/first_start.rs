@@ -1,0 +1,26 @@
+//! Kills a member during its first start. It must start again, whatever it has written by then.
+
+use std::time::Instant;
+
+use e2e::{Cluster, Program, http};
+
+/// Number of moments, which are spread evenly over the time that a first start takes.
+const KILLS: u32 = 16;
+
+#[test]
+fn a_founding_member_may_be_killed_at_any_time() {
+    let began = Instant::now();
+    let mut cluster = Cluster::start("founding", Program::Ours, 1);
+    let whole_start = began.elapsed();
+    for moment in 0..KILLS {
+        cluster.member_mut(0).kill9();
+        std::fs::remove_dir_all(cluster.specs()[0].data_dir()).expect("remove the data directory");
+        cluster.spawn_all();
+        std::thread::sleep(whole_start * moment / KILLS);
+        let member = cluster.member_mut(0);
+        member.kill9();
+        member.restart();
+        let v2 = http::get(member.client(), "/v2/keys/").expect("GET /v2/keys");
+        assert_eq!(v2.status, 200, "the v2 API is on as on any fresh directory");
+    }
+}
