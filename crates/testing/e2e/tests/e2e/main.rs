@@ -50,13 +50,9 @@ mod differential;
 #[cfg(feature = "real")]
 mod faults;
 #[cfg(feature = "real")]
-mod files;
-#[cfg(feature = "real")]
 mod gate;
 #[cfg(feature = "real")]
 mod go_libraries;
-#[cfg(feature = "real")]
-mod mixed;
 #[cfg(feature = "real")]
 mod releases;
 #[cfg(feature = "real")]

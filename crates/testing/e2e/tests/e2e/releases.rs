@@ -2,8 +2,9 @@
 //!
 //! Owns:       nothing that outlives a single test.
 //! Uses:       the test harness; the servers of all four releases.
-//! Invariants: no member ends unless a test stops it.
-//! Source:     the checklist of mixed-versions.md; each test names its lines.
+//! Never:      reads what is in a file: the other program is started on it, and must answer the same.
+//! Invariants: no member ends unless a test stops or removes it.
+//! Source:     the checklist of mixed-versions.md; each file names its lines.
 
 /// Defines a module with one test for each release.
 macro_rules! for_releases {
@@ -20,18 +21,35 @@ macro_rules! for_releases {
     };
 }
 
+mod auth;
+mod contents;
 mod directories;
 mod downgrade;
 mod exchange;
+mod file_locks;
+mod forced;
+mod from_go;
 mod joining;
+mod leaders;
+mod leases;
 mod load;
+mod members;
 mod new_clusters;
 mod snapshots;
+mod stale_rows;
+mod to_go;
 
 use e2e::{Api, Cluster, Etcd, Etcdctl, Finished, Program, Spec, eventually, http};
 use serde_json::{Value, json};
 
 use crate::calls::{Caller, PATIENCE, number, parse, text};
+
+/// Settings with which a member saves snapshots often, and keeps little of its log. Go's 3.4 and
+/// 3.5 ignore the second one, and keep 5000 entries until their next start.
+const SHORT_LOG: [(&str, &str); 2] =
+    [("snapshot-count", "100"), ("snapshot-catchup-entries", "10")];
+/// The setting for tests in which the leader must not change by itself, even on a busy machine.
+const STEADY_LEADER: (&str, &str) = ("election-timeout", "3000");
 
 /// Returns the release as `etcdutl` and `downgrade` name it.
 fn name_of(program: Program) -> &'static str {
@@ -56,10 +74,27 @@ fn with_program(spec: &Spec, program: Program) -> Spec {
 
 /// Starts a new cluster whose members can be changed at once.
 fn start(label: &str, programs: &[Program]) -> Cluster {
+    start_with(label, programs, &[])
+}
+
+fn start_with(label: &str, programs: &[Program], options: &[(&str, &str)]) -> Cluster {
     Cluster::start_with(label, programs, |number, spec| {
         let spec = spec.set("bcrypt-cost", "4").set("strict-reconfig-check", "false");
-        with_program(&spec, programs[number])
+        with_options(with_program(&spec, programs[number]), options)
     })
+}
+
+fn with_options(spec: Spec, options: &[(&str, &str)]) -> Spec {
+    options.iter().fold(spec, |spec, (option, value)| spec.set(option, *value))
+}
+
+/// Describes `program` at the addresses of a stopped member, on a copy of its directory.
+fn on_copy(member: &Etcd, program: Program) -> Spec {
+    let directory = member.spec().data_dir();
+    let mut names = (0..).map(|number| directory.with_extension(format!("copy-{number}")));
+    let copy = names.find(|name| !name.exists()).expect("a free name");
+    e2e::tempdir::copy_tree(&directory, &copy);
+    with_program(member.spec(), program).set("data-dir", copy.to_string_lossy())
 }
 
 /// Starts a cluster of one release, and waits until it has that release as its cluster version.
@@ -90,9 +125,19 @@ fn swap(member: &mut Etcd, program: Program) {
 /// Adds a learner through a member, and returns its ID and its description.
 #[track_caller]
 fn add_learner(cluster: &mut Cluster, through: usize, program: Program) -> (Value, Spec) {
+    add_member(cluster, through, program, true)
+}
+
+#[track_caller]
+fn add_member(
+    cluster: &mut Cluster,
+    through: usize,
+    program: Program,
+    is_learner: bool,
+) -> (Value, Spec) {
     let (peer, spec) = cluster.describe_joiner(program);
-    let caller = Caller::new(cluster.member(through).client());
-    let added = caller.ok("cluster/member/add", json!({"peerURLs": [peer], "isLearner": true}));
+    let request = json!({"peerURLs": [peer], "isLearner": is_learner});
+    let added = Caller::new(cluster.member(through).client()).ok("cluster/member/add", request);
     let members = added["members"].as_array().expect("members");
     let entry = |member: &Value| {
         let name = member["name"].as_str().or(spec.setting("name")).expect("a name");
@@ -101,7 +146,7 @@ fn add_learner(cluster: &mut Cluster, through: usize, program: Program) -> (Valu
     let initial = members.iter().map(entry).collect::<Vec<_>>().join(",");
     // A joining member asks any other member for the list of members.
     for member in cluster.members_mut().iter_mut().filter_map(running) {
-        eventually("all to know the learner", PATIENCE, || {
+        eventually("all to know the new member", PATIENCE, || {
             http::get(member.peer(), "/members").ok()?.body.contains(&peer).then_some(())
         });
     }
@@ -117,12 +162,38 @@ fn running(member: &mut Etcd) -> Option<&Etcd> {
 fn join(cluster: &mut Cluster, through: usize, program: Program) -> Value {
     let (id, spec) = add_learner(cluster, through, program);
     cluster.join(&spec);
+    promote(cluster, through, &id);
+    id
+}
+
+/// Promotes the member that has joined last.
+#[track_caller]
+fn promote(cluster: &mut Cluster, through: usize, id: &Value) {
     let caller = Caller::new(cluster.member(through).client());
     eventually("the promotion", PATIENCE, || {
         caller.call("cluster/member/promote", json!({ "ID": id })).get("members").cloned()
     });
     cluster.members_mut().last_mut().expect("the new member").wait_ready(PATIENCE);
-    id
+}
+
+/// Returns clients of the members with these numbers.
+fn callers(cluster: &Cluster, numbers: &[usize]) -> Vec<Caller> {
+    numbers.iter().map(|number| Caller::new(cluster.member(*number).client())).collect()
+}
+
+fn status(member: &Caller) -> Value {
+    member.ok("maintenance/status", "{}")
+}
+
+fn id_of(member: &Caller) -> Value {
+    status(member)["header"]["member_id"].take()
+}
+
+/// Repeats a write until the member has a leader that takes it.
+#[track_caller]
+fn put_after_election(member: &Caller, key: &str, value: &str) {
+    let request = format!(r#"{{"key":`{key}`,"value":`{value}`}}"#);
+    eventually("a write", PATIENCE, || member.call("kv/put", &request).get("header").cloned());
 }
 
 #[track_caller]

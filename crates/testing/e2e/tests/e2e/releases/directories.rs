@@ -1,11 +1,13 @@
 //! Line 5: data directories pass between the programs, and `check upgrade` knows when they cannot.
 
+use e2e::etcd::STOP_PATIENCE;
 use e2e::{Etcd, Exit, Program};
 use serde_json::{Value, json};
 
+use super::contents::{self, Contents};
 use super::{
-    add_learner, assert_equal_hashes, etcdutl, get, has_v2, join, name_of, put, start,
-    start_settled, swap, v2, with_program,
+    SHORT_LOG, add_learner, assert_equal_hashes, etcdutl, get, has_v2, join, name_of, on_copy, put,
+    start, start_settled, start_with, swap, v2, wait_cluster_version, with_program,
 };
 use crate::calls::Caller;
 
@@ -27,7 +29,7 @@ fn to_ours_and_on(go: Program) {
     drop(guest.enable_auth());
     drop(guest);
     let member = cluster.member_mut(0);
-    let expected = contents(member);
+    let expected = seen_by_root(member);
     let next = match go {
         Program::GoEtcd34 => Some(Program::GoEtcd351),
         Program::GoEtcd351 => Some(Program::GoEtcd36),
@@ -44,7 +46,7 @@ fn to_ours_and_on(go: Program) {
         // The alarm makes the member unhealthy.
         *member = with_program(member.spec(), program).spawn();
         member.wait_log("ready to serve client requests", crate::calls::PATIENCE);
-        assert_eq!(contents(member), expected, "{program:?}");
+        assert_eq!(seen_by_root(member), expected, "{program:?}");
         if has_v2(go) && has_v2(program) {
             assert!(v2(member, "GET", "old", "").body.contains("kept"), "{program:?}");
         }
@@ -52,7 +54,7 @@ fn to_ours_and_on(go: Program) {
 }
 
 /// Returns what a client sees of keys, leases, members, alarms and users.
-fn contents(member: &Etcd) -> Value {
+fn seen_by_root(member: &Etcd) -> Value {
     let root = Caller::new(member.client()).login("root");
     json!([
         root.ok("kv/range", r#"{"key":`k`}"#)["kvs"],
@@ -105,6 +107,31 @@ fn a_directory_of_ours_goes_to_37_once_its_v2_keys_are_gone() {
         swap(member, program);
         assert_eq!(get(&Caller::new(member.client()), "k"), "v");
     }
+}
+
+/// Only a leader of 3.5 raises the cluster version to 3.5. Ours keeps it, and still takes v2 writes.
+#[test]
+fn a_raised_version_is_kept_and_shuts_out_34() {
+    const REFUSAL: &str = "cluster cannot be downgraded (current version: 3.4.23 is lower than \
+                           determined cluster version: 3.5)";
+    let mut cluster = start_with("release-raised", &[Program::Ours], &SHORT_LOG);
+    let member = cluster.member_mut(0);
+    contents::write(member, "before", true);
+    wait_cluster_version(member, "3.4");
+    for program in [Program::GoEtcd351, Program::Ours] {
+        swap(member, program);
+        wait_cluster_version(member, "3.5");
+    }
+    let expected = contents::write(member, "after", true);
+    member.kill9();
+    for is_forced in ["false", "true"] {
+        let spec = on_copy(member, Program::GoEtcd34).set("force-new-cluster", is_forced);
+        let (exit, log) = spec.run_to_end(STOP_PATIENCE);
+        assert!(exit != Exit::Code(0) && log.contains(REFUSAL), "{exit:?}: {log}");
+    }
+    let go = on_copy(member, Program::GoEtcd351).set("force-new-cluster", "true").start();
+    assert_eq!(Contents::of(&go), expected);
+    wait_cluster_version(&go, "3.5");
 }
 
 /// Apart from its `.snap` files, a directory of 3.7 is like one of 3.8.

@@ -1,11 +1,14 @@
 //! Lines 1, 2, 3 and 8: new clusters in which either program has the majority.
 
 use e2e::{Cluster, Program, eventually};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::load::under_load;
-use super::{assert_equal_hashes, get, has_v2, name_of, put, start, v2};
-use crate::calls::{Caller, PATIENCE, number, text};
+use super::{
+    assert_equal_hashes, get, has_v2, name_of, put, put_after_election, start, v2,
+    wait_cluster_version,
+};
+use crate::calls::{Caller, PATIENCE, number, parse, text};
 use crate::maintenance::move_leader;
 
 const OURS: usize = 0;
@@ -50,6 +53,36 @@ fn a_leader_of_37_checks_our_hash_after_a_compaction() {
     cluster.member(1).wait_log("successfully checked hash on whole cluster", PATIENCE);
 }
 
+/// Some members publish their names and URLs through the v2 store, and others through the v3 store.
+#[test]
+fn ours_with_34_and_35() {
+    let cluster = start("release-three", &[Program::Ours, Program::GoEtcd34, Program::GoEtcd351]);
+    let members = Caller::for_all(&cluster);
+    for leader in [2, 0, 1] {
+        move_leader(&members, leader);
+        for (through, member) in cluster.members().iter().enumerate() {
+            use_keys_and_leases(&members, through, 1 + 10 * leader + through);
+            let key = format!("led-by-{leader}/from-{through}");
+            let written = v2(member, "PUT", &key, "value=both");
+            assert_eq!(written.status, 201, "{}", written.body);
+            for other in cluster.members() {
+                let read = v2(other, "GET", &format!("{key}?quorum=true"), "");
+                assert_eq!(parse(&read.body)["node"], parse(&written.body)["node"]);
+            }
+        }
+    }
+    assert_equal_hashes(&members);
+    for (member, caller) in cluster.members().iter().zip(&members) {
+        wait_cluster_version(member, "3.4");
+        let list = caller.ok("cluster/member/list", "{}");
+        for (number, url) in cluster.endpoints().iter().enumerate() {
+            let is_it =
+                |it: &Value| it["name"] == format!("m{number}") && it["clientURLs"][0] == *url;
+            assert!(list["members"].as_array().expect("members").iter().any(is_it), "{list}");
+        }
+    }
+}
+
 fn exercise(programs: &[Program; 3]) {
     let mut cluster = start("release-new", programs);
     under_load(&mut cluster, |cluster| {
@@ -62,9 +95,7 @@ fn exercise(programs: &[Program; 3]) {
             }
             try_v2(cluster, programs);
             cluster.member_mut(leader).kill9();
-            eventually("a write without the old leader", PATIENCE, || {
-                members[1].call("kv/put", r#"{"key":`k`}"#).get("header").cloned()
-            });
+            put_after_election(&members[1], "k", "v");
             cluster.member_mut(leader).restart();
         }
     });
@@ -95,6 +126,11 @@ fn use_keys_and_leases(members: &[Caller], through: usize, lease: usize) {
     assert_eq!(member.ok("lease/keepalive", json!({ "ID": lease }))["TTL"], "600");
     member.ok("lease/revoke", json!({ "ID": lease }));
     assert_eq!(events.next()["events"][0]["type"], "DELETE");
+    let is_gone = format!(r#"{{"key":`{key}`,"target":"VERSION","version":0}}"#);
+    let again = format!(r#"{{"request_put":{{"key":`{key}`,"value":`w`}}}}"#);
+    member.ok("kv/txn", format!(r#"{{"compare":[{is_gone}],"success":[{again}]}}"#));
+    assert!(members.iter().all(|other| get(other, &key) == "w"));
+    assert_eq!(member.ok("kv/deleterange", format!(r#"{{"key":`{key}`}}"#))["deleted"], "1");
 }
 
 fn add_and_remove_a_learner(cluster: &Cluster, member: &Caller) {

@@ -1,8 +1,9 @@
 //! Line 6: a saved snapshot is restored by either tool, and started by either server.
 
-use e2e::{Api, Etcdctl, Program};
+use e2e::{Api, Cluster, Etcdctl, Program, Spec};
 
-use super::{get, put, start_settled, with_program};
+use super::contents::{self, Contents};
+use super::{SHORT_LOG, get, put, start_settled, start_with, swap, v2, with_program};
 use crate::calls::Caller;
 
 for_releases!(restored_and_started_by_either);
@@ -10,30 +11,70 @@ for_releases!(restored_and_started_by_either);
 fn restored_and_started_by_either(go: Program) {
     let mut cluster = start_settled("release-snapshot", go, 1);
     put(&Caller::new(cluster.member(0).client()), "k", "v");
-    let file = cluster.directory().join("saved.db").display().to_string();
-    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
-    let _ = etcdctl.run(&["snapshot", "save", &file]).success();
+    let file = save(&cluster, Program::OurEtcdctl);
     let spec = cluster.specs()[0].clone();
     cluster.member_mut(0).kill9();
+    let go_tool = match go {
+        Program::GoEtcd34 => Program::GoEtcdctl34,
+        Program::GoEtcd351 => Program::GoEtcdutl351,
+        _ => go,
+    };
+    for tool in [Program::OurEtcdutl, go_tool] {
+        for server in [Program::Ours, go] {
+            restore(tool, &file, &spec);
+            let restored = with_program(&spec, server).start();
+            let caller = Caller::new(restored.client());
+            assert_eq!(get(&caller, "k"), "v", "restored by {tool:?}, started by {server:?}");
+            put(&caller, "k", "new");
+        }
+    }
+}
 
+/// Go's tool copies all rows of a snapshot, including those of our v2 store. They belong to the old
+/// cluster, so ours must ignore them.
+#[test]
+fn a_snapshot_of_ours_is_described_and_restored_by_go() {
+    let mut cluster = start_with("release-restored", &[Program::Ours], &SHORT_LOG);
+    let before = contents::write(cluster.member(0), "old", true);
+    let file = save(&cluster, Program::GoEtcdctl34);
+    for format in ["simple", "json", "fields", "table"] {
+        let status = |tool| run(tool, &["snapshot", "status", &file, "-w", format]);
+        assert_eq!(status(Program::OurEtcdctl), status(Program::GoEtcdctl34));
+    }
+    let member = cluster.member_mut(0);
+    member.kill9();
+    restore(Program::GoEtcdutl351, &file, member.spec());
+    member.restart();
+    assert_eq!(v2(member, "GET", "old", "").status, 404, "v2 keys are not part of a snapshot");
+    assert_eq!(v2(member, "PUT", "_hidden", "value=new").status, 201);
+    let after = Contents::of(member);
+    assert_eq!((&after.history, &after.lease), (&before.history, &before.lease));
+    assert_ne!(after.members[0]["ID"], before.members[0]["ID"]);
+    swap(member, Program::GoEtcd351);
+    assert_eq!(Contents::of(member), after);
+}
+
+/// Saves a snapshot of the only member, and returns its path.
+fn save(cluster: &Cluster, tool: Program) -> String {
+    let file = cluster.directory().join("saved.db").display().to_string();
+    let saved = Etcdctl::new(tool, Api::V3, cluster.endpoints()).run(&["snapshot", "save", &file]);
+    assert_eq!(saved.success(), format!("Snapshot saved at {file}\n"));
+    file
+}
+
+/// Replaces the directory of a member by that of a new cluster.
+fn restore(tool: Program, file: &str, spec: &Spec) {
+    std::fs::remove_dir_all(spec.data_dir()).expect("remove the old directory");
     let flags = ["name", "data-dir", "initial-cluster", "initial-advertise-peer-urls"]
         .map(|flag| format!("--{flag}={}", spec.setting(flag).expect("a setting")));
-    let go_tool = match go {
-        Program::GoEtcd34 => (Program::GoEtcdctl34, &["snapshot", "restore"][..]),
-        Program::GoEtcd351 => (Program::GoEtcdutl351, &["snapshot", "restore"][..]),
-        _ => (go, &["restore"][..]),
+    let mut arguments = match tool {
+        Program::GoEtcd36 | Program::GoEtcd37 => vec!["restore", file],
+        _ => vec!["snapshot", "restore", file],
     };
-    let our_tool = (Program::OurEtcdutl, &["snapshot", "restore"][..]);
-    for ((tool, command), server) in
-        [(our_tool, Program::Ours), (our_tool, go), (go_tool, Program::Ours), (go_tool, go)]
-    {
-        std::fs::remove_dir_all(spec.data_dir()).expect("remove the old directory");
-        let mut arguments = [command, &[&file]].concat();
-        arguments.extend(flags.iter().map(String::as_str));
-        let _ = Etcdctl::new(tool, Api::V3, Vec::new()).run(&arguments).success();
-        let restored = with_program(&spec, server).start();
-        let caller = Caller::new(restored.client());
-        assert_eq!(get(&caller, "k"), "v", "restored by {tool:?}, started by {server:?}");
-        put(&caller, "k", "new");
-    }
+    arguments.extend(flags.iter().map(String::as_str));
+    run(tool, &arguments);
+}
+
+fn run(tool: Program, arguments: &[&str]) -> String {
+    Etcdctl::new(tool, Api::V3, Vec::new()).run(arguments).success()
 }

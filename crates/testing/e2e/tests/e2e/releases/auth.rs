@@ -1,0 +1,84 @@
+//! Line 9: users, tokens, locks and promotions with a member of each program.
+
+use e2e::{Program, eventually};
+
+use super::{assert_equal_hashes, start, start_with, swap};
+use crate::calls::{Caller, PATIENCE};
+use crate::maintenance::{add_and_promote, move_leader};
+
+for_releases!(tokens_and_promotions_work_through_either_member);
+for_releases!(signed_tokens_are_accepted_by_either_member: go_35 = GoEtcd351, go_37 = GoEtcd37);
+for_releases!(users_move_with_the_directory);
+
+#[track_caller]
+fn assert_permissions(user: &Caller, name: &str) {
+    user.ok("kv/put", format!(r#"{{"key":`{name}/k`}}"#));
+    assert_eq!(user.call("kv/put", r#"{"key":`other`}"#)["code"], 7);
+}
+
+/// Asserts that each member accepts the tokens that the other gives to a user.
+#[track_caller]
+fn assert_tokens_travel(members: &[Caller], name: &str) {
+    for (issuer, other) in [(0, 1), (1, 0)] {
+        let token = members[issuer].login(name).token;
+        assert_permissions(&members[other].with_token(token.as_deref()), name);
+    }
+}
+
+/// Enables auth through one member, and returns a client of `root` for each.
+#[track_caller]
+fn enable_auth(members: &[Caller], through: usize) -> Vec<Caller> {
+    members[through].enable_auth();
+    for member in members {
+        eventually("auth to be enabled on this member", PATIENCE, || {
+            member.call("kv/range", r#"{"key":`k`}"#).get("code").cloned()
+        });
+    }
+    members.iter().map(|member| member.login("root")).collect()
+}
+
+fn tokens_and_promotions_work_through_either_member(go: Program) {
+    let leader = usize::from(matches!(go, Program::GoEtcd34 | Program::GoEtcd36));
+    let mut cluster = start("release-auth", &[Program::Ours, go]);
+    let members = Caller::for_all(&cluster);
+    move_leader(&members, leader);
+    members[0].add_user("ann");
+    members[1].add_user("bob");
+    let roots = enable_auth(&members, leader);
+    assert_tokens_travel(&members, "ann");
+    assert_tokens_travel(&members, "bob");
+    // The lock passes on only if both members accept the leader's revoke of the lease.
+    roots[0].ok("lease/grant", r#"{"ID":1,"TTL":4}"#);
+    roots[leader].ok("lock/lock", r#"{"name":`l`,"lease":1}"#);
+    roots[1 - leader].ok("lock/lock", r#"{"name":`l`}"#);
+    assert_equal_hashes(&roots);
+    // A leader of 3.4 ignores the token of a forwarded promotion.
+    if go == Program::GoEtcd34 {
+        roots[0].ok("auth/disable", "{}");
+    }
+    add_and_promote(&mut cluster, &roots[1 - leader]);
+}
+
+fn signed_tokens_are_accepted_by_either_member(go: Program) {
+    let directory = e2e::TempDir::new("release-jwt-keys");
+    let keys = e2e::Authority::new(directory.path(), "ca").client("jwt");
+    let (private, public) = (keys.key.display(), keys.cert.display());
+    let jwt = format!("jwt,sign-method=ES384,priv-key={private},pub-key={public}");
+    let cluster = start_with("release-jwt", &[Program::Ours, go], &[("auth-token", &jwt)]);
+    let members = Caller::for_all(&cluster);
+    members[1].add_user("ann");
+    enable_auth(&members, 1);
+    assert_tokens_travel(&members, "ann");
+}
+
+fn users_move_with_the_directory(go: Program) {
+    let mut cluster = super::start_settled("release-users", go, 1);
+    let member = cluster.member_mut(0);
+    Caller::new(member.client()).enable_auth().add_user("ann");
+    for (program, known, new) in [(Program::Ours, "ann", "bob"), (go, "bob", "eve")] {
+        swap(member, program);
+        let guest = Caller::new(member.client());
+        assert_permissions(&guest.login(known), known);
+        guest.login("root").add_user(new);
+    }
+}

@@ -1,0 +1,33 @@
+//! Line 5: `--force-new-cluster` on the directories of three members of ours.
+
+use e2e::Program;
+
+use super::contents::{self, Contents};
+use super::{SHORT_LOG, on_copy, put, start_with, v2};
+use crate::calls::Caller;
+
+#[test]
+fn one_of_three_members_goes_on_alone() {
+    let mut cluster = start_with("release-forced", &[Program::Ours; 3], &SHORT_LOG);
+    let written = contents::write(cluster.member(0), "three", true);
+    // A member that answers a linearizable read lacks no entry when it is killed.
+    let all: Vec<Contents> = cluster.members().iter().map(Contents::of).collect();
+    assert!(all.iter().all(|it| *it == written), "{all:?}");
+    let _ = cluster.member_mut(2).terminate();
+    cluster.members_mut().iter_mut().for_each(e2e::Etcd::kill9);
+    for (number, contents) in all.into_iter().enumerate() {
+        let expected = contents.alone(&format!("m{number}"));
+        for program in [Program::Ours, Program::GoEtcd351, Program::GoEtcd34] {
+            let spec = on_copy(cluster.member(number), program);
+            let mut member = spec.clone().set("force-new-cluster", "true").start();
+            assert_eq!(Contents::of(&member), expected, "{program:?}");
+            put(&Caller::new(member.client()), "alone", "yes");
+            assert_eq!(v2(&member, "PUT", "alone", "value=yes").status, 201);
+            if program == Program::Ours {
+                let after = Contents::of(&member);
+                member.kill9();
+                assert_eq!(Contents::of(&spec.start()), after, "a later start needs no flag");
+            }
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Line 5: ours starts on what Go's etcd has left: before its first snapshot, killed, or stopped.
+
+use e2e::{Etcd, Program, eventually};
+
+use super::contents::{self, Contents};
+use super::{SHORT_LOG, has_v2, on_copy, start_settled, v2, with_options};
+use crate::calls::PATIENCE;
+
+for_releases!(ours_answers_the_same);
+
+fn ours_answers_the_same(go: Program) {
+    let mut cluster = start_settled("release-from-go", go, 1);
+    let member = cluster.member_mut(0);
+    let early = contents::write(member, "early", has_v2(go));
+    member.kill9();
+    take_over(member, &early);
+
+    *member = with_options(member.spec().clone(), &SHORT_LOG).start();
+    let late = contents::write(member, "late", has_v2(go));
+    member.kill9();
+    take_over(member, &late);
+
+    member.restart();
+    let _ = member.terminate();
+    let ours = take_over(member, &late);
+    assert_eq!(v2(&ours, "PUT", "brief", "value=v&ttl=1").status, 201);
+    eventually("the key to expire", PATIENCE, || {
+        (v2(&ours, "GET", "brief", "").status == 404).then_some(())
+    });
+}
+
+/// Starts ours on a copy of the directory. It must have the same data, serve the v2 API without a
+/// flag, and keep further writes over a kill.
+#[track_caller]
+fn take_over(go: &Etcd, expected: &Contents) -> Etcd {
+    let mut ours = with_options(on_copy(go, Program::Ours), &SHORT_LOG).unset("enable-v2").start();
+    assert_eq!(&Contents::of(&ours), expected);
+    let written = contents::write(&ours, "ours", true);
+    ours.kill9();
+    ours.restart();
+    assert_eq!(Contents::of(&ours), written);
+    ours
+}

@@ -1,0 +1,96 @@
+//! Line 10: either program hands the lead over when it stops, wins an election by the vote of the
+//! other, and returns nothing stale after a pause.
+
+use e2e::{Cluster, Program};
+use nix::sys::signal::Signal;
+
+use super::{
+    STEADY_LEADER, assert_equal_hashes, callers, get, id_of, put, put_after_election, start,
+    start_with, status,
+};
+use crate::calls::{Caller, PATIENCE, number};
+use crate::maintenance::move_leader;
+
+const GO: usize = 2;
+
+for_releases!(a_leader_hands_over_before_it_stops);
+for_releases!(either_wins_after_a_kill_or_a_pause: go_35 = GoEtcd351, go_37 = GoEtcd37);
+
+/// With two members, the successor is always of the other program.
+fn a_leader_hands_over_before_it_stops(go: Program) {
+    let mut cluster = start_with("release-hand-over", &[Program::Ours, go], &[STEADY_LEADER]);
+    for leader in [0, 1] {
+        let members = Caller::for_all(&cluster);
+        move_leader(&members, leader);
+        put(&members[1 - leader], "k", "v");
+        let next_term = number(&status(&members[leader])["raftTerm"]) + 1;
+        drop(members);
+        let member = cluster.member_mut(leader);
+        let _ = member.terminate();
+        let (event, term) = match leader {
+            0 => ("leader elected", format!(r#""term":"{next_term}""#)),
+            _ => ("became follower", format!("at term {next_term}")),
+        };
+        let is_handed_over =
+            member.log().lines().any(|it| it.contains(event) && it.contains(&term));
+        assert!(is_handed_over, "m{leader} ended without a successor at term {next_term}");
+        member.restart();
+    }
+    assert_equal_hashes(&Caller::for_all(&cluster));
+}
+
+fn either_wins_after_a_kill_or_a_pause(go: Program) {
+    let mut cluster = start("release-elections", &[Program::Ours, Program::Ours, go]);
+    win_by_vote(&mut cluster, GO, 1);
+    win_by_vote(&mut cluster, 1, GO);
+    let members = Caller::for_all(&cluster);
+    for leader in [GO, 0] {
+        move_leader(&members, leader);
+        put(&members[leader], "seen", "before");
+        cluster.member_mut(leader).signal(Signal::SIGSTOP);
+        wait_new_leader(&cluster, leader);
+        put_after_election(&members[1], "seen", "after");
+        cluster.member_mut(leader).signal(Signal::SIGCONT);
+        let read = e2e::eventually("a read", PATIENCE, || {
+            members[leader].call("kv/range", r#"{"key":`seen`}"#).get("kvs").cloned()
+        });
+        assert_eq!(crate::calls::text(&read[0]["value"]), "after");
+    }
+    assert_equal_hashes(&members);
+}
+
+/// Kills the leader m0 while `voter` lacks an entry, so that only `winner` can succeed it.
+fn win_by_vote(cluster: &mut Cluster, winner: usize, voter: usize) {
+    let members = Caller::for_all(cluster);
+    move_leader(&members, 0);
+    cluster.member_mut(voter).kill9();
+    put(&members[winner], "winner", &winner.to_string());
+    cluster.member_mut(0).kill9();
+    cluster.member_mut(voter).restart();
+    put_after_election(&members[winner], "k", "v");
+    assert_eq!(status(&members[winner])["leader"], id_of(&members[winner]));
+    cluster.member_mut(0).restart();
+    assert!(Caller::for_all(cluster).iter().all(|it| get(it, "winner") == winner.to_string()));
+}
+
+fn wait_new_leader(cluster: &Cluster, old: usize) {
+    let others = callers(cluster, &[(old + 1) % 3, (old + 2) % 3]);
+    e2e::eventually("a new leader", PATIENCE, || {
+        others.iter().any(|it| status(it)["leader"] == id_of(it)).then_some(())
+    });
+}
+
+#[test]
+fn go_checks_our_hash_when_it_starts_and_while_it_leads() {
+    let mut cluster = start("release-corruption", &[Program::Ours, Program::GoEtcd351]);
+    put(&Caller::new(cluster.member(0).client()), "k", "v");
+    let go = cluster.member_mut(1);
+    let _ = go.terminate();
+    let spec = go.spec().clone().set("experimental-initial-corrupt-check", "true");
+    *go = spec.set("experimental-corrupt-check-time", "1s").start();
+    assert!(go.log().contains("initial corruption checking passed"));
+    let members = Caller::for_all(&cluster);
+    move_leader(&members, 1);
+    cluster.member(1).wait_log(r#"corruption check","number-of-peers-checked":1"#, PATIENCE);
+    assert!(members[1].ok("maintenance/alarm", "{}")["alarms"].is_null());
+}

@@ -1,0 +1,94 @@
+//! Line 12: under a leader of the other program, members catch up from a snapshot, join, change
+//! their URLs and leave.
+
+use e2e::{Cluster, Program};
+use serde_json::{Value, json};
+
+use super::contents::{self, Contents};
+use super::{
+    SHORT_LOG, STEADY_LEADER, add_learner, add_member, callers, has_v2, id_of, promote, start_with,
+};
+use crate::calls::{Caller, PATIENCE};
+use crate::maintenance::move_leader;
+
+const GO: usize = 2;
+/// The numbers of the members that join.
+const NEW_GO: usize = 3;
+const NEW_OURS: usize = 4;
+const LEARNER: usize = 5;
+
+for_releases!(catch_up_join_and_leave: go_34 = GoEtcd34, go_35 = GoEtcd351, go_37 = GoEtcd37);
+
+fn catch_up_join_and_leave(go: Program) {
+    let options = [SHORT_LOG[0], SHORT_LOG[1], STEADY_LEADER];
+    let mut cluster = start_with("release-members", &[Program::Ours, Program::Ours, go], &options);
+    catch_up(&mut cluster, has_v2(go));
+
+    remove(&mut cluster, 1, GO);
+    let (_, spec) = add_member(&mut cluster, 1, go, false);
+    cluster.join(&spec).wait_ready(PATIENCE);
+    assert!(cluster.member(NEW_GO).log().contains("applying snapshot"));
+    assert_same(&cluster, &[0, 1, NEW_GO]);
+
+    move_leader(&callers(&cluster, &[0, 1, NEW_GO]), 2);
+    remove(&mut cluster, NEW_GO, 1);
+    let (id, spec) = add_learner(&mut cluster, 0, Program::Ours);
+    assert!(assert_same(&cluster, &[0, NEW_GO]).to_string().contains("isLearner"));
+    cluster.join(&spec);
+    promote(&mut cluster, NEW_GO, &id);
+    let voters = [0, NEW_GO, NEW_OURS];
+    contents::write(cluster.member(NEW_GO), "joined", has_v2(go));
+    assert!(!assert_same(&cluster, &voters).to_string().contains("isLearner"));
+
+    let members = callers(&cluster, &voters);
+    move_leader(&members, 0);
+    let (id, spec) = add_learner(&mut cluster, NEW_GO, go);
+    cluster.join(&spec).wait_log("ready to serve client requests", PATIENCE);
+    let urls = [2380, 2381].map(|port| format!("http://{}:{port}", cluster.hosts()[LEARNER]));
+    members[0].ok("cluster/member/update", json!({"ID": id, "peerURLs": urls}));
+    assert!(assert_same(&cluster, &voters).to_string().contains(&urls[1]));
+    remove(&mut cluster, NEW_GO, LEARNER);
+    assert_same(&cluster, &voters);
+}
+
+/// Lets a member of each program miss so many writes that it needs a snapshot from the other.
+fn catch_up(cluster: &mut Cluster, with_v2: bool) {
+    move_leader(&Caller::for_all(cluster), 0);
+    let _ = cluster.member_mut(1).terminate();
+    contents::write(cluster.member(0), "missed-by-ours", with_v2);
+    assert_same(cluster, &[0, GO]);
+    // After a start, every release has forgotten the log before its last snapshot.
+    let _ = cluster.member_mut(GO).terminate();
+    cluster.member_mut(GO).restart();
+    move_leader(&callers(cluster, &[0, GO]), 1);
+    cluster.member_mut(1).restart();
+    cluster.member(1).wait_log("installing snapshot", PATIENCE);
+    assert_same(cluster, &[0, 1, GO]);
+
+    move_leader(&Caller::for_all(cluster), 0);
+    let _ = cluster.member_mut(GO).terminate();
+    contents::write(cluster.member(0), "missed-by-go", with_v2);
+    cluster.member_mut(GO).restart();
+    cluster.member(GO).wait_log("applying snapshot", PATIENCE);
+    assert_same(cluster, &[0, 1, GO]);
+}
+
+/// Removes a member through another. It must end by itself.
+#[track_caller]
+fn remove(cluster: &mut Cluster, through: usize, gone: usize) {
+    let id = id_of(&Caller::new(cluster.member(gone).client()));
+    let request = json!({ "ID": id });
+    let left = Caller::new(cluster.member(through).client()).ok("cluster/member/remove", request);
+    assert!(!left["members"].to_string().contains(&id.to_string()), "{left}");
+    cluster.member_mut(gone).wait_exit(PATIENCE);
+}
+
+/// Asserts that these members have the same contents, and returns their list of members.
+#[track_caller]
+fn assert_same(cluster: &Cluster, numbers: &[usize]) -> Value {
+    let first = Contents::of(cluster.member(numbers[0]));
+    for number in &numbers[1..] {
+        assert_eq!(Contents::of(cluster.member(*number)), first, "m{number}");
+    }
+    first.members
+}
