@@ -2,7 +2,7 @@
 
 use e2e::{Program, eventually};
 
-use super::{assert_equal_hashes, start, start_with, swap};
+use super::{assert_equal_hashes, start, start_settled, start_with, swap};
 use crate::calls::{Caller, PATIENCE};
 use crate::maintenance::{add_and_promote, move_leader};
 
@@ -72,7 +72,7 @@ fn signed_tokens_are_accepted_by_either_member(go: Program) {
 }
 
 fn users_move_with_the_directory(go: Program) {
-    let mut cluster = super::start_settled("release-users", go, 1);
+    let mut cluster = start_settled("release-users", go, 1);
     let member = cluster.member_mut(0);
     Caller::new(member.client()).enable_auth().add_user("ann");
     for (program, known, new) in [(Program::Ours, "ann", "bob"), (go, "bob", "eve")] {

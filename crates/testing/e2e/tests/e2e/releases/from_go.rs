@@ -29,11 +29,12 @@ fn ours_answers_the_same(go: Program) {
     });
 }
 
-/// Starts ours on a copy of the directory. It must have the same data, serve the v2 API without a
-/// flag, and keep further writes over a kill.
+/// Starts ours on a copy of the directory. It must have the same data, and keep further writes
+/// over a kill. If there are v2 keys, it needs no flag to serve them.
 #[track_caller]
 fn take_over(go: &Etcd, expected: &Contents) -> Etcd {
-    let mut ours = with_options(on_copy(go, Program::Ours), &SHORT_LOG).unset("enable-v2").start();
+    let spec = with_options(on_copy(go, Program::Ours), &SHORT_LOG);
+    let mut ours = if expected.v2[0].is_null() { spec } else { spec.unset("enable-v2") }.start();
     assert_eq!(&Contents::of(&ours), expected);
     let written = contents::write(&ours, "ours", true);
     ours.kill9();

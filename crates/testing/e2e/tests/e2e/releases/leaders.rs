@@ -1,14 +1,14 @@
 //! Line 10: either program hands the lead over when it stops, wins an election by the vote of the
 //! other, and returns nothing stale after a pause.
 
-use e2e::{Cluster, Program};
+use e2e::{Cluster, Program, eventually};
 use nix::sys::signal::Signal;
 
 use super::{
     STEADY_LEADER, assert_equal_hashes, callers, get, id_of, put, put_after_election, start,
     start_with, status,
 };
-use crate::calls::{Caller, PATIENCE, number};
+use crate::calls::{Caller, PATIENCE, number, text};
 use crate::maintenance::move_leader;
 
 const GO: usize = 2;
@@ -51,10 +51,10 @@ fn either_wins_after_a_kill_or_a_pause(go: Program) {
         wait_new_leader(&cluster, leader);
         put_after_election(&members[1], "seen", "after");
         cluster.member_mut(leader).signal(Signal::SIGCONT);
-        let read = e2e::eventually("a read", PATIENCE, || {
+        let read = eventually("a read", PATIENCE, || {
             members[leader].call("kv/range", r#"{"key":`seen`}"#).get("kvs").cloned()
         });
-        assert_eq!(crate::calls::text(&read[0]["value"]), "after");
+        assert_eq!(text(&read[0]["value"]), "after");
     }
     assert_equal_hashes(&members);
 }
@@ -75,7 +75,7 @@ fn win_by_vote(cluster: &mut Cluster, winner: usize, voter: usize) {
 
 fn wait_new_leader(cluster: &Cluster, old: usize) {
     let others = callers(cluster, &[(old + 1) % 3, (old + 2) % 3]);
-    e2e::eventually("a new leader", PATIENCE, || {
+    eventually("a new leader", PATIENCE, || {
         others.iter().any(|it| status(it)["leader"] == id_of(it)).then_some(())
     });
 }

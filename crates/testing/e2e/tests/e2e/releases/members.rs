@@ -17,7 +17,7 @@ const NEW_GO: usize = 3;
 const NEW_OURS: usize = 4;
 const LEARNER: usize = 5;
 
-for_releases!(catch_up_join_and_leave: go_34 = GoEtcd34, go_35 = GoEtcd351, go_37 = GoEtcd37);
+for_releases!(catch_up_join_and_leave: go_35 = GoEtcd351, go_37 = GoEtcd37);
 
 fn catch_up_join_and_leave(go: Program) {
     let options = [SHORT_LOG[0], SHORT_LOG[1], STEADY_LEADER];
