@@ -30,10 +30,10 @@ mod observability;
 mod proxies;
 mod quickstart;
 mod raw_requests;
+mod readable_output;
 mod scripts;
 mod settings;
 mod snapshot_save;
-mod stored;
 mod tls;
 mod trouble;
 mod tutorial;
@@ -42,6 +42,8 @@ mod v2_members;
 mod v2_to_v3;
 
 #[cfg(feature = "real")]
+mod bbolt_files;
+#[cfg(feature = "real")]
 mod checklists;
 #[cfg(feature = "real")]
 mod clients;
@@ -49,8 +51,6 @@ mod clients;
 mod differential;
 #[cfg(feature = "real")]
 mod faults;
-#[cfg(feature = "real")]
-mod gate;
 #[cfg(feature = "real")]
 mod go_libraries;
 #[cfg(feature = "real")]

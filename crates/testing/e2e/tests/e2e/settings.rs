@@ -1,11 +1,11 @@
 //! Tests settings and data directories as real installations have them.
 
+mod monitoring;
 mod old_database;
-mod watching;
 
 #[cfg(feature = "real")]
-mod figures;
+mod metrics;
 #[cfg(feature = "real")]
 mod mounts;
 #[cfg(feature = "real")]
-mod restored;
+mod wal_dir;

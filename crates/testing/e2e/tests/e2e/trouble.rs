@@ -15,9 +15,10 @@ mod descriptors;
 mod discovery;
 #[cfg(feature = "real")]
 mod disk_full;
-mod idle;
+mod idle_watchers;
 mod large_data;
 mod leader_lost;
+mod lease_storm;
 #[cfg(feature = "real")]
 mod listeners;
 mod malformed;
@@ -27,14 +28,13 @@ mod memory;
 mod mount;
 mod odd_keys;
 mod operation;
+mod overload;
 mod proxy;
-mod queues;
-mod quiet;
+mod quiet_log;
 mod repair;
 mod startup;
 mod stop;
-mod storm;
-mod unread;
+mod unread_streams;
 #[cfg(feature = "real")]
 mod unwritable;
 mod v2_auth;

@@ -5,11 +5,11 @@ mod distributions;
 #[cfg(feature = "real")]
 mod dns;
 mod finding;
+mod foreign_directories;
 mod hashes;
 mod peer_tls;
 mod resize;
 mod settings;
-mod strangers;
 
 use e2e::etcd::START_PATIENCE as PATIENCE;
 use e2e::{Api, Cluster, Etcd, Etcdctl, Exit, Program, Spec, eventually, http};

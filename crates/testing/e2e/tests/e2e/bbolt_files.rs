@@ -30,15 +30,15 @@ use rows::Rows;
 const SAMPLES: u64 = 200;
 /// Number of files on which a Go server is started.
 const SERVED: u64 = 4;
-/// The seed of the first file. The variable `ETCH_GATE_SEED` can replace it.
+/// The seed of the first file. The variable `ETCH_BBOLT_SEED` can replace it.
 const FIRST_SEED: u64 = 20_000;
 /// Number of files that are checked at the same time, one for each core of the test machine.
 const THREADS: usize = 2;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn first_seed() -> u64 {
-    let chosen = std::env::var("ETCH_GATE_SEED").ok();
-    chosen.map_or(FIRST_SEED, |seed| seed.parse().expect("ETCH_GATE_SEED is a number"))
+    let chosen = std::env::var("ETCH_BBOLT_SEED").ok();
+    chosen.map_or(FIRST_SEED, |seed| seed.parse().expect("ETCH_BBOLT_SEED is a number"))
 }
 
 /// Runs Go's `etcdutl snapshot status`, which also checks the whole file with bbolt.
@@ -50,7 +50,7 @@ fn status(path: &Path) -> Finished {
 
 #[test]
 fn sampled_files_pass_the_check_of_bbolt() {
-    let directory = TempDir::new("gate");
+    let directory = TempDir::new("bbolt");
     let (next, end) = (AtomicU64::new(first_seed()), first_seed() + SAMPLES);
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
@@ -85,7 +85,7 @@ fn judge(seed: u64, directory: &Path) {
 
 #[test]
 fn a_go_server_on_a_copy_answers_the_same() {
-    let (directory, addresses) = (TempDir::new("gate-served"), Addresses::new());
+    let (directory, addresses) = (TempDir::new("bbolt-served"), Addresses::new());
     for seed in first_seed()..first_seed() + SERVED {
         let sample = writer::write(seed, directory.path())
             .unwrap_or_else(|error| panic!("seed {seed}: our engine: {error}"));
@@ -151,7 +151,7 @@ fn check_written_on(go: &mut Etcd, client: &Etcdctl) {
 
 #[test]
 fn damaged_files_fail_the_same_check() {
-    let directory = TempDir::new("gate-damage");
+    let directory = TempDir::new("bbolt-damage");
     for damage in damage::ALL {
         let (seed, damaged) = damage::apply(damage, first_seed(), directory.path());
         if let Some(refusal) = damage.refusal_of_go() {
