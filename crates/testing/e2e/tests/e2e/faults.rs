@@ -1,7 +1,7 @@
 //! Kills, pauses, partitions, and full and slow disks against three real members under load.
 //!
 //! Owns:       namespaces for networks and mounts, and the clusters in them. This needs root.
-//! Uses:       `load`, whose clients `checker` judges; the programs `ip`, `nft`, `mount` and `strace`.
+//! Uses:       `load` and its `checker`; the programs `ip`, `nft`, `mount` and `strace`.
 //! Never:      changes the network or the mounts of the machine; demands speed of a member.
 //! Invariants: a fault lasts until its effect was seen. Each round has a new cluster and a new
 //!             history, so that a long run needs no more memory or disk than a short one.

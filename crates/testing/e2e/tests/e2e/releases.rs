@@ -2,7 +2,7 @@
 //!
 //! Owns:       nothing that outlives a single test.
 //! Uses:       the test harness; the servers of all four releases.
-//! Never:      reads what is in a file: the other program is started on it, and must answer the same.
+//! Never:      reads a file itself: the other program starts on it, and must answer the same.
 //! Invariants: no member ends unless a test stops or removes it.
 //! Source:     the checklist of mixed-versions.md; each file names its lines.
 

@@ -1,4 +1,4 @@
-//! A v2 watcher. It asks for one event after the other, and goes to the next member if it gets none.
+//! A v2 watcher. It asks for one event after the other, and tries the next member if none comes.
 
 use std::net::SocketAddr;
 use std::time::Duration;

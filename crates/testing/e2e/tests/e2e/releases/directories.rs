@@ -109,7 +109,7 @@ fn a_directory_of_ours_goes_to_37_once_its_v2_keys_are_gone() {
     }
 }
 
-/// Only a leader of 3.5 raises the cluster version to 3.5. Ours keeps it, and still takes v2 writes.
+/// Only a leader of 3.5 raises the cluster version to 3.5. Ours keeps it, and takes v2 writes.
 #[test]
 fn a_raised_version_is_kept_and_shuts_out_34() {
     const REFUSAL: &str = "cluster cannot be downgraded (current version: 3.4.23 is lower than \

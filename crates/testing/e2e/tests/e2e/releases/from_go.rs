@@ -23,20 +23,21 @@ fn ours_answers_the_same(go: Program) {
     member.restart();
     let _ = member.terminate();
     let ours = take_over(member, &late);
-    assert_eq!(v2(&ours, "PUT", "brief", "value=v&ttl=1").status, 201);
-    eventually("the key to expire", PATIENCE, || {
-        (v2(&ours, "GET", "brief", "").status == 404).then_some(())
-    });
+    if has_v2(go) {
+        assert_eq!(v2(&ours, "PUT", "brief", "value=v&ttl=1").status, 201);
+        eventually("the key to expire", PATIENCE, || {
+            (v2(&ours, "GET", "brief", "").status == 404).then_some(())
+        });
+    }
 }
 
 /// Starts ours on a copy of the directory. It must have the same data, and keep further writes
 /// over a kill. If there are v2 keys, it needs no flag to serve them.
 #[track_caller]
 fn take_over(go: &Etcd, expected: &Contents) -> Etcd {
-    let spec = with_options(on_copy(go, Program::Ours), &SHORT_LOG);
-    let mut ours = if expected.v2[0].is_null() { spec } else { spec.unset("enable-v2") }.start();
+    let mut ours = with_options(on_copy(go, Program::Ours), &SHORT_LOG).unset("enable-v2").start();
     assert_eq!(&Contents::of(&ours), expected);
-    let written = contents::write(&ours, "ours", true);
+    let written = contents::write(&ours, "ours", !expected.v2[0].is_null());
     ours.kill9();
     ours.restart();
     assert_eq!(Contents::of(&ours), written);
