@@ -100,21 +100,23 @@ impl Api {
 }
 
 impl PendingCall {
-    /// Runs the call; this must be done only once. Dropping the future cancels the call. Taking
-    /// `self` by value would store a copy of it in every enclosing future.
+    /// Runs the call. Dropping the future cancels it.
     ///
     /// # Errors
     /// The error for the client.
-    pub async fn answer(&mut self) -> Result<Answer> {
-        let handle = self.call.handle();
-        if self.method.on_learner == OnLearner::Refused && handle.is_learner() {
-            return Err(EtcdError::NotSupportedForLearner.into());
-        }
-        let deadline = self.deadline;
-        let answer = pin!(self.run());
-        match deadline {
-            None => answer.await,
-            Some(at) => timeout_at(at, answer).await.map_err(|_| Error::deadline_exceeded())?,
+    #[expect(clippy::manual_async_fn, reason = "an async function holds its arguments twice")]
+    #[inline]
+    pub fn answer(mut self) -> impl Future<Output = Result<Answer>> {
+        async move {
+            if self.method.on_learner == OnLearner::Refused && self.call.handle().is_learner() {
+                return Err(EtcdError::NotSupportedForLearner.into());
+            }
+            let deadline = self.deadline;
+            let answer = pin!(self.run());
+            match deadline {
+                None => answer.await,
+                Some(at) => timeout_at(at, answer).await.map_err(|_| Error::deadline_exceeded())?,
+            }
         }
     }
 

@@ -9,6 +9,7 @@ use ::http::request::Parts;
 use ::http::{HeaderMap, Method, Request, Response, header};
 use api::{Caller, V2Access};
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use http_body::{Body, Frame};
 use http_body_util::{Either, Full};
@@ -105,10 +106,17 @@ pub enum Routed {
 impl Call for Routed {
     type Body = ReplyBody;
 
-    async fn respond(&mut self) -> Response<ReplyBody> {
+    #[inline]
+    fn respond(self) -> impl Future<Output = Response<ReplyBody>> + Send {
         match self {
-            Self::Grpc(call, _pending) => call.respond().await.map(ReplyBody::Grpc),
-            Self::Other(answer) => answer.await.unwrap_or_else(|never| match never {}),
+            Self::Grpc(call, pending) => {
+                let begin = move |response: Response<Outgoing>| {
+                    drop(pending);
+                    response.map(ReplyBody::Grpc)
+                };
+                call.respond().map(begin).left_future()
+            }
+            Self::Other(answer) => answer.respond().right_future(),
         }
     }
 }

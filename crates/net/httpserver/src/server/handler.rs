@@ -36,14 +36,14 @@ pub trait Call {
     /// The body of the response.
     type Body: ResponseBody;
 
-    /// Produces the response; the server does this only once.
-    fn respond(&mut self) -> impl Future<Output = Response<Self::Body>> + Send;
+    /// Produces the response.
+    fn respond(self) -> impl Future<Output = Response<Self::Body>> + Send;
 }
 
 impl<B: ResponseBody> Call for Answer<B> {
     type Body = B;
 
-    async fn respond(&mut self) -> Response<B> {
+    async fn respond(self) -> Response<B> {
         self.await.unwrap_or_else(|never| match never {})
     }
 }

@@ -68,7 +68,7 @@ impl Exchange {
             stats.received(index);
             stats.received_bytes(request.len());
         });
-        let mut call = api.begin(method, caller, deadline, Requests::Many(requests.boxed()));
+        let call = api.begin(method, caller, deadline, Requests::Many(requests.boxed()));
         let responses = async move {
             let turn = wait_for_turn(calls, deadline).await;
             let answer = match turn {

@@ -15,12 +15,12 @@ pub(crate) mod preamble;
 mod stats;
 pub(crate) mod status;
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ::http::{HeaderMap, HeaderValue, Request, Response, header};
 use api::{Answer, Api, Caller, Error, METHODS, PendingCall, Requests, Shape};
+use futures_util::FutureExt as _;
 use httpserver::RequestBody;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -106,13 +106,14 @@ impl Grpc {
         let method = &METHODS[index];
         let version = metadata::read_all(&mut caller, headers);
         let (observers, trace) = (Arc::clone(&self.observers), self.observers.sample(headers));
-        let mut reply = Reply {
-            account: Some(Account::open(observers, index, caller.address, trace)),
+        let reply = Reply {
+            account: Account::open(observers, index, caller.address, trace),
             knows_3_6: metadata::knows_3_6(version),
             content_type: preamble.content_type.map(Box::new),
         };
-        metadata::count_version(&self.observers.stats, method, version)
-            .map_err(|error| reply.response(Err(error.into())))?;
+        if let Err(error) = metadata::count_version(&self.observers.stats, method, version) {
+            return Err(reply.response(Err(error.into())).into());
+        }
         // If the deadline is too far away for the clock to represent, the call has none.
         let deadline = preamble.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let limit = self.api.message_max_bytes();
@@ -133,29 +134,26 @@ pub struct Accepted {
 }
 
 impl Accepted {
-    /// Runs the call; this must be done only once.
-    pub(crate) async fn respond(&mut self) -> Response<Outgoing> {
-        let answer = pin!(self.call.answer());
-        let answer = match &self.reply.account {
-            Some(account) => account.trail.follow(answer).await,
-            None => answer.await,
-        };
-        self.reply.response(answer)
+    /// Runs the call. This is no async function, whose future would hold the call once more.
+    #[inline]
+    pub(crate) fn respond(self) -> impl Future<Output = Response<Outgoing>> {
+        let Self { call, reply } = self;
+        reply.account.trail.follow(call.answer()).map(|answer| reply.response(answer))
     }
 }
 
 /// What the response needs besides the answer.
 struct Reply {
-    /// The call's metrics; `None` once they have moved into the response.
-    account: Option<Box<Account>>,
+    /// The call's metrics.
+    account: Box<Account>,
     knows_3_6: bool,
     /// `None` stands for `application/grpc`.
     content_type: Option<Box<HeaderValue>>,
 }
 
 impl Reply {
-    fn response(&mut self, answer: Result<Answer, Error>) -> Response<Outgoing> {
-        let mut account = self.account.take();
+    fn response(self, answer: Result<Answer, Error>) -> Response<Outgoing> {
+        let Self { mut account, knows_3_6, content_type } = self;
         let mut response = match answer {
             Ok(answer) => {
                 let mut response = Response::new(Outgoing::new(answer, account));
@@ -163,13 +161,13 @@ impl Reply {
                 response
             }
             Err(error) => {
-                let error = if self.knows_3_6 { error } else { status::before_3_6(error) };
-                account.iter_mut().for_each(|account| account.end_with(status::code(&error)));
+                let error = if knows_3_6 { error } else { status::before_3_6(error) };
+                account.end_with(status::code(&error));
                 without_body(status::status(error).into_http())
             }
         };
         let plain = const { HeaderValue::from_static("application/grpc") };
-        let content_type = self.content_type.take().map_or(plain, |named| *named);
+        let content_type = content_type.map_or(plain, |named| *named);
         response.headers_mut().insert(header::CONTENT_TYPE, content_type);
         response
     }

@@ -22,8 +22,8 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    pub(super) fn new(answer: Answer, account: Option<Box<Account>>) -> Self {
-        Self { answer: Some(answer), account }
+    pub(super) fn new(answer: Answer, account: Box<Account>) -> Self {
+        Self { answer: Some(answer), account: Some(account) }
     }
 
     fn trailers(&mut self, error: Option<Error>) -> Result<Frame<Bytes>, Status> {

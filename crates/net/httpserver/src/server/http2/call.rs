@@ -24,13 +24,12 @@ const FIRST_CHUNK_BYTES: usize = 16 << 10;
 /// Sends the response of a call once it is ready.
 #[expect(clippy::manual_async_fn, reason = "an async function holds its arguments twice")]
 pub(super) fn serve(
-    mut routed: impl Call,
+    call: impl Call,
     mut reply: SendResponse<Bytes>,
     unread: Unread,
 ) -> impl Future<Output = ()> {
     async move {
-        let begun = begin(&mut routed, &mut reply, &unread).await;
-        drop(routed);
+        let begun = begin(pin!(call.respond()), &mut reply, &unread).await;
         let sent = match begun {
             Ok(Some(mut rest)) => send(&mut rest.0, &mut rest.1, &unread).await,
             Ok(None) => Ok(()),
@@ -43,12 +42,11 @@ pub(super) fn serve(
 }
 
 /// Waits for the response and sends its headers. Returns its body, unless that is empty.
-async fn begin<C: Call>(
-    routed: &mut C,
+async fn begin<B: ResponseBody>(
+    mut response: Pin<&mut impl Future<Output = Response<B>>>,
     reply: &mut SendResponse<Bytes>,
     unread: &Unread,
-) -> Result<Option<(C::Body, SendStream<Bytes>)>, h2::Error> {
-    let mut response = pin!(routed.respond());
+) -> Result<Option<(B, SendStream<Bytes>)>, h2::Error> {
     let response = std::future::poll_fn(|context| match response.as_mut().poll(context) {
         Poll::Ready(response) => Poll::Ready(Ok(response)),
         Poll::Pending => wait(reply.poll_reset(context), unread, context).map(Err),
