@@ -75,14 +75,45 @@ pub struct Booted {
     /// The settings with which the state machine was restored. They are needed again when a
     /// snapshot is received.
     pub settings: Settings,
-    /// Whether the first start was interrupted before this member took part in its cluster. If the
-    /// member belongs to a new cluster, its files must then be opened again with a [`Founding`].
-    pub unfounded: bool,
-    /// Whether another etcd implementation created the data directory. In that case the v2 API is
-    /// on by default only if the directory holds v2 keys.
-    pub adopted: bool,
-    /// Whether the member has set damaged files aside, and has not received their content yet.
-    pub is_under_repair: bool,
+    /// What the data directory held.
+    pub found: Found,
+}
+
+/// What a start has found in the data directory.
+///
+/// A directory *is adopted* if another etcd implementation has created it. The v2 API is then on by
+/// default only if the directory holds v2 keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Found {
+    /// No log. This start has created the files.
+    Fresh,
+    /// The files of a first start that was interrupted before this member took part in its cluster.
+    /// A member of a new cluster must open them with a [`Founding`].
+    Unfounded,
+    /// The files of a member that has taken part in its cluster.
+    Existing {
+        /// Whether the directory is adopted.
+        is_adopted: bool,
+    },
+    /// Damaged files were set aside, and the member has not received their content yet.
+    Repairing {
+        /// Whether the directory is adopted.
+        is_adopted: bool,
+    },
+}
+
+impl Found {
+    /// Whether another etcd implementation has created the data directory.
+    #[must_use]
+    pub fn is_adopted(self) -> bool {
+        matches!(self, Self::Existing { is_adopted: true } | Self::Repairing { is_adopted: true })
+    }
+
+    /// Whether the member waits for the content of its damaged files.
+    #[must_use]
+    pub fn is_repairing(self) -> bool {
+        matches!(self, Self::Repairing { .. })
+    }
 }
 
 /// Whether the data directory already holds a log, or a repair is replacing it. If so, the settings
@@ -149,7 +180,13 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
     }
     .check()?;
     let promises = promises.map_or(Ok(None), |it| it.unless_kept(options, &replay))?;
-    if options.force_new_cluster && had_log && !is_unfounded(&replay) {
+    let found = match &promises {
+        Some(promises) => Found::Repairing { is_adopted: promises.is_adopted },
+        None if !had_log => Found::Fresh,
+        None if is_unfounded(&replay) => Found::Unfounded,
+        None => Found::Existing { is_adopted: false },
+    };
+    if options.force_new_cluster && matches!(found, Found::Existing { .. }) {
         let conf_state = conf_state_of(&replay, snapshot.as_ref());
         let consistent = consistent_index(database.view().as_ref())?;
         force_new_cluster(&mut wal, &mut replay, &conf_state, consistent)?;
@@ -157,18 +194,15 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
     if let Some(founding) = founding.filter(|founding| lacks(founding, &replay)) {
         append_founding_entries(&mut wal, &mut replay, founding)?;
     }
-    let unfounded = is_unfounded(&replay);
-    let mut booted = assemble(options, wal, replay, snapshot, snaps, database)?;
-    let mut adoption = Adoption::look(booted.engine.view().as_ref(), had_log)?;
+    let mut booted = assemble(options, found, wal, replay, snapshot, snaps, database)?;
     if let Some(Promises { last_entry: (term, index), voters, is_adopted, .. }) = promises {
         booted.driver.recall_log(Term(term), LogIndex(index), &voters);
-        booted.is_under_repair = true;
-        adoption = if is_adopted { Adoption::New } else { Adoption::Ours };
-    }
-    booted.unfounded = unfounded;
-    booted.adopted = adoption != Adoption::Ours;
-    if adoption == Adoption::New {
-        booted.restored.ops.push(adoption_op(true));
+        booted.restored.ops.extend(is_adopted.then(|| adoption_op(true)));
+    } else if let Found::Existing { is_adopted } = &mut booted.found {
+        // Only now is the database checked, so that all its rows can be read.
+        let adoption = Adoption::look(booted.engine.view().as_ref())?;
+        *is_adopted = adoption != Adoption::Ours;
+        booted.restored.ops.extend((adoption == Adoption::New).then(|| adoption_op(true)));
     }
     Ok(booted)
 }
@@ -304,6 +338,7 @@ fn conf_state_of(replay: &Replay, snapshot: Option<&Snapshot>) -> ConfState {
 
 fn assemble(
     options: &Options,
+    found: Found,
     mut wal: Wal,
     replay: Replay,
     snapshot: Option<Snapshot>,
@@ -353,9 +388,7 @@ fn assemble(
         driver,
         snapshot_index,
         settings,
-        unfounded: false,
-        adopted: false,
-        is_under_repair: false,
+        found,
     })
 }
 

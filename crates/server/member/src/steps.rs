@@ -135,13 +135,14 @@ impl Steps {
         let (waiters, raft_end, apply_end) = Waiters::new(metadata.node_id, Arc::clone(&clock));
         let shared =
             Arc::new(Shared::new(metadata.node_id, state, waiters, options, tuning, clock));
-        shared.stats.repairs.set(u64::from(booted.is_under_repair));
+        shared.stats.repairs.set(u64::from(booted.found.is_repairing()));
         let (host, connected) = connect(&shared);
         let mut compact = Compact::new(&shared);
         if let Some(revision) = restored.resume_compaction {
             compact.receive(ToCompact::Resume(revision));
         }
-        let Booted { settings, adopted, snapshot_index, .. } = booted;
+        let Booted { settings, snapshot_index, .. } = booted;
+        let adopted = booted.found.is_adopted();
         let steps = Self {
             raft: Raft::new(&shared, raft_end, driver),
             log: Log::new(&shared, wal, snaps.clone()),

@@ -16,7 +16,7 @@ use frontend::{Router, Scope};
 use nix::sys::signal::Signal;
 use peers::Network;
 use peers::client::Client;
-use runtime::boot::{self, BootError, Booted, Founding};
+use runtime::boot::{self, BootError, Booted, Found, Founding};
 use runtime::{Handle, Node, Options, Start, StopReason};
 
 use crate::bootstrap::{self, Attempt};
@@ -103,7 +103,7 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
         }
         opened => opened?,
     };
-    let v2_default = V2Default { flag: config.enable_v2, adopted: booted.adopted };
+    let v2_default = V2Default { flag: config.enable_v2, found: booted.found };
     let known = booted.machine.membership().members.len().max(peer_members.len());
     let initial = peer_members.clone();
     let node = Node::start(Start {
@@ -113,7 +113,7 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
         peer_urls: texts(&config.initial_advertise_peer_urls),
         name: config.name.clone(),
         client_urls: texts(&config.advertise_client_urls),
-        v2_enabled: v2_default.flag.unwrap_or(!v2_default.adopted),
+        v2_enabled: v2_default.flag.unwrap_or(!v2_default.found.is_adopted()),
         v2_expires: true,
         network,
         tuning: tuning_of(&config),
@@ -151,7 +151,7 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
 #[derive(Clone, Copy, Debug)]
 struct V2Default {
     flag: Option<bool>,
-    adopted: bool,
+    found: Found,
 }
 
 impl V2Default {
@@ -160,7 +160,7 @@ impl V2Default {
     /// Call this only after the log has been replayed.
     fn decide(self, handle: &Handle) -> bool {
         let has_keys = || handle.with_machine(|machine| machine.v2().has_children("/1"));
-        self.flag.unwrap_or_else(|| !self.adopted || has_keys())
+        self.flag.unwrap_or_else(|| !self.found.is_adopted() || has_keys())
     }
 }
 
@@ -272,8 +272,7 @@ async fn open(
             }
             opened => opened?,
         };
-        let cut_short = booted.unfounded && config.initial_cluster_state == ClusterState::New;
-        if !cut_short {
+        if booted.found != Found::Unfounded || config.initial_cluster_state != ClusterState::New {
             return Ok((booted, Vec::new()));
         }
     }

@@ -33,7 +33,7 @@ pub(super) enum Adoption {
 }
 
 impl Adoption {
-    pub(super) fn look(view: &dyn View, had_log: bool) -> Result<Self, BootError> {
+    pub(super) fn look(view: &dyn View) -> Result<Self, BootError> {
         let mut rows = 0;
         let mut marked = false;
         view.scan(Bucket::V2Meta, b"", &mut |key, _| {
@@ -45,7 +45,7 @@ impl Adoption {
             (true, _) => Self::Known,
             // A database to which nothing was ever committed belongs to an interrupted first start
             // of this implementation. It does not count as created by another one.
-            (false, 0) if had_log && consistent_index(view)?.0 > 0 => Self::New,
+            (false, 0) if consistent_index(view)?.0 > 0 => Self::New,
             (false, _) => Self::Ours,
         })
     }

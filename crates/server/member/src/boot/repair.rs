@@ -63,7 +63,7 @@ impl Damaged {
         };
         let salvage = Salvage::read(options.disk.as_ref(), &options.paths.wal).ok()?;
         let database = open_database(options).ok();
-        let adoption = database.as_ref().and_then(|it| Adoption::look(&*it.view(), true).ok());
+        let adoption = database.as_ref().and_then(|it| Adoption::look(&*it.view()).ok());
         Some(Self {
             identity: salvage.metadata?,
             members: database.as_ref().map(members_in).unwrap_or_default(),
