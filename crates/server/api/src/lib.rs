@@ -23,7 +23,7 @@ pub mod jwt;
 pub mod passwords;
 mod root;
 mod tokens;
-mod v2_users;
+pub mod v2_users;
 
 pub use call::{Caller, V2Access};
 pub use dispatch::{Api, Options, PendingCall};

@@ -1,36 +1,129 @@
-//! The users and roles of the v2 API, for the calls that reach v2 keys.
+//! Looks up the users and roles of the v2 API, for v2 requests and for calls that reach v2 keys.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use runtime::Handle;
-use types::EtcdError;
+use types::{EtcdError, V2Code, V2Error};
 use v2auth::paths::{ROLES, USERS, entry};
-use v2auth::{ROOT, Role, User};
+use v2auth::{Malformed, ROOT, Role, User};
+use v2store::{Event, NodeView};
 
 use crate::call::Call;
+use crate::passwords::{Busy, Passwords};
 
-/// Returns the v2 user whose password or certificate the client has shown.
-pub(crate) async fn identify(call: &Call) -> Result<Option<User>, EtcdError> {
-    let Some((name, password)) = call.caller.name_and_password() else {
-        let names = call.caller.certificate_names.as_deref().unwrap_or_default();
-        return Ok(names.iter().find_map(|name| user(call.handle(), name)));
-    };
-    let user = user(call.handle(), &name);
+/// Why a user or a role cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum LookupError {
+    /// The v2 store has refused the read.
+    #[error("{0}")]
+    Store(V2Error),
+    /// The stored text is no user or role.
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+}
+
+/// A file of the v2 store, which is a key with a value.
+#[derive(Debug)]
+pub struct File {
+    /// The value.
+    pub content: Arc<str>,
+    /// The index of the v2 store at the last write to this file.
+    pub modified_index: u64,
+}
+
+/// The v2 store of a member.
+pub trait V2Store: Sync {
+    /// Reads a node.
+    ///
+    /// # Errors
+    /// The error for a v2 client.
+    fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error>;
+}
+
+impl V2Store for Handle {
+    fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
+        Self::v2_get(self, path, recursive, sorted)
+    }
+}
+
+/// Reads a file, or returns `None` if it does not exist.
+///
+/// # Errors
+/// The store has refused the read.
+pub fn file(store: &impl V2Store, path: &str) -> Result<Option<File>, LookupError> {
+    let Some(node) = node(store, path)? else { return Ok(None) };
+    Ok(node.value.map(|content| File { content, modified_index: node.modified_index }))
+}
+
+/// Reads a user, or returns `None` if it does not exist.
+///
+/// # Errors
+/// See [`LookupError`].
+pub fn user(store: &impl V2Store, name: &str) -> Result<Option<User>, LookupError> {
+    let Some(path) = entry(USERS, name) else { return Ok(None) };
+    Ok(file(store, &path)?.map(|file| User::parse(&file.content)).transpose()?)
+}
+
+/// Reads a role, or returns `None` if it does not exist.
+///
+/// # Errors
+/// See [`LookupError`].
+pub fn role(store: &impl V2Store, name: &str) -> Result<Option<Role>, LookupError> {
+    if name == ROOT {
+        return Ok(Some(Role::root()));
+    }
+    let Some(path) = entry(ROLES, name) else { return Ok(None) };
+    Ok(file(store, &path)?.map(|file| Role::parse(&file.content)).transpose()?)
+}
+
+/// Returns the contents of all files in a directory, in byte order of their names. Names that begin
+/// with `_` are hidden, as everywhere in the v2 store.
+///
+/// # Errors
+/// The store has refused the read.
+pub fn contents(store: &impl V2Store, directory: &str) -> Result<Vec<Arc<str>>, LookupError> {
+    let nodes = node(store, directory)?.and_then(|it| it.nodes).unwrap_or_default();
+    Ok(nodes.into_iter().filter_map(|node| node.value).collect())
+}
+
+/// Returns the user with this name, if the password is right.
+///
+/// # Errors
+/// Too many passwords from the address `client` are waiting to be checked.
+pub async fn by_password(
+    store: &impl V2Store,
+    passwords: &Passwords,
+    client: Option<IpAddr>,
+    name: &str,
+    password: Vec<u8>,
+) -> Result<Option<User>, Busy> {
+    let user = user(store, name).ok().flatten();
     let hash = user.as_ref().map(|user| user.hash.clone());
-    let client = call.caller.address.map(|address| address.ip());
-    let is_right = call.api.passwords.check(client, &name, hash, password).await?;
+    let is_right = passwords.check(client, name, hash, password).await?;
     Ok(user.filter(|_| is_right))
 }
 
-pub(crate) fn user(handle: &Handle, name: &str) -> Option<User> {
-    User::parse(&stored(handle, USERS, name)?).ok()
+/// Returns the first user that one of the names in a client's certificate chain belongs to.
+#[must_use]
+pub fn by_certificate(store: &impl V2Store, names: &[String]) -> Option<User> {
+    names.iter().find_map(|name| user(store, name).ok().flatten())
 }
 
-pub(crate) fn role(handle: &Handle, name: &str) -> Option<Role> {
-    if name == ROOT { Some(Role::root()) } else { Role::parse(&stored(handle, ROLES, name)?).ok() }
+/// Returns the user whose password or certificate the client of a call has shown.
+pub(crate) async fn identify(call: &Call) -> Result<Option<User>, EtcdError> {
+    let Some((name, password)) = call.caller.name_and_password() else {
+        let names = call.caller.certificate_names.as_deref().unwrap_or_default();
+        return Ok(by_certificate(call.handle(), names));
+    };
+    let client = call.caller.address.map(|address| address.ip());
+    Ok(by_password(call.handle(), &call.api.passwords, client, &name, password).await?)
 }
 
-fn stored(handle: &Handle, directory: &str, name: &str) -> Option<Arc<str>> {
-    let path = entry(directory, name)?;
-    handle.with_machine(|machine| machine.v2().get(&path, false, false)).ok()?.node.value
+fn node(store: &impl V2Store, path: &str) -> Result<Option<NodeView>, LookupError> {
+    match store.v2_get(path, false, true) {
+        Ok(event) => Ok(Some(event.node)),
+        Err(error) if error.code == V2Code::KeyNotFound => Ok(None),
+        Err(error) => Err(LookupError::Store(error)),
+    }
 }

@@ -3,6 +3,7 @@
 
 use std::future::Future;
 
+use api::v2_users::V2Store;
 use membership::strict::Rule;
 use membership::{ClusterVersion, Member as ClusterMember, Release};
 use proto::etcdserverpb::{AlarmMember, RangeRequest};
@@ -21,7 +22,7 @@ pub(crate) struct Position {
 }
 
 /// The data and operations of a member that the HTTP endpoints use.
-pub(crate) trait Member: Sync {
+pub(crate) trait Member: V2Store {
     /// The cluster ID.
     fn cluster_id(&self) -> ClusterId;
     /// The ID of this member.
@@ -65,8 +66,6 @@ pub(crate) trait Member: Sync {
     fn is_v2_auth_on(&self) -> bool;
     /// All raised alarms of the cluster.
     fn alarms(&self) -> Vec<AlarmMember>;
-    /// Reads from the v2 store of this member.
-    fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error>;
     /// Registers a watcher on the v2 store of this member.
     fn v2_watch(
         &self,
@@ -181,10 +180,6 @@ impl Member for Handle {
 
     fn alarms(&self) -> Vec<AlarmMember> {
         self.with_machine(|machine| machine.alarms().into_iter().collect())
-    }
-
-    fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
-        Self::v2_get(self, path, recursive, sorted)
     }
 
     async fn v2_watch(&self, watch: Watch) -> Result<Result<V2Watch, V2Error>, EtcdError> {

@@ -12,7 +12,6 @@
 mod access;
 mod failure;
 mod roles;
-mod stored;
 mod switch;
 mod users;
 mod writes;

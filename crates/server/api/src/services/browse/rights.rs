@@ -86,8 +86,7 @@ impl Rights {
             return Ok(Self { user: name, ..Self::unlimited(true) });
         }
         let names = user.as_ref().map_or(vec![GUEST], |user| user.roles().collect());
-        let roles: Vec<Role> =
-            names.into_iter().filter_map(|name| v2_users::role(call.handle(), name)).collect();
+        let roles: Vec<Role> = names.into_iter().filter_map(|name| v2_role(call, name)).collect();
         let granted = |list: fn(&Permissions) -> &v2auth::List| {
             let patterns = roles.iter().flat_map(|role| list(&role.permissions).iter().flatten());
             let permissions: Vec<Permission> = patterns.map(|it| v2_permission(it)).collect();
@@ -198,12 +197,17 @@ fn v3_roles(call: &Call, request: &pb::PermittedRequest, writes: bool) -> Result
     })
 }
 
+/// A role that cannot be read permits nothing.
+fn v2_role(call: &Call, name: &str) -> Option<Role> {
+    v2_users::role(call.handle(), name).ok().flatten()
+}
+
 /// Like [`v3_roles`].
 fn v2_roles(call: &Call, request: &pb::PermittedRequest, writes: bool) -> Result<Vec<String>> {
-    let user = v2_users::user(call.handle(), &request.user).ok_or(EtcdError::UserNotFound)?;
+    let user = v2_users::user(call.handle(), &request.user);
+    let user = user.ok().flatten().ok_or(EtcdError::UserNotFound)?;
     let key = &String::from_utf8_lossy(&request.key);
     let access = KeyAccess { key, writes, recursive: false };
-    let permits =
-        |name: &&str| v2_users::role(call.handle(), name).is_some_and(|it| it.allows(access));
+    let permits = |name: &&str| v2_role(call, name).is_some_and(|it| it.allows(access));
     Ok(user.roles().filter(permits).map(str::to_owned).collect())
 }

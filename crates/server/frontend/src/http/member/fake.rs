@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use api::v2_users::V2Store;
 use membership::{ClusterVersion, Member as ClusterMember, Release};
 use peers::appends::Flow;
 use proto::etcdserverpb::AlarmMember;
@@ -83,6 +84,12 @@ impl FakeMember {
         }
         self.changes.lock().unwrap().push((id, peer_urls.to_vec()));
         Ok(())
+    }
+}
+
+impl V2Store for FakeMember {
+    fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
+        self.store.lock().unwrap().get(path, recursive, sorted)
     }
 }
 
@@ -172,10 +179,6 @@ impl Member for FakeMember {
 
     fn alarms(&self) -> Vec<AlarmMember> {
         self.alarms.clone()
-    }
-
-    fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
-        self.store.lock().unwrap().get(path, recursive, sorted)
     }
 
     async fn propose_v2(&self, request: V2Request) -> Result<Result<Event, V2Error>, EtcdError> {

@@ -5,13 +5,13 @@
 
 use ::http::header;
 use ::http::request::Parts;
-use api::credentials;
 use api::passwords::Busy;
+use api::{credentials, v2_users};
 use types::{EtcdError, V2Code, V2Error};
 use v2auth::{AuthError, GUEST, KeyAccess, User};
 
 use super::failure::Failure;
-use super::{Auth, ClientAddress, stored};
+use super::{Auth, ClientAddress};
 use crate::ClientNames;
 use crate::http::member::Member;
 use crate::http::path;
@@ -80,34 +80,25 @@ pub(super) async fn require_root(
 
 fn allows(member: &impl Member, role: &str, access: KeyAccess<'_>) -> bool {
     // A role that does not exist or cannot be read permits nothing.
-    stored::role(member, role).ok().flatten().is_some_and(|role| role.allows(access))
+    v2_users::role(member, role).ok().flatten().is_some_and(|role| role.allows(access))
 }
 
 async fn caller(member: &impl Member, auth: &Auth, parts: &Parts) -> Result<Caller, Busy> {
     let shown = parts.headers.get(header::AUTHORIZATION).map(|value| value.as_bytes());
     let Some(shown) = shown.filter(|shown| !shown.is_empty()) else {
-        return Ok(by_certificate(member, parts).map_or(Caller::Guest, Caller::User));
+        let names = parts.extensions.get::<ClientNames>();
+        let user = names.and_then(|names| v2_users::by_certificate(member, &names.0));
+        return Ok(user.map_or(Caller::Guest, Caller::User));
     };
     let Some((name, password)) = credentials::parse(shown) else {
         tracing::warn!("malformed credentials of a v2 client");
         return Ok(Caller::Nobody);
     };
     let name = path::text(name);
-    let user = stored::user(member, &name).ok().flatten();
     let client = parts.extensions.get::<ClientAddress>().map(|client| client.0);
-    let hash = user.as_ref().map(|user| user.hash.clone());
-    let is_right = auth.passwords.check(client, &name, hash, password).await?;
-    match user {
-        Some(user) if is_right => Ok(Caller::User(user)),
-        Some(_) | None => {
-            tracing::warn!(user = name, "wrong password of a v2 client, or no such user");
-            Ok(Caller::Nobody)
-        }
+    let user = v2_users::by_password(member, &auth.passwords, client, &name, password).await?;
+    if user.is_none() {
+        tracing::warn!(user = name, "wrong password of a v2 client, or no such user");
     }
-}
-
-/// Returns the user for the first name in the client's certificate chain that belongs to a user.
-fn by_certificate(member: &impl Member, parts: &Parts) -> Option<User> {
-    let names = parts.extensions.get::<ClientNames>()?;
-    names.0.iter().find_map(|name| stored::user(member, name).ok().flatten())
+    Ok(user.map_or(Caller::Nobody, Caller::User))
 }

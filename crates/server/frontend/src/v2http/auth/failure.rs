@@ -2,6 +2,7 @@
 
 use ::http::StatusCode;
 use api::passwords::Busy;
+use api::v2_users::LookupError;
 use types::{EtcdError, V2Error};
 use v2auth::{AuthError, Malformed};
 
@@ -66,6 +67,15 @@ impl From<Busy> for Failure {
 impl From<Malformed> for Failure {
     fn from(error: Malformed) -> Self {
         Self::Internal(error.to_string())
+    }
+}
+
+impl From<LookupError> for Failure {
+    fn from(error: LookupError) -> Self {
+        match error {
+            LookupError::Store(error) => Self::Store(error),
+            LookupError::Malformed(error) => error.into(),
+        }
     }
 }
 

@@ -2,20 +2,21 @@
 
 use ::http::StatusCode;
 use ::http::request::Parts;
+use api::v2_users;
 use bytes::Bytes;
 use http_body::Body;
 use v2auth::paths::{ROLES, entry};
 use v2auth::{AuthError, ROOT, Role};
 
 use super::failure::Failure;
-use super::{Auth, check_query, done, json_line, read_text, stored, writes};
+use super::{Auth, check_query, done, json_line, read_text, writes};
 use crate::http::member::Member;
 use crate::http::reply::Reply;
 
 /// Lists all roles, including `root`.
 pub(super) fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure> {
     let mut roles = vec![Role::root()];
-    for content in stored::contents(member, ROLES)? {
+    for content in v2_users::contents(member, ROLES)? {
         roles.push(Role::parse(&content)?);
     }
     check_query(parts)?;
@@ -29,7 +30,7 @@ pub(super) fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure
 
 /// Returns one role.
 pub(super) fn get(member: &impl Member, name: &str) -> Result<Reply, Failure> {
-    let role = stored::role(member, name)?.ok_or_else(|| AuthError::NoRole(name.to_owned()))?;
+    let role = v2_users::role(member, name)?.ok_or_else(|| AuthError::NoRole(name.to_owned()))?;
     Ok(json_line(StatusCode::OK, role.to_json()))
 }
 

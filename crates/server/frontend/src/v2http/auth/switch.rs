@@ -1,10 +1,11 @@
 //! Answers requests for `/v2/auth/enable`.
 
 use ::http::StatusCode;
+use api::v2_users;
 use v2auth::{AuthError, GUEST, ROOT, Role};
 
 use super::failure::Failure;
-use super::{Auth, done, json_line, roles, stored, writes};
+use super::{Auth, done, json_line, roles, writes};
 use crate::http::member::Member;
 use crate::http::reply::Reply;
 
@@ -24,10 +25,10 @@ pub(super) async fn enable(member: &impl Member, auth: &Auth) -> Result<Reply, F
     if member.is_v2_auth_on() {
         return Err(AuthError::AlreadyEnabled.into());
     }
-    if stored::user(member, ROOT)?.is_none() {
+    if v2_users::user(member, ROOT)?.is_none() {
         return Err(AuthError::NoRootUser.into());
     }
-    if stored::role(member, GUEST)?.is_none() {
+    if v2_users::role(member, GUEST)?.is_none() {
         match roles::write(member, auth, &Role::guest()).await {
             // Another client may have created the role for guests in the meantime.
             Ok(_) | Err(Failure::Refused(AuthError::RoleExists(_))) => {}

@@ -2,13 +2,14 @@
 
 use ::http::StatusCode;
 use ::http::request::Parts;
+use api::v2_users;
 use bytes::Bytes;
 use http_body::Body;
 use v2auth::paths::{USERS, entry};
 use v2auth::{AuthError, ROOT, Role, User, UserRequest};
 
 use super::failure::Failure;
-use super::{Auth, ClientAddress, check_query, done, json_line, read_text, stored, writes};
+use super::{Auth, ClientAddress, check_query, done, json_line, read_text, writes};
 use crate::http::member::Member;
 use crate::http::reply::Reply;
 
@@ -16,9 +17,9 @@ use crate::http::reply::Reply;
 pub(super) fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure> {
     check_query(parts)?;
     let mut users = Vec::new();
-    for content in stored::contents(member, USERS)? {
+    for content in v2_users::contents(member, USERS)? {
         let user = User::parse(&content)?;
-        let roles = user.roles().filter_map(|role| stored::role(member, role).ok().flatten());
+        let roles = user.roles().filter_map(|role| v2_users::role(member, role).ok().flatten());
         users.push((user.name.clone(), roles.collect::<Vec<_>>()));
     }
     let mut body = String::new();
@@ -36,11 +37,11 @@ pub(super) fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure
 /// Returns one user. If the user has a role that does not exist, this is an error, unlike in the
 /// list of all users.
 pub(super) fn get(member: &impl Member, parts: &Parts, name: &str) -> Result<Reply, Failure> {
-    let user = stored::user(member, name)?.ok_or_else(|| AuthError::NoUser(name.to_owned()))?;
+    let user = v2_users::user(member, name)?.ok_or_else(|| AuthError::NoUser(name.to_owned()))?;
     check_query(parts)?;
     let mut roles = Vec::new();
     for role in user.roles() {
-        let found = stored::role(member, role)?;
+        let found = v2_users::role(member, role)?;
         roles.push(found.ok_or_else(|| AuthError::NoRole(role.to_owned()))?);
     }
     let mut body = String::new();

@@ -3,6 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
+use api::v2_users::{self, File};
 use proto::v2_request::V2Request;
 use types::V2Code;
 use v2auth::AuthError;
@@ -10,7 +11,6 @@ use v2auth::paths::{ENABLED, ROLES, SPACE, USERS};
 
 use super::Auth;
 use super::failure::Failure;
-use super::stored::{self, File};
 use crate::http::member::Member;
 use crate::v2http::keys;
 
@@ -30,7 +30,7 @@ pub(super) async fn rewrite<T: Send>(
 ) -> Result<T, Failure> {
     for _ in 0..ATTEMPTS_MAX {
         member.linearize().await?;
-        let old = stored::file(member, path)?;
+        let old = v2_users::file(member, path)?;
         let (content, outcome) = decide(old.as_ref().map(|file| &*file.content))?;
         create_directories(member, auth).await?;
         match keys::write(member, conditional(path, content, old.as_ref())).await {
