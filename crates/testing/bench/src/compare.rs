@@ -1,7 +1,6 @@
 //! `bench compare`: measures etch and Go servers with the same loads on the same machine.
 //!
-//! Owns:       the servers that it starts, with their directories and addresses; `compare.json`,
-//!             `compare.svg`.
+//! Owns:       the servers that it starts, with their directories and addresses; `compare.json`.
 //! Uses:       `bench load` in a child process for everything measured per request; /proc and
 //!             `/metrics`; a gRPC client for actions that disturb or end a measurement, such as a
 //!             compaction.
@@ -28,7 +27,6 @@ mod machine;
 mod metrics;
 mod options;
 mod pin;
-mod plot;
 mod procfs;
 mod results;
 mod rows;
@@ -246,7 +244,7 @@ struct Report {
 
 impl Report {
     /// Adds the results of one measurement. Prints the rows of the results table that they belong
-    /// to, and writes all results so far to `compare.json` and `compare.svg`.
+    /// to, and writes all results so far to `compare.json`.
     fn add(&mut self, run: &Run, measured: &Measured) -> Result<()> {
         let labels = self.labels();
         for row in &self.rows {
@@ -273,10 +271,7 @@ impl Report {
     fn write(&self) -> Result<()> {
         let json = serde_json::to_string_pretty(&self.results).context("encode results")?;
         let path = self.out.join("compare.json");
-        std::fs::write(&path, json).with_context(|| format!("write {}", path.display()))?;
-        let path = self.out.join("compare.svg");
-        std::fs::write(&path, plot::svg(&self.results))
-            .with_context(|| format!("write {}", path.display()))
+        std::fs::write(&path, json).with_context(|| format!("write {}", path.display()))
     }
 
     /// Prints the results table. Returns an error if a request or a measurement failed.

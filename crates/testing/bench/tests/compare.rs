@@ -55,7 +55,6 @@ fn a_load_is_measured_and_written() {
     assert!(figures["server_cpu_us"]["median"].is_f64(), "{figures}");
     let version = json["contenders"][0]["version"].as_str().expect("a version");
     assert!(version.starts_with("etcd Version: "), "{version}");
-    assert!(std::fs::read_to_string(out.join("compare.svg")).expect("plot").ends_with("</svg>\n"));
 }
 
 #[test]

@@ -54,9 +54,6 @@ pub(super) struct RowResult {
     pub(super) goal: &'static str,
     /// The median of our server divided by the smallest median of the other servers.
     pub(super) ratio: Option<f64>,
-    /// The limit that the required result sets: either for the ratio to the other servers, or for
-    /// our server's own figure.
-    pub(super) bar_value: Option<f64>,
     /// The position in [`Results::contenders`] of the other server with the smallest median.
     pub(super) better_baseline: Option<usize>,
     /// Whether the required result was reached.
@@ -115,20 +112,12 @@ impl RowResult {
             bar: row.bar.map(super::verdict::Bar::text),
             goal: row.goal,
             ratio,
-            bar_value: row.bar.map(|bar| match bar {
-                super::verdict::Bar::Ratio(value) | super::verdict::Bar::Own(value) => value,
-            }),
             better_baseline: better.map(|(place, _)| place + 1),
             verdict,
             failed: all.iter().flatten().map(|sample| sample.failed).sum(),
             note,
             contenders,
         }
-    }
-
-    /// Whether the row is judged by the ratio to the other servers, and this ratio is known.
-    pub(super) fn is_ratio(&self) -> bool {
-        self.ratio.is_some() && self.bar.as_ref().is_none_or(|bar| !bar.starts_with("own"))
     }
 }
 

@@ -75,5 +75,5 @@ fn results_are_written_after_each_row() {
     assert_eq!(json["rows"][0]["name"], "put");
     assert_eq!(json["rows"][0]["verdict"], "holds");
     assert_eq!(json["rows"][0]["contenders"][0]["server_cpu_us"]["median"], 3.0);
-    assert!(directory.join("compare.svg").is_file() && directory.join("compare.txt").is_file());
+    assert!(directory.join("compare.txt").is_file());
 }
