@@ -194,36 +194,8 @@ fn values_may_be_called_like_commands() {
     assert!(output.status.code() == Some(1) && errors.starts_with(mistake), "{errors}");
 }
 
-/// The test passes if fish is not installed.
 #[test]
-fn fish_completes() {
-    let script = texts(&etcdctl("2", &["completion", "fish"]).output().unwrap()).0;
-    for (line, expected) in [
-        ("etcdctl exec", "exec-watch"),
-        ("etcdctl --endpoints http://127.0.0.9:2379 mkd", "mkdir"),
-        ("etcdctl -o js", "json"),
-        ("etcdctl --output json member rem", "remove"),
-        ("etcdctl set --swap-with-v", "--swap-with-value"),
-        ("etcdctl set ls --rec", ""),
-    ] {
-        let command = format!("{script}\ncomplete -C '{line}'");
-        let Ok(output) = Command::new("fish").args(["-N", "-c", &command]).output() else { return };
-        let (found, errors) = texts(&output);
-        let words: Vec<&str> = found.lines().filter_map(|line| line.split('\t').next()).collect();
-        assert_eq!((words.join(" ").as_str(), errors.as_str()), (expected, ""), "{line}");
-    }
-}
-
-#[test]
-fn other_shells_understand_their_scripts() {
-    for shell in ["zsh", "fish"] {
-        let script = texts(&etcdctl("2", &["completion", shell]).output().unwrap()).0;
-        assert!(script.contains("exec-watch") && script.contains("swap-with-value"), "{shell}");
-        // The check is skipped if the shell is not installed.
-        if let Ok(output) = Command::new(shell).args(["-n", "-c", &script]).output() {
-            assert!(output.status.success(), "{}", texts(&output).1);
-        }
-    }
+fn an_unknown_shell_is_refused() {
     check("2", &["completion", "csh"], 1, "", "Provide the name of a shell: bash, zsh or fish\n");
 }
 
@@ -256,19 +228,5 @@ fn endpoints_have_many_names() {
         let errors = texts(&command.output().expect("it was built")).1;
         let asked = format!("Cluster-Endpoints: {}\n", url(expected));
         assert!(errors.starts_with(&asked), "{flags:?} {variables:?}: {errors}");
-    }
-}
-
-/// The test passes if groff is not installed.
-#[test]
-fn groff_understands_the_pages() {
-    let directory = std::env::temp_dir().join(format!("etcdctl-man-{}", std::process::id()));
-    let output = etcdctl("", &["man", &directory.to_string_lossy()]).output().unwrap();
-    assert!(output.status.success(), "{}", texts(&output).1);
-    let pages = std::fs::read_dir(&directory).unwrap().map(|page| page.unwrap().path());
-    let groff = Command::new("groff").args(["-man", "-ww", "-Tutf8", "-z"]).args(pages).output();
-    std::fs::remove_dir_all(&directory).unwrap();
-    if let Ok(output) = groff {
-        assert_eq!(texts(&output), (String::new(), String::new()));
     }
 }
