@@ -1,16 +1,17 @@
 //! Runs the scripts in `scripts/` over gRPC and through the gateway, each time on a new server.
 //! Their comments name the items of the checklists in api-v3.md 11 and kubernetes.md 6.
 //!
+//! They are [transcripts](crate::transcripts), whose settings are options of the server. Commands:
+//!
 //! ```text
-//! % OPTION VALUE                        an option of the server
 //! add USER, login USER, restart         see `calls::Caller`
-//! [USER:] METHOD JSON [=> EXPECTED]     a call, which must succeed unless an error is expected
+//! [USER:] METHOD JSON                   a call, which must succeed unless an error is expected
 //! until CALL                            repeats a call until it has the expected response
-//! open NAME CALL, next NAME [=> EXPECTED], close NAME      a stream, or a call that waits
-//! ours LINE                             a line that Go's etcd 3.5.1 answers differently
+//! open NAME CALL, next NAME, close NAME a stream, or a call that waits
+//! ours COMMAND                          one that Go's etcd 3.5.1 answers differently
 //! ```
 //!
-//! `EXPECTED` is a gRPC code with a text, or the JSON fields that must match; `null` matches a
+//! An output is a gRPC code with a text, or the JSON fields that must match; `null` matches a
 //! missing field. The name of a user who has not logged in is sent as the token.
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use e2e::{Cluster, Program};
 use serde_json::Value;
 
 use crate::calls::{self, Caller, PATIENCE, Responses};
+use crate::transcripts::{Output, Side, Step, Transcript};
 
 macro_rules! scripts {
     ($module:ident on $program:ident: $($name:ident),*) => {
@@ -35,35 +37,33 @@ macro_rules! scripts {
 
 scripts!(ours on Ours: users, permissions, locks, elections, cluster, kubernetes, jwt, revocation, extras);
 #[cfg(feature = "real")]
-scripts!(go_351 on GoEtcd351: users, permissions, locks, elections, cluster, kubernetes, jwt);
+scripts!(on_go on GoEtcd351: users, permissions, locks, elections, cluster, kubernetes, jwt);
 
 fn run(name: &str, program: Program, uses_gateway: bool) {
-    let path = format!("{}/tests/e2e/scripts/{name}.txt", env!("CARGO_MANIFEST_DIR"));
-    let script = std::fs::read_to_string(&path).expect("read the script").replace("$SCRIPT", &path);
+    let script = Transcript::read(&format!("scripts/{name}.txt"));
+    let path = script.path.to_string_lossy();
+    let values: Vec<_> = script.settings.iter().map(|it| it.1.replace("$SCRIPT", &path)).collect();
     let options: Vec<_> =
-        script.lines().filter_map(|line| line.strip_prefix("% ")?.split_once(' ')).collect();
+        script.settings.iter().zip(&values).map(|(it, value)| (&*it.0, &**value)).collect();
     let cluster = calls::start(&format!("script-{name}"), &[program], &options);
     let caller = Caller::new(cluster.member(0).client()).through_gateway(uses_gateway);
     let member = calls::number(&caller.ok("maintenance/status", "{}")["leader"]).to_string();
     let spare = cluster.addresses().claim().to_string();
-    let script = script.replace("$MEMBER", &member).replace("$SPARE", &spare);
+    let fill = |text: &str| text.trim_end().replace("$MEMBER", &member).replace("$SPARE", &spare);
     let mut session = Session { cluster, caller, tokens: BTreeMap::new(), open: BTreeMap::new() };
-    let mut failures = Vec::new();
-    for (number, line) in (1..).zip(script.lines()) {
-        let is_skipped = line.starts_with("ours ") && program != Program::Ours;
-        if line.is_empty() || line.starts_with(['#', '%']) || is_skipped {
-            continue;
-        }
-        let line = line.trim_start_matches("ours ");
-        let (command, expected) = line.split_once(" => ").unwrap_or((line, "{}"));
-        if let Some(found) =
-            session.execute(command, expected).filter(|found| !is_expected(found, expected))
-        {
-            eprintln!("{name}.txt:{number}: {line}\n    got {found}");
-            failures.push(number);
-        }
-    }
-    assert!(failures.is_empty(), "lines {failures:?} failed; gateway: {uses_gateway}");
+    let run = |step: &Step| {
+        let command = match step.command.strip_prefix("ours ") {
+            Some(_) if program != Program::Ours => return None,
+            command => command.unwrap_or(&step.command),
+        };
+        let found = session.execute(&fill(command), &fill(&step.output.stdout))?;
+        Some(Output::of(found.to_string()))
+    };
+    eprintln!("through the gateway: {uses_gateway}");
+    script.check(Side::Ours, run, |_, expected, found| {
+        let found = serde_json::from_str(&found.stdout).expect("it was written as JSON");
+        is_expected(&found, &fill(&expected.stdout))
+    });
 }
 
 struct Session {
@@ -121,6 +121,7 @@ fn is_expected(found: &Value, expected: &str) -> bool {
     let (code, message) = first_word(expected);
     match code.parse::<u8>() {
         Ok(code) => found["code"] == code && found["message"] == message,
+        Err(_) if expected.is_empty() => found["code"].is_null(),
         Err(_) => {
             found["code"].is_null() && matches(found, &calls::parse(&calls::expand(expected)))
         }

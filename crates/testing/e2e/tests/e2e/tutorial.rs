@@ -1,37 +1,32 @@
-//! Tests tutorials: types the commands in a document's `console` blocks into a shell, and compares
-//! their output with the output in the document.
+//! Follows the tutorials and guides that are [transcripts](crate::transcripts).
 //!
-//! Owns:       the format of such documents, and `original.md`, which is the complete classic v2
-//!             tutorial.
+//! Owns:       `original.md`, which is the complete classic v2 tutorial.
 //! Invariants: only the values that `normal` replaces may differ: times, indexes, the leader, and
 //!             parts whose order is undefined. The cluster uses the configuration file in the
-//!             document.
+//!             document, or else has one member.
 //! Source:     api-v2.md 9.
-//!
-//! With `ETCH_BLESS=1`, outputs that differ are written to the document. Check the changes with
-//! `git diff` afterwards.
 
-mod console;
 mod machines;
 mod normal;
 mod session;
 mod site;
 
-use std::fmt::Write as _;
 use std::os::unix::net::UnixDatagram;
-use std::path::PathBuf;
 
-use console::Document;
 use e2e::etcd::{START_PATIENCE, variable_of};
 use e2e::{Addresses, Etcd, Program, TempDir};
 use session::Session;
 use site::Site;
 
+use crate::transcripts::{Side, Step, Transcript};
+
 /// The classic v2 tutorial, and our own tutorial in English. The Chinese version of our tutorial
 /// has the same commands, so it is not tested separately.
-const ORIGINAL: &str = "crates/testing/e2e/tests/e2e/tutorial/original.md";
+const ORIGINAL: &str = "tutorial/original.md";
 const ENGLISH: &str = "docs/guides/tutorial.md";
 const CHINESE: &str = "docs/guides/tutorial.zh-CN.md";
+/// The start of a command that sets the variable for choosing the API.
+const API: &str = "ETCDCTL_API=";
 
 /// Steps of the tutorials in which Debian's client 3.4.23 has a bug, each with an explanation.
 /// Debian's server executes these steps correctly.
@@ -46,43 +41,62 @@ const FAULTS_OF_DEBIAN: &[(&str, &str)] = &[
 
 #[test]
 fn original_with_our_programs() {
-    follow(ORIGINAL, Program::Ours, Program::OurEtcdctl);
+    follow(Transcript::read(ORIGINAL), Program::Ours, Program::OurEtcdctl);
 }
 
 /// Runs the classic tutorial as users typed it when it was written: without the variable
 /// `ETCDCTL_API`.
 #[test]
 fn original_without_a_variable() {
-    follow_without_api(ORIGINAL);
+    let mut page = Transcript::read(ORIGINAL);
+    let first_key = page.steps.iter().find(|step| step.command.contains("etcdctl set "));
+    let first_key = first_key.expect("a key is set").line;
+    // As long as no key exists in either API, our client uses v3 for `member list` (decision 0042).
+    page.steps.retain(|step| step.line >= first_key || step.command != "etcdctl member list");
+    page.steps.retain(|step| !step.command.starts_with(&format!("export {API}")));
+    for step in &mut page.steps {
+        if let Some((_, rest)) = step.command.strip_prefix(API).and_then(|it| it.split_once(' ')) {
+            step.command = rest.to_owned();
+        }
+    }
+    follow(page, Program::Ours, Program::OurEtcdctl);
 }
 
 #[cfg(feature = "real")]
 #[test]
 fn original_with_debians_client() {
-    follow(ORIGINAL, Program::Ours, Program::GoEtcdctl34);
+    follow(Transcript::read(ORIGINAL), Program::Ours, Program::GoEtcdctl34);
 }
 
 #[cfg(feature = "real")]
 #[test]
-fn original_with_debians_programs() {
-    follow(ORIGINAL, Program::GoEtcd34, Program::GoEtcdctl34);
+fn original_on_go() {
+    follow(Transcript::read(ORIGINAL), Program::GoEtcd34, Program::GoEtcdctl34);
 }
 
 #[test]
 fn ours_in_english() {
-    follow(ENGLISH, Program::Ours, Program::OurEtcdctl);
+    follow(Transcript::read(ENGLISH), Program::Ours, Program::OurEtcdctl);
 }
 
 #[test]
 fn ours_in_chinese_has_the_same_commands() {
-    let [english, chinese] = [ENGLISH, CHINESE].map(|path| Document::parse(&read(path)));
-    assert!(!english.steps().is_empty());
-    assert_eq!(english.settings(), chinese.settings());
-    for (english, chinese) in english.steps().iter().zip(chinese.steps()) {
-        assert_eq!(english.command, chinese.command);
-        assert_eq!(english.output, chinese.output, "$ {}", english.command);
+    let [english, chinese] = [ENGLISH, CHINESE].map(Transcript::read);
+    assert_eq!(english.settings, chinese.settings);
+    for (english, chinese) in english.steps.iter().zip(&chinese.steps) {
+        assert_eq!((&english.command, &english.output), (&chinese.command, &chinese.output));
     }
-    assert_eq!(english.steps().len(), chinese.steps().len());
+    assert_eq!(english.steps.len(), chinese.steps.len());
+}
+
+#[test]
+fn the_v3_tutorial() {
+    follow(Transcript::read("docs/guides/tutorial-v3.md"), Program::Ours, Program::OurEtcdctl);
+}
+
+#[test]
+fn the_guide_to_backups() {
+    follow(Transcript::read("docs/guides/backup.md"), Program::Ours, Program::OurEtcdctl);
 }
 
 /// Tests a unit file from old packages. It sets three options twice, and systemd waits until the
@@ -104,65 +118,20 @@ fn old_unit_file_starts_the_server() {
     assert!(etcd.is_healthy());
 }
 
-/// Runs the commands of the document at `path` with this server and this client.
+/// Runs the commands of a document with this server and this client.
 #[track_caller]
-fn follow(path: &str, server: Program, client: Program) {
-    let text = read(path);
-    let document = Document::parse(&text);
-    let site = Site::start(server, &document.settings());
-    let is_left_out = |command: &str| {
+fn follow(mut page: Transcript, server: Program, client: Program) {
+    page.steps.retain(|Step { command, .. }| {
         let is_fault = FAULTS_OF_DEBIAN.iter().any(|(at, _)| command.ends_with(at));
         let needs_curl = command.starts_with("curl ") && !cfg!(feature = "real");
-        needs_curl || is_fault && client == Program::GoEtcdctl34
-    };
+        !(needs_curl || is_fault && client == Program::GoEtcdctl34)
+    });
+    let site = Site::start(server, &page.settings);
     // The classic tutorial sleeps exactly as long as its keys live, which no server can keep to.
-    let mut session = Session::new(&site, client).sleeping(path != ORIGINAL);
-    let outputs = session.run(&document, &|step| is_left_out(&step.command));
-    compare(path, &text, &document, &outputs);
-}
-
-/// Runs the commands of the document at `path` with our server and our client, but without the
-/// variable that chooses the API.
-#[track_caller]
-fn follow_without_api(path: &str) {
-    let text = read(path);
-    let document = Document::parse(&text);
-    let site = Site::start(Program::Ours, &document.settings());
-    let is_first_key = |step: &&console::Step| step.command.contains("etcdctl set ");
-    let first_key = document.steps().iter().find(is_first_key).expect("a key is set").line;
-    // As long as no key exists in either API, our client uses v3 for `member list` (decision 0042).
-    // Its output then differs from that in the document, so the command is skipped.
-    let is_left_out = |step: &console::Step| {
-        let is_list = step.line < first_key && step.command == "etcdctl member list";
-        is_list || step.command.starts_with("curl ") && !cfg!(feature = "real")
-    };
-    let outputs =
-        Session::new(&site, Program::OurEtcdctl).without_api().run(&document, &is_left_out);
-    compare(path, &text, &document, &outputs);
-}
-
-#[track_caller]
-fn compare(path: &str, text: &str, document: &Document, outputs: &[Option<String>]) {
-    let mut wrong = String::new();
-    for (step, found) in document.steps().iter().zip(outputs) {
-        let Some(found) = found else { continue };
-        if !normal::is_same(&step.command, &step.output, found) {
-            let (number, command, expected) = (step.line, &step.command, &step.output);
-            let _ =
-                writeln!(wrong, "{path}:{number}: $ {command}\n{expected}--- printed:\n{found}");
-        }
-    }
-    if std::env::var_os("ETCH_BLESS").is_some() {
-        std::fs::write(full(path), document.with_outputs(text, outputs)).expect("write");
-    } else {
-        assert!(wrong.is_empty(), "{} steps\n{wrong}", outputs.len());
-    }
-}
-
-fn full(path: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../..").join(path)
-}
-
-fn read(path: &str) -> String {
-    std::fs::read_to_string(full(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+    let mut session = Session::new(&site, client, !page.path.ends_with(ORIGINAL));
+    page.check(
+        Side::Ours,
+        |step| session.run(step),
+        |step, expected, found| normal::is_same(&step.command, &expected.stdout, &found.stdout),
+    );
 }

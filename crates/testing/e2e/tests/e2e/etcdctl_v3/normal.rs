@@ -8,22 +8,8 @@ use std::fmt::Write as _;
 
 use e2e::mask::{after, without_hints};
 
-/// A number that follows one of these texts differs from run to run.
-const NUMBERS: &[&str] = &[
-    "\"raft_term\":",
-    "\"raftTerm\":",
-    "\"raftIndex\":",
-    "\"raftAppliedIndex\":",
-    "\"dbSize\":",
-    "\"dbSizeInUse\":",
-    "\"RaftTerm\" : ",
-    "\"RaftIndex\" : ",
-    "\"RaftAppliedIndex\" : ",
-    "\"DBSize\" : ",
-    "\"ttl\":",
-    "\"TTL\" : ",
-    "remaining(",
-];
+use crate::transcripts::normal::NUMBERS;
+
 /// A duration follows each of these texts. It differs from run to run.
 const TIMES: &[&str] = &["took = ", "\"took\":\"", "\"Took\" : "];
 /// A version follows each of these texts. It is not the same for our programs and Go's.

@@ -5,6 +5,15 @@
 /// replaces this loopback address.
 pub(super) const LOOPBACK: &str = "127.0.0.1";
 
+/// The configuration for a document that has none.
+pub(super) const ONE_MACHINE: [(&str, &str); 5] = [
+    ("ETCD_NAME", "node1"),
+    ("ETCD_LISTEN_CLIENT_URLS", "http://10.0.0.11:2379,http://127.0.0.1:2379"),
+    ("ETCD_ADVERTISE_CLIENT_URLS", "http://127.0.0.1:2379"),
+    ("ETCD_INITIAL_CLUSTER", "node1=http://10.0.0.11:2380"),
+    ("ETCD_INITIAL_CLUSTER_TOKEN", "tutorial"),
+];
+
 /// The cluster in the document, as described by the configuration of its first machine.
 #[derive(Debug)]
 pub(super) struct Machines<'a> {

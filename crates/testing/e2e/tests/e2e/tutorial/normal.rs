@@ -3,6 +3,8 @@
 
 use e2e::mask::after;
 
+use crate::transcripts::normal::{in_order, sorted_cluster};
+
 /// Texts in the output. The number that follows such a text may differ, because it depends on the
 /// number of writes.
 const NUMBERS: &[&str] = &["[", "Index: ", "\"modifiedIndex\":", "\"createdIndex\":", "\"index\":"];
@@ -12,8 +14,6 @@ const JSON_LOG: &str = "{\"level\":";
 const CHOICE: &str = "the v2 API answers";
 /// The start of the line with which our client says that a backup is complete.
 const BACKED_UP: &str = "backed up ";
-/// Number of digits in the name of a v2 in-order key. The name is a store index, which may differ.
-const IN_ORDER_DIGITS: usize = 20;
 /// The text after the time at the start of a log line.
 const LOG_MARK: &str = " I | ";
 
@@ -70,16 +70,7 @@ fn figures(line: &str) -> String {
 
 fn line(line: &str) -> String {
     let line = line.split_once(LOG_MARK).map_or(line, |(_, message)| message);
-    if let Some(members) = line.strip_prefix("ETCD_INITIAL_CLUSTER=") {
-        let mut members: Vec<&str> = members.trim_matches('"').split(',').collect();
-        members.sort_unstable();
-        return members.join(",");
-    }
-    let parts = line.split('/').map(|part| {
-        let digits = part.chars().take_while(char::is_ascii_digit).count();
-        if digits == IN_ORDER_DIGITS { format!("#{}", &part[digits..]) } else { part.to_owned() }
-    });
-    parts.collect::<Vec<_>>().join("/")
+    in_order(&sorted_cluster(line))
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Runs the three machines of a document as processes on the test machine.
+//! Runs the machines of a document as processes on the test machine.
 //!
 //! Owns:       the members' processes, directories and addresses.
 //! Invariants: in commands, the addresses, paths and IDs of the document are replaced by those of
@@ -11,12 +11,15 @@ use std::time::Duration;
 use e2e::etcd::START_PATIENCE;
 use e2e::{Addresses, Etcd, Program, StartStyle, TempDir, eventually, http, until};
 
-use super::machines::{LOOPBACK, Machines};
+use super::machines::{LOOPBACK, Machines, ONE_MACHINE};
 
 /// The addresses of machines that the document adds as members without starting them.
 const NEWCOMERS: [&str; 2] = ["192.168.1.100", "10.0.0.14"];
 /// The data directory that the documents use.
 const DATA: &str = "/data";
+/// The metrics that count the watchers of v2 and v3.
+const WATCHERS: [&str; 2] =
+    ["etcd_debugging_store_watchers ", "etcd_debugging_mvcc_watcher_total "];
 /// Maximum time until a watch is registered, or until a key expires.
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -34,7 +37,8 @@ impl Site {
     /// Starts all members of the cluster in the document. `settings` is the configuration of the
     /// first member, which also contains the names of the other members.
     pub(super) fn start(server: Program, settings: &[(String, String)]) -> Self {
-        let machines = Machines::new(settings);
+        let one = ONE_MACHINE.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let machines = Machines::new(if settings.is_empty() { &one } else { settings });
         let (addresses, directory) = (Addresses::new(), TempDir::new("tutorial"));
         let hosts = machines.all.iter().map(|(_, host)| *host).chain([LOOPBACK]).chain(NEWCOMERS);
         let mut names = stand_ins(hosts.collect(), &addresses);
@@ -103,8 +107,8 @@ impl Site {
     fn watchers(&self) -> usize {
         let of = |member: &Etcd| -> Option<usize> {
             let metrics = http::get(member.client(), "/metrics").ok()?;
-            let mut lines = metrics.body.lines();
-            lines.find_map(|line| line.strip_prefix("etcd_debugging_store_watchers "))?.parse().ok()
+            let value = |name| metrics.body.lines().find_map(|line| line.strip_prefix(name));
+            WATCHERS.into_iter().map(|name| value(name)?.parse::<usize>().ok()).sum()
         };
         // A member that was removed from the cluster has ended, so it returns no metrics.
         self.members.iter().filter_map(of).sum()

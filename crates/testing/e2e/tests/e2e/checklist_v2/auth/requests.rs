@@ -5,39 +5,16 @@ use e2e::http::{self, Response};
 
 use super::basic;
 use crate::checklist_v2::case::Case;
-
-const SCRIPT: &str = include_str!("requests.txt");
-/// The name of an environment variable. If it contains a path, the test writes the requests and the
-/// responses of Debian's etcd to that file.
-#[cfg(feature = "real")]
-const RECORD: &str = "ETCH_RECORD";
+use crate::transcripts::{Output, Side, Step, Transcript, is_equal};
 
 crate::checklist_v2::items! {
     alone: requests_are_answered_as_recorded;
 }
 
 fn requests_are_answered_as_recorded(case: &mut Case) {
-    let mut script = String::new();
-    for line in SCRIPT.lines().filter(|line| !line.starts_with('<')) {
-        script.push_str(line);
-        script.push('\n');
-        if let Some(request) = line.strip_prefix("> ") {
-            script.push_str(&format!("< {}\n", answer(case, request)));
-        }
-    }
-    #[cfg(feature = "real")]
-    if case.is_go()
-        && let Some(path) = std::env::var_os(RECORD)
-    {
-        std::fs::write(path, &script).expect("write the record");
-        return;
-    }
-    let mut asked = "";
-    for (got, expected) in script.lines().zip(SCRIPT.lines()) {
-        assert_eq!(got, expected, "{asked}");
-        asked = got;
-    }
-    assert_eq!(script.lines().count(), SCRIPT.lines().count());
+    let side = if case.is_go() { Side::Go } else { Side::Ours };
+    let run = |step: &Step| Some(Output::of(answer(case, &step.command) + "\n"));
+    Transcript::read("checklist_v2/auth/requests.txt").check(side, run, is_equal);
 }
 
 fn answer(case: &Case, request: &str) -> String {
