@@ -11,6 +11,8 @@ mod tools;
 
 use std::collections::BTreeSet;
 
+use types::EtcdError;
+
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 /// Limit for what is refused, in percent of all that the references list.
 const REFUSED_MAX_PERCENT: usize = 2;
@@ -94,4 +96,18 @@ fn the_page_is_current_and_has_all_that_the_references_list() {
     let listed: usize = sections.iter().map(|section| section.listed.len()).sum();
     let refused: usize = sections.iter().map(|section| section.counts()[2]).sum();
     assert!(refused * 100 < listed * REFUSED_MAX_PERCENT, "{refused} of {listed} are refused");
+}
+
+#[test]
+fn each_row_of_the_error_table_has_its_code_and_text() {
+    let row = |it: &EtcdError| format!("| {it:?} | {} {:?} | `{it}` |", it.code() as u8, it.code());
+    let ours: Vec<String> = EtcdError::ALL.iter().map(row).collect();
+    let page = read("docs/reference/api-v3.md");
+    let has_title = |it: &&str| it.lines().next().is_some_and(|it| it.ends_with("Error table"));
+    let section = page.split("\n## ").find(has_title).expect("the section");
+    let rows: Vec<&str> = section.lines().filter(|line| line.starts_with('|')).skip(2).collect();
+    assert!(rows.len() > 50);
+    for row in rows {
+        assert!(ours.iter().any(|ours| ours == row), "{row}");
+    }
 }
