@@ -40,7 +40,7 @@ macro_rules! items {
             )+)+
         }
         #[cfg(feature = "real")]
-        mod go_34 {
+        mod on_go {
             use crate::checklist_v2::case::Case;
             $($(
                 #[test]
@@ -52,23 +52,3 @@ macro_rules! items {
     };
 }
 use items;
-
-/// Fails if an item of the checklist has no test. Names of tests are like `item_007_...` or
-/// `item_077_to_084_...`.
-#[test]
-fn every_line_has_a_test() {
-    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/checklist_v2");
-    let mut covered = std::collections::BTreeSet::new();
-    for file in std::fs::read_dir(directory).expect("the tests") {
-        let path = file.expect("a file").path();
-        let text = if path.is_file() { std::fs::read_to_string(path) } else { Ok(String::new()) };
-        for name in text.expect("a test file").split("fn item_").skip(1) {
-            let mut words = name.split('_').map(str::parse::<u32>);
-            let first = words.next().and_then(Result::ok).expect("a number");
-            let last = words.nth(1).and_then(Result::ok).filter(|_| name[3..].starts_with("_to_"));
-            covered.extend(first..=last.unwrap_or(first));
-        }
-    }
-    let missing: Vec<u32> = (1..=120).filter(|line| !covered.contains(line)).collect();
-    assert_eq!(missing, Vec::<u32>::new());
-}

@@ -53,7 +53,7 @@ macro_rules! items {
             )+)*
         }
         #[cfg(feature = "real")]
-        mod go_351 {
+        mod on_go {
             $($(
                 #[test]
                 fn $name() {

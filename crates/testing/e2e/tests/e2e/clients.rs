@@ -35,7 +35,7 @@ fn python_etcd() {
 }
 
 #[test]
-fn python_etcd_go_34() {
+fn python_etcd_on_go() {
     run("clients-v2-go", Program::GoEtcd34, &python("v2_keys.py"));
 }
 
@@ -45,7 +45,7 @@ fn python_etcd3() {
 }
 
 #[test]
-fn python_etcd3_go_351() {
+fn python_etcd3_on_go() {
     run("clients-v3-go", Program::GoEtcd351, &python("v3_keys.py"));
 }
 
@@ -60,7 +60,7 @@ fn node_etcd() {
 }
 
 #[test]
-fn node_etcd_go_34() {
+fn node_etcd_on_go() {
     run("clients-node-go", Program::GoEtcd34, &node("v2_keys.js"));
 }
 
@@ -70,7 +70,7 @@ fn rust_etcd_client() {
 }
 
 #[test]
-fn rust_etcd_client_go_351() {
+fn rust_etcd_client_on_go() {
     run("clients-rust-go", Program::GoEtcd351, &[Program::ClientsRust.path()]);
 }
 

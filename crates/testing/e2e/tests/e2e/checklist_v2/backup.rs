@@ -274,7 +274,7 @@ mod real {
     const GO: Program = Program::GoEtcd34;
 
     #[test]
-    fn item_117_to_120_of_go() {
+    fn item_117_to_120_on_go() {
         back_up_and_start(GO, Program::GoEtcdctl34, GO);
     }
 

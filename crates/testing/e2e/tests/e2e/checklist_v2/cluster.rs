@@ -20,7 +20,7 @@ fn item_077_to_084_members_leader_machines_stats() {
 
 #[cfg(feature = "real")]
 #[test]
-fn item_077_to_084_go_34() {
+fn item_077_to_084_on_go() {
     check(Program::GoEtcd34);
 }
 

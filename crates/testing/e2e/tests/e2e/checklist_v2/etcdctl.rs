@@ -261,7 +261,7 @@ fn item_113_ours() {
 
 #[cfg(feature = "real")]
 #[test]
-fn item_113_go_34() {
+fn item_113_on_go() {
     item_113_members_that_are_down(Program::GoEtcd34, Program::GoEtcdctl34);
 }
 
@@ -293,7 +293,7 @@ fn item_109_ours() {
 
 #[cfg(feature = "real")]
 #[test]
-fn item_109_go_34() {
+fn item_109_on_go() {
     item_109_an_index_that_is_too_old(Program::GoEtcd34, Program::GoEtcdctl34);
 }
 

@@ -15,7 +15,7 @@ fn item_085_without_a_quorum_writes_time_out_and_plain_reads_work() {
 
 #[cfg(feature = "real")]
 #[test]
-fn item_085_without_a_quorum_go_34() {
+fn item_085_without_a_quorum_on_go() {
     without_quorum(Program::GoEtcd34);
 }
 

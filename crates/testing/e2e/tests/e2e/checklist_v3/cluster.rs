@@ -33,7 +33,7 @@ macro_rules! with_each_program {
             $(#[test] fn $name() { super::$name(e2e::Program::Ours); })+
         }
         #[cfg(feature = "real")]
-        mod go_351 {
+        mod on_go {
             $(#[test] fn $name() { super::$name(e2e::Program::GoEtcd351); })+
         }
     };

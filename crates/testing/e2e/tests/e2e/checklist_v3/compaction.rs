@@ -14,7 +14,7 @@ use super::requests::{COMPACTED, FUTURE, between, get, put};
 
 super::items! {
     both {
-        shared: item_068_compaction_goes_forward_and_not_beyond_the_present,
+        shared: item_068_compaction_moves_forward_and_not_beyond_the_present,
             item_070_the_newest_up_to_the_compact_revision_is_kept,
             item_073_requests_have_a_size;
         alone: item_069_compaction_at_0_works_once,
@@ -28,7 +28,7 @@ super::items! {
 /// several batches of 1,000.
 const REVISIONS: i64 = 3000;
 
-fn item_068_compaction_goes_forward_and_not_beyond_the_present(case: &mut Case) {
+fn item_068_compaction_moves_forward_and_not_beyond_the_present(case: &mut Case) {
     case.write_all(&[("a", "1"), ("a", "2")]);
     refused(case.compact(3, false), Code::OutOfRange, FUTURE);
     let answer = case.compact(1, false).expect("compact");

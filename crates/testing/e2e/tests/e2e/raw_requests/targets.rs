@@ -69,7 +69,7 @@ fn unescaped_characters_are_accepted_in_every_request() {
 
 #[cfg(feature = "real")]
 #[test]
-fn unescaped_characters_are_accepted_by_go() {
+fn unescaped_characters_are_accepted_on_go() {
     for is_kept in [true, false] {
         let place = Place::new("raw-targets-go");
         tell(place.member(Program::GoEtcd34, "a").start().client(), is_kept);

@@ -12,7 +12,7 @@ fn a_certificate_authenticates_the_user_with_its_name() {
 
 #[cfg(feature = "real")]
 #[test]
-fn a_certificate_authenticates_the_user_with_its_name_go_34() {
+fn a_certificate_authenticates_the_user_with_its_name_on_go() {
     names_count(Program::GoEtcd34);
 }
 
