@@ -114,8 +114,12 @@ export class Ui {
     await this.page.evaluate(`void (window.axe || (() => {${axe.source}})())`);
     const findings = await this.page.evaluate(async () => {
       const checker = (window as unknown as { axe: typeof axe }).axe;
-      const options = { preload: false, rules: { "target-size": { enabled: true } } };
-      const { violations } = await checker.run(document, options);
+      const { violations } = await checker.run(document, {
+        preload: false,
+        rules: { "target-size": { enabled: true } },
+        // Otherwise axe also describes each element that has passed.
+        resultTypes: ["violations"],
+      });
       return violations.flatMap(({ id, nodes }) =>
         nodes.map((it) => `${id}: ${it.html} ${it.failureSummary}`),
       );
