@@ -178,6 +178,8 @@ test("a folder whose size cannot be fetched says so, and is tried again", async 
   await ui.page.unroute("**/etch/summary");
   await ui.row(ui.t("tryAgain")).click();
   await expect(ui.row("a/")).toContainText(`${home.length + "a/kv".length} B`);
+  // The list may be fetched again just now, and the handler must not outlive the page.
+  await ui.page.unrouteAll({ behavior: "ignoreErrors" });
 });
 
 test("the keyboard alone finds, edits and deletes a key", async ({ ui, cluster, home }) => {
