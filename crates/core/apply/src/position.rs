@@ -118,7 +118,7 @@ mod tests {
     };
 
     #[test]
-    fn v2_position_golden_bytes() {
+    fn v2_position_has_golden_bytes() {
         let op = POSITION.to_op();
         let mut expected = vec![1, 0x42, 0xe2, 0x4f, 0xa6, 0x5c, 0x5a, 0x7c, 0x6d];
         expected.extend([0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 0, 3]);

@@ -1,8 +1,6 @@
 //! Measures how long writes fail after the leader was killed.
 //!
-//! Source:     the same method as in the kill tests (crates/testing/e2e/tests/e2e/kill/probe.rs): sends a
-//!             write to each surviving member every 10 ms, without waiting for the responses to
-//!             previous writes.
+//! It sends a write to each surviving member every 10 ms, without waiting for earlier ones.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

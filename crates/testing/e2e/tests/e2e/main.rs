@@ -35,6 +35,7 @@ mod scripts;
 mod settings;
 mod snapshot_save;
 mod tls;
+mod transcripts;
 mod trouble;
 mod tutorial;
 mod v2;
@@ -43,8 +44,6 @@ mod v2_to_v3;
 
 #[cfg(feature = "real")]
 mod bbolt_files;
-#[cfg(feature = "real")]
-mod checklists;
 #[cfg(feature = "real")]
 mod clients;
 #[cfg(feature = "real")]
@@ -56,6 +55,6 @@ mod go_libraries;
 #[cfg(feature = "real")]
 mod releases;
 #[cfg(feature = "real")]
-mod timed;
+mod shells;
 #[cfg(feature = "real")]
-mod transcripts;
+mod timed;
