@@ -83,6 +83,12 @@ pub enum Bug {
     ReadCheckedOnce,
     /// A watcher goes on after its user has lost the permission.
     WatchOutlivesPermission,
+    /// An automatic compaction removes the history that its retention keeps.
+    RetentionIgnored,
+    /// A member disarms the alarm of its quota although its database is still full.
+    DisarmedWithoutSpace,
+    /// A learner is promoted before it has caught up.
+    EarlyPromotion,
 }
 
 impl Bug {

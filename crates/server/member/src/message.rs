@@ -13,14 +13,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use apply::Frozen;
 use backend::View;
 use bytes::Bytes;
 use consensus::Input;
+use membership::Member;
+use mvcc::HashReply;
 use proto::raftpb::{self, ConfState, Entry, HardState, Snapshot};
 use tokio::sync::oneshot;
-use types::{LogIndex, NodeId, RevKey, V2Error};
+use types::{EtcdError, LogIndex, NodeId, RevKey, V2Error};
 use v2store::{Search, WatcherId};
 use wal::WalSnapshot;
 
@@ -53,6 +56,8 @@ pub enum Message {
     Scrub(ToScrub),
     /// To the transport.
     Peers(ToPeers),
+    /// To the driver, for the step `Duties`.
+    Ask(Question),
     /// To the driver: this member has applied its own removal from the cluster.
     Removed,
     /// To the driver: a file is damaged. The member goes on; a restart would repair it.
@@ -183,19 +188,40 @@ pub enum ToCompact {
     Continue,
 }
 
-/// A message to the step that does the leader's periodic work.
+/// A message to the step that does the background work.
 pub enum ToDuties {
     /// The role of this member has changed.
     RoleChanged,
-    /// One of the step's proposals has its outcome.
+    /// One of the step's proposals or questions has ended.
     Answered,
-    /// The answer to [`ToPeers::AskVersions`]; `None` for a member that did not answer.
-    Versions(Vec<Option<String>>),
-    /// Look for leases that need a checkpoint.
-    CheckpointLeases {
-        /// Whether all members understand checkpoints. If not, existing ones are cleared.
-        is_safe: bool,
-    },
+    /// Compare this member's data with that of the peers. If it differs, and no majority agrees
+    /// with it, the member stops; otherwise the sender is told.
+    CheckHashes(oneshot::Sender<()>),
+}
+
+/// What a step cannot find out without waiting. The driver gives the answer to the sender, or drops
+/// that if there is none. Either sends [`ToDuties::Answered`].
+pub enum Question {
+    /// The version that a peer announces.
+    Version(Peer, oneshot::Sender<String>),
+    /// The members that a peer knows.
+    Members(Peer, oneshot::Sender<Vec<Member>>),
+    /// The hash of a peer's history up to a revision.
+    Hash(Peer, i64, oneshot::Sender<HashReply>),
+    /// The hash that this member would tell a peer for its latest revision.
+    OwnHash(oneshot::Sender<Result<HashReply, EtcdError>>),
+    /// Whether the transport is connected to a member.
+    IsConnected(NodeId, oneshot::Sender<bool>),
+}
+
+/// The member that a [`Question`] goes to.
+pub struct Peer {
+    /// Its ID.
+    pub id: NodeId,
+    /// Its peer URLs, which are tried in order.
+    pub urls: Vec<String>,
+    /// Time limit for the answer at each URL.
+    pub timeout: Duration,
 }
 
 /// A search of the v2 history, and the watcher that waits for the first matching event, if any.
@@ -218,8 +244,6 @@ pub enum ToPeers {
     Remove(NodeId),
     /// Replace all peers.
     Replace(BTreeMap<NodeId, Vec<String>>),
-    /// Ask all members for their versions.
-    AskVersions,
 }
 
 impl From<Input> for Message {

@@ -24,7 +24,7 @@ use types::with_causes;
 pub use self::apply::Apply;
 pub use self::catch_up::CatchUp;
 pub use self::compact::Compact;
-pub use self::duties::Duties;
+pub use self::duties::{Attributes, Duties};
 pub use self::flush::Flush;
 pub use self::log::Log;
 pub use self::publish::Publish;
@@ -115,6 +115,8 @@ pub struct Setup {
     pub tuning: Tuning,
     /// What the member does for the v2 API while it leads.
     pub duties: ::duties::Settings,
+    /// What the member publishes about itself.
+    pub attributes: Attributes,
     /// The clocks of the machine.
     pub clock: Arc<dyn Clock>,
 }
@@ -124,10 +126,10 @@ impl Steps {
     /// and a value for the caller.
     pub fn new<T>(
         booted: Booted,
-        Setup { options, tuning, duties, clock }: Setup,
+        Setup { options, tuning, duties, attributes, clock }: Setup,
         connect: impl FnOnce(&Arc<Shared>) -> (Arc<dyn Host>, T),
     ) -> (Self, T) {
-        let Booted { metadata, wal, snaps, engine, machine, restored, driver, .. } = booted;
+        let Booted { metadata, wal, snaps, engine, machine, restored, mut driver, .. } = booted;
         for note in &restored.notes {
             tracing::info!(note, "restored");
         }
@@ -137,6 +139,7 @@ impl Steps {
             Arc::new(Shared::new(metadata.node_id, state, waiters, options, tuning, clock));
         shared.stats.repairs.set(u64::from(booted.found.is_repairing()));
         let (host, connected) = connect(&shared);
+        let duties = Duties::new(&shared, Arc::clone(&host), &mut driver, duties, attributes);
         let mut compact = Compact::new(&shared);
         if let Some(revision) = restored.resume_compaction {
             compact.receive(ToCompact::Resume(revision));
@@ -151,7 +154,7 @@ impl Steps {
             scrub: Scrub::new(&shared, snaps.clone()),
             snapshots: Snapshots::new(&shared, snaps, snapshot_index),
             compact,
-            duties: Duties::new(&shared, host, duties),
+            duties,
             publish: Publish::new(&shared),
             catch_up: CatchUp::new(&shared),
             v2_search: V2Search::new(&shared),

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use apply::Machine;
 use consensus::Input;
-use member::message::{CaptureFor, Message};
+use member::message::{CaptureFor, Message, ToDuties};
 use member::shared::stats::Stats;
 use member::v2_watch::{Slot, V2Watch};
 use member::{Host as _, Leadership, Options, Shared, WatchStats, WatchStream, requests};
@@ -307,6 +307,17 @@ impl Handle {
         }
     }
 
+    /// Compares this member's data with that of the peers that answer. If it differs, and no
+    /// majority agrees with it, the member stops, and the result is false.
+    pub async fn passes_initial_check(&self) -> bool {
+        let (sender, passed) = oneshot::channel();
+        self.send(Message::Duties(ToDuties::CheckHashes(sender)));
+        tokio::select! {
+            Ok(()) = passed => true,
+            _ = self.stopped() => false,
+        }
+    }
+
     /// Ends all streams to clients, so that their connections can be closed.
     pub fn close_streams(&self) {
         self.inner.shared.close_streams();
@@ -383,7 +394,7 @@ impl Handle {
         self.stop().wait().await
     }
 
-    /// Waits between two rounds of a background task. Returns `false` if the member stops.
+    /// Waits for a time. Returns `false` if the member stops.
     pub(crate) async fn sleep(&self, pause: Duration) -> bool {
         tokio::time::timeout(pause, self.stopped()).await.is_err()
     }

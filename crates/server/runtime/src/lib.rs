@@ -6,10 +6,10 @@
 //! Invariants: a fault of any step stops the member, and all waiting requests get an error.
 //! Source:     ARCHITECTURE.md.
 
-mod background;
 mod handle;
 mod node;
 mod peer_api;
+mod questions;
 mod requests;
 mod threads;
 

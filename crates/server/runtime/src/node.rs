@@ -6,21 +6,17 @@ use std::time::{Duration, Instant};
 
 use consensus::Input;
 use member::boot::Booted;
-use member::steps::{Setup, Steps};
+use member::message::Question;
+use member::steps::{Attributes, Setup, Steps};
 use member::{Options, Shared, SystemClock, Tuning};
 use membership::Member;
 use peers::{CallPool, Transport};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, mpsc};
 use types::NodeId;
 
-use crate::background;
-use crate::background::auto_compaction;
-use crate::background::hash_checks;
-use crate::background::restored;
 use crate::handle::Handle;
 use crate::peer_api::NodeApi;
-use crate::requests::promotion;
-use crate::requests::quota;
+use crate::questions;
 use crate::threads::queues::Queues;
 use crate::threads::removal::Removal;
 use crate::threads::router::Router;
@@ -73,14 +69,9 @@ impl Node {
     /// # Errors
     /// The error of the system when a thread cannot be started.
     pub fn start(start: Start) -> std::io::Result<Self> {
-        let Start { options, mut booted, peers, peer_urls, name, client_urls, runtime, .. } = start;
+        let Start { options, booted, peers, peer_urls, name, client_urls, runtime, .. } = start;
         let (local, cluster_id) = (booted.metadata.node_id, booted.metadata.cluster_id);
         let known: Vec<Member> = booted.machine.membership().members.values().cloned().collect();
-        let driver = &mut booted.driver;
-        let is_restored = driver.has_peers() && restored::is_newly_restored(&driver.status());
-        if is_restored {
-            driver.become_passive();
-        }
         let (version, timeout) =
             (options.server_version.clone(), options.timing.election_timeout());
         let transport = peers::Options::new(local, cluster_id, version, timeout, peer_urls);
@@ -88,29 +79,21 @@ impl Node {
         let calls = CallPool::new(Arc::clone(&transport.network.connector));
         let duties =
             duties::Settings { v2_enabled: start.v2_enabled, v2_expires: start.v2_expires };
-        let setup = Setup { options, tuning: start.tuning, duties, clock: Arc::new(SystemClock) };
+        let (attributes, clock) = (Attributes { name, client_urls }, Arc::new(SystemClock));
+        let setup = Setup { options, tuning: start.tuning, duties, attributes, clock };
+        let (ask, asked) = mpsc::unbounded_channel();
         let (steps, (router, api)) = Steps::new(booted, setup, |shared| {
-            let (router, api) = connect(shared, transport, &runtime);
+            let (router, api) = connect(shared, transport, ask, &runtime);
             (Arc::clone(&router) as _, (router, api))
         });
-        let (publish, published) = watch::channel(false);
-        let handle = Handle::new(&router, cluster_id, calls, published, steps.compact.finished());
+        let (published, compacted) = (steps.duties.published(), steps.compact.finished());
+        let handle = Handle::new(&router, cluster_id, calls, published, compacted);
         api.attach(handle.clone());
         for peer in known.iter().chain(&peers).filter(|peer| peer.id != local) {
             router.transport.add_peer(peer.id, &peer.peer_urls);
         }
         let threads = step_thread::spawn_all(steps, &router)?;
-        if is_restored {
-            runtime.spawn(restored::admit(handle.clone()));
-        }
-        runtime.spawn(background::report_versions(handle.clone()));
-        runtime.spawn(background::request_lease_checkpoints(handle.clone()));
-        runtime.spawn(auto_compaction::run(handle.clone()));
-        runtime.spawn(quota::monitor(handle.clone()));
-        runtime.spawn(hash_checks::check_regularly(handle.clone()));
-        runtime.spawn(hash_checks::check_compactions(handle.clone()));
-        runtime.spawn(promotion::promote_automatically(handle.clone()));
-        runtime.spawn(background::publish(handle.clone(), name, client_urls, publish));
+        runtime.spawn(questions::answer_all(handle.clone(), asked));
         Ok(Self { handle, api, threads })
     }
 
@@ -192,6 +175,7 @@ impl Node {
 fn connect(
     shared: &Arc<Shared>,
     options: peers::Options,
+    questions: mpsc::UnboundedSender<Question>,
     runtime: &tokio::runtime::Handle,
 ) -> (Arc<Router>, Arc<NodeApi>) {
     let (shared, queues) = (Arc::clone(shared), Arc::<Queues>::default());
@@ -200,17 +184,6 @@ fn connect(
     let api =
         Arc::new(NodeApi::new(Arc::clone(&shared), Arc::clone(&queues), Arc::clone(&removal)));
     let transport = Transport::start(options, Arc::clone(&api) as _, runtime);
-    let (versions_wanted, damage_found) = (Notify::new(), Notify::new());
-    (
-        Arc::new(Router {
-            shared,
-            queues,
-            stop,
-            removal,
-            transport,
-            versions_wanted,
-            damage_found,
-        }),
-        api,
-    )
+    let damage_found = Notify::new();
+    (Arc::new(Router { shared, queues, stop, removal, transport, questions, damage_found }), api)
 }

@@ -21,8 +21,13 @@ struct Kept {
 
 impl CompactionHashes {
     /// Returns the hashes that may be compared with those of peers, the newest first.
-    pub fn all(&self) -> Vec<HashReply> {
+    pub(crate) fn all(&self) -> Vec<HashReply> {
         self.lock().iter().filter(|kept| kept.is_for_peers).map(|kept| kept.hash).collect()
+    }
+
+    /// Returns the hash that peers get for a revision, if it is that of a compaction.
+    pub fn for_peers(&self, revision: i64) -> Option<HashReply> {
+        self.all().into_iter().find(|hash| hash.hash_revision == revision)
     }
 
     /// Returns the hash of the compaction at a revision.

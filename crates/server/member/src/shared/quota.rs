@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use apply::Machine;
 use backend::Sizes;
 use proto::etcdserverpb::alarm_request::AlarmAction;
-use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest};
+use proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest};
 use types::NodeId;
 
 /// The quota of one member.
@@ -44,6 +44,12 @@ impl Quota {
         quota <= 0 || size * 100 < quota * i128::from(percent)
     }
 
+    /// Whether this member's alarm is raised in a state.
+    pub fn has_alarm(&self, machine: &Machine) -> bool {
+        let alarm = AlarmMember { member_id: self.local.0, alarm: AlarmType::Nospace.into() };
+        machine.alarms().contains(&alarm)
+    }
+
     /// Returns the size of the write that raised this member's alarm, or 1 if it is unknown. It is
     /// 0 if the quota has raised no alarm, though an operator may have raised one.
     pub fn refused_bytes(&self) -> i64 {
@@ -51,7 +57,7 @@ impl Quota {
     }
 
     /// Changes [`Quota::refused_bytes`], unless another write was refused since it was `from`.
-    pub fn replace_refused(&self, from: i64, to: i64) {
+    pub(crate) fn replace_refused(&self, from: i64, to: i64) {
         let _ = self.refused_bytes.compare_exchange(from, to, Ordering::Relaxed, Ordering::Relaxed);
     }
 

@@ -2,11 +2,14 @@
 
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use mvcc::HashReply;
 use peers::{PeerReply, PeerRequest};
 use serde::Deserialize;
 use types::EtcdError;
 
 use crate::handle::Handle;
+
+pub(crate) const PATH: &str = "/members/hashkv";
 
 #[derive(Deserialize)]
 struct Body {
@@ -16,7 +19,7 @@ struct Body {
 
 /// Answers a request for `/members/hashkv`. Returns `None` if the request is for any other path.
 pub(crate) async fn answer(handle: &Handle, request: PeerRequest) -> Option<PeerReply> {
-    if request.parts.uri.path() != "/members/hashkv" {
+    if request.parts.uri.path() != PATH {
         return None;
     }
     let named = request.parts.headers.get("x-etcd-cluster-id").and_then(|id| id.to_str().ok());
@@ -27,7 +30,7 @@ pub(crate) async fn answer(handle: &Handle, request: PeerRequest) -> Option<Peer
     let Ok(body) = serde_json::from_slice::<Body>(&request.body) else {
         return Some(text(StatusCode::BAD_REQUEST, "error unmarshalling request"));
     };
-    Some(match handle.hash_for_peers(body.revision).await {
+    Some(match for_peers(handle, body.revision).await {
         Ok((hash, current)) => {
             let json = hash_json(current, hash.hash, hash.compact_revision);
             reply(StatusCode::OK, "application/json", json, &own)
@@ -40,6 +43,19 @@ pub(crate) async fn answer(handle: &Handle, request: PeerRequest) -> Option<Peer
         }
         Err(other) => text(StatusCode::INTERNAL_SERVER_ERROR, other.text()),
     })
+}
+
+/// Like [`Handle::hash_kv`], but prefers the hash of a compaction at this revision.
+pub(crate) async fn for_peers(
+    handle: &Handle,
+    revision: i64,
+) -> Result<(HashReply, i64), EtcdError> {
+    let current = handle.with_machine(|machine| machine.store().current_revision());
+    let wanted = if revision == 0 { current } else { revision };
+    match handle.inner().shared.compaction_hashes.for_peers(wanted) {
+        Some(hash) => Ok((hash, current)),
+        None => handle.hash_kv(revision).await,
+    }
 }
 
 /// Builds the JSON body of the reply. Fields with the value zero are omitted, as by Go's encoder.

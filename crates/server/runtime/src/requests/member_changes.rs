@@ -61,7 +61,7 @@ impl Handle {
         self.change_members(ConfChangeType::UpdateNode, id, context).await
     }
 
-    pub(crate) fn check_strictly(
+    fn check_strictly(
         &self,
         check: impl FnOnce(&Machine, &Connections) -> Result<(), EtcdError>,
     ) -> Result<(), EtcdError> {

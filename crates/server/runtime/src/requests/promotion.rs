@@ -6,7 +6,8 @@
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use http::{Method, StatusCode};
-use membership::{Member, json, strict};
+use member::requests::promotion;
+use membership::{Member, json};
 use peers::client::Call;
 use proto::raftpb::ConfChangeType;
 use tokio::time::Instant;
@@ -32,23 +33,6 @@ pub(crate) fn refusals() -> [(EtcdError, StatusCode, String); 4] {
 
 type Promoted = Result<Vec<Member>, EtcdError>;
 
-/// Lets the leader promote each learner that is less than an election timeout behind.
-pub(crate) async fn promote_automatically(handle: Handle) {
-    while handle.options().policies.promotes_learners {
-        let committed = handle.committed();
-        if !handle.sleep(handle.options().timing.election_timeout()).await {
-            return;
-        }
-        let progress = handle.raft_status().map(|status| status.progress).unwrap_or_default();
-        for (id, _) in progress.into_iter().filter(|row| row.1.matched >= committed) {
-            let is_up = handle.transport().active_since(id).is_some();
-            if is_up && handle.check_learner(id).is_ok() && handle.promote_here(id).await.is_ok() {
-                tracing::info!(member = %id, "promoted a learner that has caught up");
-            }
-        }
-    }
-}
-
 impl Handle {
     /// Makes a learner a voter and returns all members. `token` is the client's auth token, which a
     /// Go leader checks again.
@@ -59,7 +43,7 @@ impl Handle {
     pub async fn promote_member(&self, id: NodeId, token: Option<&[u8]>) -> Promoted {
         let deadline = self.deadline();
         self.linearize().await?;
-        self.check_learner(id)?;
+        promotion::check_learner(&self.inner().shared, id)?;
         loop {
             let promoted = match self.leader_by(deadline).await? {
                 leader if leader == self.local() => self.promote_here(id).await,
@@ -79,31 +63,13 @@ impl Handle {
 
     /// Promotes a learner if this member leads; fails with `NotLeader` otherwise.
     pub(crate) async fn promote_here(&self, id: NodeId) -> Promoted {
-        let progress = self.raft_status().map(|status| status.progress).unwrap_or_default();
-        let matched = |id| progress.iter().find(|row| row.0 == id).map(|row| row.1.matched.0);
-        let own = matched(self.local()).ok_or(EtcdError::NotLeader)?;
-        let promoted = async {
-            self.check_learner(id)?;
-            self.check_strictly(|machine, _| machine.membership().check_promote())?;
-            strict::check_learner_ready(matched(id).unwrap_or(0), own)?;
-            let context = json::conf_change_context(&Member { id, ..Member::default() }, true);
-            self.change_members(ConfChangeType::AddNode, id, context).await
+        let shared = &self.inner().shared;
+        let promoted = match promotion::prepare(shared, id) {
+            Ok(context) => self.change_members(ConfChangeType::AddNode, id, context).await,
+            Err(error) => Err(error),
         };
-        let promoted = promoted.await;
-        let stats = self.stats();
-        match &promoted {
-            Ok(_) => stats.promotions.add(1),
-            Err(error) => stats.promotions_failed.add(*error),
-        }
+        promotion::count(shared, promoted.as_ref().err().copied());
         promoted
-    }
-
-    fn check_learner(&self, id: NodeId) -> Result<(), EtcdError> {
-        self.with_machine(|machine| match machine.membership().members.get(&id) {
-            None => Err(EtcdError::MemberNotFound),
-            Some(member) if member.is_learner => Ok(()),
-            Some(_) => Err(EtcdError::MemberNotLearner),
-        })
     }
 
     /// Asks the leader; fails with `NotLeader` if there is no final answer.

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use member::message::{Message, ToPeers};
+use member::message::{Message, Question, ToPeers};
 use member::{Host, Shared};
 use peers::Transport;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
 
 use crate::threads::pinned_body::PinnedBody;
 use crate::threads::queues::Queues;
@@ -19,7 +19,7 @@ pub(crate) struct Router {
     pub(crate) stop: Stop,
     pub(crate) removal: Arc<Removal>,
     pub(crate) transport: Transport,
-    pub(crate) versions_wanted: Notify,
+    pub(crate) questions: mpsc::UnboundedSender<Question>,
     pub(crate) damage_found: Notify,
 }
 
@@ -40,6 +40,7 @@ impl Host for Router {
             Message::Scrub(message) => queues.scrub.push(message),
             Message::Damaged => self.damage_found.notify_one(),
             Message::Peers(message) => self.send_to_peers(message),
+            Message::Ask(question) => drop(self.questions.send(question)),
             Message::Removed => self.removal.record(removal::Step::Applied),
         }
     }
@@ -57,7 +58,6 @@ impl Router {
             ToPeers::Update(id, urls) => self.transport.update_peer(id, &urls),
             ToPeers::Remove(id) => self.transport.remove_peer(id),
             ToPeers::Replace(peers) => self.transport.set_peers(&peers),
-            ToPeers::AskVersions => self.versions_wanted.notify_one(),
         }
     }
 }

@@ -3,15 +3,13 @@
 
 use std::time::{Duration, Instant};
 
-use duties::{Action, Input, Proposal, Settings};
-use prost::Message as _;
-use proto::etcdserverpb::RequestHeader;
+use duties::{Action, Input, Settings};
 use types::{EtcdError, Term};
 
-use super::proposer::{Pending, Proposer};
+use super::asker::{Asker, Round};
+use super::proposer::{Pending, Proposer, encode, take_result};
 use crate::clock::millis;
-use crate::host::Host;
-use crate::message::{Message, ToPeers};
+use crate::message::Question;
 use crate::shared::Shared;
 
 /// How often the leader checks whether something is due.
@@ -23,6 +21,8 @@ const TICK_MIN: Duration = Duration::from_millis(50);
 /// to read the events. After a large batch it is [`EXPIRE_PAUSE_PER_NODE`] for each node.
 const EXPIRE_PAUSE: Duration = Duration::from_millis(5);
 const EXPIRE_PAUSE_PER_NODE: Duration = Duration::from_micros(100);
+/// Time limit for another member to report its version.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct ClusterDuties {
     schedule: duties::Duties,
@@ -30,7 +30,7 @@ pub(super) struct ClusterDuties {
     ticked_at: Instant,
     tick_at: Instant,
     led_term: Option<Term>,
-    versions: Option<Vec<Option<String>>>,
+    versions: Option<Round<String>>,
     /// The entry that sets the cluster version or ends a downgrade.
     version_entry: Option<Pending>,
     /// The SYNC entry, which removes expired v2 nodes. There is one at a time, so that other writes
@@ -58,12 +58,8 @@ impl ClusterDuties {
         }
     }
 
-    pub(super) fn versions_seen(&mut self, versions: Vec<Option<String>>) {
-        self.versions = Some(versions);
-    }
-
     /// Returns the time of the next tick.
-    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer, host: &dyn Host) -> Instant {
+    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer, asker: &Asker) -> Instant {
         let (now, led_term) = (shared.clock.now(), shared.raft.view().led_term());
         let mut inputs = Vec::new();
         if std::mem::replace(&mut self.led_term, led_term) != led_term {
@@ -72,8 +68,8 @@ impl ClusterDuties {
             inputs
                 .push(led_term.map_or(Input::LostLeadership, |term| Input::BecameLeader { term }));
         }
-        proposer.take_result(&mut self.version_entry).inspect(warn_of_failure);
-        if let Some(result) = proposer.take_result(&mut self.sync_entry).inspect(warn_of_failure) {
+        take_result(&mut self.version_entry).inspect(warn_of_failure);
+        if let Some(result) = take_result(&mut self.sync_entry).inspect(warn_of_failure) {
             let was_full = self.sync_is_full && result.is_ok();
             if was_full {
                 let nodes = u32::try_from(self.schedule.v2_batch_size()).unwrap_or(u32::MAX);
@@ -82,7 +78,7 @@ impl ClusterDuties {
             inputs.push(Input::V2Synced { was_full });
         }
         inputs.push(Input::Versions(shared.versions()));
-        inputs.extend(self.versions.take().map(Input::ClusterVersionsSeen));
+        inputs.extend(self.take_versions(shared).map(Input::ClusterVersionsSeen));
         let (is_tick, now_ms) = (now >= self.tick_at, millis(now - self.origin));
         if is_tick {
             (self.ticked_at, self.tick_at) = (now, now + TICK);
@@ -90,11 +86,11 @@ impl ClusterDuties {
             inputs.push(Input::Tick { now_ms });
         }
         for input in inputs {
-            perform(self.schedule.step(input), &mut self.version_entry, proposer, host);
+            self.step(input, |it| &mut it.version_entry, (shared, proposer, asker));
         }
         if is_tick && led_term.is_some() && self.sync_entry.is_none() {
             let input = self.v2_clock(shared, now_ms);
-            perform(self.schedule.step(input), &mut self.sync_entry, proposer, host);
+            self.step(input, |it| &mut it.sync_entry, (shared, proposer, asker));
         }
         if led_term.is_some()
             && self.sync_entry.is_none()
@@ -103,6 +99,36 @@ impl ClusterDuties {
             self.tick_at = self.tick_at.min(at.max(self.ticked_at + TICK_MIN));
         }
         self.tick_at
+    }
+
+    /// Executes the actions that follow from an input. While `slot` holds a proposal, no other is
+    /// made; it becomes due again.
+    fn step(
+        &mut self,
+        input: Input,
+        slot: fn(&mut Self) -> &mut Option<Pending>,
+        (shared, proposer, asker): (&Shared, &Proposer, &Asker),
+    ) {
+        for action in self.schedule.step(input) {
+            match action {
+                Action::AskVersions => {
+                    let ask = || asker.ask_peers(shared, VERSION_TIMEOUT, Question::Version);
+                    self.versions.get_or_insert_with(ask);
+                }
+                Action::Propose { term, proposal } => {
+                    let propose = || proposer.propose_in(term, |id| encode(id, proposal));
+                    slot(self).get_or_insert_with(propose);
+                }
+            }
+        }
+    }
+
+    /// Returns the versions of all members once the others have been heard.
+    fn take_versions(&mut self, shared: &Shared) -> Option<Vec<Option<String>>> {
+        let answers = self.versions.as_mut()?.take_answers()?;
+        self.versions = None;
+        let others = answers.into_iter().map(|(_, version)| version);
+        Some(others.chain([Some(shared.announced_version())]).collect())
     }
 
     /// Returns when the next v2 node expires. One that an earlier tick has left behind does not
@@ -125,31 +151,6 @@ impl ClusterDuties {
         let (unix_ns, has_ttl) = (time.unwrap_or(now_ns), time.is_some());
         Input::V2Clock { now_ms, unix_ns, has_ttl, has_expired }
     }
-}
-
-/// Executes actions. While `slot` holds a proposal, no other is made; it becomes due again.
-fn perform(actions: Vec<Action>, slot: &mut Option<Pending>, proposer: &Proposer, host: &dyn Host) {
-    for action in actions {
-        match action {
-            Action::AskVersions => host.send(Message::Peers(ToPeers::AskVersions)),
-            Action::Propose { term, proposal } => {
-                slot.get_or_insert_with(|| propose(proposer, term, proposal));
-            }
-        }
-    }
-}
-
-fn propose(proposer: &Proposer, term: Term, proposal: Proposal) -> Pending {
-    proposer.propose(term, |id| match proposal {
-        Proposal::V2(mut request) => {
-            request.id = id.0;
-            request.encode()
-        }
-        Proposal::V3(mut request) => {
-            request.header = Some(RequestHeader { id: id.0, ..RequestHeader::default() });
-            request.encode_to_vec().into()
-        }
-    })
 }
 
 fn warn_of_failure(result: &Result<(), EtcdError>) {

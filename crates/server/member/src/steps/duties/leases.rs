@@ -4,12 +4,17 @@
 
 use std::time::{Duration, Instant};
 
+use membership::Release;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest};
 use types::{EtcdError, LeaseId, Term};
 
-use super::proposer::{Pending, Proposer};
+use super::proposer::{Pending, Proposer, take_result};
+use super::timer::Timer;
 use crate::requests::lease_checkpoints;
 use crate::shared::Shared;
+
+/// Pause between two batches of checkpoints.
+const CHECKPOINT_PAUSE: Duration = Duration::from_millis(250);
 
 /// Revokes expired leases.
 pub(super) struct LeaseExpiry {
@@ -25,7 +30,7 @@ impl LeaseExpiry {
     /// Returns the time of the next check.
     pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Instant {
         self.revokes.retain_mut(|(id, pending)| {
-            proposer.result(pending).map(|result| revoke_ended(shared, *id, result)).is_none()
+            pending.result().map(|result| revoke_ended(shared, *id, result)).is_none()
         });
         let now = shared.clock.now();
         if now >= self.check_at {
@@ -39,7 +44,7 @@ impl LeaseExpiry {
         while !is_slow && let Some((term, lease)) = shared.leasing.next_revoke() {
             let lease_revoke = Some(LeaseRevokeRequest { id: lease.0 });
             let request = InternalRaftRequest { lease_revoke, ..InternalRaftRequest::default() };
-            let pending = proposer.propose(term, |id| shared.logins.encode_own(id, request));
+            let pending = proposer.propose_in(term, |id| shared.logins.encode_own(id, request));
             self.revokes.push((lease, pending));
         }
         self.check_at
@@ -59,11 +64,9 @@ fn revoke_ended(shared: &Shared, lease: LeaseId, result: Result<(), EtcdError>) 
     }
 }
 
-/// Writes the remaining time of leases to the log, one batch for each request.
-#[derive(Default)]
+/// Writes the remaining time of leases to the log, one batch after each pause.
 pub(super) struct LeaseCheckpoints {
-    /// If a batch is requested: whether all members understand checkpoints.
-    requested: Option<bool>,
+    timer: Timer,
     /// The batch that is not known to be applied. An entry that timed out may still be applied, so
     /// renewals of these leases wait until a later copy of it is applied, or the term ends.
     batch: Option<(Term, Vec<(LeaseId, i64)>)>,
@@ -71,27 +74,36 @@ pub(super) struct LeaseCheckpoints {
 }
 
 impl LeaseCheckpoints {
-    pub(super) fn request(&mut self, is_safe: bool) {
-        self.requested = Some(is_safe);
+    pub(super) fn new(now: Instant) -> Self {
+        Self { timer: Timer::start(CHECKPOINT_PAUSE, now), batch: None, pending: None }
     }
 
-    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) {
-        let is_applied = proposer.take_result(&mut self.pending) == Some(Ok(()));
+    /// Returns the end of the pause, if this member leads.
+    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Option<Instant> {
+        let is_applied = take_result(&mut self.pending) == Some(Ok(()));
         let led_term = shared.raft.view().led_term();
         if self.batch.take_if(|(term, _)| is_applied || led_term != Some(*term)).is_some() {
             self.pending = None;
             shared.leasing.finish_checkpoints();
         }
-        let Some(is_safe) = self.requested.take().filter(|_| self.pending.is_none()) else {
-            return;
-        };
+        if self.timer.fires(shared.clock.now()) && led_term.is_some() && self.pending.is_none() {
+            self.propose(shared, proposer);
+        }
+        led_term.map(|_| self.timer.ends())
+    }
+
+    fn propose(&mut self, shared: &Shared, proposer: &Proposer) {
         if self.batch.is_none() {
             let published = shared.state.read();
+            // A Go leader without checkpoints would renew a lease only up to its last checkpoint.
+            let mut members = published.machine.membership().members.keys();
+            let is_safe = members
+                .all(|id| *id == shared.local || shared.releases.of(*id) == Some(Release::Etch));
             self.batch = shared.leasing.begin_checkpoints(published.machine.leases(), is_safe);
         }
         if let Some((term, leases)) = &self.batch {
             let encode = |id| shared.logins.encode_own(id, lease_checkpoints(leases));
-            self.pending = Some(proposer.propose(*term, encode));
+            self.pending = Some(proposer.propose_in(*term, encode));
         }
     }
 }

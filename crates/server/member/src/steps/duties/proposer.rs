@@ -1,80 +1,129 @@
-//! Proposals that are valid only while this member leads a certain term.
+//! The proposals of the duties.
 
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::Poll;
 use std::time::Instant;
 
 use apply::Reply;
 use bytes::Bytes;
 use consensus::Input;
-use tokio::sync::oneshot;
-use types::{EtcdError, RequestId, Term};
+use prost::Message as _;
+use proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
+use proto::raftpb::{ConfChange, ConfChangeType};
+use proto::v2_request::V2Request;
+use types::{EtcdError, NodeId, RequestId, Term};
 
+use super::asker::{Asked, Asker};
 use crate::host::Host;
-use crate::message::{Message, ToDuties};
+use crate::requests::{Proposal, register};
 use crate::shared::Shared;
 use crate::waiters::{BatcherId, Outcome};
 
-/// Proposes entries, and has [`ToDuties::Answered`] sent for each outcome. The limits for client
-/// requests do not apply, because the duties limit their proposals themselves.
+/// Proposes entries, and has [`Answered`](crate::message::ToDuties::Answered) sent for each
+/// outcome. The limits for client requests do not apply, because the duties limit their proposals
+/// themselves.
 pub(super) struct Proposer {
     shared: Arc<Shared>,
     host: Arc<dyn Host>,
-    waker: Waker,
+    asker: Asker,
 }
 
 /// A proposal without an outcome. Dropping it ends the wait.
 pub(super) struct Pending {
     shared: Arc<Shared>,
     id: RequestId,
-    outcome: oneshot::Receiver<Outcome>,
+    outcome: Asked<Outcome>,
     deadline: Instant,
-}
-
-struct SendAnswered(Arc<dyn Host>);
-
-impl Wake for SendAnswered {
-    fn wake(self: Arc<Self>) {
-        self.0.send(Message::Duties(ToDuties::Answered));
-    }
+    /// Whether a timeout counts as a failed proposal, as that of a client does.
+    is_counted: bool,
 }
 
 impl Proposer {
-    pub(super) fn new(shared: &Arc<Shared>, host: Arc<dyn Host>) -> Self {
-        let waker = Arc::new(SendAnswered(Arc::clone(&host))).into();
-        Self { shared: Arc::clone(shared), host, waker }
+    pub(super) fn new(shared: &Arc<Shared>, host: Arc<dyn Host>, asker: Asker) -> Self {
+        Self { shared: Arc::clone(shared), host, asker }
     }
 
-    pub(super) fn propose(&self, term: Term, encode: impl FnOnce(RequestId) -> Bytes) -> Pending {
-        let (shared, id) = (Arc::clone(&self.shared), self.shared.next_id());
-        let (sender, mut outcome) = oneshot::channel();
-        // This registers the waker. There can be no outcome yet.
-        drop(Pin::new(&mut outcome).poll(&mut Context::from_waker(&self.waker)));
-        shared.waiters.propose(BatcherId::NONE, shared.local, term, [(id, sender)]);
-        self.host.send(Input::ProposeAsLeader { term, requests: vec![(id, encode(id))] }.into());
+    /// Proposes an entry that is valid only while this member leads `term`. It is never forwarded.
+    pub(super) fn propose_in(
+        &self,
+        term: Term,
+        encode: impl FnOnce(RequestId) -> Bytes,
+    ) -> Pending {
+        self.as_leader(term, |id| Input::ProposeAsLeader { term, requests: vec![(id, encode(id))] })
+    }
+
+    /// Proposes, as the leader of `term`, that a member becomes a voter.
+    pub(super) fn propose_voter(&self, term: Term, member: NodeId, context: Bytes) -> Pending {
+        let (change_type, node_id) = (ConfChangeType::AddNode, member.0);
+        self.as_leader(term, |id| {
+            Input::ProposeConfChange(id, ConfChange { id: id.0, change_type, node_id, context })
+        })
+    }
+
+    /// Proposes a request as a client with the permissions of `root` would, through any leader.
+    /// With the result `NoLeader`, raft has not taken it.
+    pub(super) fn propose(&self, request: InternalRaftRequest) -> Pending {
+        self.propose_encoded(|id| self.shared.logins.encode_own(id, request))
+    }
+
+    /// Like [`Proposer::propose`], for an entry of any kind.
+    pub(super) fn propose_encoded(&self, encode: impl FnOnce(RequestId) -> Bytes) -> Pending {
+        let (id, (sender, outcome)) = (self.shared.next_id(), self.asker.channel());
+        let leader = self.shared.raft.view().leader;
+        let proposal = Proposal { id, leader, data: encode(id), sender };
+        let accepted = register(&self.shared, BatcherId::NONE, std::iter::once(proposal));
+        self.host.send(Input::Propose(accepted).into());
+        self.pending(id, outcome, true)
+    }
+
+    fn as_leader(&self, term: Term, input: impl FnOnce(RequestId) -> Input) -> Pending {
+        let (id, (sender, outcome)) = (self.shared.next_id(), self.asker.channel());
+        self.shared.waiters.propose(BatcherId::NONE, self.shared.local, term, [(id, sender)]);
+        self.host.send(input(id).into());
+        self.pending(id, outcome, false)
+    }
+
+    fn pending(&self, id: RequestId, outcome: Asked<Outcome>, is_counted: bool) -> Pending {
+        let shared = Arc::clone(&self.shared);
         let deadline = shared.clock.now() + shared.options.timing.request_timeout();
-        Pending { shared, id, outcome, deadline }
+        Pending { shared, id, outcome, deadline, is_counted }
     }
+}
 
-    /// Returns the result of a proposal if it has one. The proposal must be dropped then.
-    pub(super) fn result(&self, pending: &mut Pending) -> Option<Result<(), EtcdError>> {
-        match Pin::new(&mut pending.outcome).poll(&mut Context::from_waker(&self.waker)) {
-            Poll::Pending if self.shared.clock.now() < pending.deadline => None,
-            Poll::Pending => Some(Err(EtcdError::Timeout)),
-            Poll::Ready(Err(_)) => Some(Err(EtcdError::Stopped)),
-            Poll::Ready(Ok(outcome)) => Some(match outcome.reply {
+impl Pending {
+    /// Returns the result if there is one. The proposal must be dropped then.
+    pub(super) fn result(&mut self) -> Option<Result<(), EtcdError>> {
+        match self.outcome.poll() {
+            Poll::Pending if self.shared.clock.now() < self.deadline => None,
+            Poll::Pending => {
+                self.shared.stats.proposals_failed.add(u64::from(self.is_counted));
+                Some(Err(EtcdError::Timeout))
+            }
+            Poll::Ready(None) => Some(Err(EtcdError::Stopped)),
+            Poll::Ready(Some(outcome)) => Some(match outcome.reply {
                 Ok(Reply::V3(Err(error))) | Err(error) => Err(error),
+                Ok(Reply::Members(Err(error))) => Err(error.to_etcd_error()),
                 Ok(_) => Ok(()),
             }),
         }
     }
+}
 
-    /// Empties `slot` and returns the result if the proposal there has one.
-    pub(super) fn take_result(&self, slot: &mut Option<Pending>) -> Option<Result<(), EtcdError>> {
-        let result = self.result(slot.as_mut()?)?;
-        *slot = None;
-        Some(result)
+/// Empties `slot` and returns the result if the proposal there has one.
+pub(super) fn take_result(slot: &mut Option<Pending>) -> Option<Result<(), EtcdError>> {
+    let result = slot.as_mut()?.result()?;
+    *slot = None;
+    Some(result)
+}
+
+/// Encodes an entry about a member or about the cluster version. It needs no permission.
+pub(super) fn encode(RequestId(id): RequestId, proposal: duties::Proposal) -> Bytes {
+    match proposal {
+        duties::Proposal::V2(request) => V2Request { id, ..request }.encode(),
+        duties::Proposal::V3(mut request) => {
+            request.header = Some(RequestHeader { id, ..RequestHeader::default() });
+            request.encode_to_vec().into()
+        }
     }
 }
 

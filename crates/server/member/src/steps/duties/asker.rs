@@ -1,0 +1,98 @@
+//! Questions to the driver. Each answer, and the end of a question without one, has
+//! [`ToDuties::Answered`] sent.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use types::NodeId;
+
+use crate::host::Host;
+use crate::message::{Message, Peer, Question, ToDuties};
+use crate::shared::Shared;
+
+#[derive(Clone)]
+pub(super) struct Asker {
+    host: Arc<dyn Host>,
+    waker: Waker,
+}
+
+/// An answer that has not been taken.
+pub(super) struct Asked<T> {
+    answer: oneshot::Receiver<T>,
+    waker: Waker,
+}
+
+/// One question to all other members.
+pub(super) struct Round<T> {
+    open: Vec<(NodeId, Asked<T>)>,
+    answers: Vec<(NodeId, Option<T>)>,
+}
+
+struct SendAnswered(Arc<dyn Host>);
+
+impl Wake for SendAnswered {
+    fn wake(self: Arc<Self>) {
+        self.0.send(Message::Duties(ToDuties::Answered));
+    }
+}
+
+impl Asker {
+    pub(super) fn new(host: Arc<dyn Host>) -> Self {
+        Self { waker: Arc::new(SendAnswered(Arc::clone(&host))).into(), host }
+    }
+
+    /// Returns both ends of the way that an answer takes.
+    pub(super) fn channel<T>(&self) -> (oneshot::Sender<T>, Asked<T>) {
+        let (sender, answer) = oneshot::channel();
+        let mut asked = Asked { answer, waker: self.waker.clone() };
+        // This registers the waker. There can be no answer yet.
+        drop(asked.poll());
+        (sender, asked)
+    }
+
+    pub(super) fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> Question) -> Asked<T> {
+        let (sender, asked) = self.channel();
+        self.host.send(Message::Ask(question(sender)));
+        asked
+    }
+
+    /// Asks all other members at once. Each has `timeout` for each of its URLs.
+    pub(super) fn ask_peers<T>(
+        &self,
+        shared: &Shared,
+        timeout: Duration,
+        question: impl Fn(Peer, oneshot::Sender<T>) -> Question,
+    ) -> Round<T> {
+        let members = shared.state.read().machine.membership().members.clone();
+        let ask = |member: membership::Member| {
+            let peer = Peer { id: member.id, urls: member.peer_urls, timeout };
+            (member.id, self.ask(|sender| question(peer, sender)))
+        };
+        let open: Vec<_> =
+            members.into_values().filter(|it| it.id != shared.local).map(ask).collect();
+        if open.is_empty() {
+            self.waker.wake_by_ref();
+        }
+        Round { open, answers: Vec::new() }
+    }
+}
+
+impl<T> Asked<T> {
+    /// Takes the answer; `None` if there will be none. This value must be dropped once it is ready.
+    pub(super) fn poll(&mut self) -> Poll<Option<T>> {
+        Pin::new(&mut self.answer).poll(&mut Context::from_waker(&self.waker)).map(Result::ok)
+    }
+}
+
+impl<T> Round<T> {
+    /// Takes the answers if none is outstanding. A member that did not answer has `None`.
+    pub(super) fn take_answers(&mut self) -> Option<Vec<(NodeId, Option<T>)>> {
+        self.open.retain_mut(|(id, asked)| {
+            asked.poll().map(|answer| self.answers.push((*id, answer))).is_pending()
+        });
+        self.open.is_empty().then(|| std::mem::take(&mut self.answers))
+    }
+}

@@ -1,0 +1,87 @@
+//! Proposes automatic compactions while this member is the leader. The crate `duties` decides when
+//! one is due.
+
+use std::time::{Duration, Instant};
+
+use duties::Retention;
+use planted::Bug;
+use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
+use types::EtcdError;
+
+use super::proposer::{Pending, Proposer};
+use crate::shared::Shared;
+
+/// How often the schedule is checked. Compactions are at least this far apart.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Pause after a compaction that failed.
+const RETRY_PAUSE: Duration = Duration::from_secs(10);
+
+pub(super) struct AutoCompaction {
+    retention: Retention,
+    schedule: duties::AutoCompaction,
+    origin: Instant,
+    check_at: Instant,
+    proposed: Option<Proposed>,
+}
+
+struct Proposed {
+    revision: i64,
+    /// The time of the proposal, from the origin.
+    at: Duration,
+    pending: Pending,
+}
+
+impl AutoCompaction {
+    pub(super) fn new(retention: Retention, now: Instant) -> Self {
+        let schedule = duties::AutoCompaction::new(retention);
+        Self { retention, schedule, origin: now, check_at: now + CHECK_INTERVAL, proposed: None }
+    }
+
+    /// Returns the time of the next check, unless a proposal is under way.
+    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Option<Instant> {
+        let now = shared.clock.now();
+        if let Some(Proposed { revision, at, pending }) = &mut self.proposed {
+            let (result, revision, retention) = (pending.result()?, *revision, self.retention);
+            self.check_at = now + CHECK_INTERVAL;
+            match result {
+                Ok(()) | Err(EtcdError::Compacted) => {
+                    tracing::info!(revision, ?retention, "compacted the history automatically");
+                    self.schedule.compacted(*at);
+                }
+                // The next leader has the same schedule.
+                Err(EtcdError::NoLeader) => {}
+                Err(error) => {
+                    tracing::warn!(revision, %error, "failed to compact the history automatically");
+                    self.check_at += RETRY_PAUSE;
+                }
+            }
+            self.proposed = None;
+        }
+        if now >= self.check_at {
+            self.check_at = now + CHECK_INTERVAL;
+            self.proposed = self.propose_if_due(shared, proposer, now - self.origin);
+        }
+        self.proposed.is_none().then_some(self.check_at)
+    }
+
+    fn propose_if_due(
+        &mut self,
+        shared: &Shared,
+        proposer: &Proposer,
+        at: Duration,
+    ) -> Option<Proposed> {
+        let (current, compacted) = {
+            let published = shared.state.read();
+            let store = published.machine.store();
+            (store.current_revision(), store.compacted_revision())
+        };
+        let due = self.schedule.due(at, current)?;
+        let revision = if Bug::RetentionIgnored.is_on() { current } else { due };
+        (revision > compacted && shared.raft.view().is_leader).then(|| {
+            let compaction = Some(CompactionRequest { revision, physical: false });
+            let pending =
+                proposer.propose(InternalRaftRequest { compaction, ..Default::default() });
+            Proposed { revision, at, pending }
+        })
+    }
+}

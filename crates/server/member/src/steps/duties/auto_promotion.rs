@@ -1,0 +1,95 @@
+//! Lets the leader promote each learner that is less than an election timeout behind.
+
+use std::task::Poll;
+use std::time::Instant;
+
+use planted::Bug;
+use types::{EtcdError, LogIndex, NodeId};
+
+use super::asker::{Asked, Asker};
+use super::proposer::{Pending, Proposer};
+use super::timer::Timer;
+use crate::message::Question;
+use crate::requests::promotion;
+use crate::shared::Shared;
+
+pub(super) struct AutoPromotion {
+    timer: Timer,
+    /// The commit index when the timer was started.
+    committed: LogIndex,
+    /// The learners that had all those entries when it ended, and whose turn has not come.
+    caught_up: Vec<NodeId>,
+    stage: Stage,
+}
+
+enum Stage {
+    Pause,
+    Next,
+    Asked(NodeId, Asked<bool>),
+    Proposed(NodeId, Pending),
+}
+
+impl AutoPromotion {
+    pub(super) fn new(shared: &Shared) -> Self {
+        let timer = Timer::start(shared.options.timing.election_timeout(), shared.clock.now());
+        let committed = shared.raft.committed();
+        Self { timer, committed, caught_up: Vec::new(), stage: Stage::Pause }
+    }
+
+    /// Returns the end of the pause, unless a promotion is under way.
+    pub(super) fn run(
+        &mut self,
+        shared: &Shared,
+        proposer: &Proposer,
+        asker: &Asker,
+    ) -> Option<Instant> {
+        let now = shared.clock.now();
+        loop {
+            self.stage = match &mut self.stage {
+                Stage::Pause if now < self.timer.ends() => return Some(self.timer.ends()),
+                Stage::Pause => {
+                    self.caught_up = learners_with(shared, self.committed);
+                    Stage::Next
+                }
+                Stage::Next => match self.caught_up.pop() {
+                    Some(id) => Stage::Asked(id, asker.ask(|to| Question::IsConnected(id, to))),
+                    None => {
+                        self.timer.restart(now);
+                        self.committed = shared.raft.committed();
+                        Stage::Pause
+                    }
+                },
+                Stage::Asked(id, is_connected) => match is_connected.poll() {
+                    Poll::Pending => return None,
+                    Poll::Ready(Some(true)) => propose(shared, proposer, *id),
+                    Poll::Ready(_) => Stage::Next,
+                },
+                Stage::Proposed(id, pending) => end(shared, *id, pending.result()?),
+            };
+        }
+    }
+}
+
+/// Returns the learners of which this member knows, as the leader, that they have an entry.
+fn learners_with(shared: &Shared, index: LogIndex) -> Vec<NodeId> {
+    let progress = shared.raft.status().map(|status| status.progress).unwrap_or_default();
+    let having =
+        progress.iter().filter(|row| row.1.matched >= index || Bug::EarlyPromotion.is_on());
+    having.map(|row| row.0).filter(|id| promotion::check_learner(shared, *id).is_ok()).collect()
+}
+
+fn propose(shared: &Shared, proposer: &Proposer, id: NodeId) -> Stage {
+    let term = shared.raft.view().term;
+    match promotion::prepare(shared, id) {
+        Ok(context) => Stage::Proposed(id, proposer.propose_voter(term, id, context)),
+        Err(error) => end(shared, id, Err(error)),
+    }
+}
+
+fn end(shared: &Shared, id: NodeId, result: Result<(), EtcdError>) -> Stage {
+    promotion::count(shared, result.err());
+    if result.is_ok() {
+        tracing::info!(member = %id, "promoted a learner that has caught up");
+    }
+    Stage::Next
+}

@@ -1,0 +1,270 @@
+//! Compares the data of the members by hashes: at a start, regularly, and after compactions.
+//!
+//! Invariants: only hashes of the same revision and the same compacted revision are compared. A
+//!             member that agrees with the majority is never blamed.
+//! Source:     peer-protocol.md 17.
+
+use std::task::Poll;
+use std::time::Instant;
+
+use mvcc::HashReply;
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest};
+use tokio::sync::oneshot;
+use types::{EtcdError, NodeId};
+
+use super::asker::{Asked, Asker, Round};
+use super::proposer::{Pending, Proposer};
+use super::timer::Timer;
+use crate::boot::lost_log::how_to_replace;
+use crate::message::Question;
+use crate::options::Policies;
+use crate::shared::Shared;
+use crate::steps::Fault;
+
+/// Stands for the whole cluster in an alarm, if no majority agrees.
+const UNKNOWN: NodeId = NodeId(0);
+
+/// The three kinds of checks. They do not wait for each other.
+pub(super) struct HashChecks {
+    /// The check of a starting member, and who waits until it is passed.
+    initial: Option<(Comparison, oneshot::Sender<()>)>,
+    repeated: Vec<Repeated>,
+}
+
+impl HashChecks {
+    pub(super) fn new(policies: &Policies, now: Instant) -> Self {
+        let new = |(subject, interval): (_, Option<_>)| {
+            let timer = Timer::start(interval?, now);
+            Some(Repeated { subject, timer, check: None, older: Vec::new(), alarms: Vec::new() })
+        };
+        let kinds = [
+            (Subject::Everything, policies.hash_check),
+            (Subject::Compactions, policies.compaction_hash_check),
+        ];
+        Self { initial: None, repeated: kinds.into_iter().filter_map(new).collect() }
+    }
+
+    pub(super) fn begin_initial(&mut self, passed: oneshot::Sender<()>, asker: &Asker) {
+        tracing::info!("starting initial corruption check");
+        self.initial = Some((Comparison::Hashing(asker.ask(Question::OwnHash)), passed));
+    }
+
+    /// Returns when the next pause ends.
+    ///
+    /// # Errors
+    /// In the initial check, this member's data differs, and no majority agrees with it.
+    pub(super) fn run(
+        &mut self,
+        shared: &Shared,
+        proposer: &Proposer,
+        asker: &Asker,
+    ) -> Result<Option<Instant>, Fault> {
+        if let Some(result) = self.initial.as_mut().and_then(|it| it.0.advance(shared, asker))
+            && let Some((_, passed)) = self.initial.take()
+        {
+            judge_initial(shared, result)?;
+            let _ = passed.send(());
+        }
+        let repeated = self.repeated.iter_mut().filter_map(|it| it.run(shared, proposer, asker));
+        Ok(repeated.chain(self.initial.as_ref().and_then(|it| it.0.paused_until())).min())
+    }
+}
+
+fn judge_initial(shared: &Shared, result: Compared) -> Result<(), Fault> {
+    let (_, hashes) =
+        result.map_err(|error| Fault(format!("initial corruption check: {error}")))?;
+    let (local, suspects) = (shared.local, hashes.suspects());
+    if !suspects.contains(&local) && !suspects.contains(&UNKNOWN) {
+        tracing::info!("initial corruption checking passed; no corruption");
+        return Ok(());
+    }
+    let replace = how_to_replace(shared.state.read().machine.membership(), local);
+    Err(Fault(format!(
+        "{local} found data inconsistency with peers; to take their data, {replace}"
+    )))
+}
+
+/// A check that the leader makes after each pause. It raises an alarm for each suspect.
+struct Repeated {
+    subject: Subject,
+    timer: Timer,
+    check: Option<Comparison>,
+    /// The hashes that are compared next if a member lacks this one, the newest last.
+    older: Vec<HashReply>,
+    alarms: Vec<Pending>,
+}
+
+enum Subject {
+    Everything,
+    /// The newest compaction that all members have hashed.
+    Compactions,
+}
+
+impl Repeated {
+    fn run(&mut self, shared: &Shared, proposer: &Proposer, asker: &Asker) -> Option<Instant> {
+        self.alarms.retain_mut(|alarm| alarm.result().map(warn_of_failed_alarm).is_none());
+        if let Some(result) = self.check.as_mut().and_then(|check| check.advance(shared, asker)) {
+            self.check = None;
+            self.timer.restart(shared.clock.now());
+            match result {
+                Ok((revision, hashes)) => self.compared(shared, proposer, revision, &hashes),
+                Err(error) => {
+                    tracing::warn!(%error, "failed to hash the data for a corruption check");
+                }
+            }
+        }
+        if self.check.is_none()
+            && self.timer.fires(shared.clock.now())
+            && self.alarms.is_empty()
+            && shared.raft.view().is_leader
+        {
+            self.begin(shared, asker);
+        }
+        self.check.as_ref().map_or(Some(self.timer.ends()), Comparison::paused_until)
+    }
+
+    fn begin(&mut self, shared: &Shared, asker: &Asker) {
+        match self.subject {
+            Subject::Everything => {
+                self.check = Some(Comparison::Hashing(asker.ask(Question::OwnHash)));
+            }
+            Subject::Compactions => {
+                self.older = shared.compaction_hashes.all().into_iter().rev().collect();
+                self.go_on(shared, false);
+            }
+        }
+    }
+
+    fn compared(&mut self, shared: &Shared, proposer: &Proposer, revision: i64, hashes: &Hashes) {
+        let suspects = hashes.suspects();
+        for &suspect in &suspects {
+            tracing::error!(
+                %suspect, revision, hashes = ?hashes.known,
+                "members have different data; replace the suspect (0: no majority agrees), then \
+                 run `etcdctl alarm disarm`"
+            );
+            let (action, alarm) = (AlarmAction::Activate.into(), AlarmType::Corrupt.into());
+            let alarm = Some(AlarmRequest { action, member_id: suspect.0, alarm });
+            self.alarms.push(proposer.propose(InternalRaftRequest { alarm, ..Default::default() }));
+        }
+        self.go_on(shared, !suspects.is_empty() || hashes.known.len() == hashes.members);
+    }
+
+    /// Compares the next hash, unless the result is final or no hash is left.
+    fn go_on(&mut self, shared: &Shared, is_complete: bool) {
+        match (self.older.pop().filter(|_| !is_complete), &self.subject) {
+            (Some(own), _) => self.check = Some(Comparison::of(own, shared)),
+            (None, Subject::Everything) => {
+                tracing::info!(is_complete, "finished peer corruption check");
+            }
+            (None, Subject::Compactions) => {
+                tracing::info!(is_complete, "finished compaction hash check");
+            }
+        }
+    }
+}
+
+fn warn_of_failed_alarm(result: Result<(), EtcdError>) {
+    if let Err(error) = result {
+        tracing::warn!(%error, "failed to raise the alarm; the next check tries again");
+    }
+}
+
+/// The comparison of one hash of this member with those of the others.
+enum Comparison {
+    Hashing(Asked<Result<HashReply, EtcdError>>),
+    /// The peers get time to apply the revision.
+    Pause(HashReply, Instant),
+    Asking(HashReply, Round<HashReply>),
+}
+
+/// The revision and the hashes at it, or why this member has no hash.
+type Compared = Result<(i64, Hashes), EtcdError>;
+
+impl Comparison {
+    fn of(own: HashReply, shared: &Shared) -> Self {
+        Self::Pause(own, shared.clock.now() + shared.options.timing.tick)
+    }
+
+    fn paused_until(&self) -> Option<Instant> {
+        if let Self::Pause(_, until) = self { Some(*until) } else { None }
+    }
+
+    /// Returns the result if there is one. The comparison must be dropped then.
+    fn advance(&mut self, shared: &Shared, asker: &Asker) -> Option<Compared> {
+        match self {
+            Self::Hashing(asked) => match asked.poll() {
+                Poll::Pending => {}
+                Poll::Ready(Some(Ok(own))) => *self = Self::of(own, shared),
+                Poll::Ready(Some(Err(error))) => return Some(Err(error)),
+                Poll::Ready(None) => return Some(Err(EtcdError::Stopped)),
+            },
+            &mut Self::Pause(own, until) if shared.clock.now() >= until => {
+                let timeout = shared.options.timing.request_timeout();
+                let question = |peer, to| Question::Hash(peer, own.hash_revision, to);
+                *self = Self::Asking(own, asker.ask_peers(shared, timeout, question));
+            }
+            Self::Pause(..) => {}
+            Self::Asking(own, round) => {
+                let hashes = Hashes::of((shared.local, *own), round.take_answers()?);
+                return Some(Ok((own.hash_revision, hashes)));
+            }
+        }
+        None
+    }
+}
+
+/// The size of the cluster, and the hashes of those members that could be compared.
+struct Hashes {
+    members: usize,
+    known: Vec<(NodeId, u32)>,
+}
+
+impl Hashes {
+    fn of((local, own): (NodeId, HashReply), peers: Vec<(NodeId, Option<HashReply>)>) -> Self {
+        let members = peers.len() + 1;
+        let comparable = |(peer, theirs): (NodeId, Option<HashReply>)| {
+            if theirs.is_none() {
+                tracing::info!(%peer, revision = own.hash_revision, "peer has no hash to compare");
+            }
+            theirs
+                .filter(|it| it.compact_revision == own.compact_revision)
+                .map(|it| (peer, it.hash))
+        };
+        let known = peers.into_iter().filter_map(comparable).chain([(local, own.hash)]).collect();
+        Self { members, known }
+    }
+
+    fn suspects(&self) -> Vec<NodeId> {
+        let others = |hash| self.known.iter().filter(move |it| it.1 != hash).map(|it| it.0);
+        let mut dissenters = self.known.iter().map(|it| others(it.1).collect::<Vec<_>>());
+        let is_settled =
+            |ids: &Vec<_>| ids.is_empty() || 2 * (self.known.len() - ids.len()) > self.members;
+        dissenters.find(is_settled).unwrap_or_else(|| vec![UNKNOWN])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_majority_can_name_suspects() {
+        let cases: [(usize, &[u32], &[u64]); 7] = [
+            (1, &[7], &[]),
+            (5, &[7, 7], &[]),
+            (3, &[8, 7, 7], &[1]),
+            (5, &[7, 8, 7, 9, 7], &[2, 4]),
+            (3, &[7, 8], &[0]),
+            (4, &[7, 7, 8, 8], &[0]),
+            (5, &[7, 7, 8], &[0]),
+        ];
+        for (members, hashes, expected) in cases {
+            let known = (1..).map(NodeId).zip(hashes.iter().copied()).collect();
+            let found: Vec<u64> =
+                Hashes { members, known }.suspects().iter().map(|it| it.0).collect();
+            assert_eq!(found, expected, "{hashes:?} of {members}");
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Publishes this member's name and client URLs through the log, after each start.
+
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use duties::Proposal;
+use membership::Member;
+use tokio::sync::watch;
+use types::{EtcdError, NodeId, limits};
+
+use super::asker::{Asked, Asker};
+use super::proposer::{self, Pending, Proposer};
+use crate::shared::Shared;
+use crate::waiters::ReadResult;
+
+/// Pause between two attempts.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// What a member publishes about itself.
+pub struct Attributes {
+    /// `--name`.
+    pub name: String,
+    /// `--advertise-client-urls`.
+    pub client_urls: Vec<String>,
+}
+
+pub(super) struct PublishMember {
+    attributes: Attributes,
+    stage: Stage,
+    published: watch::Sender<bool>,
+}
+
+enum Stage {
+    Due(Instant),
+    /// The member is far from having applied its log, and need not wait longer than that takes.
+    Replaying(Asked<ReadResult>),
+    Proposed(Pending),
+    Done,
+}
+
+impl PublishMember {
+    pub(super) fn new(attributes: Attributes, now: Instant) -> Self {
+        Self { attributes, stage: Stage::Due(now), published: watch::Sender::new(false) }
+    }
+
+    pub(super) fn subscribe(&self) -> watch::Receiver<bool> {
+        self.published.subscribe()
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        matches!(self.stage, Stage::Done)
+    }
+
+    /// Returns the time of the next attempt, unless that waits for a message.
+    pub(super) fn run(
+        &mut self,
+        shared: &Shared,
+        proposer: &Proposer,
+        asker: &Asker,
+    ) -> Option<Instant> {
+        let now = shared.clock.now();
+        loop {
+            self.stage = match &mut self.stage {
+                Stage::Due(at) if now < *at => return Some(*at),
+                // The format of the entry depends on the releases of the others. With a leader,
+                // this member has heard from at least the one that gets the entry first.
+                Stage::Due(_) if shared.raft.view().leader == NodeId(0) => return None,
+                Stage::Due(_) if lag(shared) > limits::APPLIED_LAG_MAX => replay(shared, asker),
+                Stage::Due(_) => self.propose(shared, proposer, now),
+                Stage::Replaying(applied) => match applied.poll() {
+                    Poll::Pending => return None,
+                    Poll::Ready(Some(Ok(()))) => self.propose(shared, proposer, now),
+                    Poll::Ready(_) => Stage::Due(now + RETRY_PAUSE),
+                },
+                Stage::Proposed(pending) => match pending.result()? {
+                    Ok(()) => self.succeed(shared),
+                    Err(EtcdError::RequestTooManyRequests) if lag(shared) > 0 => {
+                        replay(shared, asker)
+                    }
+                    Err(error) => fail(shared, error, now),
+                },
+                Stage::Done => return None,
+            };
+        }
+    }
+
+    fn propose(&self, shared: &Shared, proposer: &Proposer, now: Instant) -> Stage {
+        let known = shared.state.read().machine.membership().members.get(&shared.local).cloned();
+        let Some(known) = known else { return Stage::Due(now + RETRY_PAUSE) };
+        let Attributes { name, client_urls } = &self.attributes;
+        let member = Member { name: name.clone(), client_urls: client_urls.clone(), ..known };
+        Stage::Proposed(match duties::publish_attributes(&member, shared.versions()) {
+            Proposal::V3(request) => proposer.propose(*request),
+            v2 @ Proposal::V2(_) => proposer.propose_encoded(|id| proposer::encode(id, v2)),
+        })
+    }
+
+    fn succeed(&self, shared: &Shared) -> Stage {
+        tracing::info!(local = %shared.local, name = self.attributes.name, "published local member");
+        self.published.send_replace(true);
+        Stage::Done
+    }
+}
+
+/// Returns the number of committed entries that are not applied.
+fn lag(shared: &Shared) -> u64 {
+    shared.raft.committed().0.saturating_sub(shared.state.applied().0)
+}
+
+fn replay(shared: &Shared, asker: &Asker) -> Stage {
+    let (sender, applied) = asker.channel();
+    shared.waiters.await_applied(shared.raft.committed(), sender);
+    Stage::Replaying(applied)
+}
+
+fn fail(shared: &Shared, error: EtcdError, now: Instant) -> Stage {
+    // A missing leader is no reason for a warning: the cluster may still be starting, and the
+    // server logs which members are missing.
+    let is_expected = matches!(error, EtcdError::NoLeader | EtcdError::Stopped);
+    if is_expected || shared.raft.view().leader == NodeId(0) {
+        tracing::debug!(%error, "failed to publish local member");
+    } else {
+        tracing::warn!(%error, "failed to publish local member");
+    }
+    Stage::Due(now + RETRY_PAUSE)
+}

@@ -1,0 +1,77 @@
+//! Warns when the database approaches its quota, and disarms this member's alarm when there is
+//! space again. The alarm is raised by the write that does not fit.
+//!
+//! Source:     api-v3.md 9.3; docs/guides/space.md.
+
+use std::time::{Duration, Instant};
+
+use planted::Bug;
+use proto::etcdserverpb::alarm_request::AlarmAction;
+
+use super::proposer::{Pending, Proposer};
+use super::timer::Timer;
+use crate::shared::Shared;
+
+/// The share of the quota, in percent, from which the member warns.
+const WARN_PERCENT: i64 = 80;
+/// The share of the quota, in percent, below which the alarm is disarmed. The distance from 100
+/// keeps the next few writes from raising it again.
+const DISARM_PERCENT: i64 = 90;
+/// How often the size of the database is compared with the quota.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(super) struct QuotaAlarm {
+    /// Starts with the first run, when the member knows the alarms from before its start.
+    timer: Option<Timer>,
+    /// The entry that disarms the alarm, and the size of the write that had raised it.
+    disarming: Option<(Pending, i64)>,
+}
+
+impl QuotaAlarm {
+    /// Returns the time of the next check.
+    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Instant {
+        let (space, now) = (&shared.quota, shared.clock.now());
+        let (size, quota) = (space.used_bytes(), shared.options.quota_bytes);
+        let timer = self.timer.get_or_insert_with(|| {
+            // An alarm from before the start counts as raised by the quota, which may be larger now.
+            space.replace_refused(0, i64::from(space.has_alarm(&shared.state.read().machine)));
+            Timer::start(CHECK_INTERVAL, now)
+        });
+        if let Some((pending, cost)) = &mut self.disarming
+            && let Some(result) = pending.result()
+        {
+            if result.is_ok() {
+                tracing::info!(size, quota, "alarm disarmed: the database has space again");
+                space.replace_refused(*cost, 0);
+            }
+            self.disarming = None;
+        }
+        if timer.fires(now) {
+            warn_if_near(shared);
+            let cost = space.refused_bytes();
+            if shared.options.policies.clears_quota_alarm
+                && self.disarming.is_none()
+                && cost > 0
+                && (space.is_below(DISARM_PERCENT, cost) || Bug::DisarmedWithoutSpace.is_on())
+            {
+                let request = space.alarm_request(AlarmAction::Deactivate);
+                self.disarming = Some((proposer.propose(request), cost));
+            }
+        }
+        timer.ends()
+    }
+}
+
+fn warn_if_near(shared: &Shared) {
+    let (is_near, warning) = (!shared.quota.is_below(WARN_PERCENT, 0), &shared.stats.quota_warning);
+    if is_near && warning.value() == 0 {
+        tracing::warn!(
+            size = shared.quota.used_bytes(),
+            quota = shared.options.quota_bytes,
+            "the database uses over {WARN_PERCENT} % of its quota; compact the history, delete \
+             keys or raise --quota-backend-bytes"
+        );
+    }
+    warning.set(u64::from(is_near));
+}

@@ -1,0 +1,98 @@
+//! Keeps a member out whose restored data has a different history than its cluster.
+//!
+//! Never:      changes the data directory.
+//! Invariants: a member that starts from a restored snapshot stays passive until a peer confirms
+//!             that it has never run in their cluster.
+//! Source:     docs/decisions/0039.
+
+use std::time::{Duration, Instant};
+
+use consensus::{Driver, Input};
+use membership::Member;
+
+use super::asker::{Asker, Round};
+use crate::boot::lost_log::how_to_replace;
+use crate::host::Host;
+use crate::message::Question;
+use crate::shared::Shared;
+use crate::steps::Fault;
+
+/// Time limit for one peer to return its member list.
+const LIST_TIMEOUT: Duration = Duration::from_secs(1);
+/// Pause before asking all peers again, if none of them has answered.
+const LIST_PAUSE: Duration = Duration::from_millis(100);
+
+/// The way of a newly restored member into its cluster.
+pub(super) enum Admission {
+    Due(Instant),
+    Asking(Round<Vec<Member>>),
+    Admitted,
+}
+
+impl Admission {
+    /// Makes `driver` passive if the member has peers, and has not run since it was restored.
+    pub(super) fn begin(shared: &Shared, driver: &mut Driver) -> Option<Self> {
+        (driver.has_peers() && is_newly_restored(&driver.status())).then(|| {
+            driver.become_passive();
+            tracing::info!(
+                local = %shared.local,
+                "this member starts from a restored snapshot; it stays passive until a peer \
+                 confirms that it has never run in the cluster"
+            );
+            Self::Due(shared.clock.now())
+        })
+    }
+
+    /// Returns when the peers are asked again, unless they are being asked.
+    ///
+    /// # Errors
+    /// The member has run in the cluster of a peer. Its restored data is then no part of the
+    /// cluster's history, even if its log seems to match.
+    pub(super) fn run(
+        &mut self,
+        shared: &Shared,
+        asker: &Asker,
+        host: &dyn Host,
+    ) -> Result<Option<Instant>, Fault> {
+        let now = shared.clock.now();
+        match self {
+            Self::Due(at) if now >= *at => {
+                *self = Self::Asking(asker.ask_peers(shared, LIST_TIMEOUT, Question::Members));
+            }
+            Self::Asking(round) => {
+                let Some(lists) = round.take_answers() else { return Ok(None) };
+                let members = lists.iter().filter_map(|(_, list)| list.as_ref()).flatten();
+                let listed: Vec<_> = members.filter(|it| it.id == shared.local).collect();
+                if listed.iter().any(|member| !member.client_urls.is_empty()) {
+                    return Err(has_run_before(shared));
+                }
+                *self = if listed.is_empty() && !lists.is_empty() {
+                    Self::Due(now + LIST_PAUSE)
+                } else {
+                    host.send(Input::Admitted.into());
+                    Self::Admitted
+                };
+            }
+            Self::Due(_) | Self::Admitted => {}
+        }
+        Ok(if let Self::Due(at) = self { Some(*at) } else { None })
+    }
+}
+
+/// Only a log created by a restore begins with a snapshot of the first term, because no leader is
+/// ever elected in that term.
+fn is_newly_restored(status: &consensus::Status) -> bool {
+    status.term.0 <= 1
+        && status.first_index.0 > 1
+        && status.last_index.0 + 1 == status.first_index.0
+}
+
+fn has_run_before(shared: &Shared) -> Fault {
+    let local = shared.local;
+    let replace = how_to_replace(shared.state.read().machine.membership(), local);
+    Fault(format!(
+        "member {local} has already run in this cluster, and its data directory has since been \
+         replaced by a restored snapshot, which is not a part of the cluster's history. To \
+         bring the member back, {replace}"
+    ))
+}

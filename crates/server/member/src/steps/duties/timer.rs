@@ -1,0 +1,36 @@
+//! The pause between two rounds of a duty.
+
+use std::time::{Duration, Instant};
+
+/// A shorter pause, as a flag may ask for, would keep the thread busy.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+
+/// Ends a fixed time after it was last started.
+pub(super) struct Timer {
+    pause: Duration,
+    ends: Instant,
+}
+
+impl Timer {
+    pub(super) fn start(pause: Duration, now: Instant) -> Self {
+        let pause = pause.max(PAUSE_MIN);
+        Self { pause, ends: now + pause }
+    }
+
+    pub(super) fn restart(&mut self, now: Instant) {
+        self.ends = now + self.pause;
+    }
+
+    /// Returns whether the pause is over, and if so, starts the next one.
+    pub(super) fn fires(&mut self, now: Instant) -> bool {
+        let is_over = now >= self.ends;
+        if is_over {
+            self.restart(now);
+        }
+        is_over
+    }
+
+    pub(super) fn ends(&self) -> Instant {
+        self.ends
+    }
+}

@@ -1,0 +1,84 @@
+//! Finds the answers to the questions of the steps: calls to peers, and hashes on a read thread.
+//!
+//! Never:      repeats a question, or acts on an answer.
+//! Source:     docs/decisions/0058-background-work-in-steps.md.
+
+use bytes::Bytes;
+use http::{HeaderValue, StatusCode};
+use member::message::{Peer, Question};
+use membership::Member;
+use membership::json::members_from_json;
+use mvcc::HashReply;
+use peers::client::Call;
+use serde::Deserialize;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+
+use crate::handle::Handle;
+use crate::peer_api::hash;
+
+/// Answers questions side by side until the member stops. The steps limit their number.
+pub(crate) async fn answer_all(handle: Handle, mut asked: mpsc::UnboundedReceiver<Question>) {
+    let mut open = JoinSet::new();
+    loop {
+        tokio::select! {
+            Some(question) = asked.recv() => drop(open.spawn(answer(handle.clone(), question))),
+            Some(_) = open.join_next() => {}
+            _ = handle.stopped() => return,
+        }
+    }
+}
+
+async fn answer(handle: Handle, question: Question) {
+    match question {
+        Question::Version(peer, to) => {
+            let versions = handle.transport().client().get_version(&peer.urls, peer.timeout).await;
+            give(to, versions.ok().map(|versions| versions.etcdserver));
+        }
+        Question::Members(peer, to) => give(to, members_of(&handle, &peer).await),
+        Question::Hash(peer, revision, to) => give(to, hash_of(&handle, &peer, revision).await),
+        Question::OwnHash(to) => {
+            give(to, Some(hash::for_peers(&handle, 0).await.map(|(own, _)| own)));
+        }
+        Question::IsConnected(id, to) => {
+            give(to, Some(handle.transport().active_since(id).is_some()));
+        }
+    }
+}
+
+fn give<T>(to: oneshot::Sender<T>, answer: Option<T>) {
+    if let Some(answer) = answer {
+        drop(to.send(answer));
+    }
+}
+
+async fn members_of(handle: &Handle, peer: &Peer) -> Option<Vec<Member>> {
+    members_from_json(&call_peer(handle, peer, &Call::get("/members")).await?).ok()
+}
+
+async fn hash_of(handle: &Handle, peer: &Peer, revision: i64) -> Option<HashReply> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Body {
+        hash: u32,
+        compact_revision: i64,
+    }
+    let body = format!(r#"{{"revision":{revision}}}"#).into();
+    let mut call = Call { body, ..Call::get(hash::PATH) };
+    let cluster_id = HeaderValue::try_from(handle.cluster_id().to_string()).ok()?;
+    call.headers.insert("x-etcd-cluster-id", cluster_id);
+    let answer = call_peer(handle, peer, &call).await?;
+    let Body { hash, compact_revision } = serde_json::from_slice(&answer).ok()?;
+    Some(HashReply { hash, compact_revision, hash_revision: revision })
+}
+
+/// Returns the body from the first URL at which the call succeeds.
+async fn call_peer(handle: &Handle, peer: &Peer, call: &Call) -> Option<Bytes> {
+    for url in &peer.urls {
+        let answer = handle.inner().calls.call(url, call, peer.timeout).await;
+        if let Some(answer) = answer.ok().filter(|answer| answer.status == StatusCode::OK) {
+            return Some(answer.body);
+        }
+    }
+    None
+}
