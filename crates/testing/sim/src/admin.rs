@@ -56,6 +56,12 @@ impl Admin {
         self.changed_us = self.changed_us.max(at_us);
     }
 
+    /// Records that a change is proposed while this many entries are committed.
+    pub(crate) fn change_proposed(&mut self, now_us: u64, committed: u64) {
+        self.may_change_until(now_us);
+        self.changed_index = committed;
+    }
+
     /// Returns whether the outcome of every proposed change is final: committed, or never to be
     /// committed.
     pub(crate) fn is_quiet(&self, now_us: u64, committed: u64) -> bool {
@@ -73,13 +79,15 @@ impl World {
         }
         let Some((process, members)) = self.best_informed() else { return Ok(()) };
         self.start_joined(&members)?;
+        self.disarm_orphaned_alarm(process);
         let lost =
             members.members.keys().find(|id| self.members.get(id).is_some_and(|m| m.is_gone));
         if let Some(lost) = lost.copied() {
             return self.propose_removal(process, &members, lost);
         }
         if let Some(learner) = members.learners().next().map(|member| member.id) {
-            return self.promote_when_ready(learner);
+            let is_automatic = self.policies.promotes_learners;
+            return if is_automatic { Ok(()) } else { self.promote_when_ready(learner) };
         }
         if self.faults_last && self.config.membership && self.rng.random_bool(0.3) {
             return self.change_something(process, &members);
@@ -253,8 +261,7 @@ impl World {
     ) -> Result<(), Violation> {
         let request = self.clients.next_request();
         let now_us = self.schedule.now_us();
-        self.admin.may_change_until(now_us);
-        self.admin.changed_index = self.oracles.committed_entries();
+        self.admin.change_proposed(now_us, self.oracles.committed_entries());
         self.trace.line(now_us, || format!("{}: proposes {change_type:?} {node_id}", process.id));
         let change = ConfChange { id: request.0, change_type, node_id: node_id.0, context };
         self.post(process, Input::ProposeConfChange(request, change))

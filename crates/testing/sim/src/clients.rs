@@ -219,6 +219,13 @@ impl World {
             Err(Failed::Error(EtcdError::NoLeader | EtcdError::RequestTooManyRequests)) => {
                 self.oracles.refused(id)?;
             }
+            // A repetition would keep the client from its other requests until the alarm ends.
+            Err(Failed::Error(EtcdError::NoSpace)) => {
+                self.stats.add("writes without space", 1);
+                if let Some(call) = self.clients.calls.remove(&id) {
+                    self.continue_caller(call.caller, None);
+                }
+            }
             Err(Failed::Error(_)) => {}
         }
         self.give_up(id);

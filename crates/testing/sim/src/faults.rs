@@ -227,6 +227,7 @@ impl World {
         self.faults_last = false;
         self.network.heal();
         self.end_stalls();
+        self.raise_quotas();
         let ids: Vec<NodeId> = self.members.keys().copied().collect();
         for id in ids {
             if self.members[&id].is_disk_faulty {

@@ -96,11 +96,13 @@ impl Host for SimHost {
                 for (event, removed) in applied.v2_events.iter().zip(&applied.v2_removed) {
                     notes.push(Note::V2Event(Arc::clone(event), removed.clone()));
                 }
+                // Such a write takes effect, but this member alone answers it with an error.
+                let is_over_quota = applied.local.contains(&apply::Local::ProposeNoSpaceAlarm);
                 notes.push(Note::Applied(Box::new(AppliedNote {
                     entry: entry.clone(),
                     revision: applied.revision,
                     request: applied.request_id,
-                    reply: applied.reply.as_ref().map(requests::answer),
+                    reply: applied.reply.as_ref().filter(|_| !is_over_quota).map(requests::answer),
                     state_hash: StateNote::of(machine).hash,
                     voters: machine.conf_state().voters.clone(),
                 })));

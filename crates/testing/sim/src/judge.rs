@@ -1,12 +1,16 @@
 //! Passes what members do to the checks.
 
+use bytes::Bytes;
+use consensus::Input;
 use prost::Message as _;
 use proto::etcdserverpb::InternalRaftRequest;
+use proto::etcdserverpb::alarm_request::AlarmAction;
 use types::{NodeId, RequestId};
 
 use crate::Violation;
 use crate::members::LogOnDisk;
 use crate::notes::{AppliedNote, Note, StateNote};
+use crate::oracle::alarms;
 use crate::requests::{Answer, Request};
 use crate::schedule::ProcessRun;
 use crate::world::World;
@@ -76,6 +80,7 @@ impl World {
             format!("{id}: applied {index} of term {term}: request {}", note.request)
         });
         let is_first = index > self.oracles.committed_entries();
+        self.oracles.revision_times.reached(note.revision, now_us);
         if is_first && !self.clients.has_issued(note.request) {
             self.judge_duty(&mut note)?;
         }
@@ -83,19 +88,78 @@ impl World {
         self.oracles.applied(id, &note, view.map_or(term, |view| view.term.0.max(term)))
     }
 
-    /// Checks an entry that a leader has proposed, and tells the model of an expired lease.
+    /// Checks what a member asks of raft by itself, while it still has the state that led to it.
+    pub(crate) fn judge_input(&mut self, from: ProcessRun, input: &Input) -> Result<(), Violation> {
+        match input {
+            Input::Propose(proposals) => proposals.iter().try_for_each(|(id, data)| {
+                if self.clients.has_issued(*id) { Ok(()) } else { self.judge_proposal(from, data) }
+            }),
+            Input::ProposeConfChange(id, change) if !self.clients.has_issued(*id) => {
+                self.judge_promotion(from, NodeId(change.node_id))
+            }
+            Input::Admitted => {
+                self.stats.add("restored members admitted", 1);
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn judge_proposal(&mut self, from: ProcessRun, data: &Bytes) -> Result<(), Violation> {
+        let request = InternalRaftRequest::decode(data.clone()).unwrap_or_default();
+        let (id, now_us) = (from.id, self.schedule.now_us());
+        if let Some(compaction) = request.compaction {
+            self.trace.line(now_us, || format!("{id}: proposes {compaction:?}"));
+            let retention = self.policies.retention;
+            self.oracles.revision_times.check(retention, compaction.revision, now_us)?;
+        }
+        if let (Some(alarm), Some(running)) = (request.alarm, self.running(from)) {
+            let shared = &running.service.shared;
+            let space = (shared.quota.used_bytes(), shared.options.quota_bytes);
+            self.trace.line(now_us, || format!("{id}: proposes {alarm:?} at {space:?}"));
+            alarms::check(id, &alarm, space)?;
+            let disarms = alarm.action() == AlarmAction::Deactivate;
+            self.stats.add("alarms disarmed by their member", u64::from(disarms));
+        }
+        Ok(())
+    }
+
+    fn judge_promotion(&mut self, leader: ProcessRun, learner: NodeId) -> Result<(), Violation> {
+        let now_us = self.schedule.now_us();
+        self.trace.line(now_us, || format!("{}: promotes {learner}", leader.id));
+        self.admin.change_proposed(now_us, self.oracles.committed_entries());
+        self.stats.add("automatic promotions", 1);
+        let progress = self.running(leader).map(|it| it.driver().status().progress);
+        let own = progress.into_iter().flatten().find(|(id, _)| *id == leader.id);
+        self.oracles.log_ends.check_promotion(learner, own.map_or(0, |(_, own)| own.matched.0))
+    }
+
+    /// Tells the model of an entry that no client has proposed, and checks an expired lease.
     fn judge_duty(&mut self, note: &mut AppliedNote) -> Result<(), Violation> {
         let request = InternalRaftRequest::decode(note.entry.data.clone()).unwrap_or_default();
         self.stats.add("lease checkpoints", u64::from(request.lease_checkpoint.is_some()));
-        let (Some(revoke), Some(Answer::Revoked)) = (request.lease_revoke, &note.reply) else {
-            return Ok(());
+        if let (Some(alarm), Some(Answer::Strange)) = (request.alarm, &note.reply) {
+            let is_raised = alarm.action() == AlarmAction::Activate;
+            self.stats.add("alarms raised", u64::from(is_raised));
+            self.oracles.alarm_changed(NodeId(alarm.member_id), is_raised);
+        }
+        let request = match (request.lease_revoke, request.compaction, &note.reply) {
+            (Some(revoke), _, Some(Answer::Revoked)) => {
+                let (lease, now_us) = (revoke.id, self.schedule.now_us());
+                self.trace.line(now_us, || format!("lease {lease} has expired"));
+                self.stats.add("leases expired", 1);
+                self.oracles.leases.expired(lease, now_us)?;
+                Request::Revoke { lease }
+            }
+            (_, Some(compaction), Some(Answer::Compacted)) => {
+                self.stats.add("automatic compactions", 1);
+                Request::Compact { revision: compaction.revision }
+            }
+            _ => return Ok(()),
         };
-        let (lease, now_us) = (revoke.id, self.schedule.now_us());
-        self.trace.line(now_us, || format!("lease {lease} has expired"));
-        self.stats.add("leases expired", 1);
         // A member whose clock went back may use its IDs again.
         note.request = RequestId(u64::MAX - note.entry.index);
-        self.oracles.invoked(note.request, &Request::Revoke { lease });
-        self.oracles.leases.expired(lease, now_us)
+        self.oracles.invoked(note.request, &request);
+        Ok(())
     }
 }

@@ -44,6 +44,9 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::UnheardQuestions, "made up", "old directory", "leader completeness"),
     KnownBug(Bug::ReadCheckedOnce, "made up", "permission revoked", "permissions"),
     KnownBug(Bug::WatchOutlivesPermission, "made up", "permission revoked", "permissions"),
+    KnownBug(Bug::RetentionIgnored, "made up", "none", "retention"),
+    KnownBug(Bug::DisarmedWithoutSpace, "made up", "small quota", "quota alarm"),
+    KnownBug(Bug::EarlyPromotion, "made up", "lagging learner", "promotion"),
 ];
 
 impl KnownBug {

@@ -6,6 +6,7 @@
 //! Never:      injects a fault.
 //! Invariants: at the end of a run, all members are equal, in memory and on disk.
 
+use duties::Retention;
 use member::Paths;
 use membership::Membership;
 use types::NodeId;
@@ -81,6 +82,9 @@ impl World {
         if leases > 0 {
             return Some(format!("{leases} leases have not ended"));
         }
+        if let Some(why) = self.duty_left(&membership) {
+            return Some(why.to_owned());
+        }
         if let Some(why) = self.v2_watchers_missing() {
             return Some(why);
         }
@@ -97,6 +101,19 @@ impl World {
             !running.is_settled() || Some(running.state().machine.consistent_index()) != last
         });
         behind.map(|(id, running)| format!("{id} is behind: {:?}", running.driver().status()))
+    }
+
+    /// Returns what the members have yet to do by themselves.
+    fn duty_left(&self, membership: &Membership) -> Option<&'static str> {
+        let model = self.oracles.model();
+        if !membership.members.values().all(membership::Member::is_started) {
+            return Some("a member has not published itself");
+        }
+        if model.has_alarm() {
+            return Some("an alarm is not disarmed");
+        }
+        let has_period = matches!(self.policies.retention, Some(Retention::Period(_)));
+        (has_period && model.compacted() < model.revision()).then_some("history is not compacted")
     }
 
     fn processes(&self, membership: &Membership) -> Vec<(NodeId, &crate::process::Process)> {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use member::boot::{self, BootError, Founding};
-use member::steps::Setup;
+use member::steps::{Attributes, Setup};
 use member::{Paths, Timing};
 use proto::raftpb::Snapshot;
 use simdisk::SimDisk;
@@ -22,6 +22,7 @@ use wal::{Replay, Wal, WalSnapshot};
 use crate::Config;
 use crate::Shape;
 use crate::host::SimHost;
+use crate::policies;
 use crate::process::Process;
 use crate::schedule::ProcessRun;
 
@@ -46,6 +47,8 @@ pub(crate) struct Member {
     pub(crate) may_be_damaged: bool,
     /// How far the wall clock is ahead.
     pub(crate) clock_offset_us: i64,
+    /// The quota of its present process; 0 is none.
+    pub(crate) quota_bytes: i64,
 }
 
 /// The content of a member's log on disk.
@@ -71,6 +74,7 @@ impl Member {
             is_disk_faulty: false,
             may_be_damaged: false,
             clock_offset_us: (id.0 % 60_000).cast_signed(),
+            quota_bytes: 0,
         }
     }
 
@@ -91,7 +95,10 @@ impl Member {
         let host = Arc::new(SimHost::new());
         host.set_time(now_us, self.wall_us(now_us));
         let duties = duties::Settings { v2_enabled: true, v2_expires: true };
-        let setup = Setup { options, tuning: config.tuning, duties, clock: Arc::clone(&host) as _ };
+        let (id, clock) = (self.id, Arc::clone(&host) as _);
+        let attributes =
+            Attributes { name: format!("m{id}"), client_urls: vec![format!("http://client.{id}")] };
+        let setup = Setup { options, tuning: config.tuning, duties, attributes, clock };
         self.running = Some(Box::new(Process::start(booted, setup, host)));
         Ok(())
     }
@@ -102,7 +109,7 @@ impl Member {
     }
 
     /// Returns the release that the member announces. It changes with each start.
-    pub(crate) fn version(&self) -> String {
+    fn version(&self) -> String {
         format!("3.{}.0", 4 + (self.id.0 % 4 + self.runs) % 4)
     }
 
@@ -121,7 +128,7 @@ impl Member {
             catchup_entries: config.catchup_entries,
             max_wals: 2,
             max_snapshots: 2,
-            quota_bytes: 0,
+            quota_bytes: self.quota_bytes,
             // Members may have different limits for the v2 history. The latest 1000 events are
             // always kept, whatever the limit in bytes is.
             v2_history: v2store::HistoryLimits { events: 1000 + self.id.0 % 7, bytes: 1 },
@@ -146,11 +153,7 @@ impl Member {
             server_version: self.version(),
             seed: config.seed.wrapping_mul(0x9e37_79b9).wrapping_add(self.id.0 ^ (self.runs << 32)),
             segment_bytes: config.segment_bytes,
-            policies: member::Policies {
-                scrub_interval: Some(Duration::from_millis(config.scrub_ms)),
-                scrub_bytes_per_second: 200_000,
-                ..member::Policies::default()
-            },
+            policies: policies::of(config),
             start_threads: 1,
         }
     }

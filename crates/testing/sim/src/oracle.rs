@@ -7,6 +7,7 @@
 //! Source:     the Raft paper and thesis; the file of each invariant names the section.
 
 mod acknowledged;
+pub(crate) mod alarms;
 mod applied_durable;
 mod compaction_safety;
 mod election_safety;
@@ -19,6 +20,8 @@ mod log_matching;
 mod model;
 mod permissions;
 mod persistence;
+mod promotion;
+mod retention;
 mod state_hash;
 mod state_machine_safety;
 mod v2_events;
@@ -43,6 +46,8 @@ type Verdict = Result<(), Violation>;
 pub(crate) struct Oracles {
     outside_only: bool,
     pub(crate) leases: lease_lifetime::LeaseLifetimes,
+    pub(crate) revision_times: retention::RevisionTimes,
+    pub(crate) log_ends: promotion::LogEnds,
     logs: log_book::LogBooks,
     elections: election_safety::ElectionSafety,
     matching: log_matching::LogMatching,
@@ -60,6 +65,8 @@ impl Oracles {
         Self {
             outside_only,
             leases: lease_lifetime::LeaseLifetimes::default(),
+            revision_times: retention::RevisionTimes::default(),
+            log_ends: promotion::LogEnds::default(),
             logs: log_book::LogBooks::default(),
             elections: election_safety::ElectionSafety::default(),
             matching: log_matching::LogMatching::default(),
@@ -78,6 +85,7 @@ impl Oracles {
         let old = std::mem::replace(self, Self::new(self.outside_only));
         (self.acknowledged, self.history, self.leases) =
             (old.acknowledged, old.history, old.leases);
+        self.revision_times = old.revision_times;
         self.durable.changed(&Default::default(), voters);
     }
 
@@ -102,6 +110,7 @@ impl Oracles {
     pub(crate) fn synced(&mut self, id: NodeId, write: &LogNote) -> Verdict {
         self.matching.synced(id, self.logs.durable(id), write)?;
         self.logs.synced(id, write);
+        self.log_ends.stored(id, &write.entries, write.snapshot.map_or(0, |(index, _)| index));
         match write.hard_state {
             Some((term, vote, _)) if !self.outside_only => self.memory.synced(id, term, vote),
             _ => Ok(()),
@@ -170,6 +179,7 @@ impl Oracles {
             self.memory.restarted(id, term, vote)?;
         }
         self.logs.restarted(id, log);
+        self.log_ends.stored(id, &log.entries, log.snapshot.0);
         Ok(())
     }
 
@@ -261,6 +271,11 @@ impl Oracles {
     /// request was applied.
     pub(crate) fn refused(&mut self, id: RequestId) -> Verdict {
         self.acknowledged.refused(id)
+    }
+
+    /// Records that the first member has applied a change of a member's NOSPACE alarm.
+    pub(crate) fn alarm_changed(&mut self, id: NodeId, is_raised: bool) {
+        self.acknowledged.model_mut().set_alarm(id, is_raised);
     }
 
     /// Returns whether a member has durably stored all log entries known to be committed.

@@ -110,7 +110,9 @@ impl Process {
             Message::CatchUp => (Task::CatchUp, steps.catch_up.receive(())),
             Message::V2Search(message) => (Task::V2Search, steps.v2_search.receive(message)),
             Message::Scrub(message) => (Task::Scrub, steps.scrub.receive(message)),
-            Message::Peers(_) | Message::Removed | Message::Damaged => return None,
+            Message::Peers(_) | Message::Ask(_) | Message::Removed | Message::Damaged => {
+                return None;
+            }
         };
         Some(task)
     }

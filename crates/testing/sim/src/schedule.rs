@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use consensus::Input;
+use member::message::Question;
 use proto::raftpb::Message;
 use types::{NodeId, RequestId};
 
@@ -48,8 +49,12 @@ pub(crate) enum Event {
         message: Box<Message>,
         temporary: std::path::PathBuf,
     },
-    /// A member executes its periodic tasks.
-    Chores(ProcessRun),
+    /// The question of a member is answered, or its time limit has passed.
+    Question {
+        process: ProcessRun,
+        question: Question,
+        is_lost: bool,
+    },
     /// A removed member stops. Before this event, it has had time to send its last messages.
     Leave(ProcessRun),
     Restart(NodeId),

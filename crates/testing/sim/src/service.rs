@@ -78,7 +78,11 @@ impl Service {
                 if Bug::RepeatedProposal.is_on() && reply.is_err() {
                     reply = self.propose(id, request.encode(id)).await;
                 }
-                Ok(requests::answer(&reply?))
+                match requests::answer(&reply?) {
+                    // The write has taken effect if it is the one that reached the quota.
+                    Answer::Failed(error @ EtcdError::NoSpace) => Err(error.into()),
+                    answer => Ok(answer),
+                }
             }
         }
     }

@@ -43,7 +43,6 @@ impl World {
                 let transfer = self.running(sender).map_or(0, |it| it.keep_for_transfer(view));
                 self.schedule.after(delay_us, Event::SnapshotArrives { sender, message, transfer });
             }
-            ToPeers::AskVersions => self.report_versions(sender),
             // The simulated network needs no addresses.
             ToPeers::Add(..) | ToPeers::Update(..) | ToPeers::Remove(_) | ToPeers::Replace(_) => {}
         }

@@ -10,9 +10,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use consensus::Input;
 use member::Host as _;
+use member::Policies;
 use member::boot::Founding;
-use member::message::{Message, ToSnapshots};
+use member::message::{Message, ToRaft, ToSnapshots};
 use member::steps::{Fault, Next};
+use membership::Release;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -34,7 +36,7 @@ use crate::trace::Trace;
 use crate::user_watcher::UserWatcher;
 use crate::v2_watch_clients::V2WatchClients;
 use crate::watch_clients::WatchClients;
-use crate::{Config, Failure, Outcome, Stats, Violation};
+use crate::{Config, Failure, Outcome, Stats, Violation, policies};
 
 /// Maximum time in microseconds for which a removed member keeps running until another member knows
 /// of the removal (see `runtime::threads::removal`).
@@ -43,6 +45,7 @@ const REMOVED_TIMEOUT_US: u64 = 60_000_000;
 /// The whole state of a simulation run.
 pub(crate) struct World {
     pub(crate) config: Config,
+    pub(crate) policies: Policies,
     pub(crate) rng: StdRng,
     pub(crate) schedule: Schedule,
     pub(crate) network: Network,
@@ -97,6 +100,7 @@ fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
 impl World {
     fn new(config: Config) -> Self {
         let mut world = Self {
+            policies: policies::of(&config),
             rng: StdRng::seed_from_u64(config.seed),
             schedule: Schedule::default(),
             network: Network::new(config.network),
@@ -185,7 +189,9 @@ impl World {
             Event::SnapshotReceived { sender, receiver, message, temporary } => {
                 self.snapshot_received(sender, receiver, *message, &temporary)?;
             }
-            Event::Chores(process) => self.chores_turn(process)?,
+            Event::Question { process, question, is_lost } => {
+                self.question_ends(process, question, is_lost)?;
+            }
             Event::Leave(process) => self.leave(process),
             Event::Restart(id) => self.restart(id)?,
             Event::Client(client) => self.client_turn(client),
@@ -244,6 +250,9 @@ impl World {
     /// Passes an input to raft at a member.
     pub(crate) fn post(&mut self, process: ProcessRun, input: Input) -> Result<(), Violation> {
         let Some(running) = self.running(process) else { return Ok(()) };
+        if let Input::Message(message) = &input {
+            running.service.shared.releases.record(NodeId(message.from), Release::Etch);
+        }
         running.service.host.send(input.into());
         self.pass_on_output(process)
     }
@@ -297,11 +306,14 @@ impl World {
             self.wake(process, Task::Requests);
         }
         for message in messages {
-            if let Message::Snapshots(ToSnapshots::Recorded) = message {
-                self.stats.add("snapshots", 1);
+            match &message {
+                Message::Snapshots(ToSnapshots::Recorded) => self.stats.add("snapshots", 1),
+                Message::Raft(ToRaft::Input(input)) => self.judge_input(process, input)?,
+                _ => {}
             }
             match message {
                 Message::Peers(message) => self.send_to_peers(process, message)?,
+                Message::Ask(question) => self.ask(process, question),
                 Message::Damaged => self.scrub_found_damage(process)?,
                 Message::Removed => self.schedule.after(REMOVED_TIMEOUT_US, Event::Leave(process)),
                 message => {
@@ -367,6 +379,7 @@ impl World {
     /// Starts a member from the data on its disk.
     pub(crate) fn boot(&mut self, id: NodeId) -> Result<(), Violation> {
         let Some(mut member) = self.members.remove(&id) else { return Ok(()) };
+        member.quota_bytes = self.draw_quota();
         // The start raises the commit index in the log to that of the database.
         let commit = member.read_log().ok().flatten().map_or(u64::MAX, |log| log.commit);
         let booted = member.boot(&self.config, self.schedule.now_us());
@@ -387,7 +400,6 @@ impl World {
         let log = found.unwrap_or(Ok(None));
         let log = log.map_err(|error| Violation::new("start", format!("log of {id}: {error}")))?;
         self.judge_start(id, &log.unwrap_or_default())?;
-        self.schedule.after(1_000, Event::Chores(process));
         self.wake_all(process);
         Ok(())
     }

@@ -120,6 +120,10 @@ impl Acknowledged {
         &self.permissions
     }
 
+    pub(super) fn model_mut(&mut self) -> &mut Model {
+        &mut self.model
+    }
+
     pub(super) fn model(&self) -> &Model {
         &self.model
     }

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use types::EtcdError;
+use types::{EtcdError, NodeId};
 
 use super::Verdict;
 use crate::Violation;
@@ -39,6 +39,8 @@ pub(crate) struct Model {
     compacted: i64,
     keys: BTreeMap<u8, Versions<i64>>,
     leases: BTreeMap<i64, BTreeSet<u8>>,
+    /// The members whose NOSPACE alarm is raised.
+    alarms: BTreeSet<NodeId>,
     index: u64,
     nodes: BTreeMap<u8, Versions<u64>>,
 }
@@ -50,6 +52,7 @@ impl Default for Model {
             compacted: -1,
             keys: BTreeMap::new(),
             leases: BTreeMap::new(),
+            alarms: BTreeSet::new(),
             index: 0,
             nodes: BTreeMap::new(),
         }
@@ -61,8 +64,20 @@ impl Model {
         self.revision
     }
 
-    pub(super) fn compacted(&self) -> i64 {
+    pub(crate) fn compacted(&self) -> i64 {
         self.compacted
+    }
+
+    pub(crate) fn has_alarm(&self) -> bool {
+        !self.alarms.is_empty()
+    }
+
+    pub(super) fn set_alarm(&mut self, id: NodeId, is_raised: bool) {
+        if is_raised {
+            self.alarms.insert(id);
+        } else {
+            self.alarms.remove(&id);
+        }
     }
 
     /// Returns all changes of the given keys between two revisions (inclusive), in order.
@@ -92,6 +107,15 @@ impl Model {
     /// entries that the model does not see increase the v2 index too.
     pub(super) fn apply(&mut self, request: &Request, told: &Answer) -> Answer {
         match request {
+            Request::Put { .. }
+            | Request::Swap { .. }
+            | Request::ReadAndPut { .. }
+            | Request::LockedPut { .. }
+            | Request::Grant { .. }
+                if self.has_alarm() =>
+            {
+                Answer::Failed(EtcdError::NoSpace)
+            }
             Request::Put { key, value, lease } => self.put(*key, value, *lease),
             Request::Delete { key } => self.delete(*key),
             Request::Swap { key, expected, value } => {

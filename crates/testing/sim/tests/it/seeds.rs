@@ -21,6 +21,10 @@ fn any_cluster() {
     let total = check(Shape::Any, 0..100);
     // If the runs contained too few requests and faults, their success would prove nothing.
     for (name, least) in [
+        ("alarms disarmed by their member", 5),
+        ("alarms raised", 5),
+        ("automatic compactions", 100),
+        ("automatic promotions", 10),
         ("backups", 100),
         ("snapshots", 500),
         ("clusters restored", 20),
@@ -31,7 +35,8 @@ fn any_cluster() {
         ("fault: disk full or failed", 30),
         ("fault: disk stuck", 20),
         ("fault: process suspended", 20),
-        ("lease checkpoints", 1),
+        ("hashes told", 300),
+        ("lease checkpoints", 100),
         ("leases expired", 300),
         ("leases granted or renewed", 1_000),
         ("locks won", 300),
@@ -39,10 +44,12 @@ fn any_cluster() {
         ("other answers", 10_000),
         ("reads denied", 100),
         ("reads of a user", 100),
+        ("restored members admitted", 20),
         ("retries", 300),
         ("snapshots installed", 20),
         ("starts with a database ahead of the log", 5),
         ("v2 watch events", 2_000),
+        ("versions told", 50),
         ("watch events", 10_000),
         ("watch events of a user", 300),
         ("watch progress", 1_000),
@@ -51,6 +58,7 @@ fn any_cluster() {
         ("watchers denied", 100),
         ("watchers revoked", 20),
         ("writes denied", 200),
+        ("writes without space", 100),
     ] {
         assert!(total.get(name) >= least, "too few of \"{name}\":\n{total}");
     }
@@ -101,7 +109,8 @@ fn damaged_files_are_repaired() {
 
 #[test]
 fn an_hour_with_the_default_timing() {
-    check(Shape::Long, 0..1);
+    let total = check(Shape::Long, 0..1);
+    assert!(total.get("automatic compactions") > 0, "{total}");
 }
 
 #[test]

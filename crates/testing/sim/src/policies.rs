@@ -1,0 +1,38 @@
+//! What the members of a run do by themselves, as its seed decides.
+
+use std::time::Duration;
+
+use duties::Retention;
+use member::Policies;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use crate::{Config, Shape};
+
+/// Returns the policies of all members. Only runs with a small quota disarm its alarm.
+pub(crate) fn of(config: &Config) -> Policies {
+    let rng = &mut StdRng::seed_from_u64(config.seed ^ 0xd0_71e5);
+    let mut interval = |one_in| {
+        let interval = Duration::from_millis(rng.random_range(300..2_000) * config.pause_factor);
+        rng.random_ratio(1, one_in).then_some(interval)
+    };
+    let (period, hash_check, compaction_hash_check) = (interval(3), interval(4), interval(2));
+    // A loss of data is survived only if the voters stay the same and keep running.
+    let keeps_data = config.faults.data_loss_ms == 0;
+    let is_short = config.shape != Shape::Long && config.repeated.is_none();
+    Policies {
+        retention: match config.shape {
+            // These compactions are five minutes apart.
+            Shape::Long => Some(Retention::Revisions(20)),
+            _ => period.map(Retention::Period),
+        },
+        clears_quota_alarm: keeps_data && is_short && rng.random_ratio(1, 4),
+        promotes_learners: keeps_data && rng.random_bool(0.7),
+        checkpoints_leases: true,
+        scrub_interval: Some(Duration::from_millis(config.scrub_ms)),
+        scrub_bytes_per_second: 200_000,
+        hash_check,
+        compaction_hash_check,
+        ..Policies::default()
+    }
+}
