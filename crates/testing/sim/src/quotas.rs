@@ -12,7 +12,7 @@ use crate::schedule::ProcessRun;
 use crate::world::World;
 
 /// The quotas that a database reaches during a run.
-const SMALL_BYTES: std::ops::Range<i64> = 18_000..32_000;
+const SMALL_BYTES: std::ops::Range<i64> = 14_000..28_000;
 /// How long after the faults the operator leaves the alarms to the members, in microseconds.
 const PATIENCE_US: u64 = 10_000_000;
 
@@ -20,7 +20,7 @@ impl World {
     /// Chooses the quota of a member that starts; 0 is none.
     pub(crate) fn draw_quota(&mut self) -> i64 {
         let is_small =
-            self.policies.clears_quota_alarm && self.faults_last && self.rng.random_bool(0.4);
+            self.policies.clears_quota_alarm && self.faults_last && self.rng.random_bool(0.5);
         if is_small { self.rng.random_range(SMALL_BYTES) } else { 0 }
     }
 
