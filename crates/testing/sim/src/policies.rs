@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 
 use crate::{Config, Shape};
 
-/// Returns the policies of all members. Only runs with a small quota disarm its alarm.
+/// Returns the policies of all members. A run has small quotas if its members disarm alarms.
 pub(crate) fn of(config: &Config) -> Policies {
     let rng = &mut StdRng::seed_from_u64(config.seed ^ 0xd0_71e5);
     let mut interval = |one_in| {

@@ -96,7 +96,8 @@ impl PublishMember {
     }
 
     fn succeed(&self, shared: &Shared) -> Stage {
-        tracing::info!(local = %shared.local, name = self.attributes.name, "published local member");
+        let name = &self.attributes.name;
+        tracing::info!(local = %shared.local, name, "published local member");
         self.published.send_replace(true);
         Stage::Done
     }
