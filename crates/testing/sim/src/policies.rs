@@ -22,8 +22,8 @@ pub(crate) fn of(config: &Config) -> Policies {
     let is_short = config.shape != Shape::Long && config.repeated.is_none();
     Policies {
         retention: match config.shape {
-            // These compactions are five minutes apart.
-            Shape::Long => Some(Retention::Revisions(20)),
+            // These compactions are five minutes apart. Those of clients leave little to remove.
+            Shape::Long => Some(Retention::Revisions(3)),
             _ => period.map(Retention::Period),
         },
         clears_quota_alarm: keeps_data && is_short && rng.random_ratio(1, 4),
