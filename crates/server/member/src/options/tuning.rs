@@ -12,7 +12,7 @@ pub struct Tuning {
     /// Longest pause between two commits to the database, etcd's `--backend-batch-interval`.
     pub flush_interval: Duration,
     /// When this many changed rows wait, a commit starts before the interval is over. When twice as
-    /// many wait, no more entries are applied until a commit has finished.
+    /// many wait, no more entries are applied until a commit has taken them.
     pub flush_rows: usize,
     /// Maximum number of entries that are applied while the replicated state is locked once.
     pub apply_entries: usize,

@@ -279,8 +279,8 @@ impl Stats {
             Some(Reply::V3(Ok(Response::Txn(txn)))) => self.txn(txn),
             // Revoking a lease deletes its keys one by one, in one transaction.
             Some(Reply::V3(Ok(Response::LeaseRevoke))) => {
-                self.deletes.add(applied.events.len() as u64);
-                self.txns.add(u64::from(applied.events.len() > 1));
+                self.deletes.add(applied.revoked_keys);
+                self.txns.add(u64::from(applied.revoked_keys > 1));
             }
             _ => {}
         }
