@@ -26,7 +26,7 @@ const USAGE: &str = "usage: cargo xtask <command>
 
   bench [--baseline <etcd>]... [--members 1|3] [--only ...] [--quick] [--help] ...
                      compare etch with Go servers (release build)
-  ci                 run everything that CI runs (.ci/run)
+  ci [--full]        run everything that CI runs (.ci/run), or also the slow checks
   codegen [--check]  write (or compare) crates/base/proto/src/generated from crates/base/proto/proto
   dist [--programs DIRECTORY] [--out DIRECTORY] [--only tar|deb|rpm]
                      build the programs (or take built ones) and make packages of them
@@ -43,14 +43,14 @@ const USAGE: &str = "usage: cargo xtask <command>
                      put small faults into a copy of the core crates, list those that no test catches
   sim [--seeds N] [--from S] [--seed S] [--trace] ...
                      run seeds of the simulated cluster, print the replay of failures
-  tidy               check headers, crate arrows, stray text, links, licences";
+  tidy               check headers, layers, stray text, links, licences";
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match words.as_slice() {
         ["bench", arguments @ ..] => bench::run(arguments),
-        ["ci"] => ci::run(),
+        ["ci", arguments @ ..] => ci::run(arguments),
         ["codegen"] => codegen::write(),
         ["codegen", "--check"] => codegen::check(),
         ["dist", arguments @ ..] => dist::run(arguments),

@@ -1,5 +1,5 @@
 //! Runs a real kube-apiserver on three members with TLS, kills their leader again and again, and
-//! compares the errors in its log with those on Go's etcd. `.ci/kubernetes` runs these tests.
+//! compares the errors in its log with those on Go's etcd. `.ci/run --full` runs these tests.
 //!
 //! Owns:       the processes of the members and of kube-apiserver.
 //! Uses:       one folder for each release of Kubernetes, in the folder `KUBERNETES_DIR`; curl.
@@ -45,7 +45,7 @@ fn errors_on(server: Program, release: &str) -> Vec<String> {
     cluster.spawn_all();
     (0..3).for_each(|number| wait_healthy(&cluster, number));
 
-    let folder = PathBuf::from(std::env::var_os("KUBERNETES_DIR").expect("see .ci/kubernetes"));
+    let folder = PathBuf::from(std::env::var_os("KUBERNETES_DIR").expect("see .ci/full"));
     let program = folder.join(release).join("bin/kube-apiserver");
     let api = ApiServer::start(&program, &cluster, &authority, &files);
     if server == Program::Ours {
