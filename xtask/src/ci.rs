@@ -8,7 +8,11 @@ use anyhow::{Context, Result, ensure};
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let root = crate::workspace();
     let script = root.join(".ci/run");
-    let status = Command::new(&script).args(arguments).current_dir(&root).status().context("start .ci/run")?;
+    let status = Command::new(&script)
+        .args(arguments)
+        .current_dir(&root)
+        .status()
+        .context("start .ci/run")?;
     ensure!(status.success(), ".ci/run: {status}");
     Ok(())
 }

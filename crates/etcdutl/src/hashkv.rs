@@ -4,6 +4,7 @@ use std::path::Path;
 
 use cli::{Call, Command, Flag, Stop};
 use offline::{Value, print_report, require_format};
+use types::Revision;
 
 pub(crate) const COMMAND: Command = Command::new(
     "hashkv",
@@ -23,7 +24,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         return Err(Stop::error(1, format!("accepts 1 arg(s), received {count}")));
     };
     require_format(call)?;
-    let reply = datadir::hash_kv(Path::new(path), call.flags.number("rev"));
+    let reply = datadir::hash_kv(Path::new(path), Revision(call.flags.number("rev")));
     let reply = reply.map_err(|error| Stop::error(1, error))?;
     let value = |field, json, head, number: i64| {
         let text = number.to_string();
@@ -33,12 +34,12 @@ fn run(call: &Call) -> Result<(), Stop> {
         call,
         &[
             value("Hash", "hash", "hash", reply.hash.into()),
-            value("Hash revision", "hashRevision", "hash revision", reply.hash_revision),
+            value("Hash revision", "hashRevision", "hash revision", reply.hash_revision.0),
             value(
                 "Compact revision",
                 "compactRevision",
                 "compact revision",
-                reply.compact_revision,
+                reply.compact_revision.0,
             ),
         ],
     )

@@ -24,5 +24,5 @@ pub use causes::with_causes;
 pub use error::EtcdError;
 pub use ids::{ClusterId, LeaseId, LogIndex, NodeId, RequestId, Term};
 pub use key_range::KeyRange;
-pub use revision::RevKey;
+pub use revision::{RevKey, Revision};
 pub use v2_error::{V2Code, V2Error};

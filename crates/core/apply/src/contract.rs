@@ -15,7 +15,7 @@ use mvcc::{DeleteReply, HistoryFault, PutReply, RangeReply, TxnReply};
 use proto::etcdserverpb::AlarmMember;
 use proto::raftpb;
 use types::{
-    Bucket, ClusterId, EtcdError, LeaseId, LogIndex, NodeId, Op, RequestId, Term, V2Error,
+    Bucket, ClusterId, EtcdError, LeaseId, LogIndex, NodeId, Op, RequestId, Revision, Term, V2Error,
 };
 use v2store::HistoryLimits;
 
@@ -132,7 +132,7 @@ pub struct Restored {
     pub ops: Vec<Op>,
     /// Revision of a compaction that was scheduled but has not deleted all its rows. The deletion
     /// must continue.
-    pub resume_compaction: Option<i64>,
+    pub resume_compaction: Option<Revision>,
 }
 
 /// The result of applying one log entry.
@@ -151,7 +151,7 @@ pub struct Applied {
     /// and if [`crate::Machine::delete_step`] returns it later.
     pub reply: Option<Reply>,
     /// Revision of the key-value store after the entry.
-    pub revision: i64,
+    pub revision: Revision,
     /// Rows changed by the entry. They must be written together with the result of
     /// [`crate::Machine::meta_ops`] for the same entry.
     pub ops: Vec<Op>,
@@ -228,7 +228,7 @@ pub enum Local {
     ProposeNoSpaceAlarm,
     /// A compaction up to this revision was accepted. The compacted rows may be deleted after the
     /// rows of this entry are durable in the database.
-    CompactionScheduled(i64),
+    CompactionScheduled(Revision),
     /// A lease was granted. If this member is the leader, it starts the deadline of the lease.
     LeaseGranted {
         /// ID of the lease.

@@ -12,7 +12,7 @@ use mvcc::{History, Metered, Outcome};
 use proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
 };
-use types::{EtcdError, LeaseId, limits};
+use types::{EtcdError, LeaseId, Revision, limits};
 
 use crate::alarms::{put_cost, txn_cost};
 use crate::contract::{Applied, Fault, Local, Response};
@@ -92,9 +92,9 @@ impl Machine {
         applied: &mut Applied,
     ) -> V3Result {
         self.alarms.check_corrupt()?;
-        let ops = self.kv.compact(request.revision)?;
+        let ops = self.kv.compact(Revision(request.revision))?;
         applied.ops.extend(ops);
-        applied.local.push(Local::CompactionScheduled(request.revision));
+        applied.local.push(Local::CompactionScheduled(Revision(request.revision)));
         Ok(Response::Compaction)
     }
 

@@ -14,7 +14,7 @@ use mvcc::History;
 use proto::entry::{EntryPayload, decode_payload};
 use proto::etcdserverpb::{AlarmMember, InternalRaftRequest};
 use proto::raftpb::{ConfState, Entry, EntryType};
-use types::{EtcdError, LogIndex, Op, RequestId, Term};
+use types::{EtcdError, LogIndex, Op, RequestId, Revision, Term};
 
 use crate::alarms::Alarms;
 use crate::cluster::{Cluster, Effect, Stage};
@@ -246,13 +246,13 @@ impl Machine {
     pub fn compact_step(
         &mut self,
         rows: &[(types::RevKey, bool, bytes::Bytes)],
-        at: i64,
+        at: Revision,
     ) -> Vec<Op> {
         self.kv.compact_step(rows, at)
     }
 
     /// Records that the compaction up to revision `at` has deleted all its rows.
-    pub fn compact_finish(&mut self, at: i64) -> Vec<Op> {
+    pub fn compact_finish(&mut self, at: Revision) -> Vec<Op> {
         self.kv.compact_finish(at)
     }
 

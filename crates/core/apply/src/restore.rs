@@ -15,7 +15,7 @@ use mvcc::{HistoryFault, Restorer, Run};
 use planted::Bug;
 use prost::Message as _;
 use proto::leasepb;
-use types::{Bucket, LeaseId, LogIndex, RevKey, Term};
+use types::{Bucket, LeaseId, LogIndex, RevKey, Revision, Term};
 
 use crate::alarms::Alarms;
 use crate::cluster::{Cluster, DOWNGRADE_KEY, MemberRows, Replay, Stage, check_version};
@@ -198,7 +198,7 @@ pub fn collect_run(
     Ok(run)
 }
 
-fn read_compaction(source: &dyn Source, key: &'static [u8]) -> Result<Option<i64>, Fault> {
+fn read_compaction(source: &dyn Source, key: &'static [u8]) -> Result<Option<Revision>, Fault> {
     let Some(row) = source.get(Bucket::Meta, key)? else { return Ok(None) };
     match RevKey::parse(&row) {
         Some((revision, false)) => Ok(Some(revision.main)),

@@ -58,7 +58,14 @@ impl Row<'_> {
     pub fn fields(&self) -> Fields<'_> {
         fn of_pair<'a>(view: KvView<'a>, value: Value<'a>) -> Fields<'a> {
             let KvView { key, mod_revision, lease, .. } = view;
-            Fields { key, value, is_directory: false, mod_revision, lease, expiration: None }
+            Fields {
+                key,
+                value,
+                is_directory: false,
+                mod_revision: mod_revision.0,
+                lease,
+                expiration: None,
+            }
         }
         match self {
             Self::V3(pair) => of_pair(pair.without_value(), pair.value()),

@@ -5,6 +5,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use types::Revision;
+
 /// The longest time between two compactions with [`Retention::Period`].
 const PERIOD_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 /// The time between two compactions with [`Retention::Revisions`].
@@ -27,7 +29,7 @@ pub enum Retention {
 pub struct AutoCompaction {
     retention: Retention,
     /// Times and the revisions at these times, back to the start of the period.
-    samples: VecDeque<(Duration, i64)>,
+    samples: VecDeque<(Duration, Revision)>,
     compacted_at: Duration,
 }
 
@@ -40,9 +42,11 @@ impl AutoCompaction {
 
     /// Records the current revision. Returns the revision to compact to if a compaction is due; it
     /// stays due until [`AutoCompaction::compacted`] is called.
-    pub fn due(&mut self, now: Duration, revision: i64) -> Option<i64> {
+    pub fn due(&mut self, now: Duration, revision: Revision) -> Option<Revision> {
         let (interval, target) = match self.retention {
-            Retention::Revisions(kept) => (REVISIONS_INTERVAL, revision.saturating_sub(kept)),
+            Retention::Revisions(kept) => {
+                (REVISIONS_INTERVAL, Revision(revision.0.saturating_sub(kept)))
+            }
             Retention::Period(period) => {
                 let interval = period.min(PERIOD_INTERVAL_MAX);
                 let pause = interval / SAMPLES_PER_INTERVAL;
@@ -52,7 +56,7 @@ impl AutoCompaction {
                 (interval, self.revision_at(now.checked_sub(period)?)?)
             }
         };
-        (target > 0 && now >= self.compacted_at + interval).then_some(target)
+        (target > Revision::ZERO && now >= self.compacted_at + interval).then_some(target)
     }
 
     /// Records a compaction.
@@ -61,7 +65,7 @@ impl AutoCompaction {
     }
 
     /// Returns the last revision that was recorded up to `time`, and forgets earlier ones.
-    fn revision_at(&mut self, time: Duration) -> Option<i64> {
+    fn revision_at(&mut self, time: Duration) -> Option<Revision> {
         let last = self.samples.partition_point(|(at, _)| *at <= time).checked_sub(1)?;
         self.samples.drain(..last);
         self.samples.front().map(|(_, revision)| *revision)
@@ -85,9 +89,9 @@ mod tests {
         ] {
             let mut schedule = AutoCompaction::new(retention);
             let compactions = (0..1000).filter_map(|minute| {
-                let target = schedule.due(minutes(minute), minute + 1)?;
+                let target = schedule.due(minutes(minute), Revision(minute + 1))?;
                 schedule.compacted(minutes(minute));
-                Some((minute, target))
+                Some((minute, target.0))
             });
             assert_eq!(compactions.collect::<Vec<_>>()[..3], expected, "{retention:?}");
             assert!(schedule.samples.len() <= 32);

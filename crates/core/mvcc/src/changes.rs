@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use types::RevKey;
+use types::{RevKey, Revision};
 
 /// Number of changes in one block of the list. Adding or removing a change moves at most one block
 /// in memory, which is 16 KiB.
@@ -18,7 +18,7 @@ const BLOCK: usize = 1024;
 /// One put or delete of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Change {
-    pub(crate) main: i64,
+    pub(crate) main: Revision,
     /// The sub revision times two, plus one for a tombstone. Packing both saves eight bytes per
     /// revision in the index.
     sub_and_kind: i64,
@@ -85,7 +85,7 @@ impl Changes {
     }
 
     /// The number of changes whose main revision is at most `main`.
-    pub(crate) fn at_or_before(&self, main: i64) -> usize {
+    pub(crate) fn at_or_before(&self, main: Revision) -> usize {
         let (mut low, mut high) = (0, self.len());
         if self.last.main <= main {
             return high;
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     fn change(main: i64) -> Change {
-        Change::new(RevKey::new(main, main % 3), main % 5 == 0)
+        Change::new(RevKey::new(Revision(main), main % 3), main % 5 == 0)
     }
 
     fn check(changes: &Changes, model: &VecDeque<Change>) {
@@ -171,7 +171,7 @@ mod tests {
             assert_eq!(changes.at_or_before(main), position + 1);
             assert_eq!(changes.at_or_before(main - 1), position);
         }
-        assert_eq!(changes.at_or_before(i64::MAX), model.len());
+        assert_eq!(changes.at_or_before(Revision::MAX), model.len());
     }
 
     proptest! {

@@ -15,7 +15,7 @@
 //! Source:     api-v3.md 2.7, disk-formats.md 6 and 7, peer-protocol.md 15.9.
 
 use bytes::Bytes;
-use types::{Bucket, EtcdError, Op, RevKey};
+use types::{Bucket, EtcdError, Op, RevKey, Revision};
 
 use crate::store::Store;
 
@@ -29,7 +29,7 @@ impl Store {
     /// # Errors
     ///
     /// If the revision is already compacted or in the future.
-    pub fn compact(&mut self, revision: i64) -> Result<Vec<Op>, EtcdError> {
+    pub fn compact(&mut self, revision: Revision) -> Result<Vec<Op>, EtcdError> {
         if revision <= self.compacted_revision {
             return Err(EtcdError::Compacted);
         }
@@ -42,7 +42,7 @@ impl Store {
 
     /// The revision of the compaction that has not deleted all its rows yet, if there is one.
     #[must_use]
-    pub fn pending_compaction(&self) -> Option<i64> {
+    pub fn pending_compaction(&self) -> Option<Revision> {
         (self.compacted_revision > self.finished_compaction).then_some(self.compacted_revision)
     }
 
@@ -52,7 +52,7 @@ impl Store {
     /// Each row is given as its revision, whether it is a tombstone, and its user key. The calls
     /// for one compaction must together pass all rows in ascending order, starting with the first.
     /// Rows after `at` are ignored, and `at` is limited to the compacted revision.
-    pub fn compact_step(&mut self, rows: &[(RevKey, bool, Bytes)], at: i64) -> Vec<Op> {
+    pub fn compact_step(&mut self, rows: &[(RevKey, bool, Bytes)], at: Revision) -> Vec<Op> {
         let at = at.min(self.compacted_revision);
         self.trimmed_revision = self.trimmed_revision.max(at);
         let due = rows.iter().filter(|(revision, ..)| revision.main <= at);
@@ -74,20 +74,20 @@ impl Store {
 
     /// Whether a compaction at revision `at` keeps the row of `key` at `revision`.
     #[must_use]
-    pub fn compaction_keeps(&self, key: &[u8], revision: RevKey, at: i64) -> bool {
+    pub fn compaction_keeps(&self, key: &[u8], revision: RevKey, at: Revision) -> bool {
         revision.main > at
             || self.index.get(key).and_then(|entry| entry.kept_by_compaction(at)) == Some(revision)
             || key.is_empty() && self.raise_at(at) == Some(revision)
     }
 
     /// The newest row without a key up to revision `at`, which a compaction there keeps.
-    pub(crate) fn raise_at(&self, at: i64) -> Option<RevKey> {
+    pub(crate) fn raise_at(&self, at: Revision) -> Option<RevKey> {
         self.raises.iter().rfind(|raise| raise.main <= at).copied()
     }
 
     /// Records that the compaction at revision `at` has deleted all its rows. Returns the database
     /// operations that store this.
-    pub fn compact_finish(&mut self, at: i64) -> Vec<Op> {
+    pub fn compact_finish(&mut self, at: Revision) -> Vec<Op> {
         self.finished_compaction = self.finished_compaction.max(at.min(self.compacted_revision));
         vec![mark(FINISHED, at)]
     }
@@ -98,6 +98,6 @@ pub(crate) fn row_key(revision: RevKey, tombstone: bool) -> Vec<u8> {
     if tombstone { revision.to_tombstone().to_vec() } else { revision.to_live().to_vec() }
 }
 
-fn mark(name: &'static [u8], revision: i64) -> Op {
+fn mark(name: &'static [u8], revision: Revision) -> Op {
     Op::put(Bucket::Meta, name, RevKey::new(revision, 0).to_live().to_vec())
 }

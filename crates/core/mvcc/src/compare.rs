@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 
 use proto::etcdserverpb::Compare;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use types::KeyRange;
+use types::{KeyRange, Revision};
 
 use crate::history::{History, HistoryFault};
 use crate::kv::{KvView, Pair};
@@ -97,15 +97,15 @@ fn ordering(compare: &Compare, pair: &KvView<'_>) -> Ordering {
         }
         Ok(CompareTarget::Create) => {
             let Some(TargetUnion::CreateRevision(operand)) = union else {
-                return pair.create_revision.cmp(&0);
+                return pair.create_revision.cmp(&Revision::ZERO);
             };
-            pair.create_revision.cmp(operand)
+            pair.create_revision.cmp(&Revision(*operand))
         }
         Ok(CompareTarget::Mod) => {
             let Some(TargetUnion::ModRevision(operand)) = union else {
-                return pair.mod_revision.cmp(&0);
+                return pair.mod_revision.cmp(&Revision::ZERO);
             };
-            pair.mod_revision.cmp(operand)
+            pair.mod_revision.cmp(&Revision(*operand))
         }
         Ok(CompareTarget::Value) => {
             let Some(TargetUnion::Value(operand)) = union else { return pair.value.cmp(&[]) };

@@ -17,7 +17,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use bytes::Bytes;
-use types::{KeyRange, RevKey, limits};
+use types::{KeyRange, RevKey, Revision, limits};
 
 use crate::history::{History, HistoryFault, Metered};
 use crate::key_entry::KeyEntry;
@@ -30,7 +30,7 @@ use crate::writer::Writer;
 /// A request that has not written all its tombstones.
 #[derive(Clone, Debug)]
 pub(crate) struct Deletion {
-    pub(crate) revision: i64,
+    pub(crate) revision: Revision,
     /// In the order of the request. A key in two parts belongs to the first.
     parts: VecDeque<Part>,
     keys_left: usize,
@@ -111,7 +111,7 @@ impl Store {
 
     /// The revision of a delete of this key that its entry does not show yet.
     #[inline]
-    pub(crate) fn pending_tombstone(&self, entry: &KeyEntry) -> Option<i64> {
+    pub(crate) fn pending_tombstone(&self, entry: &KeyEntry) -> Option<Revision> {
         let revision = self.unfinished_delete()?;
         (entry.latest().is_some() && self.is_being_deleted(entry.key())).then_some(revision)
     }
@@ -146,7 +146,7 @@ impl Store {
     }
 
     /// Whether the request that creates `revision` may leave keys to later steps.
-    pub(crate) fn can_defer(&self, revision: i64) -> bool {
+    pub(crate) fn can_defer(&self, revision: Revision) -> bool {
         self.unfinished_delete().is_none_or(|unfinished| unfinished == revision)
     }
 
@@ -168,7 +168,7 @@ impl Store {
     /// The revision of the request that needs more calls of [`Store::delete_step`], if any.
     #[inline]
     #[must_use]
-    pub fn unfinished_delete(&self) -> Option<i64> {
+    pub fn unfinished_delete(&self) -> Option<Revision> {
         self.deletion.as_ref().map(|deletion| deletion.revision)
     }
 

@@ -10,7 +10,7 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use types::{EtcdError, RevKey};
+use types::{EtcdError, RevKey, Revision};
 
 use crate::compact::row_key;
 use crate::history::{History, HistoryFault};
@@ -22,9 +22,9 @@ pub struct HashReply {
     /// CRC-32C.
     pub hash: u32,
     /// The compacted revision when hashing began, or -1 if there was no compaction.
-    pub compact_revision: i64,
+    pub compact_revision: Revision,
     /// The revision up to which rows are included.
-    pub hash_revision: i64,
+    pub hash_revision: Revision,
 }
 
 /// The data from the index that is needed to hash the rows. With it, the rows can be read without a
@@ -34,8 +34,8 @@ pub struct HashReply {
 /// locked for [`Store::hash_plan`]. A view opened later may lack rows.
 #[derive(Clone, Debug)]
 pub struct HashPlan {
-    revision: i64,
-    compacted: i64,
+    revision: Revision,
+    compacted: Revision,
     /// Which revisions at or before `compacted` to include: those that a compaction at `revision`
     /// would keep, in ascending order.
     keep: Vec<RevKey>,
@@ -50,7 +50,7 @@ impl Store {
     /// in the future. The outer error is a fault of this member.
     pub fn hash_kv(
         &self,
-        revision: i64,
+        revision: Revision,
         history: &dyn History,
     ) -> Result<Result<HashReply, EtcdError>, HistoryFault> {
         match self.hash_plan(revision) {
@@ -65,14 +65,14 @@ impl Store {
     /// # Errors
     ///
     /// If the revision is compacted or in the future.
-    pub fn hash_plan(&self, revision: i64) -> Result<HashPlan, EtcdError> {
-        if revision > 0 && revision < self.compacted_revision {
+    pub fn hash_plan(&self, revision: Revision) -> Result<HashPlan, EtcdError> {
+        if revision > Revision::ZERO && revision < self.compacted_revision {
             return Err(EtcdError::Compacted);
         }
         if revision > self.current_revision {
             return Err(EtcdError::FutureRev);
         }
-        let revision = if revision == 0 { self.current_revision } else { revision };
+        let revision = if revision == Revision::ZERO { self.current_revision } else { revision };
         let compacted = self.compacted_revision;
         let kept = self.index.iter().filter_map(|entry| {
             entry.visible_at(revision).map(|position| entry.change(position).revision())
@@ -96,7 +96,7 @@ impl CompactionHash {
     /// Begins the hash of a compaction at `revision` that has not deleted any row yet. The one
     /// before it was at `previous`.
     #[must_use]
-    pub fn new(revision: i64, previous: i64) -> Self {
+    pub fn new(revision: Revision, previous: Revision) -> Self {
         let reply =
             HashReply { hash: first_hash(), compact_revision: previous, hash_revision: revision };
         Self { reply, has_key: false }

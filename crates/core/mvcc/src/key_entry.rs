@@ -18,7 +18,7 @@
 //! Source:     api-v3.md 2.1, disk-formats.md 7 (restore and compaction).
 
 use planted::Bug;
-use types::RevKey;
+use types::{RevKey, Revision};
 
 use crate::changes::{Change, Changes};
 use crate::kv::{KvView, Pair};
@@ -28,7 +28,7 @@ use crate::tree;
 /// The create revision and the version of a key at one of its revisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Origin {
-    pub(crate) create_revision: i64,
+    pub(crate) create_revision: Revision,
     pub(crate) version: i64,
 }
 
@@ -127,7 +127,7 @@ impl KeyEntry {
     }
 
     /// The position of the newest change whose main revision is at most `main`.
-    pub(crate) fn newest_at(&self, main: i64) -> Option<usize> {
+    pub(crate) fn newest_at(&self, main: Revision) -> Option<usize> {
         match self {
             Self::Single(pair) => (only_change(pair).main <= main).then_some(0),
             Self::Chain(chain) => chain.changes.at_or_before(main).checked_sub(1),
@@ -136,7 +136,7 @@ impl KeyEntry {
 
     /// The position of the put that a read at revision `main` returns, or `None` if the key does
     /// not exist at that revision.
-    pub(crate) fn visible_at(&self, main: i64) -> Option<usize> {
+    pub(crate) fn visible_at(&self, main: Revision) -> Option<usize> {
         self.newest_at(main).filter(|position| !self.change(*position).is_tombstone())
     }
 
@@ -217,7 +217,7 @@ impl KeyEntry {
 
     /// The revision of this key that a compaction at `at` keeps, if any: the newest one at or
     /// before `at`, unless that is a tombstone from before `at`.
-    pub(crate) fn kept_by_compaction(&self, at: i64) -> Option<RevKey> {
+    pub(crate) fn kept_by_compaction(&self, at: Revision) -> Option<RevKey> {
         let change = self.change(self.newest_at(at)?);
         if (Bug::CompactedDelete.is_on() || Bug::RevisionDecreases.is_on()) && change.is_tombstone()
         {
@@ -385,7 +385,7 @@ impl PartialEq for KeyEntry {
 
 impl KeyEntry {
     /// Asserts the invariants of the module header, and that `latest` agrees with the changes.
-    pub(crate) fn check_invariants(&self, current_revision: i64) {
+    pub(crate) fn check_invariants(&self, current_revision: Revision) {
         let (key, last) = (self.key(), self.last());
         assert!(self.len() > 0, "key {key:?} has no change");
         assert!(last.main <= current_revision, "key {key:?} changed at {last:?} in the future");

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
 use prost::encoding::{encode_varint, encoded_len_varint};
+use types::Revision;
 
 /// An encoded `KeyValue` message, as the index stores it. Replies and events share these bytes
 /// instead of copying them. Each message has its own allocation, so holding it keeps no other data
@@ -31,9 +32,9 @@ pub struct KvView<'a> {
     /// User key.
     pub key: &'a [u8],
     /// The main revision of the put that created the key.
-    pub create_revision: i64,
+    pub create_revision: Revision,
     /// The main revision of the last put.
-    pub mod_revision: i64,
+    pub mod_revision: Revision,
     /// The number of puts since the creation.
     pub version: i64,
     /// User value.
@@ -61,8 +62,8 @@ impl<'a> KvView<'a> {
             let tag = reader.varint()?;
             match (tag >> 3, tag & 7) {
                 (1, LENGTH_DELIMITED) => view.key = reader.length_delimited()?,
-                (2, VARINT) => view.create_revision = reader.varint()?.cast_signed(),
-                (3, VARINT) => view.mod_revision = reader.varint()?.cast_signed(),
+                (2, VARINT) => view.create_revision = Revision(reader.varint()?.cast_signed()),
+                (3, VARINT) => view.mod_revision = Revision(reader.varint()?.cast_signed()),
                 (4, VARINT) => view.version = reader.varint()?.cast_signed(),
                 (5, LENGTH_DELIMITED) => view.value = reader.length_delimited()?,
                 (6, VARINT) => view.lease = reader.varint()?.cast_signed(),
@@ -93,8 +94,8 @@ impl<'a> KvView<'a> {
     #[inline]
     pub(crate) fn append_to(&self, out: &mut impl BufMut) {
         put_bytes(out, 1, self.key);
-        put_number(out, 2, self.create_revision);
-        put_number(out, 3, self.mod_revision);
+        put_number(out, 2, self.create_revision.0);
+        put_number(out, 3, self.mod_revision.0);
         put_number(out, 4, self.version);
         put_bytes(out, 5, self.value);
         put_number(out, 6, self.lease);
@@ -110,8 +111,8 @@ impl<'a> KvView<'a> {
             other => 1 + encoded_len_varint(other.cast_unsigned()),
         };
         bytes(self.key)
-            + number(self.create_revision)
-            + number(self.mod_revision)
+            + number(self.create_revision.0)
+            + number(self.mod_revision.0)
             + number(self.version)
             + bytes(self.value)
             + number(self.lease)

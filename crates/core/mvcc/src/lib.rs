@@ -46,5 +46,5 @@ pub use range::{CursorStep, RangeCursor, RangeReply};
 pub use read_txn::{ReadBranch, ReadTxn, is_read_only, is_serializable};
 pub use restore::{Restored, Restorer, Run};
 pub use scan::KeyChange;
-pub use store::Store;
+pub use store::{NEVER_COMPACTED, Store};
 pub use txn::{DeleteReply, Event, EventKind, OpReply, Outcome, PutReply, TxnReply};

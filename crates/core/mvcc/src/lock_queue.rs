@@ -6,7 +6,7 @@ use bytes::Bytes;
 use planted::Bug;
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use types::KeyRange;
+use types::{KeyRange, Revision};
 
 use crate::kv::{KvView, Pair};
 use crate::watch::WatchSpec;
@@ -39,9 +39,14 @@ pub fn first_of(name: &[u8]) -> RangeRequest {
 /// Returns the request for the contender that was created at a revision, and the one before it.
 /// `queue` is from [`first_of`].
 #[must_use]
-pub fn last_two(queue: &RangeRequest, max_create_revision: i64) -> RangeRequest {
+pub fn last_two(queue: &RangeRequest, max_create_revision: Revision) -> RangeRequest {
     let sort_order = SortOrder::Descend.into();
-    RangeRequest { max_create_revision, sort_order, limit: 2, ..queue.clone() }
+    RangeRequest {
+        max_create_revision: max_create_revision.0,
+        sort_order,
+        limit: 2,
+        ..queue.clone()
+    }
 }
 
 /// Returns the place of the contender with the key `own`, given the answer to [`last_two`].

@@ -12,7 +12,7 @@ use std::cmp::Ordering;
 
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use types::{EtcdError, KeyRange, RevKey};
+use types::{EtcdError, KeyRange, RevKey, Revision};
 
 use crate::history::{History, HistoryFault};
 use crate::key_entry::{KeyEntry, Origin};
@@ -29,7 +29,7 @@ pub struct RangeReply {
     /// The number of keys in the range, regardless of limit and filters.
     pub count: i64,
     /// The revision of the store when the range began, for the response header.
-    pub revision: i64,
+    pub revision: Revision,
 }
 
 /// Whether a cursor has reached the end of its range.
@@ -46,8 +46,8 @@ pub enum CursorStep {
 #[derive(Clone, Debug)]
 pub struct RangeCursor {
     range: KeyRange,
-    read_revision: i64,
-    header_revision: i64,
+    read_revision: Revision,
+    header_revision: Revision,
     limit: Option<usize>,
     order: Order,
     /// Whether the limit of the request is applied in key order, before the pairs are sorted.
@@ -90,10 +90,10 @@ enum Order {
 
 #[derive(Clone, Copy, Debug)]
 struct Filters {
-    min_mod: i64,
-    max_mod: i64,
-    min_create: i64,
-    max_create: i64,
+    min_mod: Revision,
+    max_mod: Revision,
+    min_create: Revision,
+    max_create: Revision,
 }
 
 #[derive(Clone, Debug)]
@@ -130,7 +130,7 @@ impl Store {
     pub(crate) fn range_at(
         &self,
         request: &RangeRequest,
-        current: i64,
+        current: Revision,
         history: &dyn History,
     ) -> Result<Result<RangeReply, EtcdError>, HistoryFault> {
         let mut cursor = match self.cursor_at(request, current) {
@@ -161,12 +161,13 @@ impl Store {
     pub(crate) fn cursor_at(
         &self,
         request: &RangeRequest,
-        current: i64,
+        current: Revision,
     ) -> Result<RangeCursor, EtcdError> {
-        if request.revision > current {
+        if request.revision > current.0 {
             return Err(EtcdError::FutureRev);
         }
-        let read_revision = if request.revision <= 0 { current } else { request.revision };
+        let read_revision =
+            if request.revision <= 0 { current } else { Revision(request.revision) };
         if read_revision < self.compacted_revision {
             return Err(EtcdError::Compacted);
         }
@@ -207,7 +208,7 @@ impl RangeCursor {
     /// The revision that this cursor reads. The caller must register the revision as in use until
     /// the cursor is dropped, so that compactions delay the deletion of its rows.
     #[must_use]
-    pub fn read_revision(&self) -> i64 {
+    pub fn read_revision(&self) -> Revision {
         self.read_revision
     }
 
@@ -493,8 +494,8 @@ impl Order {
     fn rank(self, revision: RevKey, origin: Origin) -> i64 {
         match self {
             Self::Sorted { target: SortTarget::Version, .. } => origin.version,
-            Self::Sorted { target: SortTarget::Create, .. } => origin.create_revision,
-            Self::Sorted { target: SortTarget::Mod, .. } => revision.main,
+            Self::Sorted { target: SortTarget::Create, .. } => origin.create_revision.0,
+            Self::Sorted { target: SortTarget::Mod, .. } => revision.main.0,
             Self::Natural | Self::Sorted { target: SortTarget::Key | SortTarget::Value, .. } => 0,
         }
     }
@@ -516,28 +517,31 @@ impl Count {
 impl Filters {
     fn of(request: &RangeRequest) -> Self {
         Self {
-            min_mod: request.min_mod_revision,
-            max_mod: request.max_mod_revision,
-            min_create: request.min_create_revision,
-            max_create: request.max_create_revision,
+            min_mod: Revision(request.min_mod_revision),
+            max_mod: Revision(request.max_mod_revision),
+            min_create: Revision(request.min_create_revision),
+            max_create: Revision(request.max_create_revision),
         }
     }
 
     fn any(&self) -> bool {
-        self.min_mod != 0 || self.max_mod != 0 || self.min_create != 0 || self.max_create != 0
+        self.min_mod != Revision::ZERO
+            || self.max_mod != Revision::ZERO
+            || self.min_create != Revision::ZERO
+            || self.max_create != Revision::ZERO
     }
 
     fn need_origin(&self) -> bool {
-        self.min_create != 0 || self.max_create != 0
+        self.min_create != Revision::ZERO || self.max_create != Revision::ZERO
     }
 
     /// Whether a pair with these revisions passes the revision filters of the request. A filter of
     /// zero excludes nothing; the limits of all other filters are inclusive.
-    fn pass(&self, mod_revision: i64, create_revision: i64) -> bool {
-        (self.min_mod == 0 || mod_revision >= self.min_mod)
-            && (self.max_mod == 0 || mod_revision <= self.max_mod)
-            && (self.min_create == 0 || create_revision >= self.min_create)
-            && (self.max_create == 0 || create_revision <= self.max_create)
+    fn pass(&self, mod_revision: Revision, create_revision: Revision) -> bool {
+        (self.min_mod == Revision::ZERO || mod_revision >= self.min_mod)
+            && (self.max_mod == Revision::ZERO || mod_revision <= self.max_mod)
+            && (self.min_create == Revision::ZERO || create_revision >= self.min_create)
+            && (self.max_create == Revision::ZERO || create_revision <= self.max_create)
     }
 }
 

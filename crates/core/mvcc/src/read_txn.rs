@@ -15,7 +15,7 @@
 
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest};
-use types::EtcdError;
+use types::{EtcdError, Revision};
 
 use crate::compare::{holds_for, holds_for_all};
 use crate::history::{History, HistoryFault};
@@ -51,8 +51,8 @@ fn range_of(op: &RequestOp) -> Option<&RangeRequest> {
 /// The compares of a transaction in progress, and its branches.
 #[derive(Clone, Debug)]
 pub struct ReadTxn {
-    revision: i64,
-    oldest_revision: i64,
+    revision: Revision,
+    oldest_revision: Revision,
     compares: Vec<Compare>,
     cursors: Cursors,
     success: Vec<Planned>,
@@ -105,7 +105,7 @@ impl ReadTxn {
     /// The oldest revision that this transaction reads. The caller must register the revision as in
     /// use until the transaction ends, so that compactions delay the deletion of its rows.
     #[must_use]
-    pub fn oldest_revision(&self) -> i64 {
+    pub fn oldest_revision(&self) -> Revision {
         self.oldest_revision
     }
 
@@ -164,7 +164,7 @@ impl ReadTxn {
 #[derive(Clone, Debug)]
 pub struct ReadBranch {
     succeeded: bool,
-    revision: i64,
+    revision: Revision,
     cursors: Cursors,
 }
 

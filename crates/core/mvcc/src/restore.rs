@@ -18,7 +18,7 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 use planted::Bug;
-use types::{LeaseId, RevKey};
+use types::{LeaseId, RevKey, Revision};
 
 use crate::changes::Change;
 use crate::history::HistoryFault;
@@ -88,8 +88,8 @@ impl Store {
     /// If a row is malformed or out of order.
     pub fn restore(
         rows: impl IntoIterator<Item = (RevKey, bool, Bytes)>,
-        finished_compact: Option<i64>,
-        scheduled_compact: Option<i64>,
+        finished_compact: Option<Revision>,
+        scheduled_compact: Option<Revision>,
     ) -> Result<Restored, HistoryFault> {
         let mut run = Run::new(usize::MAX);
         for (revision, tombstone, row) in rows {
@@ -104,7 +104,7 @@ impl Store {
 impl Restorer {
     /// Begins a restore with the two compaction markers from the bucket `meta`.
     #[must_use]
-    pub fn new(finished_compact: Option<i64>, scheduled_compact: Option<i64>) -> Self {
+    pub fn new(finished_compact: Option<Revision>, scheduled_compact: Option<Revision>) -> Self {
         let finished = finished_compact.unwrap_or(NEVER_COMPACTED);
         let compacted = finished.max(scheduled_compact.unwrap_or(NEVER_COMPACTED));
         let mut store = Store::new();
@@ -141,7 +141,7 @@ impl Restorer {
     /// If a compaction marker is not a valid revision.
     pub fn finish(self) -> Result<Restored, HistoryFault> {
         let mut store = self.store;
-        if !(NEVER_COMPACTED..=MAIN_MAX).contains(&store.compacted_revision) {
+        if !(NEVER_COMPACTED..=Revision(MAIN_MAX)).contains(&store.compacted_revision) {
             return Err(HistoryFault(format!("compacted at {}", store.compacted_revision)));
         }
         let names_leases = self.runs.iter().any(|run| run.names_leases);
@@ -189,7 +189,7 @@ impl Run {
         tombstone: bool,
         row: &[u8],
     ) -> Result<(), HistoryFault> {
-        let in_bounds = (0..=MAIN_MAX).contains(&revision.main)
+        let in_bounds = (0..=MAIN_MAX).contains(&revision.main.0)
             && (0..=Change::SUB_MAX).contains(&revision.sub);
         let last = self.bounds.map(|(_, last)| last);
         if !in_bounds || last.is_some_and(|last| last >= revision) {

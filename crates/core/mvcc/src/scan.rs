@@ -2,6 +2,8 @@
 
 use std::ops::Bound;
 
+use types::Revision;
+
 use crate::latest::Latest;
 use crate::store::Store;
 
@@ -9,7 +11,7 @@ use crate::store::Store;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyChange {
     /// The main revision of the change, which may be older than the last compaction.
-    pub revision: i64,
+    pub revision: Revision,
     /// Whether the key was deleted.
     pub is_delete: bool,
 }
@@ -33,9 +35,11 @@ impl Store {
     /// Returns up to `changes_max` changes of a key before a revision, newest first. Of the changes
     /// up to the last compaction there is only the one whose value that has kept.
     #[must_use]
-    pub fn changes_of(&self, key: &[u8], before: i64, changes_max: usize) -> Vec<KeyChange> {
+    pub fn changes_of(&self, key: &[u8], before: Revision, changes_max: usize) -> Vec<KeyChange> {
         let Some(entry) = self.index.get(key) else { return Vec::new() };
-        let Some(newest) = entry.newest_at(before.saturating_sub(1)) else { return Vec::new() };
+        let Some(newest) = entry.newest_at(Revision(before.0.saturating_sub(1))) else {
+            return Vec::new();
+        };
         let oldest = entry.newest_at(self.compacted_revision).unwrap_or(0);
         let changes = (oldest..=newest).rev().map(|position| entry.change(position));
         let changes = changes.map(|change| (change.main, change.is_tombstone()));

@@ -8,7 +8,7 @@
 
 use std::ops::Bound;
 
-use types::{KeyRange, RevKey};
+use types::{KeyRange, RevKey, Revision};
 
 use crate::deletion::Deletion;
 use crate::key_entry::KeyEntry;
@@ -17,10 +17,10 @@ use crate::limits::Limits;
 use crate::tree::Tree;
 
 /// The revision of an empty store.
-const FIRST_REVISION: i64 = 1;
+const FIRST_REVISION: Revision = Revision(1);
 /// Stands for "no compaction yet" where a store keeps the revision of its last scheduled or
 /// finished compaction.
-pub(crate) const NEVER_COMPACTED: i64 = -1;
+pub const NEVER_COMPACTED: Revision = Revision(-1);
 
 /// The key-value store in the memory of a member.
 #[derive(Clone, Debug)]
@@ -30,13 +30,13 @@ pub struct Store {
     /// one. etcd compacts and hashes them as changes of the empty key, and so does this store; but
     /// they are not in the index, so no read can find them.
     pub(crate) raises: Vec<RevKey>,
-    pub(crate) current_revision: i64,
-    pub(crate) compacted_revision: i64,
-    pub(crate) finished_compaction: i64,
+    pub(crate) current_revision: Revision,
+    pub(crate) compacted_revision: Revision,
+    pub(crate) finished_compaction: Revision,
     /// The highest revision at which a compaction has begun to delete rows. All that is visible at
     /// this or a later revision still exists. Reads in several steps use this to detect that rows
     /// of their revision may be missing.
-    pub(crate) trimmed_revision: i64,
+    pub(crate) trimmed_revision: Revision,
     pub(crate) limits: Limits,
     pub(crate) held_bytes: usize,
     pub(crate) deletion: Option<Deletion>,
@@ -89,19 +89,19 @@ impl Store {
 
     /// The main revision of the last change.
     #[must_use]
-    pub fn current_revision(&self) -> i64 {
+    pub fn current_revision(&self) -> Revision {
         self.current_revision
     }
 
     /// The oldest readable revision, or -1 if there was no compaction.
     #[must_use]
-    pub fn compacted_revision(&self) -> i64 {
+    pub fn compacted_revision(&self) -> Revision {
         self.compacted_revision
     }
 
     /// The revision of the last compaction that has deleted all its rows, or -1.
     #[must_use]
-    pub fn finished_compaction(&self) -> i64 {
+    pub fn finished_compaction(&self) -> Revision {
         self.finished_compaction
     }
 
@@ -128,8 +128,8 @@ impl Store {
     /// a delete is unfinished.
     #[must_use]
     pub fn digest(&self) -> u32 {
-        let mut digest = crc32c::crc32c(&self.current_revision.to_be_bytes());
-        digest = crc32c::crc32c_append(digest, &self.compacted_revision.to_be_bytes());
+        let mut digest = crc32c::crc32c(&self.current_revision.0.to_be_bytes());
+        digest = crc32c::crc32c_append(digest, &self.compacted_revision.0.to_be_bytes());
         for pair in self.index.iter().filter_map(KeyEntry::latest) {
             digest = crc32c::crc32c_append(digest, &pair.checksum().to_be_bytes());
         }

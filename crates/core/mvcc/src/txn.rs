@@ -13,7 +13,7 @@ use bytes::Bytes;
 use planted::Bug;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
-use types::{EtcdError, KeyRange, LeaseId, Op};
+use types::{EtcdError, KeyRange, LeaseId, Op, Revision};
 
 use crate::history::{History, HistoryFault, LeaseView};
 use crate::kv::{KvView, Pair};
@@ -85,7 +85,7 @@ pub struct PutReply {
     /// The replaced pair, if requested.
     pub prev_kv: Option<Pair>,
     /// The revision for the response header.
-    pub revision: i64,
+    pub revision: Revision,
 }
 
 /// The reply to a delete.
@@ -96,7 +96,7 @@ pub struct DeleteReply {
     /// The deleted pairs, if requested.
     pub prev_kvs: Vec<Pair>,
     /// The revision for the response header.
-    pub revision: i64,
+    pub revision: Revision,
 }
 
 /// The reply to a transaction.
@@ -108,7 +108,7 @@ pub struct TxnReply {
     pub responses: Vec<OpReply>,
     /// The revision for the response header; zero in a nested transaction, whose header stays
     /// empty.
-    pub revision: i64,
+    pub revision: Revision,
 }
 
 impl TxnReply {
@@ -264,8 +264,8 @@ impl Store {
         let Request::RequestRange(range) = op else { return Ok(()) };
         match range.revision {
             0 => Ok(()),
-            revision if revision > self.current_revision => Err(EtcdError::FutureRev),
-            revision if revision < self.compacted_revision => Err(EtcdError::Compacted),
+            revision if revision > self.current_revision.0 => Err(EtcdError::FutureRev),
+            revision if revision < self.compacted_revision.0 => Err(EtcdError::Compacted),
             _ => Ok(()),
         }
     }
@@ -310,7 +310,11 @@ fn execute(
             Some(Request::RequestTxn(_)) => {
                 let Some(path) = nested.next() else { continue };
                 let responses = execute(writer, path, reads, whole)?;
-                OpReply::Txn(TxnReply { succeeded: path.succeeded, responses, revision: 0 })
+                OpReply::Txn(TxnReply {
+                    succeeded: path.succeeded,
+                    responses,
+                    revision: Revision::ZERO,
+                })
             }
             // An operation without content. Every etcd release refuses it before it is proposed.
             None => continue,

@@ -30,7 +30,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use planted::Bug;
-use types::{KeyRange, limits};
+use types::{KeyRange, Revision, limits};
 
 use crate::txn::Event;
 use by_key::ByKey;
@@ -57,7 +57,7 @@ struct Watcher {
     spec: WatchSpec,
     /// The first revision that the watcher has not received yet. For a synced watcher, that
     /// revision may also be later than `next`.
-    next: i64,
+    next: Revision,
     state: State,
     /// Whether the watcher has received no event since the last check for progress notifications.
     is_quiet: bool,
@@ -72,12 +72,12 @@ struct Stream {
     synced: usize,
     /// Those synced watchers whose start was in the future when they were created: start revision
     /// and watcher ID.
-    ahead: BTreeSet<(i64, i64)>,
+    ahead: BTreeSet<(Revision, i64)>,
 }
 
 #[derive(Clone, Debug)]
 struct Recent {
-    revision: i64,
+    revision: Revision,
     bytes: usize,
     events: Arc<[Event]>,
 }
@@ -97,13 +97,13 @@ pub struct Watchers {
     recent: VecDeque<Recent>,
     recent_bytes: usize,
     recent_bytes_max: usize,
-    published: i64,
+    published: Revision,
 }
 
 impl Watchers {
     /// Creates an empty set of watchers for a store whose current revision is `published`.
     #[must_use]
-    pub fn new(published: i64) -> Self {
+    pub fn new(published: Revision) -> Self {
         Self {
             watchers: BTreeMap::new(),
             streams: BTreeMap::new(),
@@ -126,7 +126,7 @@ impl Watchers {
 
     /// The revision up to which synced watchers have received everything.
     #[must_use]
-    pub fn published(&self) -> i64 {
+    pub fn published(&self) -> Revision {
         self.published
     }
 
@@ -160,7 +160,7 @@ impl Watchers {
         spec: WatchSpec,
         start: Start,
     ) -> Result<Created, Refusal> {
-        if start.revision < 0 {
+        if start.revision < Revision::ZERO {
             return Err(Refusal::NegativeStart);
         }
         if let KeyRange::Interval(first, end) = &spec.range
@@ -178,8 +178,8 @@ impl Watchers {
         let id = of_stream.take_id(wanted);
         let key = WatcherKey { stream, id };
         let next = match start.revision {
-            0 if Bug::WatchFromZero.is_on() => start.compacted.max(1),
-            0 => start.current + 1,
+            Revision::ZERO if Bug::WatchFromZero.is_on() => start.compacted.max(Revision(1)),
+            Revision::ZERO => start.current + 1,
             revision if Bug::WatchGoesBack.is_on() => revision.min(start.current + 1),
             revision => revision,
         };
@@ -226,7 +226,7 @@ impl Watchers {
 
     /// Delivers the events of a revision to synced watchers. Revisions must be published in order;
     /// a revision that was already published is ignored.
-    pub fn publish(&mut self, revision: i64, events: Arc<[Event]>, sink: &mut dyn Sink) {
+    pub fn publish(&mut self, revision: Revision, events: Arc<[Event]>, sink: &mut dyn Sink) {
         if revision <= self.published {
             return;
         }
@@ -245,7 +245,7 @@ impl Watchers {
     /// Marks all revisions up to `revision` as published without delivering their events, so that
     /// watchers must read these events from history. Used after the installation of a snapshot, and
     /// when too many events are waiting to be published.
-    pub fn skip_to(&mut self, revision: i64) {
+    pub fn skip_to(&mut self, revision: Revision) {
         if revision <= self.published {
             return;
         }
@@ -268,7 +268,7 @@ impl Watchers {
     /// The first and the last revision that the next watcher needs from history, or `None` if no
     /// watcher needs any. Call [`Watchers::catch_up_recent`] first.
     #[must_use]
-    pub fn wanted_history(&self) -> Option<(i64, i64)> {
+    pub fn wanted_history(&self) -> Option<(Revision, Revision)> {
         let (_, key) = self.waiting.first()?;
         Some((self.watchers.get(key)?.next, self.published))
     }
@@ -291,7 +291,7 @@ impl Watchers {
     /// pairs from before that revision are omitted.
     pub fn catch_up_recent(
         &mut self,
-        compacted: i64,
+        compacted: Revision,
         bytes_max: usize,
         sink: &mut dyn Sink,
     ) -> bool {
@@ -301,7 +301,7 @@ impl Watchers {
         }
         let first = self.recent.partition_point(|recent| recent.revision < from);
         let mut size = ChunkSize::new(bytes_max);
-        let mut revisions: Vec<(i64, Arc<[Event]>)> = Vec::new();
+        let mut revisions: Vec<(Revision, Arc<[Event]>)> = Vec::new();
         for recent in self.recent.range(first..) {
             if size.is_full() {
                 break;
@@ -357,7 +357,7 @@ impl Watchers {
     /// The revision up to which all watchers of a stream have received everything. `None` while one
     /// of them is behind or waits for a future revision, and for a stream without watchers.
     #[must_use]
-    pub fn progress_of(&self, stream: u64) -> Option<i64> {
+    pub fn progress_of(&self, stream: u64) -> Option<Revision> {
         let Stream { ids, synced, ahead, .. } = self.streams.get(&stream)?;
         let are_synced = !ids.is_empty() && (*synced == ids.len() || Bug::EarlyProgress.is_on());
         let have_begun = ahead.last().is_none_or(|(next, _)| *next <= self.published + 1);
@@ -395,7 +395,7 @@ impl Watchers {
     fn deliver(
         &mut self,
         key: WatcherKey,
-        revision: i64,
+        revision: Revision,
         wanted: &mut Vec<&Event>,
         sink: &mut dyn Sink,
     ) {
@@ -476,7 +476,7 @@ impl Watchers {
 
     /// Marks a watcher as blocked until its stream has room. `next` is the first revision that the
     /// watcher has not received.
-    fn block(&mut self, key: WatcherKey, next: i64) {
+    fn block(&mut self, key: WatcherKey, next: Revision) {
         self.detach(key);
         if let Some(watcher) = self.watchers.get_mut(&key) {
             watcher.next = next;
@@ -524,7 +524,7 @@ impl Watchers {
         }
     }
 
-    fn remember(&mut self, revision: i64, events: Arc<[Event]>) {
+    fn remember(&mut self, revision: Revision, events: Arc<[Event]>) {
         let bytes = events.iter().map(Event::bytes).sum();
         self.recent_bytes += bytes;
         self.recent.push_back(Recent { revision, bytes, events });
@@ -539,19 +539,19 @@ impl Watchers {
 
 /// All events from one revision to another.
 struct EventSpan<'a, E> {
-    from: i64,
-    through: i64,
-    revisions: &'a [(i64, E)],
+    from: Revision,
+    through: Revision,
+    revisions: &'a [(Revision, E)],
     /// Whether the events include the previous pairs.
     has_previous: bool,
 }
 
 impl<E: AsRef<[Event]>> EventSpan<'_, E> {
-    fn holds(&self, revision: i64) -> bool {
+    fn holds(&self, revision: Revision) -> bool {
         (self.from..=self.through).contains(&revision)
     }
 
-    fn events_from(&self, revision: i64) -> impl Iterator<Item = &Event> {
+    fn events_from(&self, revision: Revision) -> impl Iterator<Item = &Event> {
         let first = self.revisions.partition_point(|(at, _)| *at < revision);
         self.revisions[first..].iter().flat_map(|(_, events)| events.as_ref())
     }

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
-use types::{Bucket, EtcdError, KeyRange, LeaseId, Op, RevKey, limits};
+use types::{Bucket, EtcdError, KeyRange, LeaseId, Op, RevKey, Revision, limits};
 
 use crate::deletion::{Keys, Part};
 use crate::history::{History, HistoryFault, Metered};
@@ -61,7 +61,7 @@ impl From<HistoryFault> for Abort {
 /// operations of the request see it. All changes are undone if the request fails.
 pub(crate) struct Writer<'a> {
     store: &'a mut Store,
-    main: i64,
+    main: Revision,
     /// The number of changes of this revision that earlier or later steps make.
     other_changes: i64,
     ops: Vec<Op>,
@@ -85,7 +85,7 @@ impl<'a> Writer<'a> {
 
     /// The revision that this request reads. Once the request has changed something, this is the
     /// revision that it creates.
-    pub(crate) fn revision(&self) -> i64 {
+    pub(crate) fn revision(&self) -> Revision {
         if self.replaced.is_empty() && self.other_changes == 0 { self.main - 1 } else { self.main }
     }
 

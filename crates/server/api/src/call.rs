@@ -9,7 +9,7 @@ use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
 use runtime::access::{self, Checks, User, Verdict};
 use runtime::{Handle, ProposeReply};
-use types::{EtcdError, NodeId};
+use types::{EtcdError, NodeId, Revision};
 
 use crate::dispatch::Api;
 use crate::error::Error;
@@ -119,7 +119,7 @@ impl Call {
     }
 
     /// Returns the header of a response that refers to this revision.
-    pub(crate) fn header(&self, revision: i64) -> ResponseHeader {
+    pub(crate) fn header(&self, revision: Revision) -> ResponseHeader {
         reply::header(self.handle(), revision, self.handle().term())
     }
 

@@ -9,17 +9,17 @@ use proto::etcdserverpb::{
     DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, ResponseOp, TxnResponse,
 };
 use runtime::Handle;
-use types::Term;
 use types::error::GrpcCode;
+use types::{Revision, Term};
 
 use crate::error::Error;
 
 /// Creates the header of a response that refers to this revision.
-pub(crate) fn header(handle: &Handle, revision: i64, term: Term) -> ResponseHeader {
+pub(crate) fn header(handle: &Handle, revision: Revision, term: Term) -> ResponseHeader {
     ResponseHeader {
         cluster_id: handle.cluster_id().0,
         member_id: handle.local().0,
-        revision,
+        revision: revision.0,
         raft_term: term.0,
     }
 }
@@ -66,8 +66,8 @@ fn op(reply: OpReply) -> ResponseOp {
     ResponseOp { response: Some(response) }
 }
 
-fn inner_header(revision: i64) -> ResponseHeader {
-    ResponseHeader { revision, ..ResponseHeader::default() }
+fn inner_header(revision: Revision) -> ResponseHeader {
+    ResponseHeader { revision: revision.0, ..ResponseHeader::default() }
 }
 
 /// The error for a reply whose type does not match the request, which is a bug of the server.

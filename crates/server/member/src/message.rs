@@ -23,7 +23,7 @@ use membership::Member;
 use mvcc::HashReply;
 use proto::raftpb::{self, ConfState, Entry, HardState, Snapshot};
 use tokio::sync::oneshot;
-use types::{EtcdError, LogIndex, NodeId, RevKey, V2Error};
+use types::{EtcdError, LogIndex, NodeId, RevKey, Revision, V2Error};
 use v2store::{Search, WatcherId};
 use wal::WalSnapshot;
 
@@ -130,9 +130,9 @@ pub enum ApplyJob {
     Install(Box<Snapshot>),
     /// Delete those of the rows that the compaction at this revision removes; answered with
     /// [`ToCompact::Continue`].
-    CompactRows(HistoryRows, i64),
+    CompactRows(HistoryRows, Revision),
     /// Record that the compaction at this revision is finished; answered likewise.
-    CompactFinish(i64),
+    CompactFinish(Revision),
     /// Register watchers of the v2 tree.
     V2Watch(Vec<V2Registration>),
 }
@@ -181,9 +181,9 @@ pub enum ToSnapshots {
 /// A message to the step that deletes compacted rows.
 pub enum ToCompact {
     /// A compaction at this revision was applied.
-    Schedule(i64),
+    Schedule(Revision),
     /// A start or a snapshot has brought this compaction, which may have deleted rows already.
-    Resume(i64),
+    Resume(Revision),
     /// Another step has done what this one had asked for.
     Continue,
 }
@@ -207,7 +207,7 @@ pub enum Question {
     /// The members that a peer knows.
     Members(Peer, oneshot::Sender<Vec<Member>>),
     /// The hash of a peer's history up to a revision.
-    Hash(Peer, i64, oneshot::Sender<HashReply>),
+    Hash(Peer, Revision, oneshot::Sender<HashReply>),
     /// The hash that this member would tell a peer for its latest revision.
     OwnHash(oneshot::Sender<Result<HashReply, EtcdError>>),
     /// Whether the transport is connected to a member.

@@ -324,6 +324,8 @@ impl Waiters {
 
 #[cfg(test)]
 mod tests {
+    use types::Revision;
+
     use super::*;
     use crate::clock::SystemClock;
 
@@ -345,7 +347,7 @@ mod tests {
 
     fn outcome(revision: i64) -> Outcome {
         let reply = Err(EtcdError::NoSpace);
-        Outcome { reply, revision, term: Term(1), passage: None }
+        Outcome { reply, revision: Revision(revision), term: Term(1), passage: None }
     }
 
     #[test]
@@ -358,11 +360,11 @@ mod tests {
         raft.leader_found(NodeId(3));
         assert!(removal.try_recv().is_err());
         apply.settle(vec![(RequestId(1), outcome(7))]);
-        assert_eq!(removal.try_recv().unwrap().revision, 7);
+        assert_eq!(removal.try_recv().unwrap().revision, Revision(7));
         apply.term_began(Term(3));
         assert!(sent_on.try_recv().is_err());
         apply.applied(LogIndex(9), vec![(RequestId(2), outcome(8))]);
-        assert_eq!(sent_on.try_recv().unwrap().revision, 8);
+        assert_eq!(sent_on.try_recv().unwrap().revision, Revision(8));
         raft.leader_settled(NodeId(3));
         assert_eq!(error_of(&mut lost), Some(EtcdError::TimeoutDueToLeaderFail));
     }
@@ -447,10 +449,10 @@ mod tests {
         let of_others = (RequestId(9), outcome(12));
         let outcomes = vec![(RequestId(1), outcome(10)), (RequestId(2), outcome(11)), of_others];
         apply.applied(LogIndex(12), outcomes);
-        assert_eq!(direct.try_recv().unwrap().revision, 10);
+        assert_eq!(direct.try_recv().unwrap().revision, Revision(10));
         assert!(batched.try_recv().is_err());
         batcher.deliver_answers();
-        assert_eq!(batched.try_recv().unwrap().revision, 11);
+        assert_eq!(batched.try_recv().unwrap().revision, Revision(11));
     }
 
     #[test]

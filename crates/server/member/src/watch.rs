@@ -24,7 +24,7 @@ use std::vec::Drain;
 
 use mvcc::Event;
 use mvcc::watch::Watchers;
-use types::limits;
+use types::{Revision, limits};
 
 use crate::options::tuning::Tuning;
 use crate::watch::waker::{RuntimeWaker, RuntimeWakers};
@@ -72,8 +72,8 @@ impl Table {
 #[derive(Default)]
 pub(crate) struct Waiting {
     /// If set, the events up to this revision were dropped, and must be read from history.
-    pub(crate) skip_to: Option<i64>,
-    pub(crate) revisions: VecDeque<(i64, Vec<Event>)>,
+    pub(crate) skip_to: Option<Revision>,
+    pub(crate) revisions: VecDeque<(Revision, Vec<Event>)>,
     /// The number and size of the revisions behind the first batch.
     backlog: (usize, usize),
 }
@@ -83,7 +83,7 @@ pub(crate) struct WatchHub {
     table: Mutex<Table>,
     waiting: Mutex<Waiting>,
     /// The last revision that was sent to all watchers that are not behind.
-    pub(crate) published: tokio::sync::watch::Sender<i64>,
+    pub(crate) published: tokio::sync::watch::Sender<Revision>,
     tuning: Tuning,
     streams: AtomicUsize,
     next_stream: AtomicU64,
@@ -93,7 +93,7 @@ pub(crate) struct WatchHub {
 }
 
 impl WatchHub {
-    pub(crate) fn new(revision: i64, tuning: Tuning) -> Self {
+    pub(crate) fn new(revision: Revision, tuning: Tuning) -> Self {
         let watchers = Watchers::new(revision).with_recent_bytes(tuning.memory.watch_recent_bytes);
         let table = Table { watchers, queues: BTreeMap::new(), ended: Vec::new() };
         Self {
@@ -138,7 +138,7 @@ impl WatchHub {
 
     /// Accepts a batch of revisions with their events; revisions must ascend. Returns whether the
     /// step `Publish` must run. Without streams the events are dropped.
-    pub(crate) fn add(&self, batch: Drain<'_, (i64, Vec<Event>)>) -> bool {
+    pub(crate) fn add(&self, batch: Drain<'_, (Revision, Vec<Event>)>) -> bool {
         let Some(&(last, _)) = batch.as_slice().last() else { return false };
         let mut waiting = self.lock_waiting();
         let has_streams = self.has_streams();
@@ -157,7 +157,7 @@ impl WatchHub {
 
     /// Records that the key-value store has reached this revision without passing on all events, as
     /// with a received snapshot. Watchers must read the events up to it from history.
-    pub(crate) fn skip_to(&self, revision: i64) {
+    pub(crate) fn skip_to(&self, revision: Revision) {
         self.lock_waiting().skip(revision);
     }
 
@@ -203,7 +203,7 @@ impl WatchHub {
 impl Waiting {
     /// Counts a batch, and says whether there is room for it. The first one always has room: it is
     /// in memory already, and its size does not show that `Publish` is behind.
-    fn admits(&mut self, batch: &[(i64, Vec<Event>)], tuning: &Tuning) -> bool {
+    fn admits(&mut self, batch: &[(Revision, Vec<Event>)], tuning: &Tuning) -> bool {
         if self.revisions.is_empty() {
             return true;
         }
@@ -213,7 +213,7 @@ impl Waiting {
         *revisions < tuning.watch_revisions && *bytes <= tuning.memory.watch_publish_bytes
     }
 
-    fn skip(&mut self, revision: i64) {
+    fn skip(&mut self, revision: Revision) {
         self.revisions.clear();
         self.backlog = (0, 0);
         self.skip_to = Some(revision);

@@ -15,7 +15,7 @@ use membership::{ClusterVersion, Member, Release};
 use peers::{CallPool, SnapshotBody, Transport};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
-use types::{ClusterId, EtcdError, LogIndex, NodeId, Term, V2Error};
+use types::{ClusterId, EtcdError, LogIndex, NodeId, Revision, Term, V2Error};
 use v2store::Watch;
 
 use crate::threads::batcher;
@@ -43,7 +43,7 @@ pub struct Status {
     /// Index of the last applied entry.
     pub applied: LogIndex,
     /// Current revision of the key-value store.
-    pub revision: i64,
+    pub revision: Revision,
     /// Size of the database file in bytes.
     pub db_size: u64,
     /// Bytes in use within the database file.
@@ -79,7 +79,7 @@ pub(crate) struct Inner {
     /// Whether this member has published its name and client URLs since its start.
     published: watch::Receiver<bool>,
     /// Revision of the last compaction whose rows have been deleted.
-    compacted: watch::Receiver<i64>,
+    compacted: watch::Receiver<Revision>,
 }
 
 impl Handle {
@@ -88,7 +88,7 @@ impl Handle {
         cluster_id: ClusterId,
         calls: CallPool,
         published: watch::Receiver<bool>,
-        compacted: watch::Receiver<i64>,
+        compacted: watch::Receiver<Revision>,
     ) -> Self {
         let inner = Inner {
             shared: Arc::clone(&router.shared),
@@ -131,7 +131,7 @@ impl Handle {
     ///
     /// # Errors
     /// `Stopped` when the member stops.
-    pub async fn wait_compacted(&self, revision: i64) -> Result<(), EtcdError> {
+    pub async fn wait_compacted(&self, revision: Revision) -> Result<(), EtcdError> {
         let mut compacted = self.inner.compacted.clone();
         tokio::select! {
             done = compacted.wait_for(|finished| *finished >= revision) => {

@@ -13,6 +13,7 @@ use peers::client::Call;
 use serde::Deserialize;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
+use types::Revision;
 
 use crate::handle::Handle;
 use crate::peer_api::hash;
@@ -38,7 +39,7 @@ async fn answer(handle: Handle, question: Question) {
         Question::Members(peer, to) => give(to, members_of(&handle, &peer).await),
         Question::Hash(peer, revision, to) => give(to, hash_of(&handle, &peer, revision).await),
         Question::OwnHash(to) => {
-            give(to, Some(hash::for_peers(&handle, 0).await.map(|(own, _)| own)));
+            give(to, Some(hash::for_peers(&handle, Revision::ZERO).await.map(|(own, _)| own)));
         }
         Question::IsConnected(id, to) => {
             give(to, Some(handle.transport().active_since(id).is_some()));
@@ -56,7 +57,7 @@ async fn members_of(handle: &Handle, peer: &Peer) -> Option<Vec<Member>> {
     members_from_json(&call_peer(handle, peer, &Call::get("/members")).await?).ok()
 }
 
-async fn hash_of(handle: &Handle, peer: &Peer, revision: i64) -> Option<HashReply> {
+async fn hash_of(handle: &Handle, peer: &Peer, revision: Revision) -> Option<HashReply> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
     struct Body {
@@ -69,7 +70,7 @@ async fn hash_of(handle: &Handle, peer: &Peer, revision: i64) -> Option<HashRepl
     call.headers.insert("x-etcd-cluster-id", cluster_id);
     let answer = call_peer(handle, peer, &call).await?;
     let Body { hash, compact_revision } = serde_json::from_slice(&answer).ok()?;
-    Some(HashReply { hash, compact_revision, hash_revision: revision })
+    Some(HashReply { hash, compact_revision: Revision(compact_revision), hash_revision: revision })
 }
 
 /// Returns the body from the first URL at which the call succeeds.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use backend::EngineError;
 use bolt::BoltError;
-use types::EtcdError;
+use types::{EtcdError, Revision};
 use wal::WalError;
 
 /// An error of a command that works on files.
@@ -83,7 +83,7 @@ pub enum BackupError {
     #[error("revision {revision} cannot be raised by {by}")]
     RevisionTooHigh {
         /// The newest revision in the database.
-        revision: i64,
+        revision: Revision,
         /// The number by which the revision was to be raised.
         by: i64,
     },

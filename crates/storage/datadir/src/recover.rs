@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use bolt::Bolt;
 use disk::{BlockFile, Disk, LockKind, OpenMode, Paths};
+use types::Revision;
 
 use crate::past::Source;
 use crate::place::Place;
@@ -37,7 +38,7 @@ pub struct Found {
     /// Index of the last entry that was known to be committed.
     pub commit_index: u64,
     /// The newest revision in the database.
-    pub revision: i64,
+    pub revision: Revision,
     /// Number of keys in the database.
     pub keys: usize,
     /// Whether the log contains writes that are not in the database yet.
@@ -84,7 +85,7 @@ impl Found {
         let is_there = disk.exists(&db).map_err(BackupError::io("stat", &db))?;
         let lock = if is_there { Some(lock(disk.as_ref(), &db)?) } else { None };
         let (index, _, revision, keys) =
-            if is_there { read_database(disk.as_ref(), &db)? } else { (0, 0, 0, 0) };
+            if is_there { read_database(disk.as_ref(), &db)? } else { (0, 0, Revision::ZERO, 0) };
         let source = Source::new(Arc::clone(disk), path, wal_dir);
         let past = source.read(Some(index))?;
         if past.last_index() == 0 {
@@ -116,7 +117,7 @@ fn lock(disk: &dyn Disk, db: &Path) -> Result<Arc<dyn BlockFile>, BackupError> {
 }
 
 /// Returns index and term of the last applied entry, the revision, and the number of keys.
-fn read_database(disk: &dyn Disk, path: &Path) -> Result<(u64, u64, i64, usize), BackupError> {
+fn read_database(disk: &dyn Disk, path: &Path) -> Result<(u64, u64, Revision, usize), BackupError> {
     let rows = Rows::open(disk, path)?;
     let (index, term) = rows.position()?;
     let store = rows.store()?;

@@ -21,7 +21,7 @@ use membership::bootstrap::new_cluster;
 use membership::{Member, json, rows as member_rows, v2_tree};
 use proto::raftpb::{ConfState, Snapshot, SnapshotMetadata};
 use sha2::{Digest as _, Sha256};
-use types::{Bucket, ClusterId, NodeId, Op};
+use types::{Bucket, ClusterId, NodeId, Op, Revision};
 use v2store::Store;
 use wal::snap::SnapStore;
 use wal::{Metadata, Wal, WalSnapshot};
@@ -73,10 +73,10 @@ pub struct Founders {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Restored {
     /// The newest revision in the saved database.
-    pub revision: i64,
+    pub revision: Revision,
     /// The revision with which the new cluster begins. If it is higher than `revision`, all earlier revisions count as
     /// compacted.
-    pub raised: i64,
+    pub raised: Revision,
 }
 
 /// Restores a database. `progress` is called with the number of bytes copied so far and the total.

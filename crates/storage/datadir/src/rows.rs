@@ -13,7 +13,7 @@ use bytes::Bytes;
 use disk::Disk;
 use mvcc::{HashReply, History, HistoryFault, Restorer, Run, Store};
 use osdisk::OsDisk;
-use types::{Bucket, Op, RevKey};
+use types::{Bucket, Op, RevKey, Revision};
 
 use crate::BackupError;
 
@@ -43,12 +43,13 @@ impl Rows {
     }
 
     /// The newest revision of the key space. It is found by a binary search, without reading all rows.
-    pub(crate) fn revision(&self) -> Result<i64, BackupError> {
+    pub(crate) fn revision(&self) -> Result<Revision, BackupError> {
         let compacted = self.compacted(FINISHED_COMPACT)?.max(self.compacted(SCHEDULED_COMPACT)?);
         // A key space without rows is at revision 1.
-        let (mut newest, mut highest) = (compacted.unwrap_or(1).max(1), REVISION_MAX);
+        let (mut newest, mut highest) =
+            (compacted.unwrap_or_default().max(Revision(1)), Revision(REVISION_MAX));
         while newest < highest {
-            let middle = newest + (highest - newest + 1) / 2;
+            let middle = newest + (highest.0 - newest.0 + 1) / 2;
             match self.first_from(middle)? {
                 Some(found) => newest = found,
                 None => highest = middle - 1,
@@ -58,7 +59,7 @@ impl Rows {
     }
 
     /// Returns the lowest stored revision that is at least `revision`.
-    fn first_from(&self, revision: i64) -> Result<Option<i64>, BackupError> {
+    fn first_from(&self, revision: Revision) -> Result<Option<Revision>, BackupError> {
         let mut first = None;
         let from = RevKey::new(revision, 0).to_live();
         self.0.scan(Bucket::Key.name(), &from, &mut |key, _| {
@@ -68,23 +69,23 @@ impl Rows {
         Ok(first)
     }
 
-    fn compacted(&self, key: &[u8]) -> Result<Option<i64>, BackupError> {
+    fn compacted(&self, key: &[u8]) -> Result<Option<Revision>, BackupError> {
         let row = self.0.get(Bucket::Meta.name(), key)?;
         Ok(row.and_then(|row| RevKey::parse(&row)).map(|(revision, _)| revision.main))
     }
 
     /// Raises the revision by `by`. Returns the new revision and the rows that set it. These rows also mark all earlier
     /// revisions as compacted, so that watchers and caches notice the change and read all keys again.
-    pub(crate) fn raise(&self, by: i64) -> Result<(i64, Vec<Op>), BackupError> {
+    pub(crate) fn raise(&self, by: i64) -> Result<(Revision, Vec<Op>), BackupError> {
         let revision = self.revision()?;
-        let raised = revision.checked_add(by).filter(|raised| *raised <= REVISION_MAX);
+        let raised = revision.0.checked_add(by).filter(|raised| *raised <= REVISION_MAX);
         let raised = raised.ok_or(BackupError::RevisionTooHigh { revision, by })?;
-        let key = RevKey::new(raised, 0).to_live().to_vec();
+        let key = RevKey::new(Revision(raised), 0).to_live().to_vec();
         let rows = vec![
             Op::put(Bucket::Key, key.clone(), Bytes::new()),
             Op::put(Bucket::Meta, SCHEDULED_COMPACT, key),
         ];
-        Ok((raised, rows))
+        Ok((Revision(raised), rows))
     }
 
     /// Returns changes that delete all rows of these buckets.
@@ -113,7 +114,7 @@ impl Rows {
 ///
 /// # Errors
 /// Fails if the file is not a database, or if the revision is compacted or in the future.
-pub fn hash_kv(path: &Path, revision: i64) -> Result<HashReply, BackupError> {
+pub fn hash_kv(path: &Path, revision: Revision) -> Result<HashReply, BackupError> {
     std::fs::metadata(path).map_err(BackupError::io("stat", path))?;
     let rows = Rows::open(&OsDisk, path)?;
     let hash = rows.store()?.hash_kv(revision, &rows).map_err(Fault::from)?;

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use bolt::Onlooker;
 use osdisk::OsDisk;
-use types::{Bucket, RevKey};
+use types::{Bucket, RevKey, Revision};
 
 use crate::error::BackupError;
 
@@ -17,7 +17,7 @@ pub struct SnapshotSummary {
     /// CRC-32C over all buckets: the name of each bucket, then its keys and values.
     pub hash: u32,
     /// The newest revision of the key space.
-    pub revision: i64,
+    pub revision: Revision,
     /// Number of rows in all buckets. etcd calls this the number of keys.
     pub rows: u64,
     /// Size of the database without the checksum.

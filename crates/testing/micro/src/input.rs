@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RangeRequest, RequestHeader};
-use types::{Bucket, Op, RevKey};
+use types::{Bucket, Op, RevKey, Revision};
 
 /// Size of a value in bytes.
 const VALUE_BYTES: usize = 256;
@@ -60,13 +60,13 @@ pub(crate) fn row(revision: u64, number: u64) -> Op {
     let main = i64::try_from(revision).expect("revisions of cases are small");
     let pair = mvcc::kv::KvView {
         key: &key(number),
-        create_revision: main,
-        mod_revision: main,
+        create_revision: Revision(main),
+        mod_revision: Revision(main),
         version: 1,
         value: &value(revision),
         lease: 0,
     };
-    let key = Bytes::copy_from_slice(&RevKey::new(main, 0).to_live());
+    let key = Bytes::copy_from_slice(&RevKey::new(Revision(main), 0).to_live());
     Op::put(Bucket::Key, key, pair.encode())
 }
 

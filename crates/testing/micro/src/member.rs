@@ -137,7 +137,7 @@ impl Member {
         let applied = self.propose(proposals);
         let reply = |applied: Applied| match applied.reply {
             Some(Reply::V3(Ok(Response::Put(put)))) => {
-                let header = Some(self.header(applied.revision));
+                let header = Some(self.header(applied.revision.0));
                 let prev_kv = put.prev_kv.map(StoredKeyValue);
                 PutResponse { header, prev_kv }.encode_to_vec()
             }
@@ -265,7 +265,7 @@ pub(crate) fn answer(
     {}
     let reply = cursor.into_reply(history).expect("memory does not fail");
     let reply = reply.expect("nothing is compacted");
-    let header = ResponseHeader { revision: reply.revision, ..header };
+    let header = ResponseHeader { revision: reply.revision.0, ..header };
     let kvs = reply.kvs.into_iter().map(StoredKeyValue).collect();
     RangeResponse { header: Some(header), kvs, more: reply.more, count: reply.count }
         .encode_to_vec()

@@ -100,7 +100,7 @@ impl Host for SimHost {
                 let is_over_quota = applied.local.contains(&apply::Local::ProposeNoSpaceAlarm);
                 notes.push(Note::Applied(Box::new(AppliedNote {
                     entry: entry.clone(),
-                    revision: applied.revision,
+                    revision: applied.revision.0,
                     request: applied.request_id,
                     reply: applied.reply.as_ref().filter(|_| !is_over_quota).map(requests::answer),
                     state_hash: StateNote::of(machine).hash,

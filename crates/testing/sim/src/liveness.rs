@@ -9,7 +9,7 @@
 use duties::Retention;
 use member::Paths;
 use membership::Membership;
-use types::NodeId;
+use types::{NodeId, Revision};
 
 use crate::Violation;
 use crate::clients::{Caller, KEYS};
@@ -157,7 +157,11 @@ impl World {
         for (id, running) in self.processes(&membership) {
             running.state().machine.check_invariants();
             self.judge_contents(id, running)?;
-            let hash = running.state().machine.store().hash_kv(0, &running.service.shared.state);
+            let hash = running
+                .state()
+                .machine
+                .store()
+                .hash_kv(Revision::ZERO, &running.service.shared.state);
             let hash = hash.map_err(|stop| fault(id, &stop))?;
             let hash = hash.map_err(|error| fault(id, &error))?;
             hashes.push((hash.hash, hash.hash_revision, hash.compact_revision));

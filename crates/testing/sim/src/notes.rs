@@ -46,7 +46,7 @@ impl StateNote {
     pub(crate) fn of(machine: &Machine) -> Self {
         Self {
             index: machine.consistent_index().0,
-            revision: machine.store().current_revision(),
+            revision: machine.store().current_revision().0,
             hash: (!machine.is_replaying() && machine.store().unfinished_delete().is_none())
                 .then(|| machine.state_hash()),
         }

@@ -3,7 +3,7 @@
 use member::message::Question;
 use mvcc::HashReply;
 use tokio::sync::oneshot;
-use types::{EtcdError, NodeId};
+use types::{EtcdError, NodeId, Revision};
 
 use crate::Violation;
 use crate::notes::StateNote;
@@ -80,7 +80,7 @@ fn give<T>(to: oneshot::Sender<T>, answer: Option<T>) -> bool {
 }
 
 /// Returns the hash that a member tells its peers; `None` where a real one would wait or fail.
-fn hash(running: &Process, revision: i64) -> Option<HashReply> {
+fn hash(running: &Process, revision: Revision) -> Option<HashReply> {
     let (shared, machine) = (&running.service.shared, &running.state().machine);
     shared.compaction_hashes.for_peers(revision).or_else(|| {
         StateNote::of(machine).hash?;

@@ -361,9 +361,9 @@ pub(crate) fn answer(reply: &Reply) -> Answer {
 
 fn v3_answer(response: &Response) -> Answer {
     match response {
-        Response::Put(reply) => Answer::Put { revision: reply.revision },
+        Response::Put(reply) => Answer::Put { revision: reply.revision.0 },
         Response::DeleteRange(reply) => {
-            Answer::Deleted { revision: reply.revision, count: reply.deleted }
+            Answer::Deleted { revision: reply.revision.0, count: reply.deleted }
         }
         Response::Txn(reply) => {
             let seen = match reply.responses.as_slice() {
@@ -371,18 +371,18 @@ fn v3_answer(response: &Response) -> Answer {
                 [OpReply::Range(range)] if !reply.succeeded => Some(value_of(&range.kvs)),
                 [OpReply::Range(range), OpReply::Put(_)] => {
                     return Answer::ReadAndPut {
-                        revision: reply.revision,
+                        revision: reply.revision.0,
                         seen: value_of(&range.kvs),
                     };
                 }
                 [OpReply::DeleteRange(delete)]
                     if usize::try_from(delete.deleted) == Ok(delete.prev_kvs.len()) =>
                 {
-                    return Answer::Deleted { revision: reply.revision, count: delete.deleted };
+                    return Answer::Deleted { revision: reply.revision.0, count: delete.deleted };
                 }
                 _ => return Answer::Strange,
             };
-            Answer::Swapped { revision: reply.revision, seen }
+            Answer::Swapped { revision: reply.revision.0, seen }
         }
         Response::Empty => Answer::Done,
         Response::Compaction => Answer::Compacted,

@@ -23,7 +23,7 @@ use planted::Bug;
 use proto::etcdserverpb::RangeRequest;
 use simdisk::SimDisk;
 use tokio::sync::oneshot;
-use types::{EtcdError, LeaseId, NodeId, RequestId};
+use types::{EtcdError, LeaseId, NodeId, RequestId, Revision};
 
 use crate::host::SimHost;
 use crate::requests::{self, Answer, Request, text_of, value_of};
@@ -111,7 +111,7 @@ impl Service {
         let (state, view) = (self.shared.state.read(), &self.shared.state.view());
         let (store, overlay) = (state.machine.store(), &state.overlay);
         let found = store.range(request, &OverlayHistory { overlay, view }).map_err(fault)??;
-        Ok((found.kvs, store.current_revision()))
+        Ok((found.kvs, store.current_revision().0))
     }
 
     fn v2_read(&self, key: u8) -> Answer {
@@ -163,11 +163,11 @@ impl Service {
             let (found, revision) = self.range(&lock_queue::last_two(&queue, token))?;
             let watchers = match lock_queue::place(&own.key, &found) {
                 Place::Lost => return Ok(LOST),
-                Place::First => return Ok(Answer::Locked { revision, token }),
+                Place::First => return Ok(Answer::Locked { revision, token: token.0 }),
                 Place::Behind(watchers) => watchers,
             };
             let stream = self.watch_stream();
-            watchers.into_iter().for_each(|spec| stream.create(0, spec, revision + 1));
+            watchers.into_iter().for_each(|spec| stream.create(0, spec, Revision(revision + 1)));
             let is_creation = |item: &WatchItem| matches!(item, WatchItem::Created { .. });
             while stream.next().await.0.iter().all(is_creation) {}
             self.linearize().await?;
@@ -193,7 +193,7 @@ impl Service {
         let store = restorer.finish().map_err(fault)?.store;
         let history = OverlayHistory { overlay: &backend::Overlay::new(), view };
         let found = store.range(&requests::range(key), &history).map_err(fault)??;
-        Ok(Answer::Read { revision: store.current_revision(), value: value_of(&found.kvs) })
+        Ok(Answer::Read { revision: store.current_revision().0, value: value_of(&found.kvs) })
     }
 
     async fn capture(&self) -> Result<Arc<dyn View>, Failed> {

@@ -92,7 +92,7 @@ impl World {
         item: &WatchItem,
     ) -> Result<bool, Violation> {
         match item {
-            WatchItem::Created { revision, .. } if *next == 0 => *next = revision + 1,
+            WatchItem::Created { revision, .. } if *next == 0 => *next = revision.0 + 1,
             WatchItem::Created { .. } | WatchItem::Progress { .. } => {}
             WatchItem::Events { events, .. } => {
                 let events: Vec<_> = events.iter().map(|it| WatchedEvent::of(it, false)).collect();
@@ -103,7 +103,7 @@ impl World {
                 self.stats.add("watch events of a user", events.len() as u64);
             }
             WatchItem::Refused { revision, .. } | WatchItem::Canceled { revision, .. } => {
-                self.oracles.watch_denied(*key, *revision)?;
+                self.oracles.watch_denied(*key, revision.0)?;
                 let is_refused = matches!(item, WatchItem::Refused { .. });
                 self.stats.add(if is_refused { "watchers denied" } else { "watchers revoked" }, 1);
                 return Ok(false);

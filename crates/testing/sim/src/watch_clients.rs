@@ -17,7 +17,7 @@ use mvcc::watch::WatchSpec;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
-use types::{KeyRange, NodeId};
+use types::{KeyRange, NodeId, Revision};
 
 use crate::Violation;
 use crate::clients::KEYS;
@@ -62,7 +62,7 @@ impl Stream {
     fn create(&mut self, watcher: &mut Watcher) {
         self.last_id += 1;
         (watcher.id, watcher.is_made) = (self.last_id, false);
-        self.server.create(watcher.id, watcher.spec(), watcher.next);
+        self.server.create(watcher.id, watcher.spec(), Revision(watcher.next));
     }
 }
 
@@ -233,9 +233,9 @@ impl World {
             WatchItem::Created { revision, .. } => {
                 watcher.is_made = true;
                 if watcher.next == 0 {
-                    watcher.next = revision + 1;
+                    watcher.next = revision.0 + 1;
                 }
-                self.trace.number(revision.unsigned_abs());
+                self.trace.number(revision.0.unsigned_abs());
             }
             WatchItem::Events { events, prev_kv, .. } => {
                 let events: &Vec<_> =
@@ -248,15 +248,16 @@ impl World {
                 // A progress notification does not cover watchers whose creation the client has not
                 // read yet.
                 if watcher.is_made {
-                    let next = self.oracles.progress(&watcher.interest, watcher.next, *revision)?;
+                    let next =
+                        self.oracles.progress(&watcher.interest, watcher.next, revision.0)?;
                     watcher.next = next;
                     self.stats.add("watch progress", 1);
                 }
             }
             WatchItem::Compacted { id, compact_revision } => {
-                self.oracles.watch_compacted(watcher.next, *compact_revision)?;
+                self.oracles.watch_compacted(watcher.next, compact_revision.0)?;
                 self.stats.add("watchers compacted", 1);
-                watcher.next = *compact_revision;
+                watcher.next = compact_revision.0;
                 stream.server.cancel(*id);
                 stream.create(watcher);
             }

@@ -7,7 +7,7 @@ use proto::membershippb::{
     Attributes, ClusterMemberAttrSetRequest, ClusterVersionSetRequest, DowngradeInfoSetRequest,
 };
 use proto::v2_request::V2Request;
-use types::{Bucket, NodeId, RequestId, V2Code};
+use types::{Bucket, NodeId, RequestId, Revision, V2Code};
 
 use super::harness::{Peer, add, member, remove, v2_put, v3, with_header};
 use crate::{Fault, Local, Reply};
@@ -63,7 +63,7 @@ fn publish_works_alike_in_both_styles() {
 
     let mut v3_style = peer_with_member(ID);
     let applied = v3_style.request(&v3_publish(ID, "m1", "http://127.0.0.1:13201"));
-    assert_eq!(applied.revision, 1);
+    assert_eq!(applied.revision, Revision(1));
 
     for peer in [&v2_style, &v3_style] {
         let row = peer.rows.row(Bucket::Members, b"ad3cd5bbed8f0325").unwrap();
@@ -167,7 +167,7 @@ fn user_requests_reach_the_tree_in_either_envelope() {
     let applied = bare.v2_request(&request);
     assert_eq!(applied.request_id, RequestId(9));
     assert_eq!((applied.v2_events.len(), applied.v2_removed.len()), (1, 1));
-    assert_eq!(applied.revision, 1, "v2 requests use no v3 revision");
+    assert_eq!(applied.revision, Revision(1), "v2 requests use no v3 revision");
     let Some(Reply::V2(Ok(event))) = applied.reply else { panic!("no event") };
     assert_eq!(&*event.node.key, "/1/foo");
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use membership::ClusterVersion;
 use proto::raftpb::{Entry, EntryType};
-use types::{Bucket, ClusterId, NodeId, RevKey};
+use types::{Bucket, ClusterId, NodeId, RevKey, Revision};
 
 use super::harness::{Peer, settings, snapshot};
 use crate::{Settings, SnapshotBase};
@@ -118,7 +118,7 @@ fn rows_tree_and_hash_are_those_of_go() {
             let known = recorded.rows.iter().any(|(b, k, _)| (b, k) == (bucket, key));
             assert!(known, "{version:?} has no row {bucket:?} {key:?}");
         }
-        let hash = peer.machine.store().hash_kv(0, &peer.rows).unwrap().unwrap();
+        let hash = peer.machine.store().hash_kv(Revision::ZERO, &peer.rows).unwrap().unwrap();
         assert_eq!(hash.hash, recorded.hash_kv, "{version:?}");
         let expected = ClusterVersion::new(version.0, version.1);
         assert_eq!(peer.machine.cluster_version(), Some(expected));

@@ -5,7 +5,7 @@ use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
     request_op,
 };
-use types::{Bucket, EtcdError, RequestId};
+use types::{Bucket, EtcdError, RequestId, Revision};
 
 use super::harness::{Peer, put, settings, v3_reply, with_header};
 use crate::{Local, Response};
@@ -58,7 +58,7 @@ fn raise(kind: AlarmType) -> InternalRaftRequest {
 fn put_writes_the_bytes_that_go_writes() {
     let mut peer = Peer::new();
     let applied = peer.request(&put("q", "r"));
-    assert_eq!((applied.revision, applied.request_id), (2, RequestId(7)));
+    assert_eq!((applied.revision.0, applied.request_id), (2, RequestId(7)));
     let row = peer.rows.row(Bucket::Key, b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0").unwrap();
     assert_eq!(row, b"\x0a\x01q\x10\x02\x18\x02\x20\x01\x2a\x01r");
     assert_eq!(applied.events.len(), 1);
@@ -77,7 +77,7 @@ fn empty_entry_starts_a_term_and_changes_nothing() {
     let mut peer = Peer::new();
     let applied = peer.apply(&peer.next(bytes::Bytes::new()));
     assert_eq!(applied.local, [Local::FirstEntryOfTerm]);
-    assert_eq!((applied.revision, applied.ops.len()), (1, 0));
+    assert_eq!((applied.revision.0, applied.ops.len()), (1, 0));
     assert_eq!(peer.machine.consistent_index().0, 1);
 }
 
@@ -104,7 +104,7 @@ fn failed_and_empty_requests_use_no_revision() {
     ];
     for (request, error) in cases {
         let applied = peer.request(&request);
-        assert_eq!((applied.revision, &applied.ops[..]), (1, &[][..]), "{request:?}");
+        assert_eq!((applied.revision.0, &applied.ops[..]), (1, &[][..]), "{request:?}");
         assert_eq!(v3_reply(applied).err(), error, "{request:?}");
     }
     assert_eq!(peer.machine.consistent_index().0, 6, "failed entries count too");
@@ -114,11 +114,11 @@ fn failed_and_empty_requests_use_no_revision() {
 fn delete_and_txn_share_one_revision_among_their_changes() {
     let mut peer = Peer::new();
     let applied = peer.request(&txn(vec![put_op("a"), put_op("b"), range_op("a")]));
-    assert_eq!(applied.revision, 2);
+    assert_eq!(applied.revision, Revision(2));
     let keys: Vec<u8> = applied.ops.iter().map(|op| op.key[16]).collect();
     assert_eq!(keys, [0, 1], "sub revisions");
     let applied = peer.request(&delete("a"));
-    assert_eq!(applied.revision, 3);
+    assert_eq!(applied.revision, Revision(3));
     assert_eq!(applied.ops[0].key.len(), 18);
     assert_eq!(applied.ops[0].value.as_deref(), Some(&b"\x0a\x01a"[..]));
 }
@@ -129,7 +129,7 @@ fn compaction_schedules_and_is_carried_out_in_steps() {
     let _ = peer.request(&put("a", "1"));
     let _ = peer.request(&put("a", "2"));
     let applied = peer.request(&compaction(3));
-    assert_eq!(applied.local, [Local::CompactionScheduled(3)]);
+    assert_eq!(applied.local, [Local::CompactionScheduled(Revision(3))]);
     assert_eq!(&applied.ops[0].key[..], b"scheduledCompactRev");
     assert_eq!(v3_reply(peer.request(&compaction(3))).err(), Some(EtcdError::Compacted));
     let rows: Vec<_> = peer
@@ -141,9 +141,9 @@ fn compaction_schedules_and_is_carried_out_in_steps() {
         })
         .collect();
     let before = peer.machine.state_hash();
-    let mut ops = peer.machine.compact_step(&rows, 3);
+    let mut ops = peer.machine.compact_step(&rows, Revision(3));
     assert_eq!(ops.len(), 1);
-    ops.extend(peer.machine.compact_finish(3));
+    ops.extend(peer.machine.compact_finish(Revision(3)));
     assert_eq!(peer.machine.state_hash(), before, "physical deletion affects only this member");
 }
 

@@ -6,7 +6,7 @@ use proto::etcdserverpb::{
     LeaseRevokeRequest,
 };
 use proto::membershippb::ClusterVersionSetRequest;
-use types::{Bucket, EtcdError, LeaseId};
+use types::{Bucket, EtcdError, LeaseId, Revision};
 
 use super::harness::{Peer, put, settings, v3_reply, with_header};
 use crate::{Local, Response, SnapshotBase};
@@ -54,7 +54,7 @@ fn grants_as_etcd_does() {
     let mut peer = Peer::new();
     for (id, ttl, expected) in cases {
         let applied = peer.request(&grant(id, ttl));
-        assert_eq!(applied.revision, 1);
+        assert_eq!(applied.revision, Revision(1));
         let granted = v3_reply(applied).map(|response| match response {
             Response::LeaseGrant { id: granted, ttl } => {
                 assert_eq!(granted, LeaseId(id));
@@ -85,7 +85,7 @@ fn revoke_deletes_the_keys_in_order_under_one_revision() {
     }
     let _ = peer.request(&put("b", "detached"));
     let applied = peer.request(&revoke(9));
-    assert_eq!(applied.revision, 6);
+    assert_eq!(applied.revision, Revision(6));
     let deleted: Vec<&Bytes> = applied.events.iter().map(|event| &event.key).collect();
     assert_eq!(deleted, ["a", "c"]);
     assert_eq!(row(&peer, 9), None);
@@ -136,7 +136,7 @@ fn successful_grants_and_revokes_are_reported() {
 fn revoke_without_keys_uses_no_revision() {
     let mut peer = Peer::new();
     let _ = peer.request(&grant(9, 60));
-    assert_eq!(peer.request(&revoke(9)).revision, 1);
+    assert_eq!(peer.request(&revoke(9)).revision, Revision(1));
 }
 
 #[test]

@@ -16,7 +16,7 @@ use proto::etcdserverpb::{
     LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use proto::raftpb::Entry;
-use types::{EtcdError, LeaseId, RevKey};
+use types::{EtcdError, LeaseId, RevKey, Revision};
 
 use super::harness::{Peer, put, settings, v3, with_header};
 use crate::{Applied, Continued, Reply, Settings, SnapshotBase};
@@ -152,7 +152,7 @@ impl Member {
             self.replies.insert(applied.index.0, format!("{reply:?} at {}", applied.revision));
         }
         if !applied.events.is_empty() {
-            let events = self.events.entry(applied.revision).or_default();
+            let events = self.events.entry(applied.revision.0).or_default();
             events.splice(position..position, applied.events);
         }
     }
@@ -162,7 +162,7 @@ impl Member {
         let (durable, settings) = (self.peer.durable.clone(), self.peer.machine.settings().clone());
         self.peer = Peer::restored(durable, settings, SnapshotBase::default());
         let revision = self.peer.machine.store().current_revision();
-        self.events.retain(|at, _| *at <= revision);
+        self.events.retain(|at, _| *at <= revision.0);
         log.iter().for_each(|entry| self.apply(entry));
     }
 
@@ -171,7 +171,7 @@ impl Member {
         let (store, leases) = (self.peer.machine.store(), self.peer.machine.leases());
         let mut listed = Vec::new();
         store.scan_latest(&range.key, None, usize::MAX, |pair| listed.push(pair.clone()));
-        let of_key = (store.latest(&range.key), store.changes_of(&range.key, i64::MAX, 3));
+        let of_key = (store.latest(&range.key), store.changes_of(&range.key, Revision::MAX, 3));
         let of_leases = [1, 2].map(|id| leases.keys(LeaseId(id)).collect::<Vec<_>>());
         (store.range(range, &self.peer.rows), store.key_count(), listed, of_key, of_leases)
     }
@@ -204,7 +204,7 @@ proptest! {
         while tight.step() {}
         let [free_state, tight_state] = [&mut free.peer, &mut tight.peer].map(|peer| {
             peer.flush();
-            let hash = peer.machine.store().hash_kv(0, &peer.rows);
+            let hash = peer.machine.store().hash_kv(Revision::ZERO, &peer.rows);
             (peer.rows.clone(), hash, peer.machine.state_hash(), peer.machine.leases().clone())
         });
         prop_assert_eq!(tight_state, free_state);

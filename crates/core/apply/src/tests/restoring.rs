@@ -2,7 +2,7 @@
 //! (docs/format/engine-rows.md, disk-formats.md 4, 11).
 
 use bytes::Bytes;
-use types::{Bucket, LogIndex, NodeId, Term};
+use types::{Bucket, LogIndex, NodeId, Revision, Term};
 
 use super::harness::{
     CLUSTER, Peer, Rows, add, member, promote, put, remove, settings, snapshot, update, v2_put, v3,
@@ -224,12 +224,12 @@ fn damaged_rows_are_faults() {
 #[test]
 fn unfinished_compaction_is_resumed() {
     let mut rows = Rows::default();
-    let mark = |revision: i64| types::RevKey::new(revision, 0).to_live();
+    let mark = |revision: i64| types::RevKey::new(Revision(revision), 0).to_live();
     rows.put(Bucket::Meta, b"scheduledCompactRev", &mark(8));
     rows.put(Bucket::Meta, b"finishedCompactRev", &mark(5));
     let (machine, restored) = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap();
-    assert_eq!(restored.resume_compaction, Some(8));
-    assert_eq!(machine.store().current_revision(), 8);
+    assert_eq!(restored.resume_compaction, Some(Revision(8)));
+    assert_eq!(machine.store().current_revision(), Revision(8));
     rows.put(Bucket::Meta, b"finishedCompactRev", &mark(8));
     let (_, restored) = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap();
     assert_eq!(restored.resume_compaction, None);

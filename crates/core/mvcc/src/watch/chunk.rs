@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use planted::Bug;
-use types::RevKey;
+use types::{RevKey, Revision};
 
 use super::ChunkSize;
 use crate::history::{History, HistoryFault};
@@ -27,10 +27,10 @@ use crate::txn::{Event, EventKind};
 /// The events of some consecutive revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk {
-    pub(super) from: i64,
-    pub(super) through: i64,
-    pub(super) compacted: i64,
-    pub(super) revisions: Vec<(i64, Vec<Event>)>,
+    pub(super) from: Revision,
+    pub(super) through: Revision,
+    pub(super) compacted: Revision,
+    pub(super) revisions: Vec<(Revision, Vec<Event>)>,
     pub(super) has_previous: bool,
     /// The previous pairs that are still missing: the position of the revision in `revisions`, the
     /// position of the event in it, and the row that holds the previous pair.
@@ -48,9 +48,9 @@ impl Chunk {
     /// If the rows cannot be read.
     pub fn read(
         history: &dyn History,
-        from: i64,
-        to: i64,
-        compacted: i64,
+        from: Revision,
+        to: Revision,
+        compacted: Revision,
         bytes_max: usize,
     ) -> Result<Self, HistoryFault> {
         let mut chunk = Self {
@@ -135,7 +135,7 @@ impl Chunk {
         Ok(())
     }
 
-    fn push(&mut self, revision: i64, event: Event) {
+    fn push(&mut self, revision: Revision, event: Event) {
         match self.revisions.last_mut() {
             Some((last, events)) if *last == revision => events.push(event),
             _ => self.revisions.push((revision, vec![event])),
@@ -143,7 +143,7 @@ impl Chunk {
     }
 }
 
-fn event(revision: i64, tombstone: bool, row: &Bytes) -> Result<Event, HistoryFault> {
+fn event(revision: Revision, tombstone: bool, row: &Bytes) -> Result<Event, HistoryFault> {
     let view = KvView::parse(row).map_err(|error| HistoryFault(error.to_string()))?;
     let key = row.slice_ref(view.key);
     Ok(if tombstone {
@@ -177,6 +177,11 @@ mod tests {
 
     #[test]
     fn the_row_of_a_raised_revision_is_no_event() {
-        assert!(Chunk::read(&RaisedRevision, 9, 9, 9, 1000).unwrap().revisions.is_empty());
+        assert!(
+            Chunk::read(&RaisedRevision, Revision(9), Revision(9), Revision(9), 1000)
+                .unwrap()
+                .revisions
+                .is_empty()
+        );
     }
 }

@@ -6,7 +6,7 @@
 //! Invariants: a watcher receives nothing except through its sink.
 //! Source:     api-v3.md 3.1 to 3.5.
 
-use types::KeyRange;
+use types::{KeyRange, Revision};
 
 use crate::txn::{Event, EventKind};
 
@@ -47,11 +47,11 @@ impl WatchSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Start {
     /// The first revision to deliver, or 0 for the next one.
-    pub revision: i64,
+    pub revision: Revision,
     /// The current revision of the store, which may be ahead of the published one.
-    pub current: i64,
+    pub current: Revision,
     /// The compacted revision of the store.
-    pub compacted: i64,
+    pub compacted: Revision,
 }
 
 /// Why a watcher was not created.
@@ -76,7 +76,7 @@ pub struct Created {
     pub id: i64,
     /// The compacted revision, if the requested start is before it. Such a watcher has already
     /// ended.
-    pub compacted: Option<i64>,
+    pub compacted: Option<Revision>,
 }
 
 /// Receives the events and notifications for watchers.
@@ -88,15 +88,15 @@ pub trait Sink {
         &mut self,
         watcher: WatcherKey,
         prev_kv: bool,
-        header_revision: i64,
+        header_revision: Revision,
         events: &[&Event],
     ) -> bool;
 
     /// Tells a watcher that it has ended, because the history that it needs is compacted. The sink
     /// must accept this even if the stream has no room.
-    fn compacted(&mut self, watcher: WatcherKey, compact_revision: i64);
+    fn compacted(&mut self, watcher: WatcherKey, compact_revision: Revision);
 
     /// Tells a watcher that it has received everything up to `revision`. The sink must accept this
     /// even if the stream has no room.
-    fn progress(&mut self, watcher: WatcherKey, revision: i64);
+    fn progress(&mut self, watcher: WatcherKey, revision: Revision);
 }

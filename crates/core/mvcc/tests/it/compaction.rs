@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use mvcc::kv::KvView;
 use mvcc::{Restorer, Run, Store};
-use types::{EtcdError, LeaseId, RevKey};
+use types::{EtcdError, LeaseId, RevKey, Revision};
 
 use crate::rows::{Fixture, bytes, put, put_op, range, show_all, success};
 
@@ -22,7 +22,7 @@ fn fixture() -> Fixture {
 }
 
 fn mains(fixture: &Fixture) -> Vec<i64> {
-    fixture.rows.key.keys().map(|revision| revision.main).collect()
+    fixture.rows.key.keys().map(|revision| revision.main.0).collect()
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn revisions_that_can_be_compacted() {
     assert_eq!(fixture.compact(0), Err(EtcdError::Compacted));
     assert_eq!(fixture.compact(8), Ok(()));
     assert_eq!(fixture.compact(5), Err(EtcdError::Compacted));
-    assert_eq!(fixture.store.compacted_revision(), 8);
+    assert_eq!(fixture.store.compacted_revision(), Revision(8));
 }
 
 #[test]
@@ -81,18 +81,18 @@ fn markers_and_resumption() {
     fixture.compact(7).unwrap();
     assert_eq!((fixture.rows.scheduled, fixture.rows.finished), (Some(7), None));
     let batch = fixture.rows.batch(RevKey::default(), 7, 2);
-    let ops = fixture.store.compact_step(&batch, 7);
+    let ops = fixture.store.compact_step(&batch, Revision(7));
     fixture.rows.write(&ops);
     assert_eq!(mains(&fixture), [4, 5, 6, 7, 8]);
     // Although the store was restarted during the compaction, reads before revision 7 are still
     // refused, and the remaining rows are deleted.
     fixture.store = fixture.rows.restore().store;
-    assert_eq!(fixture.store.pending_compaction(), Some(7));
+    assert_eq!(fixture.store.pending_compaction(), Some(Revision(7)));
     assert_eq!(fixture.compact(7), Err(EtcdError::Compacted));
     let batch = fixture.rows.batch(RevKey::default(), 7, 9);
-    let ops = fixture.store.compact_step(&batch, 7);
+    let ops = fixture.store.compact_step(&batch, Revision(7));
     fixture.rows.write(&ops);
-    let ops = fixture.store.compact_finish(7);
+    let ops = fixture.store.compact_finish(Revision(7));
     fixture.rows.write(&ops);
     assert_eq!((fixture.rows.scheduled, fixture.rows.finished), (Some(7), Some(7)));
     assert_eq!(fixture.store.pending_compaction(), None);
@@ -104,7 +104,7 @@ fn a_step_never_goes_beyond_the_compacted_revision() {
     let mut fixture = fixture();
     fixture.compact(3).unwrap();
     let batch = fixture.rows.batch(RevKey::default(), 8, 9);
-    let deleted = fixture.store.compact_step(&batch, 8).len();
+    let deleted = fixture.store.compact_step(&batch, Revision(8)).len();
     assert_eq!(deleted, 1);
 }
 
@@ -114,9 +114,17 @@ fn compaction_keeps_is_correct_for_each_row() {
     let keeps = |key: &str, main, at| {
         fixture.store.compaction_keeps(key.as_bytes(), RevKey::new(main, 0), at)
     };
-    assert!(keeps("a", 3, 3) && !keeps("a", 2, 3) && keeps("a", 4, 3));
-    assert!(keeps("a", 4, 4) && !keeps("a", 4, 5) && keeps("a", 6, 6));
-    assert!(!keeps("unknown", 2, 2));
+    assert!(
+        keeps("a", Revision(3), Revision(3))
+            && !keeps("a", Revision(2), Revision(3))
+            && keeps("a", Revision(4), Revision(3))
+    );
+    assert!(
+        keeps("a", Revision(4), Revision(4))
+            && !keeps("a", Revision(4), Revision(5))
+            && keeps("a", Revision(6), Revision(6))
+    );
+    assert!(!keeps("unknown", Revision(2), Revision(2)));
 }
 
 #[test]
@@ -133,15 +141,19 @@ fn restored_revision_is_the_largest_known() {
     };
     for (rows, finished, scheduled, current, compacted) in [
         (vec![], None, None, 1, -1),
-        (vec![row(4)], None, None, 4, -1),
-        (vec![row(4)], Some(3), Some(3), 4, 3),
-        (vec![row(4)], Some(3), Some(9), 9, 9),
+        (vec![row(Revision(4))], None, None, 4, -1),
+        (vec![row(Revision(4))], Some(3), Some(3), 4, 3),
+        (vec![row(Revision(4))], Some(3), Some(9), 9, 9),
         (vec![], Some(5), Some(5), 5, 5),
-        (vec![row(4)], Some(6), None, 6, 6),
+        (vec![row(Revision(4))], Some(6), None, 6, 6),
     ] {
-        let store = Store::restore(rows, finished, scheduled).unwrap().store;
+        let store =
+            Store::restore(rows, finished.map(Revision), scheduled.map(Revision)).unwrap().store;
         store.check_invariants();
-        assert_eq!((store.current_revision(), store.compacted_revision()), (current, compacted));
+        assert_eq!(
+            (store.current_revision().0, store.compacted_revision().0),
+            (current, compacted)
+        );
     }
 }
 
@@ -149,15 +161,15 @@ fn restored_revision_is_the_largest_known() {
 #[test]
 fn a_bumped_revision_is_restored() {
     let mut fixture = fixture();
-    fixture.rows.key.insert(RevKey::new(1_000_008, 0), (false, Bytes::new()));
+    fixture.rows.key.insert(RevKey::new(Revision(1_000_008), 0), (false, Bytes::new()));
     fixture.rows.scheduled = Some(1_000_008);
     fixture.store = fixture.rows.restore().store;
     fixture.store.check_invariants();
-    assert_eq!(fixture.store.current_revision(), 1_000_008);
+    assert_eq!(fixture.store.current_revision(), Revision(1_000_008));
     assert_eq!(fixture.range(&range("\0", "\0")).unwrap().count, 2);
     assert_eq!(fixture.put("a", "4"), 1_000_009);
     let batch = fixture.rows.batch(RevKey::default(), 1_000_008, 99);
-    let ops = fixture.store.compact_step(&batch, 1_000_008);
+    let ops = fixture.store.compact_step(&batch, Revision(1_000_008));
     fixture.rows.write(&ops);
     assert_eq!(mains(&fixture), [5, 6, 1_000_008, 1_000_009]);
 }
@@ -167,7 +179,7 @@ fn a_key_without_its_first_revisions_is_restored() {
     let mut fixture = fixture();
     fixture.compact(8).unwrap();
     let batch = fixture.rows.batch(RevKey::default(), 8, 1);
-    let ops = fixture.store.compact_step(&batch, 8);
+    let ops = fixture.store.compact_step(&batch, Revision(8));
     fixture.rows.write(&ops);
     let restored = fixture.rows.restore().store;
     assert_eq!(restored, fixture.store);
@@ -212,19 +224,19 @@ fn malformed_rows_are_faults() {
         rows.iter().try_for_each(|(at, pair)| run.push(*at, false, pair))
     };
     let at = |main, sub| (RevKey::new(main, sub), pair.clone());
-    assert!(push(&[at(2, 0), at(2, 1), at(3, 0)]).is_ok());
+    assert!(push(&[at(Revision(2), 0), at(Revision(2), 1), at(Revision(3), 0)]).is_ok());
     for rows in [
-        vec![at(3, 0), at(2, 0)],
-        vec![at(2, 0), at(2, 0)],
-        vec![at(i64::MAX, 0)],
-        vec![at(-1, 0)],
-        vec![at(2, i64::MAX)],
-        vec![(RevKey::new(2, 0), Bytes::from_static(b"\x0a\x05k"))],
+        vec![at(Revision(3), 0), at(Revision(2), 0)],
+        vec![at(Revision(2), 0), at(Revision(2), 0)],
+        vec![at(Revision::MAX, 0)],
+        vec![at(Revision(-1), 0)],
+        vec![at(Revision(2), i64::MAX)],
+        vec![(RevKey::new(Revision(2), 0), Bytes::from_static(b"\x0a\x05k"))],
     ] {
         assert!(push(&rows).is_err(), "{rows:?}");
     }
-    assert!(Restorer::new(None, Some(i64::MAX)).finish().is_err());
-    assert!(Restorer::new(Some(-2), Some(-7)).finish().is_err());
+    assert!(Restorer::new(None, Some(Revision::MAX)).finish().is_err());
+    assert!(Restorer::new(Some(Revision(-2)), Some(Revision(-7))).finish().is_err());
 }
 
 /// If a tombstone has no put before it, etcd logs a warning and continues. This server ignores such
@@ -234,7 +246,7 @@ fn a_tombstone_without_a_put_is_ignored_and_compacted() {
     let tombstone = KvView { key: b"k", ..KvView::default() }.encode();
     let mut fixture = Fixture::default();
     for main in [2, 3] {
-        fixture.rows.key.insert(RevKey::new(main, 0), (true, tombstone.clone()));
+        fixture.rows.key.insert(RevKey::new(Revision(main), 0), (true, tombstone.clone()));
     }
     fixture.store = fixture.rows.restore().store;
     fixture.store.check_invariants();

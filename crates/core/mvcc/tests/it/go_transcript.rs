@@ -14,7 +14,7 @@ use proto::etcdserverpb::{
 };
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{EtcdError, LeaseId};
+use types::{EtcdError, LeaseId, Revision};
 
 use crate::rows::{Fixture, bytes, op};
 
@@ -70,14 +70,14 @@ impl Replayer {
             "revoke" => self.revoke(LeaseId(body.as_i64().unwrap()))?,
             "compact" => {
                 let at = body.as_i64().unwrap();
-                self.fixture.store.clone().compact(at)?;
+                self.fixture.store.clone().compact(Revision(at))?;
                 self.fixture.compact_fully(at);
-                json!({"rev": self.fixture.store.current_revision()})
+                json!({"rev": self.fixture.store.current_revision().0})
             }
             "hash" => {
                 let Fixture { store, rows } = &self.fixture;
-                let reply = store.hash_kv(body.as_i64().unwrap(), rows).unwrap()?;
-                json!({"hash": reply.hash, "compact": reply.compact_revision})
+                let reply = store.hash_kv(Revision(body.as_i64().unwrap()), rows).unwrap()?;
+                json!({"hash": reply.hash, "compact": reply.compact_revision.0})
             }
             other => panic!("{other}"),
         })
@@ -105,7 +105,7 @@ impl Replayer {
         let keys = self.attached.iter().filter(|(_, lease)| **lease == id);
         let outcome = self.fixture.store.delete_keys(keys.map(|(key, _)| key.clone()).collect());
         self.took(&outcome.ops, &outcome.attach);
-        Ok(json!({"rev": outcome.reply.revision}))
+        Ok(json!({"rev": outcome.reply.revision.0}))
     }
 
     fn took(&mut self, ops: &[types::Op], attach: &[(Bytes, LeaseId, LeaseId)]) {
@@ -218,8 +218,8 @@ fn show_pair(pair: &Pair) -> Value {
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
     json!([
         text(view.key),
-        view.create_revision,
-        view.mod_revision,
+        view.create_revision.0,
+        view.mod_revision.0,
         view.version,
         text(view.value),
         view.lease
@@ -232,16 +232,16 @@ fn show_pairs(pairs: &[Pair]) -> Value {
 
 fn show_range(reply: &RangeReply) -> Value {
     let RangeReply { kvs, more, count, revision } = reply;
-    json!({"kvs": show_pairs(kvs), "more": more, "count": count, "rev": revision})
+    json!({"kvs": show_pairs(kvs), "more": more, "count": count, "rev": revision.0})
 }
 
 fn show_put(reply: &PutReply) -> Value {
-    json!({"prev": reply.prev_kv.as_ref().map(show_pair), "rev": reply.revision})
+    json!({"prev": reply.prev_kv.as_ref().map(show_pair), "rev": reply.revision.0})
 }
 
 fn show_delete(reply: &DeleteReply) -> Value {
     let DeleteReply { deleted, prev_kvs, revision } = reply;
-    json!({"deleted": deleted, "prev": show_pairs(prev_kvs), "rev": revision})
+    json!({"deleted": deleted, "prev": show_pairs(prev_kvs), "rev": revision.0})
 }
 
 fn show_txn(reply: &TxnReply) -> Value {
@@ -252,5 +252,5 @@ fn show_txn(reply: &TxnReply) -> Value {
         OpReply::Txn(reply) => json!({"txn": show_txn(reply)}),
     };
     let responses: Vec<Value> = reply.responses.iter().map(show).collect();
-    json!({"ok": reply.succeeded, "res": responses, "rev": reply.revision})
+    json!({"ok": reply.succeeded, "res": responses, "rev": reply.revision.0})
 }

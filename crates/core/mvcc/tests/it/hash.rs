@@ -3,19 +3,23 @@
 
 use bytes::Bytes;
 use mvcc::{CompactionHash, HashReply};
-use types::{EtcdError, RevKey};
+use types::{EtcdError, RevKey, Revision};
 
 use crate::rows::Fixture;
 
 fn hash(fixture: &Fixture, revision: i64) -> Result<HashReply, EtcdError> {
-    fixture.store.hash_kv(revision, &fixture.rows).unwrap()
+    fixture.store.hash_kv(Revision(revision), &fixture.rows).unwrap()
 }
 
 #[test]
 fn known_hashes() {
     let mut fixture = Fixture::default();
     fixture.put("q", "r");
-    let reply = HashReply { hash: 1_168_594_307, compact_revision: -1, hash_revision: 2 };
+    let reply = HashReply {
+        hash: 1_168_594_307,
+        compact_revision: Revision(-1),
+        hash_revision: Revision(2),
+    };
     assert_eq!(hash(&fixture, 0), Ok(reply));
     fixture.put("q", "s");
     assert_eq!(hash(&fixture, 2), Ok(reply));
@@ -31,9 +35,9 @@ fn revisions_that_can_be_hashed() {
     fixture.compact_fully(3);
     assert_eq!(hash(&fixture, 5), Err(EtcdError::FutureRev));
     assert_eq!(hash(&fixture, 2), Err(EtcdError::Compacted));
-    assert_eq!(hash(&fixture, 3).unwrap().hash_revision, 3);
+    assert_eq!(hash(&fixture, 3).unwrap().hash_revision, Revision(3));
     assert_eq!(hash(&fixture, 0).unwrap(), hash(&fixture, 4).unwrap());
-    assert_eq!(hash(&fixture, 0).unwrap().compact_revision, 3);
+    assert_eq!(hash(&fixture, 0).unwrap().compact_revision, Revision(3));
 }
 
 /// Members return the same hash whatever the progress of their compactions, even if one of them
@@ -49,14 +53,17 @@ fn compaction_progress_does_not_change_the_hash() {
     fixture.compact(5).unwrap();
     let scheduled = hash(&fixture, 0).unwrap();
     let batch = fixture.rows.batch(RevKey::default(), 5, 1);
-    let ops = fixture.store.compact_step(&batch, 5);
+    let ops = fixture.store.compact_step(&batch, Revision(5));
     fixture.rows.write(&ops);
     assert_eq!(hash(&fixture, 0), Ok(scheduled));
     let batch = fixture.rows.batch(RevKey::default(), 5, 9);
-    let ops = fixture.store.compact_step(&batch, 5);
+    let ops = fixture.store.compact_step(&batch, Revision(5));
     fixture.rows.write(&ops);
     assert_eq!(hash(&fixture, 0), Ok(scheduled));
-    assert!(fixture.rows.key.remove(&RevKey::new(5, 0)).is_some(), "the tombstone is kept");
+    assert!(
+        fixture.rows.key.remove(&RevKey::new(Revision(5), 0)).is_some(),
+        "the tombstone is kept"
+    );
     assert_eq!(hash(&fixture, 0), Ok(scheduled));
 }
 
@@ -69,7 +76,7 @@ fn a_completely_compacted_store_hashes_like_an_empty_one() {
     fixture.compact(3).unwrap();
     assert_eq!(hash(&fixture, 0).unwrap().hash, empty, "with rows");
     let batch = fixture.rows.batch(RevKey::default(), 3, 1);
-    let ops = fixture.store.compact_step(&batch, 3);
+    let ops = fixture.store.compact_step(&batch, Revision(3));
     fixture.rows.write(&ops);
     assert_eq!(fixture.rows.key.len(), 1);
     assert_eq!(hash(&fixture, 0).unwrap().hash, empty, "with the tombstone");
@@ -77,7 +84,7 @@ fn a_completely_compacted_store_hashes_like_an_empty_one() {
 
 /// Gives a store the row and the mark of a restore that raises the revision.
 fn raise(fixture: &mut Fixture, to: i64) {
-    fixture.rows.key.insert(RevKey::new(to, 0), (false, Bytes::new()));
+    fixture.rows.key.insert(RevKey::new(Revision(to), 0), (false, Bytes::new()));
     fixture.rows.scheduled = Some(to);
     fixture.store = fixture.rows.restore().store;
 }
@@ -90,7 +97,7 @@ fn the_row_of_a_raise_is_hashed_and_compacted_as_in_etcd_but_is_no_key() {
         raise(&mut fixture, to);
         let at = fixture.put("b", "1");
         fixture.compact_fully(at);
-        let kept = [2, to, at].map(|main| RevKey::new(main, 0));
+        let kept = [2, to, at].map(|main| RevKey::new(Revision(main), 0));
         assert!(fixture.rows.key.keys().eq(&kept));
         let rows =
             fixture.rows.key.iter().flat_map(|(key, row)| [key.to_live().to_vec(), row.1.to_vec()]);
@@ -102,7 +109,7 @@ fn the_row_of_a_raise_is_hashed_and_compacted_as_in_etcd_but_is_no_key() {
             .store
             .scan_latest(b"", None, 9, |pair| keys.push(pair.without_value().key.to_vec()));
         assert_eq!((keys, fixture.store.key_count()), (vec![b"a".to_vec(), b"b".to_vec()], 2));
-        assert_eq!(fixture.store.changes_of(b"", i64::MAX, 9), []);
+        assert_eq!(fixture.store.changes_of(b"", Revision::MAX, 9), []);
     }
 }
 
@@ -119,17 +126,17 @@ fn a_compaction_computes_the_hash_that_its_revision_had() {
         fixture
     };
     let last = history().store.current_revision();
-    for (previous, at) in (1..last).flat_map(|one| (one + 1..=last).map(move |at| (one, at))) {
+    for (previous, at) in (1..last.0).flat_map(|one| (one + 1..=last.0).map(move |at| (one, at))) {
         let mut fixture = history();
         fixture.compact_fully(previous);
         let before = hash(&fixture, at).unwrap();
         fixture.compact(at).unwrap();
-        let mut computed = CompactionHash::new(at, previous);
+        let mut computed = CompactionHash::new(Revision(at), Revision(previous));
         for row in fixture.rows.batch(RevKey::default(), at, usize::MAX) {
             if computed.covers(&fixture.store, row.0, row.1, &row.2) {
                 computed.add(row.0, row.1, &fixture.rows.key[&row.0].1);
             }
-            fixture.rows.write(&fixture.store.compact_step(&[row], at));
+            fixture.rows.write(&fixture.store.compact_step(&[row], Revision(at)));
         }
         assert_eq!(computed.reply(), before, "at {at} after {previous}");
     }

@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use mvcc::kv::{KvView, Malformed, key_of};
+use types::Revision;
 
 #[test]
 fn encoding_equals_that_of_etcd() {
     let put = KvView {
         key: b"q",
-        create_revision: 2,
-        mod_revision: 2,
+        create_revision: Revision(2),
+        mod_revision: Revision(2),
         version: 1,
         value: b"r",
         lease: 0,
@@ -18,7 +19,7 @@ fn encoding_equals_that_of_etcd() {
         (KvView { value: b"", ..put }, b"\x0a\x01q\x10\x02\x18\x02\x20\x01"),
         (KvView { key: b"a1", ..KvView::default() }, b"\x0a\x02a1"),
         (
-            KvView { lease: -1, mod_revision: 300, ..KvView::default() },
+            KvView { lease: -1, mod_revision: Revision(300), ..KvView::default() },
             b"\x18\xac\x02\x30\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
         ),
         (KvView::default(), b""),

@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use prost::Message;
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::request_op::Request;
-use types::{EtcdError, LeaseId, RevKey};
+use types::{EtcdError, LeaseId, RevKey, Revision};
 
 use crate::rows::{Fixture, delete, op, put, range, success, txn_op};
 
@@ -72,7 +72,8 @@ impl Model {
 
     fn visible(&self, key: &str, at: i64) -> Option<(RevKey, &Pair)> {
         let versions = self.versions.get(key)?;
-        let (revision, pair) = versions.iter().rev().find(|(revision, _)| revision.main <= at)?;
+        let (revision, pair) =
+            versions.iter().rev().find(|(revision, _)| revision.main <= Revision(at))?;
         Some((*revision, pair.as_ref()?))
     }
 
@@ -90,13 +91,13 @@ impl Model {
                         value: value.clone(),
                         lease: *lease,
                     };
-                    let version = (RevKey::new(main, sub), Some(pair));
+                    let version = (RevKey::new(Revision(main), sub), Some(pair));
                     self.versions.entry(key.clone()).or_default().push(version);
                     sub += 1;
                 }
                 Write::Delete { key, end } => {
                     for key in self.keys(key, end, main) {
-                        let tombstone = (RevKey::new(main, sub), None);
+                        let tombstone = (RevKey::new(Revision(main), sub), None);
                         self.versions.entry(key).or_default().push(tombstone);
                         sub += 1;
                     }
@@ -122,7 +123,7 @@ impl Model {
         let message = KeyValue {
             key: key.as_bytes().to_vec(),
             create_revision: pair.create,
-            mod_revision: revision.main,
+            mod_revision: revision.main.0,
             version: pair.version,
             value: pair.value.as_bytes().to_vec(),
             lease: pair.lease,
@@ -150,7 +151,7 @@ impl Model {
                 let within = |bounds: (i64, i64), number: i64| {
                     (bounds.0 == 0 || bounds.0 <= number) && (bounds.1 == 0 || number <= bounds.1)
                 };
-                within((request.min_mod_revision, request.max_mod_revision), revision.main)
+                within((request.min_mod_revision, request.max_mod_revision), revision.main.0)
                     && within(
                         (request.min_create_revision, request.max_create_revision),
                         pair.create,
@@ -170,7 +171,7 @@ impl Model {
         let rank = |(_, (revision, pair)): &(&String, (RevKey, &Pair))| match request.sort_target {
             1 => (pair.version, String::new()),
             2 => (pair.create, String::new()),
-            3 => (revision.main, String::new()),
+            3 => (revision.main.0, String::new()),
             4 => (0, pair.value.clone()),
             _ => (0, String::new()),
         };
@@ -198,8 +199,8 @@ impl Model {
         for (key, versions) in &self.versions {
             let kept = self.visible(key, at).map(|(revision, _)| revision);
             for (revision, pair) in versions {
-                if revision.main > at
-                    || (revision.main <= self.compacted && kept != Some(*revision))
+                if revision.main > Revision(at)
+                    || (revision.main <= Revision(self.compacted) && kept != Some(*revision))
                 {
                     continue;
                 }
@@ -285,13 +286,13 @@ impl Comparison {
                 let request = put(key, value);
                 let request = proto::etcdserverpb::PutRequest { lease: *lease, ..request };
                 let outcome = self.fixture.put_request(&request).unwrap();
-                assert_eq!(outcome.reply.revision, self.model.current);
+                assert_eq!(outcome.reply.revision, Revision(self.model.current));
                 outcome.events
             }
             Write::Delete { key, end } => {
                 let outcome = self.fixture.delete(key, end);
                 assert_eq!(outcome.reply.deleted, changes);
-                assert_eq!(outcome.reply.revision, self.model.current);
+                assert_eq!(outcome.reply.revision, Revision(self.model.current));
                 outcome.events
             }
             Write::Nest => return,
@@ -316,7 +317,7 @@ impl Comparison {
             }
         }
         let outcome = self.fixture.txn(&success(ops)).unwrap();
-        assert_eq!(outcome.reply.revision, self.model.current);
+        assert_eq!(outcome.reply.revision, Revision(self.model.current));
         self.check_events(&outcome.events, changes);
     }
 
@@ -325,7 +326,7 @@ impl Comparison {
         for (event, sub) in events.iter().zip(0..) {
             let key = String::from_utf8(event.key.to_vec()).unwrap();
             let main = self.model.current;
-            let at = RevKey::new(main, sub);
+            let at = RevKey::new(Revision(main), sub);
             let versions = &self.model.versions[&key];
             let version = versions.iter().find(|(revision, _)| *revision == at).unwrap();
             let kv = match &version.1 {
@@ -360,7 +361,7 @@ impl Comparison {
     fn step(&mut self, len: usize) -> bool {
         let at = self.model.compacted;
         let batch = self.fixture.rows.batch(self.scanned, at, len);
-        let ops = self.fixture.store.compact_step(&batch, at);
+        let ops = self.fixture.store.compact_step(&batch, Revision(at));
         self.fixture.rows.write(&ops);
         let Some((last, ..)) = batch.last() else { return false };
         self.scanned = *last;
@@ -381,7 +382,7 @@ impl Comparison {
         }
         let reply = cursor.into_reply(&self.fixture.rows).unwrap().unwrap();
         assert_eq!((reply.kvs, reply.more, reply.count), expected);
-        assert_eq!(reply.revision, revision);
+        assert_eq!(reply.revision, Revision(revision));
     }
 
     /// Reads a range while a compaction deletes rows. The read must return the right result or an
@@ -422,13 +423,13 @@ impl Comparison {
     fn check_reads(&self, request: &RangeRequest) {
         let got = self.fixture.range(request);
         let got = got.map(|reply| {
-            assert_eq!(reply.revision, self.model.current);
+            assert_eq!(reply.revision, Revision(self.model.current));
             (reply.kvs, reply.more, reply.count)
         });
         assert_eq!(got, self.model.range(request), "{request:?}");
         let at = request.revision.clamp(self.model.compacted.max(1), self.model.current);
-        let hash = self.fixture.store.hash_kv(at, &self.fixture.rows).unwrap().unwrap();
-        assert_eq!((hash.hash_revision, hash.compact_revision), (at, self.model.compacted));
+        let hash = self.fixture.store.hash_kv(Revision(at), &self.fixture.rows).unwrap().unwrap();
+        assert_eq!((hash.hash_revision.0, hash.compact_revision.0), (at, self.model.compacted));
         assert_eq!(hash.hash, self.model.hash(at), "hash at {at}");
     }
 }

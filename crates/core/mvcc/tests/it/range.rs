@@ -25,7 +25,7 @@ fn fixture() -> Fixture {
 fn check(request: &RangeRequest, pairs: &[&str], more: bool, count: i64) {
     let reply = fixture().range(request).unwrap();
     assert_eq!(show_all(&reply.kvs), pairs, "{request:?}");
-    assert_eq!((reply.more, reply.count, reply.revision), (more, count, 7), "{request:?}");
+    assert_eq!((reply.more, reply.count, reply.revision.0), (more, count, 7), "{request:?}");
 }
 
 #[test]
@@ -212,9 +212,9 @@ fn chunks_are_bounded_and_keys_beyond_the_limit_are_not_visited() {
     let revision = fixture.store.current_revision();
     let _ = fixture.delete("1007", "");
     let _ = fixture.put("9999", "");
-    let count_before = RangeRequest { revision, ..count_only };
+    let count_before = RangeRequest { revision: revision.0, ..count_only };
     assert_eq!(chunks(&fixture.store, &count_before, (10, 1000)), (vec![0], 3));
-    let limited_before = RangeRequest { revision, ..limited };
+    let limited_before = RangeRequest { revision: revision.0, ..limited };
     assert_eq!(chunks(&fixture.store, &limited_before, (10, usize::MAX)), (vec![9], 4));
 }
 

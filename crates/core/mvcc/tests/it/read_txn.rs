@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RangeRequest, TxnRequest};
-use types::{EtcdError, RevKey};
+use types::{EtcdError, RevKey, Revision};
 
 use crate::rows::{Fixture, delete_op, op, put_op, range, range_op, success, txn_op};
 
@@ -84,7 +84,7 @@ fn all_ranges_read_one_revision_despite_changes_between_steps() {
         fixture.put(["a", "b", "e", "f"][round % 4], "other");
         let _ = fixture.delete("d", "");
         let now = fixture.store.current_revision();
-        let _ = fixture.compact(now);
+        let _ = fixture.compact(now.0);
     });
     assert!(round > 8);
     assert_eq!(reply, Ok(expected));
@@ -97,8 +97,8 @@ fn a_read_of_deleted_revisions_ends_in_an_error() {
     let reply = run(&mut fixture, &request, 2, |fixture| {
         fixture.put("e", "other");
         let now = fixture.store.current_revision();
-        fixture.compact(now).unwrap();
-        let batch = fixture.rows.batch(RevKey::default(), now, 1);
+        fixture.compact(now.0).unwrap();
+        let batch = fixture.rows.batch(RevKey::default(), now.0, 1);
         let ops = fixture.store.compact_step(&batch, now);
         fixture.rows.write(&ops);
     });
@@ -119,8 +119,8 @@ fn revisions_are_checked_only_in_the_selected_branch() {
         assert!(run(&mut fixture, &other, 9, |_| ()).is_ok());
     }
     let old = success(vec![at(7), at(5)]);
-    assert_eq!(fixture.store.read_txn(&old).oldest_revision(), 5);
-    assert_eq!(fixture.store.read_txn(&success(vec![])).oldest_revision(), 9);
+    assert_eq!(fixture.store.read_txn(&old).oldest_revision(), Revision(5));
+    assert_eq!(fixture.store.read_txn(&success(vec![])).oldest_revision(), Revision(9));
 }
 
 fn compare() -> impl Strategy<Value = Compare> {

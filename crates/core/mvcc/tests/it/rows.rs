@@ -8,7 +8,7 @@ use mvcc::kv::{KvView, Pair, key_of};
 use mvcc::{History, HistoryFault, Outcome, RangeReply, Restored, Restorer, Run, Store, TxnReply};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
-use types::{Bucket, EtcdError, LeaseId, Op, RevKey};
+use types::{Bucket, EtcdError, LeaseId, Op, RevKey, Revision};
 
 /// The `key` bucket and the compaction markers.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -33,10 +33,10 @@ impl Rows {
                     assert_eq!(removed.map(|(kind, _)| kind), Some(tombstone), "{at:?}");
                 }
                 (Bucket::Meta, Some(value)) if op.key == "scheduledCompactRev" => {
-                    self.scheduled = Some(revision(value).0.main);
+                    self.scheduled = Some(revision(value).0.main.0);
                 }
                 (Bucket::Meta, Some(value)) if op.key == "finishedCompactRev" => {
-                    self.finished = Some(revision(value).0.main);
+                    self.finished = Some(revision(value).0.main.0);
                 }
                 _ => panic!("{op:?}"),
             }
@@ -45,7 +45,9 @@ impl Rows {
 
     pub(crate) fn restore(&self) -> Restored {
         let rows = self.key.iter().map(|(at, (kind, pair))| (*at, *kind, pair.clone()));
-        let restored = Store::restore(rows, self.finished, self.scheduled).unwrap();
+        let restored =
+            Store::restore(rows, self.finished.map(Revision), self.scheduled.map(Revision))
+                .unwrap();
         restored.store.check_invariants();
         for (run_len, chunk_len, bytes_max) in [(1, 1, usize::MAX), (3, 2, 0), (7, 3, 100)] {
             assert_eq!(self.restore_in_runs(run_len, chunk_len, bytes_max), restored);
@@ -56,7 +58,7 @@ impl Rows {
     /// Restores a store from several runs, as several threads would do. Each run is sorted several
     /// times while it is being filled.
     fn restore_in_runs(&self, run_len: usize, chunk_len: usize, bytes_max: usize) -> Restored {
-        let mut restorer = Restorer::new(self.finished, self.scheduled);
+        let mut restorer = Restorer::new(self.finished.map(Revision), self.scheduled.map(Revision));
         let rows: Vec<_> = self.key.iter().collect();
         for rows in rows.chunks(run_len) {
             let mut run = Run::new(bytes_max);
@@ -73,7 +75,7 @@ impl Rows {
 
     /// At most `len` rows after `after`, up to main revision `at`, with their user keys.
     pub(crate) fn batch(&self, after: RevKey, at: i64, len: usize) -> Vec<(RevKey, bool, Bytes)> {
-        let due = self.key.iter().filter(|(row, _)| **row > after && row.main <= at);
+        let due = self.key.iter().filter(|(row, _)| **row > after && row.main <= Revision(at));
         due.take(len).map(|(row, (kind, pair))| (*row, *kind, key_of(pair).unwrap())).collect()
     }
 }
@@ -125,7 +127,7 @@ impl Fixture {
     }
 
     pub(crate) fn put(&mut self, key: &'static str, value: &'static str) -> i64 {
-        self.put_request(&put(key, value)).unwrap().reply.revision
+        self.put_request(&put(key, value)).unwrap().reply.revision.0
     }
 
     pub(crate) fn delete(&mut self, key: &str, end: &str) -> Outcome<mvcc::DeleteReply> {
@@ -161,7 +163,7 @@ impl Fixture {
     }
 
     pub(crate) fn compact(&mut self, at: i64) -> Result<(), EtcdError> {
-        let ops = self.store.compact(at)?;
+        let ops = self.store.compact(Revision(at))?;
         self.rows.write(&ops);
         Ok(())
     }
@@ -170,9 +172,9 @@ impl Fixture {
     pub(crate) fn compact_fully(&mut self, at: i64) {
         self.compact(at).unwrap();
         let batch = self.rows.batch(RevKey::default(), at, usize::MAX);
-        let ops = self.store.compact_step(&batch, at);
+        let ops = self.store.compact_step(&batch, Revision(at));
         self.rows.write(&ops);
-        let ops = self.store.compact_finish(at);
+        let ops = self.store.compact_finish(Revision(at));
         self.rows.write(&ops);
         self.store.check_invariants();
         assert_eq!(self.rows.restore().store, self.store);

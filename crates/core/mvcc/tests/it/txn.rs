@@ -4,7 +4,7 @@ use mvcc::{EventKind, OpReply, TxnReply};
 use proto::etcdserverpb::compare::TargetUnion;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest};
-use types::{EtcdError, LeaseId, RevKey};
+use types::{EtcdError, LeaseId, RevKey, Revision};
 
 use crate::rows::{
     Fixture, bytes, delete, delete_op, op, put, put_op, range, range_op, show, show_all, success,
@@ -16,7 +16,7 @@ fn puts_count_revisions_and_versions() {
     let mut fixture = Fixture::default();
     assert_eq!(fixture.put("a", "1"), 2);
     assert_eq!(fixture.put("a", "2"), 3);
-    assert_eq!(fixture.delete("a", "").reply.revision, 4);
+    assert_eq!(fixture.delete("a", "").reply.revision, Revision(4));
     assert_eq!(fixture.put("a", "3"), 5);
     let replaced = fixture.put_request(&PutRequest { prev_kv: true, ..put("a", "4") }).unwrap();
     assert_eq!(replaced.reply.prev_kv.as_ref().map(show).as_deref(), Some("a=3 5/5/1"));
@@ -48,7 +48,7 @@ fn a_put_can_keep_the_value_or_the_lease() {
     assert_eq!(fixture.put_request(&both).unwrap_err(), EtcdError::LeaseNotFound);
     let in_txn = success(vec![op(Request::RequestPut(both))]);
     assert_eq!(fixture.txn(&in_txn).unwrap_err(), EtcdError::KeyNotFound);
-    assert_eq!(fixture.store.current_revision(), 5);
+    assert_eq!(fixture.store.current_revision(), Revision(5));
 }
 
 #[test]
@@ -59,17 +59,17 @@ fn deletes_make_one_tombstone_for_each_key() {
     fixture.put("c", "3");
     let request = DeleteRangeRequest { prev_kv: true, ..delete("a", "c") };
     let outcome = fixture.delete_request(&request);
-    assert_eq!((outcome.reply.deleted, outcome.reply.revision), (2, 5));
+    assert_eq!((outcome.reply.deleted, outcome.reply.revision.0), (2, 5));
     assert_eq!(show_all(&outcome.reply.prev_kvs), ["a=1 2/2/1", "b=2 3/3/1 lease 7"]);
     assert_eq!(outcome.attach, [(bytes("b"), LeaseId(7), LeaseId(0))]);
     let kinds: Vec<_> = outcome.events.iter().map(|event| (event.kind, show(&event.kv))).collect();
     let deleted = |text: &str| (EventKind::Delete, text.to_owned());
     assert_eq!(kinds, [deleted("a= 0/5/0"), deleted("b= 0/5/0")]);
     let keys: Vec<_> = outcome.ops.iter().map(|op| RevKey::parse(&op.key).unwrap()).collect();
-    assert_eq!(keys, [(RevKey::new(5, 0), true), (RevKey::new(5, 1), true)]);
+    assert_eq!(keys, [(RevKey::new(Revision(5), 0), true), (RevKey::new(Revision(5), 1), true)]);
     assert_eq!(outcome.ops[1].value.as_deref(), Some(&b"\x0a\x01b"[..]));
     let nothing = fixture.delete("a", "c");
-    assert_eq!((nothing.reply.deleted, nothing.reply.revision, nothing.ops.len()), (0, 5, 0));
+    assert_eq!((nothing.reply.deleted, nothing.reply.revision.0, nothing.ops.len()), (0, 5, 0));
 }
 
 #[test]
@@ -78,8 +78,8 @@ fn keys_of_a_lease_are_deleted_in_one_revision() {
     fixture.put("a", "1");
     fixture.put("b", "2");
     let outcome = fixture.delete_keys(&[bytes("a"), bytes("gone"), bytes("b")]);
-    assert_eq!((outcome.reply.deleted, outcome.reply.revision), (2, 4));
-    assert_eq!(fixture.delete_keys(&[bytes("a")]).reply.revision, 4);
+    assert_eq!((outcome.reply.deleted, outcome.reply.revision.0), (2, 4));
+    assert_eq!(fixture.delete_keys(&[bytes("a")]).reply.revision, Revision(4));
 }
 
 fn compare(
@@ -105,7 +105,7 @@ fn compare_fixture() -> Fixture {
 fn holds(compare: Compare) -> bool {
     let txn = TxnRequest { compare: vec![compare], ..TxnRequest::default() };
     let outcome = compare_fixture().txn(&txn).unwrap();
-    assert_eq!((outcome.reply.revision, outcome.reply.responses.len()), (4, 0));
+    assert_eq!((outcome.reply.revision.0, outcome.reply.responses.len()), (4, 0));
     outcome.reply.succeeded
 }
 
@@ -188,7 +188,7 @@ fn reads_see_earlier_writes_and_their_revision() {
         ]))
         .unwrap();
     let reply = outcome.reply;
-    assert_eq!((reply.succeeded, reply.revision), (true, 5));
+    assert_eq!((reply.succeeded, reply.revision.0), (true, 5));
     let shown: Vec<String> = reply.responses.iter().map(show_reply).collect();
     assert_eq!(
         shown,
@@ -204,7 +204,10 @@ fn reads_see_earlier_writes_and_their_revision() {
         ]
     );
     let revisions: Vec<_> = outcome.ops.iter().map(|op| RevKey::parse(&op.key).unwrap()).collect();
-    assert_eq!(revisions, [(RevKey::new(5, 0), false), (RevKey::new(5, 1), true)]);
+    assert_eq!(
+        revisions,
+        [(RevKey::new(Revision(5), 0), false), (RevKey::new(Revision(5), 1), true)]
+    );
 }
 
 /// After a write, a range in the same transaction reads an index that is one revision ahead of the
@@ -276,7 +279,7 @@ fn a_txn_without_changes_uses_no_revision() {
     let mut fixture = compare_fixture();
     for ops in [vec![], vec![range_op("a", "")], vec![delete_op("none", "")]] {
         let outcome = fixture.txn(&success(ops)).unwrap();
-        assert_eq!((outcome.reply.revision, outcome.ops.len()), (4, 0));
+        assert_eq!((outcome.reply.revision.0, outcome.ops.len()), (4, 0));
     }
 }
 
@@ -295,7 +298,7 @@ fn errors_of_the_selected_branch_prevent_all_changes() {
     let nested = txn_op(success(vec![at(9)]));
     assert_eq!(fails(&mut fixture, vec![write(), nested]), EtcdError::FutureRev);
     let branch = TxnRequest { failure: vec![at(9), leased(99)], ..success(vec![write()]) };
-    assert_eq!(fixture.txn(&branch).unwrap().reply.revision, 5);
+    assert_eq!(fixture.txn(&branch).unwrap().reply.revision, Revision(5));
     fixture.compact_fully(4);
     assert_eq!(fails(&mut fixture, vec![write(), at(3)]), EtcdError::Compacted);
     assert_eq!(fails(&mut fixture, vec![write(), at(-1)]), EtcdError::Compacted);

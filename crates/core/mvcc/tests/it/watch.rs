@@ -8,7 +8,7 @@ use mvcc::kv::{KvView, Pair};
 use mvcc::watch::{Chunk, Created, Refusal, Sink, Start, WatchSpec, WatcherKey, Watchers};
 use mvcc::{Event, EventKind};
 use proptest::prelude::*;
-use types::KeyRange;
+use types::{KeyRange, Revision};
 
 use crate::rows::{Fixture, put};
 
@@ -34,7 +34,7 @@ impl Sink for Recorder {
         &mut self,
         watcher: WatcherKey,
         prev_kv: bool,
-        header_revision: i64,
+        Revision(header_revision): Revision,
         events: &[&Event],
     ) -> bool {
         let room = self.room.entry(watcher.stream).or_insert(usize::MAX);
@@ -45,7 +45,7 @@ impl Sink for Recorder {
         let view = |event: &&Event| {
             let pair = KvView::parse(&event.kv).unwrap();
             let prev = event.previous().filter(|_| prev_kv).cloned();
-            (event.kind, event.key.clone(), pair.mod_revision, prev)
+            (event.kind, event.key.clone(), pair.mod_revision.0, prev)
         };
         let events = events.iter().map(view).collect();
         let messages = self.messages.entry(watcher).or_default();
@@ -53,11 +53,11 @@ impl Sink for Recorder {
         true
     }
 
-    fn compacted(&mut self, watcher: WatcherKey, compact_revision: i64) {
+    fn compacted(&mut self, watcher: WatcherKey, Revision(compact_revision): Revision) {
         self.messages.entry(watcher).or_default().push(Message::Compacted(compact_revision));
     }
 
-    fn progress(&mut self, watcher: WatcherKey, revision: i64) {
+    fn progress(&mut self, watcher: WatcherKey, Revision(revision): Revision) {
         self.messages.entry(watcher).or_default().push(Message::Progress(revision));
     }
 }
@@ -88,7 +88,7 @@ impl Bench {
     fn new() -> Self {
         Self {
             fixture: Fixture::default(),
-            watchers: Watchers::new(1),
+            watchers: Watchers::new(Revision(1)),
             recorder: Recorder::default(),
             log: Vec::new(),
         }
@@ -96,7 +96,7 @@ impl Bench {
 
     fn take(&mut self, events: Vec<Event>) {
         if !events.is_empty() {
-            self.log.push((self.fixture.store.current_revision(), events));
+            self.log.push((self.fixture.store.current_revision().0, events));
         }
     }
 
@@ -113,15 +113,19 @@ impl Bench {
     /// Publishes the revisions that are not published yet.
     fn publish(&mut self) {
         let published = self.watchers.published();
-        for (revision, events) in self.log.iter().filter(|(revision, _)| *revision > published) {
-            self.watchers.publish(*revision, Arc::from(events.clone()), &mut self.recorder);
+        for (revision, events) in self.log.iter().filter(|(revision, _)| *revision > published.0) {
+            self.watchers.publish(
+                Revision(*revision),
+                Arc::from(events.clone()),
+                &mut self.recorder,
+            );
             self.watchers.check_invariants();
         }
     }
 
     fn start(&self, revision: i64) -> Start {
         Start {
-            revision,
+            revision: Revision(revision),
             current: self.fixture.store.current_revision(),
             compacted: self.fixture.store.compacted_revision(),
         }
@@ -208,7 +212,7 @@ fn a_watcher_from_the_past_catches_up_and_continues() {
         bench.put("a", "3");
         bench.catch_up_all();
         assert_eq!(bench.recorder.seen(watcher), pairs(&[("a", 2), ("a", 4)]));
-        assert_eq!(bench.watchers.progress_of(1), Some(4));
+        assert_eq!(bench.watchers.progress_of(1), Some(Revision(4)));
         bench.publish();
         assert_eq!(bench.recorder.seen(watcher), pairs(&[("a", 2), ("a", 4), ("a", 5)]));
     }
@@ -221,7 +225,10 @@ fn a_watcher_from_the_future_receives_nothing_earlier() {
     for value in ["1", "2", "3", "4"] {
         bench.put("a", value);
         bench.publish();
-        assert_eq!(bench.watchers.progress_of(1).is_some(), bench.watchers.published() >= 3);
+        assert_eq!(
+            bench.watchers.progress_of(1).is_some(),
+            bench.watchers.published() >= Revision(3)
+        );
     }
     assert_eq!(bench.recorder.seen(watcher), pairs(&[("a", 4), ("a", 5)]));
 }
@@ -246,13 +253,13 @@ fn compacted_starts_end() {
         bench.put("a", value);
     }
     bench.publish();
-    bench.watchers = Watchers::new(5);
+    bench.watchers = Watchers::new(Revision(5));
     let late = bench.create(1, all(), 3);
     let at = bench.create(1, all(), 4);
     bench.fixture.compact(4).unwrap();
     let start = bench.start(3);
     let created = bench.watchers.create(1, 0, all(), start);
-    assert_eq!(created, Ok(Created { id: 2, compacted: Some(4) }));
+    assert_eq!(created, Ok(Created { id: 2, compacted: Some(Revision(4)) }));
     bench.catch_up_all();
     assert_eq!(bench.recorder.messages[&late], [Message::Compacted(4)]);
     assert_eq!(bench.recorder.seen(at), pairs(&[("a", 4), ("a", 5)]));
@@ -260,7 +267,7 @@ fn compacted_starts_end() {
     // no progress.
     assert_eq!(bench.watchers.progress_of(1), None);
     assert!(bench.watchers.cancel(late) && bench.watchers.cancel(WatcherKey { stream: 1, id: 2 }));
-    assert_eq!(bench.watchers.progress_of(1), Some(5));
+    assert_eq!(bench.watchers.progress_of(1), Some(Revision(5)));
 }
 
 #[test]
@@ -360,7 +367,9 @@ fn a_chunk_without_previous_pairs_is_not_used_for_watchers_that_want_them() {
     bench.watchers = Watchers::new(bench.watchers.published());
     let plain = bench.create(1, all(), 2);
     assert!(!bench.watchers.wants_previous());
-    let chunk = Chunk::read(&bench.fixture.rows, 2, 3, -1, CHUNK_BYTES).unwrap();
+    let chunk =
+        Chunk::read(&bench.fixture.rows, Revision(2), Revision(3), Revision(-1), CHUNK_BYTES)
+            .unwrap();
     // While the chunk was read, a watcher was created that wants previous pairs.
     let late = bench.create(2, WatchSpec { prev_kv: true, ..all() }, 3);
     bench.watchers.catch_up(chunk, &mut bench.recorder);
@@ -388,10 +397,10 @@ fn chunks_end_with_the_revision_that_fills_them() {
         let watcher = bench.create(1, all(), 2);
         for revision in 2..=4 {
             if is_recent {
-                assert!(bench.watchers.catch_up_recent(-1, 10, &mut bench.recorder));
+                assert!(bench.watchers.catch_up_recent(Revision(-1), 10, &mut bench.recorder));
             } else {
                 let (from, to) = bench.watchers.wanted_history().unwrap();
-                let chunk = Chunk::read(&bench.fixture.rows, from, to, -1, 10).unwrap();
+                let chunk = Chunk::read(&bench.fixture.rows, from, to, Revision(-1), 10).unwrap();
                 bench.watchers.catch_up(chunk, &mut bench.recorder);
             }
             assert_eq!(bench.recorder.seen(watcher).last().unwrap().1, revision);
@@ -447,7 +456,7 @@ fn skipped_revisions_come_from_history() {
     let future = bench.create(1, all(), 9);
     bench.put("a", "1");
     bench.put("a", "2");
-    bench.watchers.skip_to(3);
+    bench.watchers.skip_to(Revision(3));
     bench.watchers.check_invariants();
     assert_eq!(bench.watchers.progress_of(1), None);
     bench.put("a", "3");
@@ -528,19 +537,19 @@ proptest! {
                 Step::Compact(back) => {
                     let at = bench.fixture.store.current_revision() - i64::from(back);
                     if at > bench.fixture.store.compacted_revision() {
-                        bench.fixture.compact_fully(at);
+                        bench.fixture.compact_fully(at.0);
                     }
                 }
                 Step::Create { stream, range: (one, other), back } => {
                     let (key, end) = (name(one), if other == 6 { "\0".into() } else { name(other) });
                     let range = KeyRange::from_request(key.into(), Bytes::from(end));
                     let current = bench.fixture.store.current_revision();
-                    let start = bench.start((current - back).max(0));
+                    let start = bench.start((current - back).max(Revision::ZERO).0);
                     if let Ok(Created { id, compacted: None }) =
                         bench.watchers.create(stream, 0, spec(range.clone()), start)
                     {
-                        let from = if start.revision == 0 { current + 1 } else { start.revision };
-                        created.push((WatcherKey { stream, id }, range, from));
+                        let from = if start.revision == Revision::ZERO { current + 1 } else { start.revision };
+                        created.push((WatcherKey { stream, id }, range, from.0));
                     }
                 }
                 Step::Cancel(number) => {

@@ -3,7 +3,7 @@
 use membership::Member;
 use membership::strict::Rule;
 use proto::etcdserverpb as pb;
-use types::{EtcdError, NodeId};
+use types::{EtcdError, NodeId, Revision};
 
 use crate::call::Call;
 use crate::error::Result;
@@ -16,7 +16,7 @@ pub(crate) async fn add(
     let (member, members) =
         call.handle().add_member(&request.peer_urls, request.is_learner, Rule::Quorum).await?;
     Ok(pb::MemberAddResponse {
-        header: Some(call.header(0)),
+        header: Some(call.header(Revision::ZERO)),
         member: Some(message(&member)),
         members: messages(&members),
     })
@@ -27,7 +27,10 @@ pub(crate) async fn remove(
     request: pb::MemberRemoveRequest,
 ) -> Result<pb::MemberRemoveResponse> {
     let members = call.handle().remove_member(NodeId(request.id)).await?;
-    Ok(pb::MemberRemoveResponse { header: Some(call.header(0)), members: messages(&members) })
+    Ok(pb::MemberRemoveResponse {
+        header: Some(call.header(Revision::ZERO)),
+        members: messages(&members),
+    })
 }
 
 pub(crate) async fn update(
@@ -36,7 +39,10 @@ pub(crate) async fn update(
 ) -> Result<pb::MemberUpdateResponse> {
     check_peer_urls(&request.peer_urls)?;
     let members = call.handle().update_member(NodeId(request.id), &request.peer_urls).await?;
-    Ok(pb::MemberUpdateResponse { header: Some(call.header(0)), members: messages(&members) })
+    Ok(pb::MemberUpdateResponse {
+        header: Some(call.header(Revision::ZERO)),
+        members: messages(&members),
+    })
 }
 
 pub(crate) async fn list(
@@ -49,7 +55,7 @@ pub(crate) async fn list(
     }
     let members =
         handle.with_machine(|machine| machine.membership().members.values().map(message).collect());
-    Ok(pb::MemberListResponse { header: Some(call.header(0)), members })
+    Ok(pb::MemberListResponse { header: Some(call.header(Revision::ZERO)), members })
 }
 
 pub(crate) async fn promote(
@@ -57,7 +63,10 @@ pub(crate) async fn promote(
     request: pb::MemberPromoteRequest,
 ) -> Result<pb::MemberPromoteResponse> {
     let members = call.handle().promote_member(NodeId(request.id), call.caller.token()).await?;
-    Ok(pb::MemberPromoteResponse { header: Some(call.header(0)), members: messages(&members) })
+    Ok(pb::MemberPromoteResponse {
+        header: Some(call.header(Revision::ZERO)),
+        members: messages(&members),
+    })
 }
 
 /// Checks that each peer URL has a known scheme, a host, a port and no path (server-config.md 6).

@@ -18,7 +18,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
 use runtime::{Handle, WatchItem, WatchStream};
 use types::error::GrpcCode;
-use types::{EtcdError, KeyRange};
+use types::{EtcdError, KeyRange, Revision};
 
 use super::{kv, lease};
 use crate::call::Call;
@@ -31,7 +31,7 @@ const DEFAULT_TTL_SECONDS: i64 = 60;
 /// A key in the queue.
 pub(super) struct Contender {
     pub(super) key: Bytes,
-    pub(super) create_revision: i64,
+    pub(super) create_revision: Revision,
     pub(super) lease: i64,
 }
 
@@ -41,7 +41,7 @@ impl Contender {
         let compare = vec![pb::Compare {
             key: self.key.clone(),
             target: CompareTarget::Create.into(),
-            target_union: Some(TargetUnion::CreateRevision(self.create_revision)),
+            target_union: Some(TargetUnion::CreateRevision(self.create_revision.0)),
             ..pb::Compare::default()
         }];
         let success = vec![pb::RequestOp { request: Some(op) }];
@@ -67,9 +67,9 @@ impl Contender {
 pub(super) struct Winner {
     pub(super) contender: Contender,
     /// The revision at which the call joined the queue.
-    pub(super) joined_revision: i64,
+    pub(super) joined_revision: Revision,
     /// A revision at which the contender had the first place.
-    pub(super) won_revision: i64,
+    pub(super) won_revision: Revision,
 }
 
 /// Joins the queue of `name` and waits for the first place. `value` replaces the value of an
@@ -89,7 +89,7 @@ pub(super) async fn contend(
     let sign = if lease < 0 { "-" } else { "" };
     let key = [&queue.key, format!("{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into();
     let (contender, joined_revision) =
-        join(call, Contender { key, create_revision: 0, lease }, value).await?;
+        join(call, Contender { key, create_revision: Revision::ZERO, lease }, value).await?;
     let mut waiting = Waiting(Some((call.handle(), &contender)));
     let won = wait(call, &contender, &queue).await;
     // After `UNAVAILABLE` the client repeats the call at another member. It keeps its place, and a
@@ -106,12 +106,12 @@ async fn join(
     call: &mut Call,
     mut contender: Contender,
     value: Option<Bytes>,
-) -> Result<(Contender, i64)> {
+) -> Result<(Contender, Revision)> {
     let failure = vec![pb::RequestOp { request: Some(Request::RequestRange(contender.get())) }];
     let create = pb::TxnRequest { failure, ..contender.put(value.clone().unwrap_or_default()) };
     let mut done = kv::txn(call, create).await?;
     let revision = done.header.unwrap_or_default().revision;
-    contender.create_revision = revision;
+    contender.create_revision = Revision(revision);
     if let Some(Response::ResponseRange(found)) = done.responses.pop().and_then(|op| op.response)
         && let Some(existing) = found.kvs.first()
     {
@@ -121,12 +121,12 @@ async fn join(
             kv::txn(call, contender.put(value)).await?;
         }
     }
-    Ok((contender, revision))
+    Ok((contender, Revision(revision)))
 }
 
 /// Waits until all older keys are deleted. Local reads suffice to find them: this member has
 /// applied the contender's own entry, and no older key can appear later.
-async fn wait(call: &Call, contender: &Contender, queue: &pb::RangeRequest) -> Result<i64> {
+async fn wait(call: &Call, contender: &Contender, queue: &pb::RangeRequest) -> Result<Revision> {
     let handle = call.handle();
     let last_two = lock_queue::last_two(queue, contender.create_revision);
     loop {

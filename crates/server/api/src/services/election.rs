@@ -10,7 +10,7 @@ use proto::StoredKeyValue;
 use proto::etcdserverpb::RangeRequest;
 use proto::v3electionpb as pb;
 use runtime::WatchStream;
-use types::{EtcdError, KeyRange};
+use types::{EtcdError, KeyRange, Revision};
 
 use super::contenders::{Contender, contend, next_events, view, watch_spec, without_code};
 use super::kv;
@@ -25,7 +25,7 @@ pub(crate) async fn campaign(
     let pb::CampaignRequest { name, lease, value } = request;
     let winner = contend(call, &name, lease, Some(value)).await.map_err(without_code)?;
     let Contender { key, create_revision: rev, lease } = winner.contender;
-    let leader = Some(pb::LeaderKey { name, key, rev, lease });
+    let leader = Some(pb::LeaderKey { name, key, rev: rev.0, lease });
     Ok(pb::CampaignResponse { header: Some(call.header(winner.joined_revision)), leader })
 }
 
@@ -51,7 +51,7 @@ pub(crate) async fn resign(
 
 fn contender(leader: Option<pb::LeaderKey>) -> Result<Contender> {
     let pb::LeaderKey { key, rev, lease, .. } = leader.ok_or(EtcdError::MissingLeaderKey)?;
-    Ok(Contender { key, create_revision: rev, lease })
+    Ok(Contender { key, create_revision: Revision(rev), lease })
 }
 
 pub(crate) async fn leader(
@@ -108,7 +108,7 @@ impl Observer {
     }
 
     /// Returns the leader after the next event and the event's revision, if the event matters.
-    async fn next_leader(&mut self) -> Result<Option<(Option<Pair>, i64)>> {
+    async fn next_leader(&mut self) -> Result<Option<(Option<Pair>, Revision)>> {
         let handle = self.call.handle();
         let Some(watch) = &self.watch else {
             let (mut found, revision) = handle.range(&self.first).await?;
@@ -131,7 +131,7 @@ impl Observer {
         if event.kind == EventKind::Put {
             return Ok(Some((Some(event.kv), revision)));
         }
-        match handle.range(&RangeRequest { revision, ..self.first.clone() }).await {
+        match handle.range(&RangeRequest { revision: revision.0, ..self.first.clone() }).await {
             Err(EtcdError::Compacted) => {
                 self.watch = None;
                 Ok(None)

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use apply::Response as Applied;
 use proto::etcdserverpb as pb;
-use types::EtcdError;
+use types::{EtcdError, Revision};
 
 use crate::call::Call;
 use crate::error::Result;
@@ -90,7 +90,7 @@ pub(crate) async fn compact(
 ) -> Result<pb::CompactionResponse> {
     let done = call.propose(|entry| entry.compaction = Some(request)).await?;
     if request.physical {
-        call.handle().wait_compacted(request.revision).await?;
+        call.handle().wait_compacted(Revision(request.revision)).await?;
     }
     Ok(pb::CompactionResponse { header: Some(call.header_of(&done)) })
 }

@@ -6,7 +6,7 @@ use proto::etcdserverpb as pb;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::downgrade_request::DowngradeAction;
 use proto::membershippb::DowngradeInfoSetRequest;
-use types::{EtcdError, NodeId};
+use types::{EtcdError, NodeId, Revision};
 
 use crate::call::Call;
 use crate::error::Result;
@@ -75,12 +75,12 @@ pub(crate) async fn hash_kv(
     call: &mut Call,
     request: pb::HashKvRequest,
 ) -> Result<pb::HashKvResponse> {
-    let (hash, current) = call.handle().hash_for_clients(request.revision).await?;
+    let (hash, current) = call.handle().hash_for_clients(Revision(request.revision)).await?;
     Ok(pb::HashKvResponse {
         header: Some(call.header(current)),
         hash: hash.hash,
-        compact_revision: hash.compact_revision,
-        hash_revision: hash.hash_revision,
+        compact_revision: hash.compact_revision.0,
+        hash_revision: hash.hash_revision.0,
     })
 }
 

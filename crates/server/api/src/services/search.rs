@@ -15,6 +15,7 @@ use proto::StoredKeyValue;
 use proto::etcdserverpb::RangeRequest;
 use proto::etch::{SearchRequest, SearchResponse};
 use runtime::RangeStream;
+use types::Revision;
 use types::error::GrpcCode;
 
 use super::kv;
@@ -44,7 +45,7 @@ pub(crate) async fn open(mut call: Call, request: SearchRequest) -> Result<Strea
         call,
         text: Finder::new(&text).into_owned(),
         is_keys_only: keys_only,
-        revision: range.revision,
+        revision: Revision(range.revision),
         left: usize::try_from(limit).ok().filter(|limit| *limit > 0),
         searched: 0,
     };
@@ -57,7 +58,7 @@ struct Matches {
     range: RangeStream,
     text: Finder<'static>,
     is_keys_only: bool,
-    revision: i64,
+    revision: Revision,
     /// Number of matches that may still be sent, or `None` if there is no limit.
     left: Option<usize>,
     searched: i64,

@@ -27,7 +27,7 @@ use runtime::access::{Delivery, WatchChecks};
 use runtime::{WatchCharge, WatchItem, WatchStream};
 use tokio::sync::mpsc;
 use types::error::GrpcCode;
-use types::{EtcdError, KeyRange};
+use types::{EtcdError, KeyRange, Revision};
 
 use crate::call::Call;
 use crate::error::Error;
@@ -188,7 +188,7 @@ impl Session {
         };
         self.created.push_back(request.fragment);
         match verdict {
-            Ok(()) => self.stream.create(request.watch_id, spec, request.start_revision),
+            Ok(()) => self.stream.create(request.watch_id, spec, Revision(request.start_revision)),
             // Clients open a new stream after this error, but give up a refused watcher.
             Err(error) if error.code() == GrpcCode::Unavailable => return Err(error.into()),
             Err(error) => self.stream.refuse(Refusal::Denied(error)),
@@ -246,7 +246,7 @@ impl Session {
         cancel_reason: String,
         batch: &mut Batch,
     ) -> Result<(), Error> {
-        let with = |revision: i64, watch_id: i64| WatchResponse {
+        let with = |revision: Revision, watch_id: i64| WatchResponse {
             header: Some(self.call.header(revision)),
             watch_id,
             ..WatchResponse::default()
@@ -264,9 +264,11 @@ impl Session {
             WatchItem::Canceled { id, revision } => {
                 WatchResponse { canceled: true, cancel_reason, ..with(revision, id) }
             }
-            WatchItem::Compacted { id, compact_revision } => {
-                WatchResponse { canceled: true, compact_revision, ..with(0, id) }
-            }
+            WatchItem::Compacted { id, compact_revision } => WatchResponse {
+                canceled: true,
+                compact_revision: compact_revision.0,
+                ..with(Revision::ZERO, id)
+            },
             WatchItem::Events { id, prev_kv, revision, ref events } => {
                 let header = self.call.header(revision);
                 let fragment_bytes = self.fragmented.contains(&id).then_some(self.fragment_bytes);

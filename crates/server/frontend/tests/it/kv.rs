@@ -48,7 +48,7 @@ fn pairs(reply: &RangeResponse) -> Vec<(Bytes, Bytes, i64)> {
     let pair = |stored: &proto::StoredKeyValue| {
         let view = mvcc::kv::KvView::parse(&stored.0).unwrap();
         let bytes = |slice: &[u8]| Bytes::copy_from_slice(slice);
-        (bytes(view.key), bytes(view.value), view.mod_revision)
+        (bytes(view.key), bytes(view.value), view.mod_revision.0)
     };
     reply.kvs.iter().map(pair).collect()
 }

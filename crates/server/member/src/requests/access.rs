@@ -13,7 +13,7 @@ use std::sync::Arc;
 use apply::Machine;
 use auth::{Authorizer, Identity};
 use planted::Bug;
-use types::{EtcdError, LeaseId};
+use types::{EtcdError, LeaseId, Revision};
 
 use crate::watch::WatchItem;
 
@@ -226,7 +226,7 @@ pub enum Delivery {
         /// ID of the watcher.
         id: i64,
         /// The revision for the header of the response.
-        revision: i64,
+        revision: Revision,
         /// The reason.
         error: EtcdError,
     },

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use mvcc::watch::{Created, Refusal, Start, WatchSpec, WatcherKey};
+use types::Revision;
 
 use crate::host::Host;
 use crate::message::Message;
@@ -29,7 +30,7 @@ impl WatchStream {
     /// Creates a watcher and queues the response to the client. `wanted` is the ID that the client
     /// has chosen, or 0 to choose a free one. `revision` is the first revision whose events are
     /// sent, or 0 for future events only.
-    pub fn create(&self, wanted: i64, spec: WatchSpec, revision: i64) {
+    pub fn create(&self, wanted: i64, spec: WatchSpec, revision: Revision) {
         let start = {
             let published = self.shared.state.read();
             let store = published.machine.store();
@@ -130,7 +131,7 @@ impl WatchStream {
         &self.shared.watch
     }
 
-    fn current_revision(&self) -> i64 {
+    fn current_revision(&self) -> Revision {
         self.shared.state.read().machine.store().current_revision()
     }
 }

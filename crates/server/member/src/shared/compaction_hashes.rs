@@ -6,6 +6,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use mvcc::HashReply;
+use types::Revision;
 
 /// Number of hashes that are kept, as in etcd.
 const KEPT: usize = 10;
@@ -26,12 +27,12 @@ impl CompactionHashes {
     }
 
     /// Returns the hash that peers get for a revision, if it is that of a compaction.
-    pub fn for_peers(&self, revision: i64) -> Option<HashReply> {
+    pub fn for_peers(&self, revision: Revision) -> Option<HashReply> {
         self.all().into_iter().find(|hash| hash.hash_revision == revision)
     }
 
     /// Returns the hash of the compaction at a revision.
-    pub fn at(&self, revision: i64) -> Option<HashReply> {
+    pub fn at(&self, revision: Revision) -> Option<HashReply> {
         self.lock().iter().map(|kept| kept.hash).find(|hash| hash.hash_revision == revision)
     }
 

@@ -96,6 +96,7 @@ pub fn fault(error: &EngineError) -> HistoryFault {
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+    use types::Revision;
 
     use apply::Source as _;
     use backend::{BoltEngine, Engine as _};
@@ -131,7 +132,11 @@ mod tests {
                 value: vec![7; 200].into(),
                 ..Default::default()
             };
-            Op::put(Bucket::Key, RevKey::new(main, 0).to_live().to_vec(), pair.encode_to_vec())
+            Op::put(
+                Bucket::Key,
+                RevKey::new(Revision(main), 0).to_live().to_vec(),
+                pair.encode_to_vec(),
+            )
         }));
         engine.commit(&overlay.begin_flush().to_batch()).unwrap();
         let view = engine.view();

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use types::{EtcdError, limits};
+use types::{EtcdError, Revision, limits};
 
 use crate::clock::Clock;
 
@@ -28,14 +28,14 @@ struct State {
     next: u64,
     /// The registered reads. The key is the revision and a number that distinguishes reads of the
     /// same revision. The value is the time at which the read started.
-    registered: BTreeMap<(i64, u64), Instant>,
+    registered: BTreeMap<(Revision, u64), Instant>,
 }
 
 /// Guard that keeps a revision readable until it is dropped.
 #[must_use]
 pub struct OpenRevision {
     readers: Arc<Readers>,
-    key: (i64, u64),
+    key: (Revision, u64),
 }
 
 impl Drop for OpenRevision {
@@ -54,7 +54,7 @@ impl Readers {
     ///
     /// # Errors
     /// `RequestTooManyRequests` when too many reads are registered.
-    pub fn open(self: &Arc<Self>, revision: i64) -> Result<OpenRevision, EtcdError> {
+    pub fn open(self: &Arc<Self>, revision: Revision) -> Result<OpenRevision, EtcdError> {
         let mut state = self.lock();
         if state.registered.len() >= limits::READS_PROTECTED_MAX {
             return Err(EtcdError::RequestTooManyRequests);
@@ -73,13 +73,13 @@ impl Readers {
 
     /// Whether a compaction at `at` must wait, because a read within its time limit needs an older
     /// revision.
-    pub(crate) fn hold_back(&self, at: i64, now: Instant) -> bool {
+    pub(crate) fn hold_back(&self, at: Revision, now: Instant) -> bool {
         let latest = self.lock().registered.range(..(at, 0)).map(|(_, began)| *began).max();
         let Some(began) = latest else { return false };
         let is_in_time = now < began + PROTECTED_MAX;
         if !is_in_time {
             tracing::warn!(
-                revision = at,
+                revision = at.0,
                 "compaction continues although a read still needs a revision; the read has taken \
                 too long"
             );
@@ -104,29 +104,29 @@ mod tests {
     #[test]
     fn only_reads_of_older_revisions_keep_a_compaction_waiting() {
         let (readers, now) = (readers(), Instant::now());
-        let at_seven = readers.open(7).unwrap();
-        assert!(!readers.hold_back(7, now) && readers.hold_back(8, now));
-        let at_five = readers.open(5).unwrap();
+        let at_seven = readers.open(Revision(7)).unwrap();
+        assert!(!readers.hold_back(Revision(7), now) && readers.hold_back(Revision(8), now));
+        let at_five = readers.open(Revision(5)).unwrap();
         drop(at_seven);
-        assert!(!readers.hold_back(5, now) && readers.hold_back(6, now));
+        assert!(!readers.hold_back(Revision(5), now) && readers.hold_back(Revision(6), now));
         drop(at_five);
-        assert!(!readers.hold_back(8, now));
+        assert!(!readers.hold_back(Revision(8), now));
     }
 
     #[test]
     fn a_stuck_read_delays_a_compaction_only_for_a_while() {
         let readers = readers();
-        let _stuck = readers.open(5).unwrap();
-        assert!(!readers.hold_back(6, Instant::now() + PROTECTED_MAX));
+        let _stuck = readers.open(Revision(5)).unwrap();
+        assert!(!readers.hold_back(Revision(6), Instant::now() + PROTECTED_MAX));
     }
 
     #[test]
     fn reads_are_counted() {
         let readers = readers();
         let open: Vec<_> =
-            (0..limits::READS_PROTECTED_MAX).map(|_| readers.open(1).unwrap()).collect();
-        assert_eq!(readers.open(1).err(), Some(EtcdError::RequestTooManyRequests));
+            (0..limits::READS_PROTECTED_MAX).map(|_| readers.open(Revision(1)).unwrap()).collect();
+        assert_eq!(readers.open(Revision(1)).err(), Some(EtcdError::RequestTooManyRequests));
         drop(open);
-        assert!(readers.open(1).is_ok());
+        assert!(readers.open(Revision(1)).is_ok());
     }
 }

@@ -13,7 +13,7 @@ use backend::{Engine, Overlay, Sizes, View};
 use bytes::Bytes;
 use mvcc::{History, HistoryFault};
 use tokio::sync::Notify;
-use types::{Bucket, LogIndex, NodeId, Op, RevKey};
+use types::{Bucket, LogIndex, NodeId, Op, RevKey, Revision};
 
 use crate::shared::history::{OverlayHistory, fault};
 
@@ -40,7 +40,7 @@ pub struct AllRows {
     /// The database.
     pub view: Arc<dyn View>,
     /// The revision of the key-value store.
-    pub revision: i64,
+    pub revision: Revision,
 }
 
 /// The replicated state, with copies of the values that requests need without a lock.

@@ -325,13 +325,15 @@ fn has_worked(applied: &Applied) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use types::Revision;
+
     use super::*;
 
     #[test]
     fn operations_of_nested_transactions_count() {
         let stats = Stats::default();
-        let txn = |responses| TxnReply { succeeded: true, responses, revision: 0 };
-        let put = || OpReply::Put(mvcc::PutReply { prev_kv: None, revision: 2 });
+        let txn = |responses| TxnReply { succeeded: true, responses, revision: Revision::ZERO };
+        let put = || OpReply::Put(mvcc::PutReply { prev_kv: None, revision: Revision(2) });
         let nested = OpReply::Txn(txn(vec![put(), OpReply::Range(mvcc::RangeReply::default())]));
         stats.txn(&txn(vec![put(), nested]));
         stats.txn(&txn(vec![put()]));

@@ -18,7 +18,7 @@ use consensus::Input;
 use mvcc::Event;
 use planted::Bug;
 use proto::raftpb::{ConfState, Entry, EntryType, Snapshot};
-use types::LogIndex;
+use types::{LogIndex, Revision};
 
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
@@ -49,7 +49,7 @@ pub struct Apply {
     large_delete: Option<LargeDelete>,
     /// The events of revisions that are not passed on yet, in order. Only a large delete keeps
     /// them for long.
-    events: Vec<(i64, Vec<Event>)>,
+    events: Vec<(Revision, Vec<Event>)>,
     snapshots: SnapshotTrigger,
     v2_watchers: V2Watchers,
     /// The last applied index for which raft was woken.
@@ -282,7 +282,7 @@ impl Apply {
         Ok(())
     }
 
-    fn compact_rows(&self, rows: &HistoryRows, at: i64) {
+    fn compact_rows(&self, rows: &HistoryRows, at: Revision) {
         let Shared { stats, clock, state, .. } = &*self.shared;
         let Published { machine, overlay } = &mut *state.write();
         let began = clock.now();
@@ -294,7 +294,7 @@ impl Apply {
         stats.compaction_pauses.observe(pause);
     }
 
-    fn compact_finish(&self, at: i64) {
+    fn compact_finish(&self, at: Revision) {
         let Published { machine, overlay } = &mut *self.shared.state.write();
         overlay.extend(machine.compact_finish(at));
         self.shared.stats.compaction_last.set(self.shared.clock.since_epoch().as_secs());

@@ -11,7 +11,7 @@ use backend::{EngineError, View};
 use bytes::Bytes;
 use mvcc::CompactionHash;
 use tokio::sync::watch;
-use types::{Bucket, RevKey};
+use types::{Bucket, RevKey, Revision};
 
 use super::{Fault, Next, Step};
 use crate::host::Host;
@@ -30,18 +30,18 @@ const UNCOMMITTED_BYTES_MAX: usize = 32 << 20;
 pub struct Compact {
     shared: Arc<Shared>,
     /// Revisions of the unfinished compactions. The first one is in progress.
-    scheduled: VecDeque<i64>,
+    scheduled: VecDeque<Revision>,
     stage: Stage,
     /// Whether the stage begins only after [`ToCompact::Continue`].
     is_waiting: bool,
     began: Instant,
-    finished: watch::Sender<i64>,
+    finished: watch::Sender<Revision>,
     /// The hash of the compaction in progress, as long as it has seen every row.
     hash: Option<CompactionHash>,
     /// The size of the rows that were read since this step last waited for a commit.
     uncommitted_bytes: usize,
     /// Up to this revision, rows may have been deleted before they could be hashed.
-    resumed: i64,
+    resumed: Revision,
 }
 
 /// What a compaction does next.
@@ -64,16 +64,16 @@ impl Compact {
             stage: Stage::CommitStart,
             is_waiting: false,
             began: shared.clock.now(),
-            finished: watch::Sender::new(0),
+            finished: watch::Sender::new(Revision::ZERO),
             hash: None,
             uncommitted_bytes: 0,
-            resumed: 0,
+            resumed: Revision::ZERO,
         }
     }
 
     /// Returns a channel with the revision of the last compaction whose rows are durably deleted.
     #[must_use]
-    pub fn finished(&self) -> watch::Receiver<i64> {
+    pub fn finished(&self) -> watch::Receiver<Revision> {
         self.finished.subscribe()
     }
 
@@ -85,7 +85,12 @@ impl Compact {
     }
 
     /// Reads and hashes the next rows of the compaction at `at`, and has them deleted.
-    fn next_batch(&mut self, host: &dyn Host, from: RevKey, at: i64) -> Result<Stage, EngineError> {
+    fn next_batch(
+        &mut self,
+        host: &dyn Host,
+        from: RevKey,
+        at: Revision,
+    ) -> Result<Stage, EngineError> {
         let view = self.shared.state.view();
         let rows_max = self.shared.options.compaction.batch_rows;
         let Batch { rows, values, bytes, next } = Batch::read(view.as_ref(), from, at, rows_max)?;
@@ -166,7 +171,7 @@ impl Step for Compact {
             Stage::Report => {
                 self.shared.stats.compactions.observe(now - self.began);
                 self.finished.send_replace(at);
-                tracing::info!(revision = at, "finished scheduled compaction");
+                tracing::info!(revision = at.0, "finished scheduled compaction");
                 self.scheduled.pop_front();
                 Stage::CommitStart
             }
@@ -176,9 +181,9 @@ impl Step for Compact {
 }
 
 /// Returns the revision of the last compaction that has ended in this view, or -1.
-fn finished_compaction(view: &dyn View) -> Result<i64, EngineError> {
+fn finished_compaction(view: &dyn View) -> Result<Revision, EngineError> {
     let row = view.get(Bucket::Meta, b"finishedCompactRev")?;
-    Ok(row.and_then(|row| RevKey::parse(&row)).map_or(-1, |(key, _)| key.main))
+    Ok(row.and_then(|row| RevKey::parse(&row)).map_or(mvcc::NEVER_COMPACTED, |(key, _)| key.main))
 }
 
 /// Consecutive rows up to a compacted revision.
@@ -194,7 +199,12 @@ struct Batch {
 
 impl Batch {
     /// Reads the next rows from revision `from` up to the compacted revision `at`.
-    fn read(view: &dyn View, from: RevKey, at: i64, rows_max: usize) -> Result<Self, EngineError> {
+    fn read(
+        view: &dyn View,
+        from: RevKey,
+        at: Revision,
+        rows_max: usize,
+    ) -> Result<Self, EngineError> {
         let mut batch = Self::default();
         view.scan(Bucket::Key, &from.to_live(), &mut |key, value| {
             let Some((revision, tombstone)) = RevKey::parse(key) else {
@@ -234,11 +244,15 @@ mod tests {
             KeyValue { key: "k".into(), value: vec![0; 1 << 20].into(), ..Default::default() };
         let (row, mut rows) = (Bytes::from(pair.encode_to_vec()), Rows::default());
         for main in 1..=20 {
-            rows.push(Op::put(Bucket::Key, RevKey::new(main, 0).to_live().to_vec(), row.clone()));
+            rows.push(Op::put(
+                Bucket::Key,
+                RevKey::new(Revision(main), 0).to_live().to_vec(),
+                row.clone(),
+            ));
         }
         let mut engine = MemoryEngine::new();
         engine.commit(&rows.to_batch()).unwrap();
-        let batch = Batch::read(&engine, RevKey::default(), 20, 1000).unwrap();
-        assert_eq!((batch.rows.len(), batch.next), (8, Some(RevKey::new(9, 0))));
+        let batch = Batch::read(&engine, RevKey::default(), Revision(20), 1000).unwrap();
+        assert_eq!((batch.rows.len(), batch.next), (8, Some(RevKey::new(Revision(9), 0))));
     }
 }

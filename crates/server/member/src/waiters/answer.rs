@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use apply::Reply;
 use tokio::sync::{Notify, oneshot};
-use types::{EtcdError, Term};
+use types::{EtcdError, Revision, Term};
 
 use super::timeline::Passage;
 
@@ -15,7 +15,7 @@ pub struct Outcome {
     /// entry was not applied.
     pub reply: Result<Reply, EtcdError>,
     /// Revision of the key-value store after the entry.
-    pub revision: i64,
+    pub revision: Revision,
     /// Term of the log entry.
     pub term: Term,
     /// The times of an applied proposal, which the waiters fill in. They are boxed because an
@@ -32,7 +32,7 @@ impl Outcome {
     }
 
     pub(super) fn failure(error: EtcdError) -> Self {
-        Self { reply: Err(error), revision: 0, term: Term(0), passage: None }
+        Self { reply: Err(error), revision: Revision::ZERO, term: Term(0), passage: None }
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use mvcc::Event;
 use mvcc::watch::{Refusal, Sink, WatcherKey};
 use tokio::sync::Notify;
-use types::limits;
+use types::{Revision, limits};
 
 use super::SharedEvents;
 use crate::options::tuning::Tuning;
@@ -28,28 +28,28 @@ pub enum WatchItem {
         /// ID of the watcher.
         id: i64,
         /// Current revision of the key-value store.
-        revision: i64,
+        revision: Revision,
     },
     /// The server refused to create a watcher.
     Refused {
         /// The reason for the refusal.
         refusal: Refusal,
         /// Current revision of the key-value store.
-        revision: i64,
+        revision: Revision,
     },
     /// A watcher was canceled because the client requested it.
     Canceled {
         /// ID of the watcher.
         id: i64,
         /// Current revision of the key-value store.
-        revision: i64,
+        revision: Revision,
     },
     /// A watcher ended, because revisions that it needs were compacted.
     Compacted {
         /// ID of the watcher.
         id: i64,
         /// The oldest revision that was not compacted.
-        compact_revision: i64,
+        compact_revision: Revision,
     },
     /// Events for a watcher, in order. The events of one revision are never split between two
     /// responses.
@@ -59,7 +59,7 @@ pub enum WatchItem {
         /// Whether the client has requested the previous key-value pairs.
         prev_kv: bool,
         /// The revision for the header of the response.
-        revision: i64,
+        revision: Revision,
         /// The events.
         events: SharedEvents,
     },
@@ -68,7 +68,7 @@ pub enum WatchItem {
         /// ID of the watcher; `None` when the response is about all watchers of the stream.
         id: Option<i64>,
         /// The revision up to which all events have been sent.
-        revision: i64,
+        revision: Revision,
     },
 }
 
@@ -304,7 +304,7 @@ impl Sink for Queues<'_> {
         &mut self,
         watcher: WatcherKey,
         prev_kv: bool,
-        header_revision: i64,
+        header_revision: Revision,
         events: &[&Event],
     ) -> bool {
         // The stream of this watcher is closed, so its events are dropped. The watcher itself is
@@ -328,13 +328,13 @@ impl Sink for Queues<'_> {
         taken
     }
 
-    fn compacted(&mut self, watcher: WatcherKey, compact_revision: i64) {
+    fn compacted(&mut self, watcher: WatcherKey, compact_revision: Revision) {
         if let Some(queue) = self.queues.get(&watcher.stream) {
             queue.push(WatchItem::Compacted { id: watcher.id, compact_revision });
         }
     }
 
-    fn progress(&mut self, watcher: WatcherKey, revision: i64) {
+    fn progress(&mut self, watcher: WatcherKey, revision: Revision) {
         if let Some(queue) = self.queues.get(&watcher.stream) {
             queue.push(WatchItem::Progress { id: Some(watcher.id), revision });
         }
@@ -358,7 +358,7 @@ mod tests {
 
     fn offer(queue: &Queue, bytes: usize) -> bool {
         let events = SharedEvents::new(&[&event(bytes)]);
-        let item = WatchItem::Events { id: 0, prev_kv: false, revision: 2, events };
+        let item = WatchItem::Events { id: 0, prev_kv: false, revision: Revision(2), events };
         queue.offer(item) != Offered::Refused
     }
 
@@ -378,7 +378,7 @@ mod tests {
         ];
         let mut sink = Queues::new(&queues, &sent);
         for (id, (wanted, prev_kv, is_new)) in (0..).zip(table) {
-            assert!(sink.events(WatcherKey { stream: 0, id }, prev_kv, 2, wanted));
+            assert!(sink.events(WatcherKey { stream: 0, id }, prev_kv, Revision(2), wanted));
             let Some(Taken::Items(items, _)) = queues[&0].take() else { panic!("{id}") };
             let [WatchItem::Events { events, .. }] = &items[..] else { panic!("{items:?}") };
             assert!(events.iter().eq(wanted.iter().copied()), "{id}");
@@ -411,7 +411,7 @@ mod tests {
         }
         assert!(!offer(&queue, 1) && !queue.has_room());
         // The response to a client's request is never refused.
-        queue.push(WatchItem::Canceled { id: 0, revision: 1 });
+        queue.push(WatchItem::Canceled { id: 0, revision: Revision(1) });
         let items = limits::WATCH_STREAM_RESPONSES + 1;
         let (drained, room_at) = drain(&queue);
         assert_eq!(drained, items);
@@ -471,7 +471,7 @@ mod tests {
         for round in 1..4 {
             let mut sink = Queues::new(&queues, &events_sent);
             for id in 0..3 {
-                assert!(sink.events(WatcherKey { stream: 7, id }, false, 2, &[&event]));
+                assert!(sink.events(WatcherKey { stream: 7, id }, false, Revision(2), &[&event]));
             }
             let reader = tokio::spawn({
                 let queue = Arc::clone(&queue);

@@ -5,7 +5,7 @@ use http::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use mvcc::HashReply;
 use peers::{PeerReply, PeerRequest};
 use serde::Deserialize;
-use types::EtcdError;
+use types::{EtcdError, Revision};
 
 use crate::handle::Handle;
 
@@ -30,7 +30,7 @@ pub(crate) async fn answer(handle: &Handle, request: PeerRequest) -> Option<Peer
     let Ok(body) = serde_json::from_slice::<Body>(&request.body) else {
         return Some(text(StatusCode::BAD_REQUEST, "error unmarshalling request"));
     };
-    Some(match for_peers(handle, body.revision).await {
+    Some(match for_peers(handle, Revision(body.revision)).await {
         Ok((hash, current)) => {
             let json = hash_json(current, hash.hash, hash.compact_revision);
             reply(StatusCode::OK, "application/json", json, &own)
@@ -48,10 +48,10 @@ pub(crate) async fn answer(handle: &Handle, request: PeerRequest) -> Option<Peer
 /// Like [`Handle::hash_kv`], but prefers the hash of a compaction at this revision.
 pub(crate) async fn for_peers(
     handle: &Handle,
-    revision: i64,
-) -> Result<(HashReply, i64), EtcdError> {
+    revision: Revision,
+) -> Result<(HashReply, Revision), EtcdError> {
     let current = handle.with_machine(|machine| machine.store().current_revision());
-    let wanted = if revision == 0 { current } else { revision };
+    let wanted = if revision == Revision::ZERO { current } else { revision };
     match handle.inner().shared.compaction_hashes.for_peers(wanted) {
         Some(hash) => Ok((hash, current)),
         None => handle.hash_kv(revision).await,
@@ -59,12 +59,12 @@ pub(crate) async fn for_peers(
 }
 
 /// Builds the JSON body of the reply. Fields with the value zero are omitted, as by Go's encoder.
-fn hash_json(revision: i64, hash: u32, compact_revision: i64) -> String {
+fn hash_json(revision: Revision, hash: u32, compact_revision: Revision) -> String {
     let mut json = format!(r#"{{"header":{{"revision":{revision}}}"#);
     if hash != 0 {
         json.push_str(&format!(r#","hash":{hash}"#));
     }
-    if compact_revision != 0 {
+    if compact_revision != Revision::ZERO {
         json.push_str(&format!(r#","compact_revision":{compact_revision}"#));
     }
     json.push('}');

@@ -21,7 +21,7 @@ use proto::etcdserverpb as pb;
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
-use types::{EtcdError, LeaseId, NodeId};
+use types::{EtcdError, LeaseId, NodeId, Revision};
 
 use crate::handle::Handle;
 
@@ -108,7 +108,7 @@ impl Handle {
     /// Returns the leases that this member knows, and the current revision of its store. On the
     /// leader, the leases are sorted by expiry time, the earliest first.
     #[must_use]
-    pub fn leases(&self) -> (Vec<LeaseId>, i64) {
+    pub fn leases(&self) -> (Vec<LeaseId>, Revision) {
         let shared = &self.inner().shared;
         let (mut expiries, revision) = {
             let published = shared.state.read();

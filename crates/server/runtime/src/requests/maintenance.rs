@@ -14,7 +14,7 @@ use member::shared::history::fault;
 use member::shared::state::AllRows;
 use mvcc::HashReply;
 use tokio::sync::oneshot;
-use types::{Bucket, EtcdError, NodeId};
+use types::{Bucket, EtcdError, NodeId, Revision};
 
 use crate::handle::Handle;
 use crate::requests::reads::settle;
@@ -64,14 +64,23 @@ impl Handle {
     ///
     /// # Errors
     /// As [`Handle::hash_kv`].
-    pub async fn hash_for_clients(&self, revision: i64) -> Result<(HashReply, i64), EtcdError> {
+    pub async fn hash_for_clients(
+        &self,
+        revision: Revision,
+    ) -> Result<(HashReply, Revision), EtcdError> {
         let (pending, current) = self.with_machine(|machine| {
             (machine.store().pending_compaction(), machine.store().current_revision())
         });
         if pending == Some(revision) {
             let _ = tokio::time::timeout(COMPACTION_PATIENCE, self.wait_compacted(revision)).await;
         }
-        match self.inner().shared.compaction_hashes.at(revision).filter(|_| revision > 0) {
+        match self
+            .inner()
+            .shared
+            .compaction_hashes
+            .at(revision)
+            .filter(|_| revision > Revision::ZERO)
+        {
             Some(hash) => Ok((hash, current)),
             None => self.hash_kv(revision).await,
         }
@@ -81,7 +90,7 @@ impl Handle {
     ///
     /// # Errors
     /// `Stopped` if the database cannot be read.
-    pub async fn hash(&self) -> Result<(u32, i64), EtcdError> {
+    pub async fn hash(&self) -> Result<(u32, Revision), EtcdError> {
         let (AllRows { overlay, view, revision }, ()) = self.all_rows(|_| ()).await?;
         self.blocking(move |inner, wanted| {
             let (shared, began) = (&inner.shared, Instant::now());

@@ -13,7 +13,7 @@ use proto::raftpb::{ConfChange, ConfChangeType};
 use proto::v2_request::V2Request;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
-use types::{EtcdError, LogIndex, NodeId, RequestId, Term, V2Error, limits};
+use types::{EtcdError, LogIndex, NodeId, RequestId, Revision, Term, V2Error, limits};
 use v2store::Event;
 
 use crate::handle::{Handle, Inner};
@@ -37,7 +37,7 @@ pub struct ProposeReply {
     /// The response to the request.
     pub response: Response,
     /// Revision of the key-value store after the request.
-    pub revision: i64,
+    pub revision: Revision,
     /// Term of the log entry that contained the request.
     pub term: Term,
 }

@@ -23,7 +23,7 @@ use mvcc::{
 };
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 use tokio::time::timeout_at;
-use types::{EtcdError, V2Error, limits};
+use types::{EtcdError, Revision, V2Error, limits};
 use v2store::Event;
 
 use crate::handle::{Handle, Inner};
@@ -92,7 +92,7 @@ impl Handle {
     /// # Errors
     /// The errors of the request itself, and `Compacted` when a compaction removes the revision
     /// during the read.
-    pub async fn range(&self, request: &RangeRequest) -> Result<(RangeReply, i64), EtcdError> {
+    pub async fn range(&self, request: &RangeRequest) -> Result<(RangeReply, Revision), EtcdError> {
         self.inner().shared.stats.ranges.add(1);
         let (mut cursor, open, revision) = {
             let shared = &self.inner().shared;
@@ -222,7 +222,7 @@ impl Handle {
     ///
     /// # Errors
     /// `Compacted` when the revision was compacted, `FutureRev` when it does not exist yet.
-    pub async fn hash_kv(&self, revision: i64) -> Result<(HashReply, i64), EtcdError> {
+    pub async fn hash_kv(&self, revision: Revision) -> Result<(HashReply, Revision), EtcdError> {
         let (rows, plan) = self.all_rows(move |store| store.hash_plan(revision)).await?;
         let plan = plan?;
         self.blocking(move |inner, _| {

@@ -17,7 +17,7 @@ fn found(term: u64, last_index: u64, member: Option<&str>) -> Found {
         term,
         last_index,
         commit_index: last_index,
-        revision: 1,
+        revision: Revision(1),
         keys: 0,
         is_behind: false,
         _lock: None,
@@ -69,8 +69,9 @@ fn everything_is_there_in_a_new_cluster() {
         let recovery = Recovery::begin(&disk, Path::new("/new")).unwrap();
         let urls = ["http://new:2380".to_owned()];
         recovery.write(&source, "n", &urls, &mut |_, _| {}).unwrap();
-        let expected = Restored { revision: 1 + i64::from(!is_flushed), raised: 8 };
-        let by = expected.raised - expected.revision;
+        let expected =
+            Restored { revision: Revision(1 + i64::from(!is_flushed)), raised: Revision(8) };
+        let by = expected.raised.0 - expected.revision.0;
         assert_eq!(recovery.raise(by).unwrap(), expected);
         recovery.finish().unwrap();
         assert!(files(&sim) == before);
@@ -84,7 +85,7 @@ fn everything_is_there_in_a_new_cluster() {
         assert_eq!((only.name.as_str(), &only.peer_urls[..]), ("n", &urls[..]));
         assert_eq!(only.id, booted.metadata.node_id);
         let store = booted.machine.store();
-        assert_eq!((store.current_revision(), store.latest(b"k").is_some()), (8, !is_flushed));
+        assert_eq!((store.current_revision().0, store.latest(b"k").is_some()), (8, !is_flushed));
         let key = booted.machine.v2().get("/1/late", false, false).unwrap();
         assert_eq!(key.node.value.as_deref(), Some("2"));
     }

@@ -27,7 +27,7 @@ fn with_file() -> SimDisk {
             version: 1,
             lease: 0,
         };
-        (RevKey::new(revision, 0).to_live().to_vec().into(), pair.encode_to_vec().into())
+        (RevKey::new(Revision(revision), 0).to_live().to_vec().into(), pair.encode_to_vec().into())
     };
     let number =
         |name: &'static str, number: u64| (name.into(), number.to_be_bytes().to_vec().into());
@@ -73,9 +73,9 @@ fn assert_starts(sim: &SimDisk, options: &Options) {
     assert_eq!(booted.metadata.node_id, founders().local);
     let store = booted.machine.store();
     let revision = REVISION + options.raise_by;
-    assert_eq!((store.current_revision(), store.key_count()), (revision, 3));
+    assert_eq!((store.current_revision().0, store.key_count()), (revision, 3));
     let compacted = if options.raise_by > 0 { revision } else { -1 };
-    assert_eq!(store.compacted_revision(), compacted);
+    assert_eq!(store.compacted_revision(), Revision(compacted));
     let members: Vec<_> = booted.machine.membership().members.keys().copied().collect();
     assert_eq!(members, founders().members.iter().map(|member| member.id).collect::<Vec<_>>());
 }
@@ -84,7 +84,8 @@ fn assert_starts(sim: &SimDisk, options: &Options) {
 fn a_member_starts_with_the_old_keys_and_the_new_members() {
     for raise_by in [0, 1, RAISE_DEFAULT] {
         let sim = with_file();
-        let expected = Restored { revision: REVISION, raised: REVISION + raise_by };
+        let expected =
+            Restored { revision: Revision(REVISION), raised: Revision(REVISION + raise_by) };
         assert_eq!(restored(&sim, &options(raise_by)).unwrap(), expected);
         assert_starts(&sim, &options(raise_by));
         let report = bolt::check(sim.disk().as_ref(), Path::new("/new/m/member/snap/db")).unwrap();

@@ -112,7 +112,7 @@ fn a_go_server_on_a_copy_answers_the_same() {
             let reply = ours.hash_at(at);
             assert_eq!(hash[0]["HashKV"]["hash"], reply.hash, "seed {seed} at {at}");
             let found = hash[0]["HashKV"]["compact_revision"].as_i64().unwrap_or(0);
-            assert_eq!(found, reply.compact_revision, "seed {seed} at {at}");
+            assert_eq!(found, reply.compact_revision.0, "seed {seed} at {at}");
         }
         check_written_on(&mut go, &client);
     }

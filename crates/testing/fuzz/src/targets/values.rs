@@ -2,14 +2,15 @@
 
 use kubernetes::Stored;
 use mvcc::kv::KvView;
+use types::Revision;
 
 const PROTOBUF_PREFIX: &[u8] = b"k8s\0";
 
 pub(super) fn key_values() -> Vec<Vec<u8>> {
     let tombstone = KvView { key: b"key", ..KvView::default() };
     let live = KvView {
-        create_revision: 2,
-        mod_revision: 300,
+        create_revision: Revision(2),
+        mod_revision: Revision(300),
         version: 2,
         value: b"v",
         lease: -1,

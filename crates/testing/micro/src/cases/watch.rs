@@ -6,7 +6,7 @@ use std::sync::Arc;
 use mvcc::kv::Pair;
 use mvcc::watch::{Sink, Start, WatchSpec, WatcherKey, Watchers};
 use mvcc::{Event, EventKind};
-use types::KeyRange;
+use types::{KeyRange, Revision};
 
 use crate::case::Run;
 use crate::input;
@@ -25,7 +25,13 @@ struct Taken {
 }
 
 impl Sink for Taken {
-    fn events(&mut self, watcher: WatcherKey, _: bool, revision: i64, events: &[&Event]) -> bool {
+    fn events(
+        &mut self,
+        watcher: WatcherKey,
+        _: bool,
+        revision: Revision,
+        events: &[&Event],
+    ) -> bool {
         // Copies the events, as the queue of a real watch stream does.
         let events: Vec<Event> = events.iter().map(|event| (*event).clone()).collect();
         self.events += 1;
@@ -33,11 +39,11 @@ impl Sink for Taken {
         true
     }
 
-    fn compacted(&mut self, watcher: WatcherKey, _: i64) {
+    fn compacted(&mut self, watcher: WatcherKey, _: Revision) {
         panic!("{watcher:?} lost its history");
     }
 
-    fn progress(&mut self, _: WatcherKey, _: i64) {}
+    fn progress(&mut self, _: WatcherKey, _: Revision) {}
 }
 
 /// Measures events that have many watchers each.
@@ -53,8 +59,8 @@ pub(super) fn ranges() -> Run {
 }
 
 fn publishing(watchers: u64, told: u64, range: impl Fn(u64) -> KeyRange) -> Run {
-    let mut hub = Watchers::new(1);
-    let start = Start { revision: 0, current: 1, compacted: -1 };
+    let mut hub = Watchers::new(Revision(1));
+    let start = Start { revision: Revision::ZERO, current: Revision(1), compacted: Revision(-1) };
     for number in 0..watchers {
         let spec = WatchSpec {
             range: range(number),
@@ -71,7 +77,7 @@ fn publishing(watchers: u64, told: u64, range: impl Fn(u64) -> KeyRange) -> Run 
         revision += 1;
         let events: Arc<[Event]> = Arc::new([event(&kv)]);
         let mut taken = Taken::default();
-        hub.publish(revision, events, &mut taken);
+        hub.publish(Revision(revision), events, &mut taken);
         assert_eq!(taken.events, told);
     })
 }

@@ -35,7 +35,7 @@ impl WatchedEvent {
             Some(String::from_utf8_lossy(view.value).into_owned())
         };
         Self {
-            revision: KvView::parse(&event.kv).map_or(0, |view| view.mod_revision),
+            revision: KvView::parse(&event.kv).map_or(0, |view| view.mod_revision.0),
             key: event.key.clone(),
             value: if event.kind == EventKind::Put { value(&event.kv) } else { None },
             previous: event.previous().filter(|_| prev_kv).and_then(value),

@@ -6,7 +6,7 @@ use apply::Machine;
 use member::requests::access::{Checks, Context, Delivery, User, Verdict, WatchChecks};
 use member::{WatchItem, WatchStream};
 use mvcc::watch::{Refusal, WatchSpec};
-use types::{EtcdError, KeyRange, NodeId};
+use types::{EtcdError, KeyRange, NodeId, Revision};
 
 use super::{Ending, Service};
 use crate::requests::{Answer, USER, v3_key};
@@ -89,7 +89,7 @@ impl UserWatch {
                     prev_kv: false,
                     progress_notify: false,
                 };
-                stream.create(0, spec, revision);
+                stream.create(0, spec, Revision(revision));
             }
             Err(error @ EtcdError::PermissionDenied) => stream.refuse(Refusal::Denied(error)),
             Err(error) => return Err(error),

@@ -95,7 +95,7 @@ pub(crate) async fn summary(
             if request.v2 {
                 number(machine.v2().index())
             } else {
-                machine.store().current_revision()
+                machine.store().current_revision().0
             }
         });
         let span = Span::below(&request.prefix).starting_at(&request.from);

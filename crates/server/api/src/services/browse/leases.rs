@@ -88,7 +88,11 @@ fn queues(handle: &Handle, contenders: Vec<(Bytes, Latest)>) -> Vec<pb::LockQueu
         let Some(pair) = handle.load_pair(&latest) else { continue };
         let KvView { create_revision, value, lease, .. } = KvView::parse(&pair).unwrap_or_default();
         let excerpt = Bytes::copy_from_slice(browse::excerpt(value, 0));
-        queues.entry(name).or_default().push(pb::Contender { lease, create_revision, excerpt });
+        queues.entry(name).or_default().push(pb::Contender {
+            lease,
+            create_revision: create_revision.0,
+            excerpt,
+        });
     }
     let queue = |(name, mut contenders): (Bytes, Vec<pb::Contender>)| {
         contenders.sort_by_key(|contender| contender.create_revision);

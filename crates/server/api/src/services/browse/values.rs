@@ -6,7 +6,7 @@ use kubernetes::Stored;
 use mvcc::kv::KvView;
 use proto::etcdserverpb::RangeRequest;
 use proto::etch as pb;
-use types::EtcdError;
+use types::{EtcdError, Revision};
 
 use super::rights::Rights;
 use super::{catch_up, number};
@@ -31,7 +31,7 @@ pub(crate) async fn history(
     let mut response = if request.v2 {
         v2_history(call, &request.key, before).await?
     } else {
-        v3_history(call, &request.key, before)
+        v3_history(call, &request.key, Revision(before))
     };
     if response.changes.len() > CHANGES_MAX {
         response.changes.truncate(CHANGES_MAX);
@@ -41,11 +41,11 @@ pub(crate) async fn history(
     Ok(response)
 }
 
-fn v3_history(call: &Call, key: &[u8], before: i64) -> pb::HistoryResponse {
+fn v3_history(call: &Call, key: &[u8], before: Revision) -> pb::HistoryResponse {
     call.handle().with_machine(|machine| {
         let compacted = machine.store().compacted_revision();
         let message = |change: mvcc::KeyChange| pb::KeyChange {
-            revision: change.revision.max(compacted),
+            revision: change.revision.max(compacted).0,
             is_delete: change.is_delete,
             is_compacted: change.revision < compacted,
         };

@@ -111,13 +111,14 @@ fn fragments(response: WatchResponse, bytes_max: usize) -> Vec<WatchResponse> {
 #[cfg(test)]
 mod tests {
     use mvcc::kv::KvView;
+    use types::Revision;
 
     use super::*;
 
     #[test]
     fn joined_parts_are_the_bytes_of_the_whole_response() {
         let pair = |mod_revision| {
-            KvView { key: b"k", create_revision: 2, mod_revision, ..KvView::default() }
+            KvView { key: b"k", create_revision: Revision(2), mod_revision, ..KvView::default() }
                 .encode_pair()
         };
         let change = |kind, revision| Event {
@@ -127,8 +128,10 @@ mod tests {
             prev: Some(pair(revision - 1)),
             lacks_prev: false,
         };
-        let events =
-            &SharedEvents::new(&[&change(EventKind::Put, 3), &change(EventKind::Delete, 4)]);
+        let events = &SharedEvents::new(&[
+            &change(EventKind::Put, Revision(3)),
+            &change(EventKind::Delete, Revision(4)),
+        ]);
         let (mut encoder, mut batch, mut expected) = (Encoder::default(), Batch::default(), vec![]);
         for (revision, watch_id, prev_kv) in
             [(4, 0, false), (4, 1, true), (300, i64::MAX, false), (4, -2, true)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use peers::stats::{Counter, PeerStats, Transfers};
 use runtime::{Handle, Status, WatchStats};
-use types::NodeId;
+use types::{NodeId, Revision};
 
 use super::families::{Families, Observed};
 use crate::http::process::{Process, as_f64};
@@ -13,7 +13,7 @@ use crate::http::process::{Process, as_f64};
 /// Everything that `/metrics` reports except the counters of the HTTP and gRPC endpoints.
 pub(crate) struct Readings {
     pub(super) status: Status,
-    pub(super) compact_revision: i64,
+    pub(super) compact_revision: Revision,
     pub(super) auth_revision: u64,
     pub(super) quota_bytes: i64,
     /// Number of keys that have a value.
@@ -175,12 +175,12 @@ impl Readings {
             (
                 "etcd_debugging_mvcc_current_revision",
                 "Current revision of the store.",
-                signed(status.revision),
+                signed(status.revision.0),
             ),
             (
                 "etcd_debugging_mvcc_compact_revision",
                 "Revision of the last compaction; -1 before the first.",
-                signed(self.compact_revision),
+                signed(self.compact_revision.0),
             ),
             (
                 "etcd_debugging_store_watchers",

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use membership::ClusterVersion;
 use peers::stats::PeerStats;
 use runtime::{Status, WatchStats};
-use types::{ClusterId, LogIndex, NodeId, Term};
+use types::{ClusterId, LogIndex, NodeId, Revision, Term};
 
 use super::readings::Peer;
 use super::*;
@@ -24,7 +24,7 @@ fn readings() -> Readings {
         term: Term(3),
         commit: LogIndex(12),
         applied: LogIndex(11),
-        revision: 5,
+        revision: Revision(5),
         db_size: 40_960,
         db_size_in_use: 4096,
         is_learner: false,
@@ -43,7 +43,7 @@ fn readings() -> Readings {
     };
     Readings {
         status,
-        compact_revision: -1,
+        compact_revision: Revision(-1),
         auth_revision: 1,
         quota_bytes: 2 << 30,
         keys: 6,

@@ -147,7 +147,7 @@ impl Running {
     }
 
     fn revision(&self) -> i64 {
-        self.booted.machine.store().current_revision()
+        self.booted.machine.store().current_revision().0
     }
 }
 

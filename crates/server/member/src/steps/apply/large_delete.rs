@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use apply::{Applied, Continued};
 use proto::raftpb::EntryType;
+use types::Revision;
 
 use super::Apply;
 use crate::host::Host;
@@ -24,7 +25,7 @@ const HELD_COMMITS_MAX: usize = 10;
 
 /// A delete that has its revision, but not all its tombstones.
 pub(super) struct LargeDelete {
-    pub(super) revision: i64,
+    pub(super) revision: Revision,
     pub(super) step_at: Instant,
     /// Whether the next job waits for more steps.
     pub(super) blocks_jobs: bool,
@@ -35,7 +36,7 @@ pub(super) struct LargeDelete {
 }
 
 impl LargeDelete {
-    pub(super) fn new(revision: i64, now: Instant) -> Self {
+    pub(super) fn new(revision: Revision, now: Instant) -> Self {
         Self { revision, step_at: now + PAUSE, blocks_jobs: false, is_watched: true, rows: (0, 0) }
     }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use mvcc::watch::Chunk;
 use mvcc::{History, HistoryFault};
 use planted::Bug;
-use types::{Bucket, RevKey, limits};
+use types::{Bucket, RevKey, Revision, limits};
 
 use crate::shared::history::fault;
 use crate::shared::state::{Published, State};
@@ -18,7 +18,7 @@ use crate::shared::state::{Published, State};
 /// Reads the events from revision `from` on, for as many revisions as fit into one response.
 pub(super) fn read_chunk(
     state: &State,
-    (from, to): (i64, i64),
+    (from, to): (Revision, Revision),
     bytes_max: usize,
 ) -> Result<Chunk, HistoryFault> {
     let (flushing, active, view, compacted) = {
@@ -37,7 +37,7 @@ pub(super) fn read_chunk(
 }
 
 /// Rows of the overlay. If some were left out, also the last revision whose rows are all included.
-type Copied = (BTreeMap<RevKey, (bool, Bytes)>, Option<i64>);
+type Copied = (BTreeMap<RevKey, (bool, Bytes)>, Option<Revision>);
 
 fn join((mut rows, last): Copied, (mut newer, newer_last): Copied) -> Copied {
     if last.is_none() {
@@ -47,7 +47,7 @@ fn join((mut rows, last): Copied, (mut newer, newer_last): Copied) -> Copied {
 }
 
 /// Copies the rows of the revisions `from` to `to`, but at most as many as fit into a chunk.
-fn rows_between(changes: &Rows, (from, to): (i64, i64)) -> Copied {
+fn rows_between(changes: &Rows, (from, to): (Revision, Revision)) -> Copied {
     let from = RevKey::new(from, 0).to_live();
     let mut rows = BTreeMap::new();
     let (mut bytes, mut last) = (0, None);
@@ -75,7 +75,7 @@ struct Pinned {
     rows: BTreeMap<RevKey, (bool, Bytes)>,
     view: Arc<dyn View>,
     /// The last revision that can be read. Rows of later revisions may be missing.
-    to: i64,
+    to: Revision,
 }
 
 impl History for Pinned {
@@ -128,17 +128,18 @@ mod tests {
 
     /// Builds the operation that puts key `k` at a revision.
     fn row(main: i64, sub: i64) -> Op {
-        let pair = mvcc::kv::KvView { key: b"k", mod_revision: main, ..Default::default() };
-        Op::put(Bucket::Key, RevKey::new(main, sub).to_live().to_vec(), pair.encode())
+        let pair =
+            mvcc::kv::KvView { key: b"k", mod_revision: Revision(main), ..Default::default() };
+        Op::put(Bucket::Key, RevKey::new(Revision(main), sub).to_live().to_vec(), pair.encode())
     }
 
     fn revisions(history: &Pinned, from: i64) -> Vec<(i64, i64)> {
         let mut seen = Vec::new();
         let visit = &mut |revision: RevKey, _: bool, _: &Bytes| {
-            seen.push((revision.main, revision.sub));
+            seen.push((revision.main.0, revision.sub));
             ControlFlow::Continue(())
         };
-        history.scan(RevKey::new(from, 0), visit).unwrap();
+        history.scan(RevKey::new(Revision(from), 0), visit).unwrap();
         seen
     }
 
@@ -150,11 +151,14 @@ mod tests {
         engine.commit(&overlay.begin_flush().to_batch()).unwrap();
         // The database view with the committed rows is published before the overlay drops them, so
         // for a moment a row is in both.
-        overlay.extend([row(4, 0), Op::delete(Bucket::Key, RevKey::new(2, 0).to_live().to_vec())]);
-        let older = rows_between(overlay.flushing().unwrap(), (3, 4));
-        let (rows, last) = join(older, rows_between(overlay.active(), (3, 4)));
+        overlay.extend([
+            row(4, 0),
+            Op::delete(Bucket::Key, RevKey::new(Revision(2), 0).to_live().to_vec()),
+        ]);
+        let older = rows_between(overlay.flushing().unwrap(), (Revision(3), Revision(4)));
+        let (rows, last) = join(older, rows_between(overlay.active(), (Revision(3), Revision(4))));
         assert_eq!(last, None);
-        let pinned = Pinned { rows, view: engine.view(), to: 4 };
+        let pinned = Pinned { rows, view: engine.view(), to: Revision(4) };
         assert_eq!(revisions(&pinned, 3), [(3, 0), (3, 1), (4, 0)]);
         assert_eq!(revisions(&pinned, 4), [(4, 0)]);
     }
@@ -165,11 +169,11 @@ mod tests {
         let many = i64::try_from(limits::WATCH_CATCH_UP_REVISIONS).unwrap();
         overlay.extend((0..=many + 5).map(|sub| row(2, sub)));
         overlay.extend([row(3, 0), row(4, 0)]);
-        assert_eq!(rows_between(overlay.active(), (1, 1)), Copied::default());
-        let newer = rows_between(overlay.active(), (4, 4));
-        let (rows, last) = join(rows_between(overlay.active(), (2, 4)), newer);
-        assert_eq!(last, Some(2));
-        assert!(rows.keys().all(|revision| revision.main == 2));
+        assert_eq!(rows_between(overlay.active(), (Revision(1), Revision(1))), Copied::default());
+        let newer = rows_between(overlay.active(), (Revision(4), Revision(4)));
+        let (rows, last) = join(rows_between(overlay.active(), (Revision(2), Revision(4))), newer);
+        assert_eq!(last, Some(Revision(2)));
+        assert!(rows.keys().all(|revision| revision.main == Revision(2)));
         assert_eq!(rows.len() as i64, many + 6);
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use duties::Retention;
 use planted::Bug;
 use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
-use types::EtcdError;
+use types::{EtcdError, Revision};
 
 use super::proposer::{Pending, Proposer};
 use crate::shared::Shared;
@@ -25,7 +25,7 @@ pub(super) struct AutoCompaction {
 }
 
 struct Proposed {
-    revision: i64,
+    revision: Revision,
     /// The time of the proposal, from the origin.
     at: Duration,
     pending: Pending,
@@ -45,13 +45,17 @@ impl AutoCompaction {
             self.check_at = now + CHECK_INTERVAL;
             match result {
                 Ok(()) | Err(EtcdError::Compacted) => {
-                    tracing::info!(revision, ?retention, "compacted the history automatically");
+                    tracing::info!(
+                        revision = revision.0,
+                        ?retention,
+                        "compacted the history automatically"
+                    );
                     self.schedule.compacted(*at);
                 }
                 // The next leader has the same schedule.
                 Err(EtcdError::NoLeader) => {}
                 Err(error) => {
-                    tracing::warn!(revision, %error, "failed to compact the history automatically");
+                    tracing::warn!(revision = revision.0, %error, "failed to compact the history automatically");
                     self.check_at += RETRY_PAUSE;
                 }
             }
@@ -78,7 +82,7 @@ impl AutoCompaction {
         let due = self.schedule.due(at, current)?;
         let revision = if Bug::RetentionIgnored.is_on() { current } else { due };
         (revision > compacted && shared.raft.view().is_leader).then(|| {
-            let compaction = Some(CompactionRequest { revision, physical: false });
+            let compaction = Some(CompactionRequest { revision: revision.0, physical: false });
             let pending =
                 proposer.propose(InternalRaftRequest { compaction, ..Default::default() });
             Proposed { revision, at, pending }

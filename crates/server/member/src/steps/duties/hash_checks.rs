@@ -11,7 +11,7 @@ use mvcc::HashReply;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest};
 use tokio::sync::oneshot;
-use types::{EtcdError, NodeId};
+use types::{EtcdError, NodeId, Revision};
 
 use super::asker::{Asked, Asker, Round};
 use super::proposer::{Pending, Proposer};
@@ -136,11 +136,17 @@ impl Repeated {
         }
     }
 
-    fn compared(&mut self, shared: &Shared, proposer: &Proposer, revision: i64, hashes: &Hashes) {
+    fn compared(
+        &mut self,
+        shared: &Shared,
+        proposer: &Proposer,
+        revision: Revision,
+        hashes: &Hashes,
+    ) {
         let suspects = hashes.suspects();
         for &suspect in &suspects {
             tracing::error!(
-                %suspect, revision, hashes = ?hashes.known,
+                %suspect, revision = revision.0, hashes = ?hashes.known,
                 "members have different data; replace the suspect (0: no majority agrees), then \
                  run `etcdctl alarm disarm`"
             );
@@ -180,7 +186,7 @@ enum Comparison {
 }
 
 /// The revision and the hashes at it, or why this member has no hash.
-type Compared = Result<(i64, Hashes), EtcdError>;
+type Compared = Result<(Revision, Hashes), EtcdError>;
 
 impl Comparison {
     fn of(own: HashReply, shared: &Shared) -> Self {
@@ -226,7 +232,7 @@ impl Hashes {
         let members = peers.len() + 1;
         let comparable = |(peer, theirs): (NodeId, Option<HashReply>)| {
             if theirs.is_none() {
-                tracing::info!(%peer, revision = own.hash_revision, "peer has no hash to compare");
+                tracing::info!(%peer, revision = own.hash_revision.0, "peer has no hash to compare");
             }
             theirs
                 .filter(|it| it.compact_revision == own.compact_revision)

@@ -5,6 +5,7 @@ use std::time::Instant;
 use backend::{Engine, EngineError};
 use bolt::{Defragmenter, Progress};
 use tokio::sync::oneshot;
+use types::Revision;
 
 /// How much of the database is rewritten at once.
 const STEP_BYTES: u64 = 8 << 20;
@@ -26,7 +27,7 @@ pub(super) struct Defragment {
 struct Request {
     clients: Vec<oneshot::Sender<()>>,
     /// The revision of the last compaction before the request, once it was looked up.
-    compacted: Option<i64>,
+    compacted: Option<Revision>,
 }
 
 impl Defragment {

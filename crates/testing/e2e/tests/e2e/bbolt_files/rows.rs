@@ -11,7 +11,7 @@ use prost::Message as _;
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
-use types::RevKey;
+use types::{RevKey, Revision};
 
 /// The rows of an open database file.
 pub(super) struct Rows {
@@ -89,15 +89,15 @@ pub(super) struct Restored {
 
 impl Restored {
     pub(super) fn current_revision(&self) -> i64 {
-        self.store.current_revision()
+        self.store.current_revision().0
     }
 
     pub(super) fn compacted_revision(&self) -> i64 {
-        self.store.compacted_revision()
+        self.store.compacted_revision().0
     }
 
     pub(super) fn hash_at(&self, revision: i64) -> HashReply {
-        let reply = self.store.hash_kv(revision, &self.rows).expect("no fault");
+        let reply = self.store.hash_kv(Revision(revision), &self.rows).expect("no fault");
         reply.expect("a hash")
     }
 
