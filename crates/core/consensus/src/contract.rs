@@ -251,8 +251,8 @@ pub enum Effect {
     Role {
         /// The current term.
         term: Term,
-        /// The current leader; 0 when unknown.
-        leader: NodeId,
+        /// The current leader, if one is known.
+        leader: Option<NodeId>,
         /// The current role of this member.
         role: Role,
         /// Whether a known leader was lost or replaced. Proposals forwarded to it may be lost.
@@ -364,8 +364,8 @@ pub struct Status {
     pub commit: LogIndex,
     /// Applied index, as last reported by [`Input::Applied`].
     pub applied: LogIndex,
-    /// The leader; 0 when unknown.
-    pub leader: NodeId,
+    /// The leader, if one is known.
+    pub leader: Option<NodeId>,
     /// This member's role.
     pub role: Role,
     /// Progress of every member, including this one, ascending by ID. Empty unless this member

@@ -169,7 +169,7 @@ impl Driver {
             self.timeout_ticks = self.jitter.draw();
             self.effects.push(Effect::Role {
                 term: Term(now.term),
-                leader: NodeId(now.leader),
+                leader: view::leader(now.leader),
                 role: view::role(now.role),
                 lost_leader: before.leader != 0
                     && (before.leader, before.term) != (now.leader, now.term),

@@ -9,7 +9,7 @@ use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
 use runtime::access::{self, Checks, User, Verdict};
 use runtime::{Handle, ProposeReply};
-use types::{EtcdError, NodeId, Revision};
+use types::{EtcdError, Revision};
 
 use crate::dispatch::Api;
 use crate::error::Error;
@@ -89,7 +89,7 @@ impl access::Context for Parties<'_> {
     }
 
     fn has_leader(self) -> bool {
-        self.0.handle.leader() != NodeId(0)
+        self.0.handle.leader().is_some()
     }
 
     fn linearize(self) -> impl Future<Output = Verdict> + Send {

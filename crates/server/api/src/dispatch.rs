@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use runtime::{Handle, Trail};
 use tokio::time::{Instant, sleep_until, timeout_at};
-use types::{EtcdError, NodeId, limits};
+use types::{EtcdError, limits};
 
 use crate::call::{Call, Caller};
 use crate::error::{Error, Result};
@@ -125,7 +125,7 @@ impl PendingCall {
         // Members notice a dead leader much sooner than those of etcd, and so have none just when
         // its clients move to them. A refusal would end watches that etcd keeps.
         if call.caller.needs_leader
-            && call.handle().leader() == NodeId(0)
+            && call.handle().leader().is_none()
             && !Box::pin(call.handle().finds_leader()).await
         {
             return Err(EtcdError::NoLeader.into());

@@ -23,7 +23,7 @@ pub struct Proposal {
     /// The ID that is encoded in `data`.
     pub id: RequestId,
     /// The leader at the time when the proposal was made.
-    pub leader: NodeId,
+    pub leader: Option<NodeId>,
     /// The content of the log entry.
     pub data: Bytes,
     /// Receives the outcome. `NoLeader` means that the proposal may be repeated.
@@ -41,17 +41,18 @@ pub fn register(
     let mut accepted = Vec::with_capacity(wanted.size_hint().1.unwrap_or(0));
     let mut waiting = Vec::with_capacity(accepted.capacity());
     for Proposal { id, leader: chosen, data, sender } in wanted {
-        if chosen == leader {
+        if chosen.is_some() && chosen == leader {
             accepted.push((id, data));
             waiting.push((id, sender));
         } else {
             let _ = sender.send(Outcome::not_taken());
         }
     }
+    let Some(leader) = leader else { return accepted };
     shared.waiters.propose(batcher, leader, term, waiting);
     // The leader may have changed after it was compared above. In that case `waiters` learned of
     // the change before these proposals were registered, and will not reject them.
-    if shared.raft.view().leader != leader {
+    if shared.raft.view().leader != Some(leader) {
         let ids: Vec<RequestId> = accepted.drain(..).map(|(id, _)| id).collect();
         shared.waiters.reject(&ids, EtcdError::NoLeader);
     }

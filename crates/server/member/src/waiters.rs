@@ -62,8 +62,8 @@ struct Tables {
     applied: LogIndex,
     /// The latest term whose first entry was applied.
     term: Term,
-    /// The last known leader; 0 before the first leader is known.
-    leader: NodeId,
+    /// The last known leader; `None` before the first leader is known.
+    leader: Option<NodeId>,
     /// The member whose process exited while it was the leader. Entries that only this member had
     /// received are lost.
     exited_leader: Option<NodeId>,
@@ -365,7 +365,7 @@ mod tests {
         assert!(sent_on.try_recv().is_err());
         apply.applied(LogIndex(9), vec![(RequestId(2), outcome(8))]);
         assert_eq!(sent_on.try_recv().unwrap().revision, Revision(8));
-        raft.leader_settled(NodeId(3));
+        raft.leader_settled(Some(NodeId(3)));
         assert_eq!(error_of(&mut lost), Some(EtcdError::TimeoutDueToLeaderFail));
     }
 
@@ -407,11 +407,11 @@ mod tests {
         let (waiters, raft, apply) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut own = propose(&waiters, 1, 1, 2);
         let mut forwarded = propose(&waiters, 2, 2, 2);
-        raft.leader_settled(NodeId(0));
+        raft.leader_settled(None);
         assert_eq!(error_of(&mut forwarded), Some(EtcdError::TimeoutDueToLeaderFail));
         assert!(own.try_recv().is_err());
         apply.term_began(Term(3));
-        raft.leader_settled(NodeId(3));
+        raft.leader_settled(Some(NodeId(3)));
         assert_eq!(error_of(&mut own), Some(EtcdError::TimeoutDueToLeaderFail));
     }
 

@@ -34,8 +34,8 @@ pub struct Status {
     pub member_id: NodeId,
     /// ID of the cluster.
     pub cluster_id: ClusterId,
-    /// ID of the leader; 0 when unknown.
-    pub leader: NodeId,
+    /// ID of the leader, if one is known.
+    pub leader: Option<NodeId>,
     /// Current raft term.
     pub term: Term,
     /// Raft's commit index.
@@ -229,7 +229,7 @@ impl Handle {
     pub async fn leader_lost(&self) {
         let mut raft = self.inner.shared.raft.subscribe();
         loop {
-            let is_lost = raft.wait_for(|view| view.leader == NodeId(0)).await.is_ok();
+            let is_lost = raft.wait_for(|view| view.leader.is_none()).await.is_ok();
             if !is_lost || !self.finds_leader().await {
                 return;
             }
@@ -244,13 +244,13 @@ impl Handle {
         let patience = ELECTIONS_AWAITED * options.timing.election_timeout();
         let deadline =
             raft.leaderless_since().map_or_else(Instant::now, |at| (at + patience).into());
-        let found = timeout_at(deadline, views.wait_for(|view| view.leader != NodeId(0))).await;
+        let found = timeout_at(deadline, views.wait_for(|view| view.leader.is_some())).await;
         matches!(found, Ok(Ok(_)))
     }
 
-    /// Returns the leader that this member knows; 0 when unknown.
+    /// Returns the leader that this member knows.
     #[must_use]
-    pub fn leader(&self) -> NodeId {
+    pub fn leader(&self) -> Option<NodeId> {
         self.inner.shared.raft.view().leader
     }
 
@@ -419,15 +419,14 @@ impl Handle {
     }
 
     pub(crate) async fn leader_by(&self, deadline: Instant) -> Result<NodeId, EtcdError> {
-        let leader = self.leader();
-        if leader != NodeId(0) {
+        if let Some(leader) = self.leader() {
             return Ok(leader);
         }
         let mut raft = self.inner.shared.raft.subscribe();
         let known = async {
             tokio::select! {
-                found = raft.wait_for(|view| view.leader != NodeId(0)) => {
-                    found.map(|view| view.leader).map_err(|_| EtcdError::Stopped)
+                found = raft.wait_for(|view| view.leader.is_some()) => {
+                    found.ok().and_then(|view| view.leader).ok_or(EtcdError::Stopped)
                 }
                 _ = self.stopped() => Err(EtcdError::Stopped),
             }

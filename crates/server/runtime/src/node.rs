@@ -143,7 +143,7 @@ impl Node {
         let limit = Instant::now() + self.handle.options().timing.request_timeout();
         let mut raft = self.handle.inner().shared.raft.subscribe();
         while Instant::now() < limit {
-            let moved = raft.wait_for(|view| !view.is_leader && view.leader != NodeId(0));
+            let moved = raft.wait_for(|view| !view.is_leader && view.leader.is_some());
             match tokio::time::timeout(TRANSFER_POLL, moved).await {
                 Ok(_) => break,
                 Err(_) if self.handle.stop().reason().is_some() => break,

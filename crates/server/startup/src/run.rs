@@ -319,7 +319,7 @@ async fn advance_ticks(handle: Handle, members: usize) {
     }
     let deadline = tokio::time::Instant::now() + ADVANCE_LIMIT;
     while tokio::time::Instant::now() < deadline {
-        if handle.leader() != types::NodeId(0) {
+        if handle.leader().is_some() {
             return;
         }
         if handle.transport().connected_peers().len() > 1 {

@@ -7,7 +7,6 @@ use std::time::Duration;
 use membership::Member;
 use runtime::Handle;
 use tokio::time::{Instant, sleep};
-use types::NodeId;
 
 /// Time after which the missing members are logged for the first time. By then, a cluster whose
 /// members are all running has elected a leader.
@@ -21,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// members of a new cluster.
 pub(crate) async fn log_until_leader(handle: Handle, initial: Vec<Member>) {
     let mut next = Instant::now() + FIRST_AFTER;
-    while handle.leader() == NodeId(0) {
+    while handle.leader().is_none() {
         if Instant::now() >= next {
             next += REPEAT_AFTER;
             log_missing(&handle, &initial);

@@ -44,6 +44,7 @@ impl World {
         let (id, now_us) = (process.id, self.schedule.now_us());
         match note {
             Note::Role { term, leader, role } => {
+                let leader = leader.unwrap_or_default();
                 self.trace.line(now_us, || format!("{id}: {role:?}, term {term} led by {leader}"));
                 self.trace.number(term ^ id.0);
                 self.oracles.role(id, term, role)?;

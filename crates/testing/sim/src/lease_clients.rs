@@ -47,7 +47,7 @@ impl World {
     /// may happen at the last moment, or too late.
     fn renew_some(&mut self, at: NodeId, held: &[i64]) {
         let Some(running) = &self.members[&at].running else { return };
-        let leader = running.service.shared.raft.view().leader;
+        let Some(leader) = running.service.shared.raft.view().leader else { return };
         let is_cut = self.network.is_cut((at, leader)) || self.network.is_cut((leader, at));
         if is_cut || !self.ids_up().contains(&leader) {
             return;

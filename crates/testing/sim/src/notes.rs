@@ -58,7 +58,7 @@ impl StateNote {
 pub(crate) enum Note {
     Role {
         term: u64,
-        leader: NodeId,
+        leader: Option<NodeId>,
         role: Role,
     },
     Handed(LogNote),

@@ -23,7 +23,7 @@ use planted::Bug;
 use proto::etcdserverpb::RangeRequest;
 use simdisk::SimDisk;
 use tokio::sync::oneshot;
-use types::{EtcdError, LeaseId, NodeId, RequestId, Revision};
+use types::{EtcdError, LeaseId, RequestId, Revision};
 
 use crate::host::SimHost;
 use crate::requests::{self, Answer, Request, text_of, value_of};
@@ -122,7 +122,7 @@ impl Service {
     }
 
     async fn propose(&self, id: RequestId, data: Bytes) -> Result<Reply, EtcdError> {
-        drop(self.shared.raft.subscribe().wait_for(|view| view.leader != NodeId(0)).await);
+        drop(self.shared.raft.subscribe().wait_for(|view| view.leader.is_some()).await);
         let (sender, outcome) = oneshot::channel();
         let proposal = Proposal { id, leader: self.shared.raft.view().leader, data, sender };
         let proposals = register(&self.shared, BatcherId::NONE, std::iter::once(proposal));

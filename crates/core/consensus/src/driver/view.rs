@@ -26,7 +26,7 @@ impl Driver {
             vote: NodeId(raft.vote),
             commit: LogIndex(raft.raft_log.committed),
             applied: LogIndex(self.apply.applied()),
-            leader: NodeId(raft.leader_id),
+            leader: leader(raft.leader_id),
             role: role(raft.state),
             progress: self.progress(),
             transferee: raft.lead_transferee.map(NodeId),
@@ -98,4 +98,9 @@ pub(super) fn role(state: StateRole) -> Role {
         StateRole::Candidate => Role::Candidate,
         StateRole::Leader => Role::Leader,
     }
+}
+
+/// Translates raft's ID of the leader.
+pub(super) fn leader(id: u64) -> Option<NodeId> {
+    (id != raft::INVALID_ID).then_some(NodeId(id))
 }

@@ -151,7 +151,7 @@ fn status_of_a_leader_shows_all_members_in_order() {
     assert!(status.progress.iter().all(|(_, progress)| progress.matched == status.last_index));
     assert_eq!(status.applied, status.commit);
     assert_eq!(net.peer(1).driver.status().progress, []);
-    assert_eq!(net.peer(1).driver.status().leader, NodeId(2));
+    assert_eq!(net.peer(1).driver.status().leader, Some(NodeId(2)));
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn an_exited_leader_is_replaced_before_the_election_timeout() {
         net.cut.insert(1);
         for id in [2, 3] {
             net.step(id, Input::PeerExited(NodeId(1)));
-            assert_eq!(net.peer(id).driver.status().leader, NodeId(0));
+            assert_eq!(net.peer(id).driver.status().leader, None);
         }
         for _ in 0..3 {
             net.tick(1);
@@ -315,7 +315,7 @@ fn a_false_report_of_an_exit_keeps_leader_and_term() {
         net.settle();
         for id in [1, 2, 3] {
             let status = net.peer(id).driver.status();
-            assert_eq!((status.term, status.leader), (term, NodeId(1)), "member {id}");
+            assert_eq!((status.term, status.leader), (term, Some(NodeId(1))), "member {id}");
         }
     }
 }
@@ -328,17 +328,17 @@ fn a_report_of_an_exit_has_effect_once_per_term() {
     net.step(2, Input::PeerExited(NodeId(3)));
     assert_eq!(
         net.peer(2).driver.status().leader,
-        NodeId(1),
+        Some(NodeId(1)),
         "the end of another member's \
         process has no effect"
     );
     net.step(2, Input::PeerExited(NodeId(1)));
-    assert_eq!(net.peer(2).driver.status().leader, NodeId(0));
+    assert_eq!(net.peer(2).driver.status().leader, None);
     net.tick(1);
     net.settle();
-    assert_eq!(net.peer(2).driver.status().leader, NodeId(1));
+    assert_eq!(net.peer(2).driver.status().leader, Some(NodeId(1)));
     net.step(2, Input::PeerExited(NodeId(1)));
-    assert_eq!(net.peer(2).driver.status().leader, NodeId(1));
+    assert_eq!(net.peer(2).driver.status().leader, Some(NodeId(1)));
     net.step(1, Input::PeerExited(NodeId(1)));
     assert_eq!(net.peer(1).role, Role::Leader, "a leader does not give itself up");
 }

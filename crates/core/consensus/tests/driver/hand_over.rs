@@ -41,14 +41,14 @@ fn proposals_between_two_leaders_go_to_the_next_one() {
     // The old leader receives the vote request first and the forwarded proposal after it.
     let late = net.wire.iter().position(|message| message.message_type == MessageType::Prop);
     let late = net.wire.remove(late.unwrap()).unwrap();
-    while net.peer(1).driver.status().leader == NodeId(1) {
+    while net.peer(1).driver.status().leader == Some(NodeId(1)) {
         for id in [1, 2, 3] {
             while net.write_one(id) {}
         }
         let message = net.wire.pop_front().unwrap();
         net.deliver(message, false);
     }
-    assert_eq!(net.peer(1).driver.status().leader, NodeId(0));
+    assert_eq!(net.peer(1).driver.status().leader, None);
     net.deliver(late, false);
     net.settle();
     assert_eq!(net.leader(), Some(2));
@@ -79,7 +79,7 @@ fn old_forwarded_proposals_are_dropped() {
     // The old leader loses its connections, and receives the proposal after it has stepped down.
     net.cut.extend([1, 2, 3]);
     net.tick(25);
-    assert_eq!(net.peer(1).driver.status().leader, NodeId(0));
+    assert_eq!(net.peer(1).driver.status().leader, None);
     net.step(1, Input::Message(late));
     net.tick(32);
     net.cut.clear();

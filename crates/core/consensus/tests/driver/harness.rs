@@ -277,7 +277,7 @@ impl Net {
             Effect::Role { term, leader, role, lost_leader } => {
                 self.peer(id).role = role;
                 self.seen.lost_leader += usize::from(lost_leader);
-                if leader.0 != 0 {
+                if let Some(leader) = leader {
                     let known = *self.leaders.entry(term.0).or_insert(leader.0);
                     assert_eq!(known, leader.0, "two leaders in term {term}");
                 }

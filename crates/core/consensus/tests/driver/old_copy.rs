@@ -154,7 +154,7 @@ fn the_last_copy_of_committed_entries_is_kept() {
     // No reachable member has a better log.
     net.tick(60);
     let leader = net.leader().unwrap();
-    assert_ne!(net.peers[&leader].driver.status().leader, NodeId(1));
+    assert_ne!(net.peers[&leader].driver.status().leader, Some(NodeId(1)));
     net.cut.clear();
     net.tick(3);
     assert!(net.seen.contradicted.contains(&(1, first, last)), "{:?}", net.seen.contradicted);
@@ -194,9 +194,9 @@ fn a_member_with_lost_entries_gives_up_a_silent_leader() {
             Message { message_type, from: 1, to: 2, term, commit, ..Message::default() };
         net.step(2, Input::Message(heartbeat));
     }
-    assert_eq!(net.peers[&2].driver.status().leader, NodeId(1));
+    assert_eq!(net.peers[&2].driver.status().leader, Some(NodeId(1)));
     net.tick(25);
-    assert_eq!(net.peers[&2].driver.status().leader, NodeId(0));
+    assert_eq!(net.peers[&2].driver.status().leader, None);
 }
 
 /// The restarted member would wait for ever for a better log whose owner cannot lead.

@@ -167,7 +167,7 @@ fn force_new_cluster_lets_one_member_continue() {
     assert_eq!(driver.conf_state().voters, [2]);
     driver.step(Input::Campaign);
     driver.drain();
-    assert_eq!(driver.status().leader, NodeId(2));
+    assert_eq!(driver.status().leader, Some(NodeId(2)));
     driver.step(Input::Propose(vec![(types::RequestId(1), Bytes::from_static(b"x"))]));
     assert!(driver.drain().iter().any(|effect| matches!(effect, Effect::Persist { .. })));
 }

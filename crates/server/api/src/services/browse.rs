@@ -22,8 +22,6 @@ pub use samples::SAMPLE_INTERVAL;
 pub(crate) use samples::samples;
 pub(crate) use values::{decode, history};
 
-use types::NodeId;
-
 use crate::call::Call;
 use crate::error::Result;
 
@@ -40,7 +38,7 @@ pub(crate) struct Browsing {
 /// Waits for all acknowledged writes. Without a leader it does not: an operator who repairs a
 /// cluster needs to see what this member has.
 async fn catch_up(call: &Call) -> Result<()> {
-    if call.handle().leader() != NodeId(0) {
+    if call.handle().leader().is_some() {
         call.handle().linearize().await?;
     }
     Ok(())

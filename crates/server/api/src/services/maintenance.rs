@@ -31,7 +31,7 @@ pub(crate) async fn status(call: &mut Call, _: pb::StatusRequest) -> Result<pb::
     let handle = call.handle();
     let (seen, options) = (handle.status(), handle.options());
     let mut errors = Vec::new();
-    if seen.leader == NodeId(0) {
+    if seen.leader.is_none() {
         errors.push(EtcdError::NoLeader.text().to_owned());
     }
     errors.extend(seen.alarms.iter().map(alarm_text));
@@ -42,7 +42,7 @@ pub(crate) async fn status(call: &mut Call, _: pb::StatusRequest) -> Result<pb::
         header: Some(reply::header(handle, seen.revision, seen.term)),
         version: handle.announced_version(),
         db_size: i64::try_from(seen.db_size).unwrap_or(i64::MAX),
-        leader: seen.leader.0,
+        leader: seen.leader.unwrap_or_default().0,
         raft_index: seen.commit.0,
         raft_term: seen.term.0,
         raft_applied_index: seen.applied.0,

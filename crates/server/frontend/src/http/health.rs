@@ -3,7 +3,7 @@
 use ::http::StatusCode;
 use ::http::request::Parts;
 use proto::etcdserverpb::{AlarmMember, AlarmType};
-use types::{EtcdError, NodeId};
+use types::EtcdError;
 
 use super::form;
 use super::member::Member;
@@ -18,7 +18,7 @@ pub(crate) async fn health(member: &impl Member, metrics: &Metrics, parts: &Part
     let serializable = form::values(query, "serializable").first().is_some_and(|v| v == "true");
     let reason = match alarm_reason(&member.alarms(), &excluded) {
         Some(reason) => Some(reason.to_owned()),
-        None if !serializable && member.leader() == NodeId(0) => Some("RAFT NO LEADER".to_owned()),
+        None if !serializable && member.leader().is_none() => Some("RAFT NO LEADER".to_owned()),
         None => {
             let read = read(member, serializable).await;
             read.err().map(|error| format!("RANGE ERROR:{error}"))

@@ -27,8 +27,8 @@ pub(crate) trait Member: V2Store {
     fn cluster_id(&self) -> ClusterId;
     /// The ID of this member.
     fn local(&self) -> NodeId;
-    /// The leader that this member knows, or 0 for none.
-    fn leader(&self) -> NodeId;
+    /// The leader that this member knows.
+    fn leader(&self) -> Option<NodeId>;
     /// The member's position in the raft log.
     fn position(&self) -> Position;
     /// All members of the cluster, sorted by ID.
@@ -87,7 +87,7 @@ impl Member for Handle {
         Self::cluster_id(self)
     }
 
-    fn leader(&self) -> NodeId {
+    fn leader(&self) -> Option<NodeId> {
         Self::leader(self)
     }
 

@@ -66,7 +66,7 @@ const READ_OK: &str = "[+]serializable_read ok\n[+]linearizable_read ok\nok\n";
 #[tokio::test]
 async fn a_member_without_a_leader() {
     let member = FakeMember {
-        leader: NodeId(0),
+        leader: None,
         cluster_fault: Some(EtcdError::Timeout),
         ..FakeMember::default()
     };
@@ -88,7 +88,7 @@ async fn a_member_without_a_leader() {
         ),
     ];
     check(&member, &rows).await;
-    let member = FakeMember { leader: NodeId(1), ..member };
+    let member = FakeMember { leader: Some(NodeId(1)), ..member };
     let reason = r#"{"health":"false","reason":"RANGE ERROR:etcdserver: request timed out"}"#;
     check(&member, &[("/health", 503, &format!("{reason}\n"))]).await;
 }
@@ -96,7 +96,7 @@ async fn a_member_without_a_leader() {
 #[tokio::test]
 async fn alarms_are_reported_before_other_failures() {
     let no_space = FakeMember {
-        leader: NodeId(0),
+        leader: None,
         alarms: vec![alarm(AlarmType::Nospace), alarm(AlarmType::Corrupt)],
         ..FakeMember::default()
     };
@@ -143,7 +143,7 @@ async fn health_accepts_only_get() {
 async fn health_is_counted() {
     let context = HttpContext::with_version("3.5.33".to_owned(), true);
     let well = FakeMember { version: Some(ClusterVersion::new(3, 5)), ..FakeMember::default() };
-    let ill = FakeMember { leader: NodeId(0), ..FakeMember::default() };
+    let ill = FakeMember { leader: None, ..FakeMember::default() };
     for (member, target) in [(&well, "/health"), (&ill, "/health"), (&ill, "/readyz")] {
         let (parts, ()) = Request::get(target).body(()).unwrap().into_parts();
         respond_with(member, &context, &parts).await;

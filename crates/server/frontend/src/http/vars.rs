@@ -39,7 +39,7 @@ fn raft_status(handle: &Handle) -> Option<Value> {
         "term": status.term.0,
         "vote": status.vote.to_string(),
         "commit": status.commit.0,
-        "lead": status.leader.to_string(),
+        "lead": status.leader.unwrap_or_default().to_string(),
         "raftState": format!("State{:?}", status.role),
         "applied": status.applied.0,
         "progress": progress.collect::<Map<_, _>>(),

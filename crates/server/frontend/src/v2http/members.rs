@@ -7,7 +7,7 @@ use ::http::{Method, StatusCode};
 use bytes::Bytes;
 use http_body::Body;
 use membership::{Member as ClusterMember, MembershipError, rows};
-use types::{EtcdError, NodeId, V2Code, V2Error};
+use types::{EtcdError, V2Code, V2Error};
 
 use super::auth::{Auth, check_root};
 use super::form::{self, BodyError};
@@ -72,9 +72,8 @@ pub(super) fn leader_url(member: &impl Member, method: &Method) -> Reply {
 }
 
 fn find_leader(member: &impl Member) -> Option<ClusterMember> {
-    let id = member.leader();
-    let known = if id == NodeId(0) { Vec::new() } else { member.members() };
-    known.into_iter().find(|member| member.id == id)
+    let id = member.leader()?;
+    member.members().into_iter().find(|member| member.id == id)
 }
 
 fn leader(member: &impl Member) -> Reply {

@@ -52,8 +52,8 @@ pub(crate) struct OwnStats {
     pub(crate) name: String,
     pub(crate) id: NodeId,
     pub(crate) started: SystemTime,
-    /// The last known leader, or 0 if this member has never known one.
-    pub(crate) leader: NodeId,
+    /// The last known leader; `None` if this member has never known one.
+    pub(crate) leader: Option<NodeId>,
     pub(crate) leader_since: SystemTime,
     pub(crate) leader_uptime: Duration,
     pub(crate) received: Appends,
@@ -75,7 +75,7 @@ pub(super) fn answer(member: &impl Member, method: &Method, stats: Stats) -> Rep
     }
     let body = match stats {
         Stats::Own => own_body(&member.own_stats()),
-        Stats::Leader if member.leader() != member.local() => {
+        Stats::Leader if member.leader() != Some(member.local()) => {
             return reply::message(StatusCode::FORBIDDEN, "not current leader");
         }
         Stats::Leader => leader_body(member.local(), &member.follower_stats()),
@@ -90,7 +90,7 @@ pub(super) fn answer(member: &impl Member, method: &Method, stats: Stats) -> Rep
 fn own_body(stats: &OwnStats) -> String {
     let id = stats.id.to_string();
     // As in etcd, a candidate still reports the last known leader and the state that goes with it.
-    let state = if stats.leader == stats.id { "StateLeader" } else { "StateFollower" };
+    let state = if stats.leader == Some(stats.id) { "StateLeader" } else { "StateFollower" };
     let mut body = String::new();
     let mut object = Object::open(&mut body);
     object.string("name", &stats.name);
@@ -98,8 +98,7 @@ fn own_body(stats: &OwnStats) -> String {
     object.string("state", state);
     object.string("startTime", &moment(stats.started));
     let mut leader = Object::open(object.key("leaderInfo"));
-    let leader_id =
-        if stats.leader == NodeId(0) { String::new() } else { stats.leader.to_string() };
+    let leader_id = stats.leader.map(|id| id.to_string()).unwrap_or_default();
     leader.string("leader", &leader_id);
     leader.string("uptime", &go_duration(stats.leader_uptime));
     leader.string("startTime", &moment(stats.leader_since));
@@ -218,7 +217,7 @@ mod tests {
             name: "a".to_owned(),
             id: NodeId(0x9356_6952_76ee_29cf),
             started: at(1_797_488_278_917_545_331),
-            leader: NodeId(1),
+            leader: Some(NodeId(1)),
             leader_since: at(1_797_488_279_000_000_000),
             leader_uptime: Duration::from_millis(1500),
             received: Appends { count: 7, rate: Some(Rate { messages: 2.5, bytes: 300.0 }) },

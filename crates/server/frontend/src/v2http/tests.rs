@@ -267,7 +267,7 @@ async fn all_paths_are_404_while_v2_is_disabled() {
 
 #[tokio::test]
 async fn members_without_a_leader_or_a_name() {
-    let mut member = FakeMember { leader: NodeId(0), ..FakeMember::default() };
+    let mut member = FakeMember { leader: None, ..FakeMember::default() };
     member.members.push(ClusterMember {
         id: NodeId(0x0abc),
         name: String::new(),

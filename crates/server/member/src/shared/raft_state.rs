@@ -22,8 +22,8 @@ use crate::shared::raft_state::stall_detector::StallDetector;
 pub struct RaftView {
     /// The current term.
     pub term: Term,
-    /// The leader; 0 when unknown.
-    pub leader: NodeId,
+    /// The leader, if one is known.
+    pub leader: Option<NodeId>,
     /// Whether this member leads.
     pub is_leader: bool,
 }
@@ -57,7 +57,7 @@ struct Details {
 
 impl RaftState {
     pub(crate) fn new(clock: &dyn Clock) -> Self {
-        let leadership = Leadership::of(NodeId(0), clock);
+        let leadership = Leadership::of(None, clock);
         let details = Details {
             status: None,
             leader_elected: None,
@@ -138,7 +138,7 @@ impl RaftState {
     /// Publishes a new view, and returns the one before.
     pub(crate) fn replace_view(&self, view: RaftView, now: Instant) -> RaftView {
         // Noted first, so that whoever sees the new view also sees the time.
-        if view.leader == NodeId(0) && self.view().leader != NodeId(0) {
+        if view.leader.is_none() && self.view().leader.is_some() {
             self.details().leaderless_since = Some(now);
         }
         self.view.send_replace(view)
@@ -167,8 +167,8 @@ impl RaftState {
     pub(crate) fn leader_found(&self, leader: NodeId, clock: &dyn Clock) {
         let mut details = self.details();
         details.leader_elected = Some(clock.now());
-        if details.leadership.leader != leader {
-            details.leadership = Leadership::of(leader, clock);
+        if details.leadership.leader != Some(leader) {
+            details.leadership = Leadership::of(Some(leader), clock);
         }
     }
 

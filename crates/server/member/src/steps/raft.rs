@@ -284,13 +284,13 @@ impl Raft {
         if leader == before {
             return;
         }
-        if leader == NodeId(0) {
-            tracing::info!(%local, %term, lost = %before, "lost the leader");
-        } else {
+        if let Some(leader) = leader {
             tracing::info!(%local, %term, %leader, "leader elected");
             self.shared.raft.leader_found(leader, self.shared.clock.as_ref());
             self.shared.stats.leader_changes.add(1);
             self.waiters.leader_found(leader);
+        } else if let Some(lost) = before {
+            tracing::info!(%local, %term, %lost, "lost the leader");
         }
     }
 

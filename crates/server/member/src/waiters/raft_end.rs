@@ -57,29 +57,29 @@ impl RaftEnd {
     /// forgotten.
     pub(crate) fn leader_found(&self, leader: NodeId) {
         let mut tables = self.0.lock();
-        tables.leader = leader;
+        tables.leader = Some(leader);
         tables.exited_leader.take_if(|dead| *dead == leader);
     }
 
     /// Records that the process of another member has exited.
     pub(crate) fn process_ended(&self, id: NodeId) {
         let mut tables = self.0.lock();
-        if tables.leader == id {
+        if tables.leader == Some(id) {
             tables.exited_leader = Some(id);
         }
     }
 
     /// Called three election timeouts after the leader changed or was lost. `leader` is the current
-    /// leader; 0 when there is none. Some proposals were forwarded to an earlier leader or made in
+    /// leader, if there is one. Some proposals were forwarded to an earlier leader or made in
     /// an earlier term, and are still not applied. Their clients are told that the outcome is
     /// unknown, and the proposals are never repeated. Proposals that this member made as the leader
     /// are in its log, so only a later term decides their outcome.
-    pub(crate) fn leader_settled(&self, leader: NodeId) {
+    pub(crate) fn leader_settled(&self, leader: Option<NodeId>) {
         let mut tables = self.0.lock();
         let (local, term) = (self.0.local, tables.term);
         tables.fail_where(EtcdError::TimeoutDueToLeaderFail, |proposal| {
             let is_forwarded = proposal.leader != local;
-            proposal.term < term || is_forwarded && proposal.leader != leader
+            proposal.term < term || is_forwarded && Some(proposal.leader) != leader
         });
     }
 }

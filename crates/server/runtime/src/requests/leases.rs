@@ -234,7 +234,7 @@ impl Handle {
             let limit = deadline.saturating_duration_since(Instant::now()).min(timeout);
             let answer = tokio::select! {
                 answer = self.inner().calls.call(&url, &call, limit) => answer,
-                _ = raft.wait_for(|view| view.leader != leader) => return Ok(None),
+                _ = raft.wait_for(|view| view.leader != Some(leader)) => return Ok(None),
                 _ = self.stopped() => return Err(EtcdError::Stopped),
             };
             has_answered |= answer.is_ok();

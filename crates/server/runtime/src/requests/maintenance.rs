@@ -119,7 +119,7 @@ impl Handle {
     /// member wins; `TimeoutLeaderTransfer` after the request timeout.
     pub async fn move_leader(&self, target: NodeId) -> Result<(), EtcdError> {
         let shared = &self.inner().shared;
-        if self.leader() != shared.local {
+        if self.leader() != Some(shared.local) {
             return Err(EtcdError::NotLeader);
         }
         if target == shared.local {
@@ -131,9 +131,9 @@ impl Handle {
         tracing::info!(local = %shared.local, %target, "leadership transfer starting");
         self.send(Input::TransferLeader(target));
         let mut raft = shared.raft.subscribe();
-        let moved = raft.wait_for(|view| ![NodeId(0), shared.local].contains(&view.leader));
+        let moved = raft.wait_for(|view| view.leader.is_some_and(|leader| leader != shared.local));
         match tokio::time::timeout_at(self.deadline(), moved).await {
-            Ok(Ok(view)) if view.leader == target => Ok(()),
+            Ok(Ok(view)) if view.leader == Some(target) => Ok(()),
             Ok(_) => Err(EtcdError::LeaderChanged),
             Err(_) => Err(EtcdError::TimeoutLeaderTransfer),
         }

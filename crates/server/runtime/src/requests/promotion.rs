@@ -91,7 +91,7 @@ impl Handle {
             let limit = deadline.saturating_duration_since(Instant::now());
             let answer = tokio::select! {
                 answer = self.inner().calls.call(&url, &call, limit) => answer,
-                _ = raft.wait_for(|view| view.leader != leader) => break,
+                _ = raft.wait_for(|view| view.leader != Some(leader)) => break,
             };
             let Ok(answer) = answer else { continue };
             if answer.status == StatusCode::OK {

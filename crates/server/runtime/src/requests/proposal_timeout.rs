@@ -55,13 +55,10 @@ impl Handle {
     /// Whether the connection to the leader has lasted since before `began`. If this member leads,
     /// the connections to a quorum count instead.
     fn connected_since(&self, began: Instant) -> bool {
-        let leader = self.leader();
+        let Some(leader) = self.leader() else { return true };
         let transport = self.transport();
         let is_connected =
             |id: NodeId| transport.active_since(id).is_some_and(|since| since < began);
-        if leader == NodeId(0) {
-            return true;
-        }
         if leader != self.local() {
             return is_connected(leader);
         }

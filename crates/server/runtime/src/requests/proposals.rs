@@ -225,8 +225,8 @@ impl Handle {
             // Waiting for a leader is rare, so this future is boxed. That keeps the future of each
             // request small, which matters because every caller copies it.
             let leader = match self.leader() {
-                NodeId(0) => Box::pin(self.wait_for_leader(deadline)).await?,
-                leader => leader,
+                None => Box::pin(self.wait_for_leader(deadline)).await?,
+                Some(leader) => leader,
             };
             let receiver = batcher::post_proposal(&inner.router, id, leader, data.clone());
             let outcome = self.outcome(id, receiver, deadline).await?;
@@ -263,7 +263,7 @@ impl Handle {
         // The leader may have changed after it was read above. In that case `waiters` learned of
         // the change before this proposal was registered, and will not reject it. So it is rejected
         // here.
-        if inner.shared.raft.view().leader != leader {
+        if inner.shared.raft.view().leader != Some(leader) {
             return Ok(Outcome::not_taken());
         }
         let input = Input::ProposeConfChange(id, change);

@@ -129,7 +129,7 @@ pub(crate) fn post_proposal(
     data: Bytes,
 ) -> Receiver<Outcome> {
     let (sender, receiver) = oneshot::channel();
-    let posted = Proposal { id, leader, data, sender };
+    let posted = Proposal { id, leader: Some(leader), data, sender };
     OUTBOX.with_borrow_mut(|open| match open {
         Some(outbox) if Arc::ptr_eq(&outbox.router, router) => {
             outbox.proposals.push(posted);

@@ -6,7 +6,7 @@ use apply::Machine;
 use member::requests::access::{Checks, Context, Delivery, User, Verdict, WatchChecks};
 use member::{WatchItem, WatchStream};
 use mvcc::watch::{Refusal, WatchSpec};
-use types::{EtcdError, KeyRange, NodeId, Revision};
+use types::{EtcdError, KeyRange, Revision};
 
 use super::{Ending, Service};
 use crate::requests::{Answer, USER, v3_key};
@@ -30,7 +30,7 @@ impl Context for &Service {
     }
 
     fn has_leader(self) -> bool {
-        self.shared.raft.view().leader != NodeId(0)
+        self.shared.raft.view().leader.is_some()
     }
 
     fn linearize(self) -> impl Future<Output = Verdict> + Send {

@@ -120,10 +120,12 @@ fn effect(effect: &Effect) -> Option<String> {
     })
 }
 
-fn role(role: Role, term: Term, leader: NodeId) -> String {
+fn role(role: Role, term: Term, leader: Option<NodeId>) -> String {
     match role {
-        Role::Follower if leader.0 == 0 => format!("has no leader in term {term}"),
-        Role::Follower => format!("follows n{} in term {term}", leader.0),
+        Role::Follower => match leader {
+            None => format!("has no leader in term {term}"),
+            Some(leader) => format!("follows n{} in term {term}", leader.0),
+        },
         Role::PreCandidate => format!("is a pre-candidate in term {term}"),
         Role::Candidate => format!("is a candidate in term {term}"),
         Role::Leader => format!("leads in term {term}"),

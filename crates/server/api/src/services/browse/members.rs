@@ -38,7 +38,7 @@ pub(crate) async fn members(call: &mut Call, _: pb::MembersRequest) -> Result<pb
     Ok(pb::MembersResponse {
         members: members.values().cloned().zip(answers).zip(lags).map(state).collect(),
         local: own.member_id.0,
-        leader: own.leader.0,
+        leader: own.leader.unwrap_or_default().0,
         revision: own.revision.0,
         compacted_revision: compacted_revision.0,
         cluster_version: own.cluster_version.map(|it| it.to_string()).unwrap_or_default(),

@@ -7,7 +7,7 @@ use proto::authpb::Permission;
 use proto::authpb::permission::Type;
 use proto::etch as pb;
 use types::error::GrpcCode;
-use types::{EtcdError, NodeId, grpc_text};
+use types::{EtcdError, grpc_text};
 use v2auth::{GUEST, KeyAccess, Permissions, Role};
 
 use super::{catch_up, number};
@@ -135,7 +135,7 @@ pub(crate) async fn session(call: &mut Call, _: pb::SessionRequest) -> Result<pb
         v3,
         v2,
         member_name: name.filter(|_| is_admitted).unwrap_or_default(),
-        has_leader: handle.leader() != NodeId(0),
+        has_leader: handle.leader().is_some(),
         max_txn_ops: number(call.api.options.max_txn_ops),
         max_request_bytes: number(handle.options().max_request_bytes),
     })

@@ -18,7 +18,7 @@ use crate::v2http::{FollowerStats, OwnStats};
 
 /// A fake member that applies each proposed v2 request at once.
 pub(crate) struct FakeMember {
-    pub(crate) leader: NodeId,
+    pub(crate) leader: Option<NodeId>,
     pub(crate) version: Option<ClusterVersion>,
     pub(crate) members: Vec<ClusterMember>,
     /// IDs of members that were removed from the fake cluster.
@@ -54,7 +54,7 @@ impl Default for FakeMember {
         Self {
             closing,
             watchers: Mutex::new(watchers),
-            leader: LOCAL,
+            leader: Some(LOCAL),
             version: Some(ClusterVersion::new(3, 4)),
             members: vec![member],
             removed: Vec::new(),
@@ -102,7 +102,7 @@ impl Member for FakeMember {
         LOCAL
     }
 
-    fn leader(&self) -> NodeId {
+    fn leader(&self) -> Option<NodeId> {
         self.leader
     }
 

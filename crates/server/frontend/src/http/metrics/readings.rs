@@ -104,8 +104,8 @@ impl Readings {
     fn add_raft(&self, families: &mut Families) {
         let status = &self.status;
         let flag = |value: bool| f64::from(u8::from(value));
-        let has_leader = status.leader != NodeId(0);
-        let is_leader = has_leader && status.leader == status.member_id;
+        let has_leader = status.leader.is_some();
+        let is_leader = status.leader == Some(status.member_id);
         let gauges = [
             ("has_leader", "Whether this member knows a leader: 1 or 0.", flag(has_leader)),
             ("is_leader", "Whether this member is the leader: 1 or 0.", flag(is_leader)),

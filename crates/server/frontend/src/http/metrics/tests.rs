@@ -20,7 +20,7 @@ fn readings() -> Readings {
     let status = Status {
         member_id: NodeId(0xab),
         cluster_id: ClusterId(1),
-        leader: NodeId(0xab),
+        leader: Some(NodeId(0xab)),
         term: Term(3),
         commit: LogIndex(12),
         applied: LogIndex(11),
@@ -207,7 +207,7 @@ fn without_peers_and_process_the_rest_is_shown() {
     let mut readings = readings();
     readings.peers.clear();
     readings.process = None;
-    readings.status.leader = NodeId(0);
+    readings.status.leader = None;
     readings.status.cluster_version = None;
     let text = String::from_utf8(Metrics::new().text(&readings, &Stats::default(), None).unwrap())
         .unwrap();

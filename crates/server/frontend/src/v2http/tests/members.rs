@@ -108,7 +108,7 @@ async fn the_leader_is_reported_like_in_etcd_0_4() {
     assert_eq!(ask(&member, "GET", "/v2/leader", "").await, (200, url));
     assert_eq!(ask(&member, "HEAD", "/v2/leader", "").await, (200, String::new()));
     assert_eq!(ask(&member, "PUT", "/v2/leader", "").await.0, 404);
-    member.leader = NodeId(0);
+    member.leader = None;
     let reply = send(&member, request("GET", "/v2/leader", "")).await;
     let expected = "{\"errorCode\":301,\"message\":\"During Leader Election\",\"index\":3}\n";
     assert_eq!((reply.status().as_u16(), body(&reply)), (500, expected));
@@ -129,7 +129,7 @@ async fn stats_are_read_only_and_leader_stats_need_the_leader() {
             assert_eq!(ask(&member, method, target, "").await.0, 405, "{method} {target}");
         }
     }
-    for leader in [NodeId(0), NodeId(5)] {
+    for leader in [None, Some(NodeId(5))] {
         let member = FakeMember { leader, ..FakeMember::default() };
         let found = ask(&member, "GET", "/v2/stats/leader", "").await;
         assert_eq!(found, (403, "not current leader".to_owned()));

@@ -9,7 +9,7 @@ const LEASE: LeaseId = LeaseId(7);
 const ELECTION: Election = Election { grace_ms: 1_000, previous_term_ms: u64::MAX };
 
 fn role(term: u64, is_leader: bool) -> RaftView {
-    RaftView { term: Term(term), leader: NodeId(1), is_leader }
+    RaftView { term: Term(term), leader: Some(NodeId(1)), is_leader }
 }
 
 fn table() -> Table {

@@ -15,8 +15,8 @@ use crate::clock::Clock;
 /// The last known leader, and when this member learned of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Leadership {
-    /// ID of the leader; 0 before the first leader is known.
-    pub leader: NodeId,
+    /// ID of the leader; `None` before the first leader is known.
+    pub leader: Option<NodeId>,
     /// When this member learned of the leader. Before the first leader is known, the time at which
     /// this member started.
     pub since: SystemTime,
@@ -24,7 +24,7 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    pub(crate) fn of(leader: NodeId, clock: &dyn Clock) -> Self {
+    pub(crate) fn of(leader: Option<NodeId>, clock: &dyn Clock) -> Self {
         Self { leader, since: SystemTime::UNIX_EPOCH + clock.since_epoch(), began: clock.now() }
     }
 

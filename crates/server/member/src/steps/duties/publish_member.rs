@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use duties::Proposal;
 use membership::Member;
 use tokio::sync::watch;
-use types::{EtcdError, NodeId, limits};
+use types::{EtcdError, limits};
 
 use super::asker::{Asked, Asker};
 use super::proposer::{self, Pending, Proposer};
@@ -64,7 +64,7 @@ impl PublishMember {
                 Stage::Due(at) if now < *at => return Some(*at),
                 // The format of the entry depends on the releases of the others. With a leader,
                 // this member has heard from at least the one that gets the entry first.
-                Stage::Due(_) if shared.raft.view().leader == NodeId(0) => return None,
+                Stage::Due(_) if shared.raft.view().leader.is_none() => return None,
                 Stage::Due(_) if lag(shared) > limits::APPLIED_LAG_MAX => replay(shared, asker),
                 Stage::Due(_) => self.propose(shared, proposer, now),
                 Stage::Replaying(applied) => match applied.poll() {
@@ -118,7 +118,7 @@ fn fail(shared: &Shared, error: EtcdError, now: Instant) -> Stage {
     // A missing leader is no reason for a warning: the cluster may still be starting, and the
     // server logs which members are missing.
     let is_expected = matches!(error, EtcdError::NoLeader | EtcdError::Stopped);
-    if is_expected || shared.raft.view().leader == NodeId(0) {
+    if is_expected || shared.raft.view().leader.is_none() {
         tracing::debug!(%error, "failed to publish local member");
     } else {
         tracing::warn!(%error, "failed to publish local member");
