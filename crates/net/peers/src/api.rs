@@ -1,4 +1,4 @@
-//! The interface between the transport and the node, and the transport's settings.
+//! The interface between the transport and the member, and the transport's settings.
 
 use std::future::Future;
 use std::io;
@@ -98,7 +98,7 @@ pub enum StepError {
     Other(String),
 }
 
-/// A request to the peer listener for a path that the node handles, not the transport.
+/// A request to the peer listener for a path that the member handles, not the transport.
 #[derive(Debug)]
 pub struct PeerRequest {
     /// Method, URI and headers.
@@ -118,7 +118,7 @@ pub struct PeerReply {
     pub body: Bytes,
 }
 
-/// The node, as used by the transport. Only [`PeerApi::extra`] may wait: most methods are called on
+/// The member, as used by the transport. Only [`PeerApi::extra`] may wait: most methods are called on
 /// threads that serve connections, and `unreachable` also on the raft thread inside `send`.
 /// `unreachable` and `snapshot_sent` must not add or remove peers.
 pub trait PeerApi: Send + Sync + 'static {

@@ -1,17 +1,17 @@
-//! Passes received messages to the node.
+//! Passes received messages to the member.
 
 use proto::raftpb::{Message, MessageType};
 
 use crate::api::{PeerApi, StepError};
 use crate::stats::PeerStats;
 
-/// Passes a message that was received on a stream to the node. The sender does not learn whether
-/// the node accepted the message.
+/// Passes a message that was received on a stream to the member. The sender does not learn whether
+/// the member accepted the message.
 pub(crate) fn from_stream(api: &dyn PeerApi, stats: &PeerStats, message: Message) {
     stats.received_messages.add(1);
     stats.follower.answered(&message);
     if message.message_type == MessageType::Snap {
-        // A snapshot message on a stream comes without its database, so the node could never
+        // A snapshot message on a stream comes without its database, so the member could never
         // install the snapshot.
         stats.receive_failures.add(1);
         tracing::warn!("dropped a snapshot message that came without its database");

@@ -2,7 +2,7 @@
 //!
 //! Owns:       the peers and remotes.
 //! Uses:       `peer`, `server`.
-//! Never:      decides which members exist; the node calls `add_peer` and `remove_peer`.
+//! Never:      decides which members exist; the member calls `add_peer` and `remove_peer`.
 //! Invariants: an ID with streams is never both a peer and a remote; `send` holds locks only
 //!             briefly.
 //! Source:     peer-protocol.md 7.

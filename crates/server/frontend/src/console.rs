@@ -1,7 +1,7 @@
 //! The console below `/console`: its page, and the guarded way from the page to the APIs.
 //!
 //! Owns:       the paths below `/console`, and the headers that confine the page.
-//! Uses:       the crate `console` for the files; the gateway and the v2 API, through the router.
+//! Uses:       `bundle` for the files; the gateway and the v2 API, through the router.
 //! Never:      sets a cookie or a CORS header; decides what a user may do.
 //! Invariants: a request that a browser sends for another site's page is refused before its body is
 //!             read.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   apply ──▶ waiting revisions ──▶ step `Publish` ──┐      under the lock of the table
-//!                                                    ├──▶ queue of a stream ──▶ edge
+//!                                                    ├──▶ queue of a stream ──▶ frontend
 //!   history ──────────────────────▶ step `CatchUp` ──┘
 //! ```
 //!

@@ -1,7 +1,7 @@
 //! Runs the process as a v2 proxy in front of a cluster instead of as a member.
 //!
 //! Owns:       the client connections and the shutdown of the proxy.
-//! Uses:       `v2proxy` to forward requests; `discovery` and the flags to find the members.
+//! Uses:       `v2proxy` to forward requests; `bootstrap` and the flags to find the members.
 //! Never:      has a peer listener, a log or a database.
 //! Invariants: members stored in the file of an earlier run take precedence over flags and
 //!             discovery.

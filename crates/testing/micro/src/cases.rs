@@ -35,11 +35,11 @@ pub const CASES: &[Case] = &[
     Case::of("range/count", 10, range::count),
     // The cases `frontend/...` count only the work of the connection's thread. Here, this thread runs
     // the client as well.
-    Case::of("edge/put", 200, served::put),
-    Case::of("edge/get-linearizable", 200, served::get_linearizable),
-    Case::of("edge/get-serializable", 200, served::get_serializable),
-    Case::of("edge/v2-set", 200, served::v2_set),
-    Case::of("edge/v2-get", 200, served::v2_get),
+    Case::of("frontend/put", 200, served::put),
+    Case::of("frontend/get-linearizable", 200, served::get_linearizable),
+    Case::of("frontend/get-serializable", 200, served::get_serializable),
+    Case::of("frontend/v2-set", 200, served::v2_set),
+    Case::of("frontend/v2-get", 200, served::v2_get),
     Case::of("index/put", 1_000, put::index_put),
     Case::of("index/insert", 1_000, put::index_insert),
     Case::of("watch/one-key", 20, watch::one_key).per(watch::WATCHERS, "event"),

@@ -73,7 +73,7 @@ async fn step_one(transport: &Transport, request: Request<Incoming>) -> Reply {
     let stats = transport.shared().stats.find(NodeId(message.from));
     stats.received_bytes.add(length);
     if message.message_type == MessageType::Snap {
-        // A snapshot message to `/raft` comes without its database, so the node could never install
+        // A snapshot message to `/raft` comes without its database, so the member could never install
         // the snapshot.
         stats.receive_failures.add(1);
         return reply::error(StatusCode::BAD_REQUEST, "wrong raft message type");

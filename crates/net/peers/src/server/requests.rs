@@ -69,7 +69,7 @@ pub(crate) fn with_cluster_id(transport: &Transport, mut reply: Reply) -> Reply 
     reply
 }
 
-/// Passes a request to the node.
+/// Passes a request to the member.
 async fn extra(
     transport: &Transport,
     request: Request<Incoming>,

@@ -1,6 +1,6 @@
 //! `POST /raft/snapshot`: receives a message and the database after it.
 //!
-//! Owns:       the file being written, through the node's sink.
+//! Owns:       the file being written, through the member's sink.
 //! Uses:       `message_codec` for the message.
 //! Never:      writes files on a runtime thread; holds more than one chunk of the database in
 //!             memory.
