@@ -114,7 +114,7 @@ pub enum ToApply {
     ConfState(LogIndex, Box<ConfState>),
     /// The answer to [`ToFlush::Replace`]: the first view of the new database.
     Replaced(Arc<dyn View>),
-    /// The answer to [`ToFlush::MakeRoom`].
+    /// A commit has taken the rows of the overlay, so there is room for more.
     RoomMade,
     /// A snapshot has ended, with this index and this size of the v2 tree in bytes.
     SnapshotSaved(LogIndex, u64),
@@ -141,8 +141,6 @@ pub enum ApplyJob {
 pub enum ToFlush {
     /// Commit without waiting for the interval.
     Hurry,
-    /// Commit now, because apply waits for [`ToApply::RoomMade`].
-    MakeRoom,
     /// Commit everything applied so far, and pass on the state at that commit.
     Capture(CaptureFor),
     /// Replace the database with the one received for the snapshot at this index. Nothing is

@@ -150,7 +150,7 @@ impl Apply {
             ApplyJob::Entries(_) | ApplyJob::CompactRows(..) if self.overlay_fills_commits(2) => {
                 self.jobs.push_front(job);
                 self.waiting = Some(Waiting::Room);
-                host.send(Message::Flush(ToFlush::MakeRoom));
+                host.send(Message::Flush(ToFlush::Hurry));
             }
             ApplyJob::Entries(entries) => self.entries(entries, host)?,
             ApplyJob::Install(snapshot) => self.begin_install(snapshot, host),

@@ -167,7 +167,7 @@ impl Step for Flush {
     fn receive(&mut self, message: ToFlush) {
         self.is_hurried = true;
         match message {
-            ToFlush::Hurry | ToFlush::MakeRoom => {}
+            ToFlush::Hurry => {}
             ToFlush::Capture(purpose) => self.captures.push(purpose),
             ToFlush::Replace(index) => self.replacement = Replacement::Requested(index),
             ToFlush::Resume => self.replacement = Replacement::None,
