@@ -14,12 +14,12 @@ use http_body_util::StreamBody;
 use httpserver::Pings;
 use proto::v2_request::V2Request;
 
-use crate::gateway::json;
-use crate::gateway::splitter::Splitter;
 use crate::grpc::CallStats;
 use crate::grpc::frames::{Check, Frames};
 use crate::grpc::preamble::{self, Encoding};
 use crate::http::{media_type, path};
+use crate::json_gateway::json;
+use crate::json_gateway::splitter::Splitter;
 use crate::v2http::form::Form;
 use crate::v2http::{peer_urls, request};
 

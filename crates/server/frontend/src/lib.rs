@@ -15,7 +15,7 @@ pub mod v2http;
 
 mod client_names;
 mod console;
-mod gateway;
+mod json_gateway;
 mod router;
 mod slow_request;
 

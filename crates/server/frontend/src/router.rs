@@ -18,9 +18,9 @@ use runtime::Handle;
 
 use crate::client_names::ClientNames;
 use crate::console::{self, ConsoleOptions, Route, Visitor};
-use crate::gateway;
 use crate::grpc::{Accepted, Grpc, Outgoing};
 use crate::http::{self, HttpContext};
+use crate::json_gateway;
 use crate::slow_request::V2Write;
 use crate::v2http;
 
@@ -300,7 +300,7 @@ impl Router {
             Route::V2 => self.answer_http(parts, body).await,
             Route::V3 => {
                 let caller = Caller { needs_login: visitor.needs_login, ..self.caller() };
-                gateway::respond(&self.grpc, &self.context.access, caller, parts, body).await
+                json_gateway::respond(&self.grpc, &self.context.access, caller, parts, body).await
             }
         }
     }
@@ -329,10 +329,10 @@ impl Router {
             };
             return reply.map(ReplyBody::from);
         }
-        if self.context.gateway_enabled && gateway::method_path(path).is_some() {
+        if self.context.gateway_enabled && json_gateway::method_path(path).is_some() {
             let access = &self.context.access;
             let reply =
-                gateway::respond_without_names(&self.grpc, access, self.caller(), parts, body);
+                json_gateway::respond_without_names(&self.grpc, access, self.caller(), parts, body);
             return Box::pin(reply).await;
         }
         drop(body);

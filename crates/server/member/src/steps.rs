@@ -3,7 +3,6 @@
 //! another step.
 
 mod apply;
-mod catch_up;
 mod compact;
 mod duties;
 mod flush;
@@ -15,6 +14,7 @@ mod scrub;
 pub(crate) mod snap_file;
 mod snapshots;
 mod v2_search;
+mod watch_catch_up;
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -22,7 +22,6 @@ use std::time::Instant;
 use types::with_causes;
 
 pub use self::apply::Apply;
-pub use self::catch_up::CatchUp;
 pub use self::compact::Compact;
 pub use self::duties::{Attributes, Duties};
 pub use self::flush::Flush;
@@ -32,6 +31,7 @@ pub use self::raft::Raft;
 pub use self::scrub::Scrub;
 pub use self::snapshots::Snapshots;
 pub use self::v2_search::V2Search;
+pub use self::watch_catch_up::CatchUp;
 use crate::boot::Booted;
 use crate::clock::Clock;
 use crate::host::Host;

@@ -1,10 +1,10 @@
 //! Starts and stops a member.
 
+mod hand_over;
+
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
 
-use consensus::Input;
 use member::boot::Booted;
 use member::message::Question;
 use member::steps::{Attributes, Setup, Steps};
@@ -12,7 +12,6 @@ use member::{Options, Shared, SystemClock, Tuning};
 use membership::Member;
 use peers::{CallPool, Transport};
 use tokio::sync::{Notify, mpsc};
-use types::NodeId;
 
 use crate::handle::Handle;
 use crate::peer_api::NodeApi;
@@ -22,12 +21,6 @@ use crate::threads::removal::Removal;
 use crate::threads::router::Router;
 use crate::threads::step_thread;
 use crate::threads::stop::{Stop, StopReason};
-
-/// If no forwarded proposal arrives for this many ticks, a former leader assumes that all members
-/// know the new leader.
-const LATE_TICKS: u32 = 3;
-/// How often a stopping leader checks whether another member has taken over.
-const TRANSFER_POLL: Duration = Duration::from_millis(10);
 
 /// Everything that is needed to start a member.
 pub struct Start {
@@ -119,55 +112,6 @@ impl Node {
         drop(joined.await);
         self.handle.transport().stop().await;
         self.handle.stop().reason().unwrap_or(StopReason::Requested)
-    }
-
-    /// Transfers the leadership, if this member has it, to the voter that has been connected to it
-    /// longest. Waits for the transfer for at most one request timeout.
-    pub async fn hand_over(&self) {
-        let local = self.handle.local();
-        if !self.handle.inner().shared.raft.view().is_leader {
-            return;
-        }
-        let voters: Vec<NodeId> = self.handle.with_machine(|machine| {
-            machine.membership().voters().map(|member| member.id).collect()
-        });
-        let transport = self.handle.transport();
-        let connected = voters.into_iter().filter(|id| *id != local);
-        let oldest = connected
-            .filter_map(|id| transport.active_since(id).map(|since| (since, id)))
-            .min()
-            .map(|(_, id)| id);
-        let Some(target) = oldest else { return };
-        tracing::info!(%local, %target, "leadership transfer starting");
-        self.handle.send(Input::TransferLeader(target));
-        let limit = Instant::now() + self.handle.options().timing.request_timeout();
-        let mut raft = self.handle.inner().shared.raft.subscribe();
-        while Instant::now() < limit {
-            let moved = raft.wait_for(|view| !view.is_leader && view.leader.is_some());
-            match tokio::time::timeout(TRANSFER_POLL, moved).await {
-                Ok(_) => break,
-                Err(_) if self.handle.stop().reason().is_some() => break,
-                Err(_) => {}
-            }
-        }
-        self.pass_on_late_proposals().await;
-        tracing::info!(%local, "leadership transfer finished");
-    }
-
-    /// Members that do not know the new leader yet still send their proposals here, and raft
-    /// forwards them. Returns when no proposal has arrived for some ticks, at the latest after one
-    /// election timeout.
-    async fn pass_on_late_proposals(&self) {
-        let timing = self.handle.options().timing;
-        let limit = Instant::now() + timing.election_timeout();
-        let mut before = None;
-        while Instant::now() < limit {
-            let forwarded = self.api.forwarded();
-            let is_quiet = before.replace(forwarded) == Some(forwarded);
-            if is_quiet || !self.handle.sleep(LATE_TICKS * timing.tick).await {
-                return;
-            }
-        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 mod log_keeper;
 mod release_filter;
-mod slow_log;
+mod slow_disk;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ use crate::shared::raft_state::RaftView;
 use crate::waiters::RaftEnd;
 use log_keeper::LogKeeper;
 use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};
-use slow_log::SlowLog;
+use slow_disk::SlowLog;
 
 /// Limit for the ticks that are made up for after a delay. More would only start elections.
 const LATE_TICKS_MAX: u32 = 3;
