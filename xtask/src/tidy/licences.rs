@@ -37,7 +37,6 @@ const DUPLICATES: &[(&str, &str)] = &[
     ("rand", "raft, and proptest"),
     ("rand_chacha", "rand"),
     ("rand_core", "rand"),
-    ("synstructure", "asn1-rs of x509-parser"),
     ("syn", "procedural macros: raft's getset, logos"),
     ("thiserror", "raft"),
     ("thiserror-impl", "thiserror"),
