@@ -86,10 +86,10 @@ impl Store {
     }
 
     /// Records that the compaction at revision `at` has deleted all its rows. Returns the database
-    /// operations that store this.
+    /// operations that store this. If a snapshot has brought a later compaction, that one stays.
     pub fn compact_finish(&mut self, at: Revision) -> Vec<Op> {
         self.finished_compaction = self.finished_compaction.max(at.min(self.compacted_revision));
-        vec![mark(FINISHED, at)]
+        vec![mark(FINISHED, self.finished_compaction)]
     }
 }
 

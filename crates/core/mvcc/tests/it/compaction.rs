@@ -254,3 +254,13 @@ fn a_tombstone_without_a_put_is_ignored_and_compacted() {
     fixture.compact_fully(4);
     assert_eq!(mains(&fixture), [4]);
 }
+
+/// A member may still work on older compactions when a snapshot brings a later one.
+#[test]
+fn a_late_compaction_does_not_lower_the_stored_revision() {
+    let mut fixture = fixture();
+    fixture.compact_fully(7);
+    let ops = fixture.store.compact_finish(Revision(3));
+    fixture.rows.write(&ops);
+    assert_eq!(fixture.rows.finished, Some(7));
+}
