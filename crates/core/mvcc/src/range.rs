@@ -249,7 +249,7 @@ impl RangeCursor {
         let mut last = None;
         let mut visited = 0;
         for entry in entries.by_ref().take(keys_max) {
-            if sees_delete && store.pending_tombstone(entry).is_some() {
+            if sees_delete && store.is_being_deleted(entry.key()) && entry.latest().is_some() {
                 // The key only lacks its tombstone.
             } else if is_newest {
                 self.visit_newest(entry);
