@@ -80,35 +80,46 @@ fn parse(text: &[u8]) -> Result<Response, Malformed> {
     if has_node { Ok(response) } else { Err(Malformed) }
 }
 
+/// Parses a node with all below it. A recursion would overflow the stack in a debug build.
 fn node(reader: &mut Reader<'_>) -> Result<Node, Malformed> {
-    let mut node = Node::default();
-    reader.object(|reader, name| {
-        if reader.is_null() {
-            return Ok(());
+    let (mut node, mut parents) = (Node::default(), Vec::new());
+    reader.enter(b'{')?;
+    loop {
+        if reader.has_item(b'}')? {
+            let name = reader.name()?;
+            if reader.is_null() {
+                continue;
+            }
+            if name != "nodes" {
+                field(reader, &name, &mut node)?;
+                continue;
+            }
+            reader.enter(b'[')?;
+            node.nodes = Some(Vec::new());
+        } else {
+            let Some(parent) = parents.pop() else { return Ok(node) };
+            let child = std::mem::replace(&mut node, parent);
+            node.nodes.get_or_insert_default().push(child);
         }
-        match name {
-            "key" => node.key = reader.scalar()?,
-            "dir" => node.dir = reader.scalar()?,
-            "value" => node.value = reader.scalar()?,
-            "nodes" => node.nodes = Some(nodes(reader)?),
-            "createdIndex" => node.created_index = reader.scalar()?,
-            "modifiedIndex" => node.modified_index = reader.scalar()?,
-            "expiration" => node.expiration = Some(reader.scalar()?),
-            "ttl" => node.ttl = reader.scalar()?,
-            _ => reader.skip()?,
+        if reader.has_item(b']')? {
+            reader.enter(b'{')?;
+            parents.push(std::mem::take(&mut node));
         }
-        Ok(())
-    })?;
-    Ok(node)
+    }
 }
 
-fn nodes(reader: &mut Reader<'_>) -> Result<Vec<Node>, Malformed> {
-    let mut nodes = Vec::new();
-    reader.list(|reader| {
-        nodes.push(node(reader)?);
-        Ok(())
-    })?;
-    Ok(nodes)
+fn field(reader: &mut Reader<'_>, name: &str, node: &mut Node) -> Result<(), Malformed> {
+    match name {
+        "key" => node.key = reader.scalar()?,
+        "dir" => node.dir = reader.scalar()?,
+        "value" => node.value = reader.scalar()?,
+        "createdIndex" => node.created_index = reader.scalar()?,
+        "modifiedIndex" => node.modified_index = reader.scalar()?,
+        "expiration" => node.expiration = Some(reader.scalar()?),
+        "ttl" => node.ttl = reader.scalar()?,
+        _ => reader.skip()?,
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -168,7 +179,9 @@ mod tests {
             let (open, close) = (r#"{"nodes":["#.repeat(depth), "]}".repeat(depth));
             format!(r#"{{"node":{open}{close}}}"#)
         };
-        assert!(parse(tree(256).as_bytes()).is_ok());
+        assert!(parse(tree(999).as_bytes()).is_ok());
+        let unknown = format!(r#"{{"node":{{}},"x":{}}}"#, "[".repeat(1_999) + &"]".repeat(1_999));
+        assert!(parse(unknown.as_bytes()).is_ok());
         assert_eq!(parse(tree(100_000).as_bytes()), Err(Malformed));
         assert_eq!(parse("[".repeat(100_000).as_bytes()), Err(Malformed));
     }

@@ -2,7 +2,7 @@
 //! can only be raised by a feature flag that would affect the whole workspace.
 //!
 //! Never:      parses texts and numbers itself; serde_json does that.
-//! Invariants: the recursion never goes deeper than [`DEPTH_MAX`] directories, whatever the input is.
+//! Invariants: nothing is nested deeper than [`DEPTH_MAX`] directories, and nesting takes no stack.
 
 use serde::de::DeserializeOwned;
 
@@ -17,11 +17,13 @@ pub(crate) struct Malformed;
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
     depth: usize,
+    /// Whether an object or list has just begun.
+    is_at_first_item: bool,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(text: &'a [u8]) -> Self {
-        Self { rest: text, depth: 0 }
+        Self { rest: text, depth: 0, is_at_first_item: false }
     }
 
     /// Fails if there is anything but white space after this position.
@@ -42,19 +44,40 @@ impl<'a> Reader<'a> {
         &mut self,
         mut field: impl FnMut(&mut Self, &str) -> Result<(), Malformed>,
     ) -> Result<(), Malformed> {
-        self.items(b'{', b'}', |reader| {
-            let name: String = reader.scalar()?;
-            reader.take(b':')?;
-            field(reader, &name)
-        })
+        self.enter(b'{')?;
+        while self.has_item(b'}')? {
+            let name = self.name()?;
+            field(self, &name)?;
+        }
+        Ok(())
     }
 
-    /// Parses a list. `item` is called for each item and must parse it.
-    pub(crate) fn list(
-        &mut self,
-        item: impl FnMut(&mut Self) -> Result<(), Malformed>,
-    ) -> Result<(), Malformed> {
-        self.items(b'[', b']', item)
+    /// Begins an object or a list, which opens with this bracket.
+    pub(crate) fn enter(&mut self, open: u8) -> Result<(), Malformed> {
+        self.take(open)?;
+        (self.depth, self.is_at_first_item) = (self.depth + 1, true);
+        // Each nested directory consists of an object and a list, so it counts twice.
+        if self.depth > DEPTH_MAX * 2 { Err(Malformed) } else { Ok(()) }
+    }
+
+    /// Moves to the next field or item. If there is none, moves past the bracket `close`.
+    pub(crate) fn has_item(&mut self, close: u8) -> Result<bool, Malformed> {
+        let is_first = std::mem::take(&mut self.is_at_first_item);
+        if self.take(close).is_ok() {
+            self.depth -= 1;
+            return Ok(false);
+        }
+        if !is_first {
+            self.take(b',')?;
+        }
+        Ok(true)
+    }
+
+    /// Parses the name of a field, and its colon.
+    pub(crate) fn name(&mut self) -> Result<String, Malformed> {
+        let name = self.scalar()?;
+        self.take(b':')?;
+        Ok(name)
     }
 
     /// Parses a text, a number, a boolean or `null`.
@@ -74,34 +97,26 @@ impl<'a> Reader<'a> {
 
     /// Skips a value of any type.
     pub(crate) fn skip(&mut self) -> Result<(), Malformed> {
-        match self.peek() {
-            Some(b'{') => self.object(|reader, _| reader.skip()),
-            Some(b'[') => self.list(Self::skip),
-            _ => self.scalar::<serde_json::Value>().map(drop),
-        }
-    }
-
-    fn items(
-        &mut self,
-        open: u8,
-        close: u8,
-        mut item: impl FnMut(&mut Self) -> Result<(), Malformed>,
-    ) -> Result<(), Malformed> {
-        self.take(open)?;
-        self.depth += 1;
-        // Each nested directory consists of an object and a list, so it counts twice.
-        if self.depth > DEPTH_MAX * 2 {
-            return Err(Malformed);
-        }
-        if self.peek() != Some(close) {
-            item(self)?;
-            while self.peek() == Some(b',') {
-                self.take(b',')?;
-                item(self)?;
+        let mut closers = Vec::new();
+        loop {
+            match self.peek() {
+                Some(open @ (b'{' | b'[')) => {
+                    self.enter(open)?;
+                    closers.push(if open == b'{' { b'}' } else { b']' });
+                }
+                _ => drop(self.scalar::<serde_json::Value>()?),
+            }
+            while let Some(&close) = closers.last()
+                && !self.has_item(close)?
+            {
+                closers.pop();
+            }
+            match closers.last() {
+                None => return Ok(()),
+                Some(b'}') => drop(self.name()?),
+                Some(_) => {}
             }
         }
-        self.depth -= 1;
-        self.take(close)
     }
 
     fn take(&mut self, byte: u8) -> Result<(), Malformed> {
