@@ -120,7 +120,7 @@ impl Target<'_> {
     }
 
     /// Lets a member that is down fall behind. Then kills it several times during its start, and
-    /// once when it begins to install a snapshot.
+    /// once when it begins to install a snapshot or has caught up without one.
     fn kill_while_starting(&mut self, victim: usize) {
         self.wait_writes(&others(victim), MISSED_WRITES_MAX);
         let member = &mut self.members[victim];
@@ -132,8 +132,11 @@ impl Target<'_> {
         }
         member.restart_if_down();
         let _syncs = SlowSyncs::begin(member.etcd.id(), INSTALL_DELAY_MS);
-        self.wait("a snapshot", |members| {
-            (members[victim].received_snapshots() > snapshots).then_some(())
+        // A leader that has just sent a snapshot keeps its log, and may then need no other.
+        let (load, writes) = (self.load, self.load.acknowledged()[victim]);
+        self.wait("a snapshot, or writes through the member", |members| {
+            let has_caught_up = load.acknowledged()[victim] >= writes + PROOF_WRITES;
+            (members[victim].received_snapshots() > snapshots || has_caught_up).then_some(())
         });
         self.members[victim].kill();
     }
