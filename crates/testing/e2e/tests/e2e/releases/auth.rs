@@ -21,6 +21,9 @@ fn assert_permissions(user: &Caller, name: &str) {
 fn assert_tokens_travel(members: &[Caller], name: &str) {
     for (issuer, other) in [(0, 1), (1, 0)] {
         let token = members[issuer].login(name).token;
+        // Go's member refuses a token whose login it has not applied. It refuses this read too, but
+        // only after it has caught up.
+        members[other].call("kv/range", r#"{"key":`k`}"#);
         assert_permissions(&members[other].with_token(token.as_deref()), name);
     }
 }
