@@ -61,7 +61,7 @@ impl Apply {
         };
         shared.stats.applied(&applied, Duration::ZERO);
         let Applied { request_id, reply, revision, term, events, .. } = applied;
-        // The events of earlier revisions are published, so those of the delete come first.
+        // Older events have already gone to the watchers, so the delete takes the first place.
         if self.events.first().is_none_or(|(first, _)| *first != revision) {
             self.events.insert(0, (revision, Vec::new()));
         }

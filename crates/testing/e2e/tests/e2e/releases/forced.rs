@@ -10,7 +10,7 @@ use crate::calls::Caller;
 fn one_of_three_members_goes_on_alone() {
     let mut cluster = start_with("release-forced", &[Program::Ours; 3], &SHORT_LOG);
     let written = contents::write(cluster.member(0), "three", true);
-    // A member that answers a linearizable read lacks no entry when it is killed.
+    // These reads are linearizable, so every member has all entries before it is killed.
     let all: Vec<Contents> = cluster.members().iter().map(Contents::of).collect();
     assert!(all.iter().all(|it| *it == written), "{all:?}");
     let _ = cluster.member_mut(2).terminate();

@@ -16,7 +16,7 @@ const GO: usize = 2;
 for_releases!(a_leader_hands_over_before_it_stops);
 for_releases!(either_wins_after_a_kill_or_a_pause: go_35 = GoEtcd351, go_37 = GoEtcd37);
 
-/// With two members, the successor is always of the other program.
+/// One member runs etch and one Go's etcd, so the leadership always passes between the two programs.
 fn a_leader_hands_over_before_it_stops(go: Program) {
     let mut cluster = start_with("release-hand-over", &[Program::Ours, go], &[STEADY_LEADER]);
     for leader in [0, 1] {

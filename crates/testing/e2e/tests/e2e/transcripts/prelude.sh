@@ -104,8 +104,8 @@ collect() {
     return $code
 }
 
-# end JOB TEXT: waits until a text ends in the last line of a job's output, then kills and collects the job. A text that
-# more lines follow does not count: the job could be killed between them.
+# end JOB TEXT: waits until TEXT reaches the last line of the job's output, then kills the job and collects it.
+# A match in an earlier line does not count, because the job could be killed before it has printed the rest.
 end() {
     until await "$1" "$2"; case $rest in *"$NL"*) false ;; esac; do sleep 0.02; done
     signal "$1" KILL 2> /dev/null
