@@ -29,10 +29,12 @@ mod number;
 mod put;
 mod range;
 mod role;
+mod service;
 pub(crate) mod session;
 mod show;
 mod snapshot;
 mod stored;
+pub(crate) mod template;
 mod txn;
 mod user;
 mod version;
@@ -103,6 +105,7 @@ pub(crate) const GLOBAL: &[Flag] = &[
 
 const KEYS: &str = "KEYS";
 const CLUSTER: &str = "CLUSTER";
+const SERVICES: &str = "SERVICES";
 const COORDINATION: &str = "COORDINATION";
 const USERS: &str = "USERS";
 const OTHERS: &str = "OTHERS";
@@ -131,6 +134,8 @@ pub(crate) static PROGRAM: Program = Program {
         snapshot::COMMAND.in_section(CLUSTER),
         move_leader::COMMAND.in_section(CLUSTER),
         downgrade::COMMAND.in_section(CLUSTER),
+        service::COMMAND.in_section(SERVICES),
+        template::COMMAND.in_section(SERVICES),
         lock::COMMAND.in_section(COORDINATION),
         elect::COMMAND.in_section(COORDINATION),
         auth::COMMAND.in_section(USERS),

@@ -79,6 +79,8 @@ pub struct Command {
     pub details: &'static str,
     /// The flags of this command, without those of the program.
     pub flags: &'static [Flag],
+    /// Whether one dash before a long name is the same as two, as in programs that use Go's package `flag`.
+    pub has_go_flags: bool,
     /// What happens when the command is called.
     pub action: Action,
 }
@@ -102,20 +104,34 @@ impl Command {
         flags: &'static [Flag],
         run: fn(&Call) -> Result<(), Stop>,
     ) -> Self {
-        Self { name, section: "", help, arguments, details: "", flags, action: Action::Run(run) }
+        Self { arguments, flags, action: Action::Run(run), ..Self::group(name, help, &[]) }
     }
 
     /// Creates a group of commands.
     #[must_use]
     pub const fn group(name: &'static str, help: &'static str, members: &'static [Self]) -> Self {
-        let action = Action::Group(members);
-        Self { name, section: "", help, arguments: "", details: "", flags: &[], action }
+        Self {
+            name,
+            section: "",
+            help,
+            arguments: "",
+            details: "",
+            flags: &[],
+            has_go_flags: false,
+            action: Action::Group(members),
+        }
     }
 
     /// Returns the command with more help text.
     #[must_use]
     pub const fn with_details(self, details: &'static str) -> Self {
         Self { details, ..self }
+    }
+
+    /// Returns the command, accepting `-name` for `--name`.
+    #[must_use]
+    pub const fn with_go_flags(self) -> Self {
+        Self { has_go_flags: true, ..self }
     }
 
     /// Returns the command under a heading of the program's help.

@@ -4,6 +4,7 @@
 
 mod addresses;
 mod certificates;
+mod templates;
 mod yaml;
 
 use std::path::PathBuf;

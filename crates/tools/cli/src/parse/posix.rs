@@ -24,6 +24,7 @@ pub(crate) fn parse(
         path: path.to_vec(),
         ..Call::default()
     };
+    let has_go_flags = path.last().is_some_and(|command| command.has_go_flags);
     let mut rest = words;
     while let Some((word, after)) = rest.split_first() {
         rest = after;
@@ -33,7 +34,8 @@ pub(crate) fn parse(
             call.arguments.extend_from_slice(after);
             break;
         }
-        if let Some(long) = bytes.strip_prefix(b"--") {
+        let go_long = || bytes.strip_prefix(b"-").filter(|name| has_go_flags && is_long(name));
+        if let Some(long) = bytes.strip_prefix(b"--").or_else(go_long) {
             rest = take_long(&mut call, (globals, own), long, after)?;
         } else if bytes.len() > 1 && bytes[0] == b'-' {
             rest = take_short(&mut call, (globals, own), &bytes[1..], after)?;
@@ -42,6 +44,11 @@ pub(crate) fn parse(
         }
     }
     Ok(call)
+}
+
+/// Whether a flag, without its dash and perhaps with `=VALUE`, has a name of more than one letter.
+fn is_long(flag: &[u8]) -> bool {
+    flag.get(1).is_some_and(|second| *second != b'=')
 }
 
 /// Returns how many words a flag and its value take. The command is not known yet, so a flag without `=` counts as one
@@ -200,6 +207,15 @@ mod tests {
         assert!(both.is("interactive") && both.is("all"));
         assert!(!arguments("k --interactive=false", "k").flags.is("interactive"));
         assert_eq!(arguments("k - --hex -- -v --hex", "k - -v --hex").separator, Some(2));
+    }
+
+    #[test]
+    fn one_dash_is_enough_for_a_command_with_go_flags() {
+        static GO: Command = COMMAND.with_go_flags();
+        let call = parse(GLOBALS, &[&GO], &words("-limit 3 k -all=false -hex -w=json")).unwrap();
+        assert_eq!((call.flags.number("limit"), call.flags.is("all")), (3, false));
+        assert!(call.globals.is("hex") && call.globals.string("write-out") == "json");
+        assert_eq!(call.arguments, words("k"));
     }
 
     #[test]

@@ -1,0 +1,18 @@
+//! SkyDNS's layout of DNS records in keys, which CoreDNS, registrator and external-dns share.
+//!
+//! Owns:       nothing.
+//! Uses:       `serde_json` to read records, `gojson` to write them.
+//! Never:      reads a store or answers a question.
+//! Invariants: a record that is written here is read by CoreDNS with the same fields.
+//! Source:     discovery.md.
+
+mod name;
+mod record;
+
+pub use name::{BadName, check_name, key, label};
+pub use record::{BadRecord, Record};
+
+/// The key below which records are stored, unless a flag names another.
+pub const PREFIX: &str = "/skydns";
+/// The zone of services, unless a flag names another.
+pub const ZONE: &str = "service.internal";

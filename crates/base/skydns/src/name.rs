@@ -1,0 +1,118 @@
+//! DNS names, and the keys that they stand for.
+
+/// Greatest length of a label.
+const LABEL_MAX_BYTES: usize = 63;
+/// Greatest length of a name, without the final dot.
+const NAME_MAX_BYTES: usize = 253;
+
+/// Why DNS does not allow a name.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BadName {
+    /// The name is empty, or has two dots in a row.
+    #[error("it has an empty label")]
+    EmptyLabel,
+    /// A label is too long.
+    #[error("a label has more than {LABEL_MAX_BYTES} characters")]
+    LongLabel,
+    /// The whole name is too long.
+    #[error("it has more than {NAME_MAX_BYTES} characters")]
+    Long,
+    /// The name has this character.
+    #[error("it has {0:?}; use letters from a to z, digits, - and _")]
+    Character(char),
+    /// A label begins or ends with a hyphen.
+    #[error("a label begins or ends with -")]
+    Hyphen,
+}
+
+/// Checks that resolvers accept a name. It may have capitals and a final dot.
+///
+/// # Errors
+/// The first rule that the name breaks.
+pub fn check_name(name: &str) -> Result<(), BadName> {
+    let name = name.strip_suffix('.').unwrap_or(name);
+    for label in name.split('.') {
+        if let Some(bad) = label.chars().find(|c| !is_allowed(*c)) {
+            return Err(BadName::Character(bad));
+        }
+        match label.len() {
+            0 => return Err(BadName::EmptyLabel),
+            1..=LABEL_MAX_BYTES => {}
+            _ => return Err(BadName::LongLabel),
+        }
+        if label.starts_with('-') || label.ends_with('-') {
+            return Err(BadName::Hyphen);
+        }
+    }
+    if name.len() > NAME_MAX_BYTES { Err(BadName::Long) } else { Ok(()) }
+}
+
+fn is_allowed(c: char) -> bool {
+    c.is_ascii_alphanumeric() || c == '-' || c == '_'
+}
+
+/// Makes a label that DNS allows of any text: in lower case, with `-` for other characters. A text
+/// that is too long is cut and gets a checksum, so that two with the same beginning stay apart.
+#[must_use]
+pub fn label(text: &str) -> String {
+    let plain = |c: char| if is_allowed(c) { c.to_ascii_lowercase() } else { '-' };
+    let plain: String = text.chars().map(plain).collect();
+    let plain = plain.trim_matches('-');
+    if (1..=LABEL_MAX_BYTES).contains(&plain.len()) {
+        return plain.to_owned();
+    }
+    let checksum = format!("{:08x}", crc32c::crc32c(text.as_bytes()));
+    match plain.get(..LABEL_MAX_BYTES - checksum.len() - 1) {
+        Some(beginning) => format!("{beginning}-{checksum}"),
+        None => checksum,
+    }
+}
+
+/// The key of a name: `1.web.shop.lan` below `/skydns` is `/skydns/lan/shop/web/1`.
+#[must_use]
+pub fn key(prefix: &str, name: &str) -> String {
+    let mut key = prefix.trim_end_matches('/').to_owned();
+    for label in name.rsplit('.').filter(|label| !label.is_empty()) {
+        key.push('/');
+        key.push_str(&label.to_ascii_lowercase());
+    }
+    key
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_dns_refuses() {
+        let long = ["a".repeat(63).as_str(); 4].join(".");
+        for (name, expected) in [
+            ("Web.shop.lan.", Ok(())),
+            ("_http._tcp.web", Ok(())),
+            ("", Err(BadName::EmptyLabel)),
+            ("a..b", Err(BadName::EmptyLabel)),
+            ("a/b", Err(BadName::Character('/'))),
+            ("wéb", Err(BadName::Character('é'))),
+            ("web-", Err(BadName::Hyphen)),
+            (&"a".repeat(64), Err(BadName::LongLabel)),
+            (&long, Err(BadName::Long)),
+        ] {
+            assert_eq!(check_name(name), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn any_text_makes_a_label() {
+        assert_eq!(label("Node1:web.1:80"), "node1-web-1-80");
+        let (first, second) = ("a".repeat(70) + "1", "a".repeat(70) + "2");
+        assert_ne!(label(&first), label(&second));
+        for text in ["", "::", "é", &first] {
+            assert_eq!(check_name(&label(text)), Ok(()), "{text}");
+        }
+    }
+
+    #[test]
+    fn keys_have_the_labels_from_the_right() {
+        assert_eq!(key("/skydns/", "1.WEB.shop.lan."), "/skydns/lan/shop/web/1");
+    }
+}

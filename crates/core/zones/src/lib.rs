@@ -1,0 +1,1 @@
+//! The records of DNS zones, and the answers to questions about them.

@@ -1,0 +1,3 @@
+//! `service containers`: registers the containers of a Docker or Podman engine.
+
+pub(super) const COMMAND: cli::Command = cli::Command::group("containers", "", &[]);

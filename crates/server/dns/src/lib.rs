@@ -1,0 +1,1 @@
+//! The DNS port of a member.

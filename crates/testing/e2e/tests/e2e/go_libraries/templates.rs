@@ -1,0 +1,1 @@
+//! Templates, rendered by us and by Go's `text/template`.

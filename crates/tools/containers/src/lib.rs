@@ -1,0 +1,1 @@
+//! Registers the containers of a Docker or Podman engine as services.

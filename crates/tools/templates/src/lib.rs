@@ -1,0 +1,1 @@
+//! Keeps files current that are rendered from keys.
