@@ -166,6 +166,28 @@ impl Keys {
         node::read(&self.client.send(&request, repeat).await?)
     }
 
+    /// Gives a key a new TTL in seconds, if its modified index is still `prev_index`. The key keeps
+    /// its value and gets a new index, but no watcher is woken.
+    ///
+    /// # Errors
+    /// See [`Error`]; code 100 if the key does not exist, and 101 if it has another index.
+    pub async fn refresh(
+        &self,
+        key: impl AsRef<[u8]>,
+        ttl: u64,
+        prev_index: u64,
+    ) -> Result<Response, Error> {
+        let mut request = self.request(Method::PUT, key.as_ref());
+        let (mut query, mut form) = (Pairs::default(), Pairs::default());
+        query.add("prevExist", "true");
+        add_number(&mut query, "prevIndex", prev_index);
+        form.add("refresh", "true");
+        add_number(&mut form, "ttl", ttl);
+        request.query = query.encode();
+        request.body = Some(Body::Form(form.encode()));
+        node::read(&self.client.send(&request, Repeat::Unsent).await?)
+    }
+
     /// Creates a key in the directory `dir`. The server chooses a name that is greater than the
     /// names of all keys that were created in this way before.
     ///

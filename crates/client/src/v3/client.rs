@@ -130,12 +130,30 @@ impl Client {
     /// # Errors
     /// Fails if an endpoint is invalid.
     pub fn v2(&self) -> Result<crate::Client, crate::Error> {
+        self.v2_with(None)
+    }
+
+    /// Like [`Client::v2`], with the name and password of this client's user, if it has them.
+    ///
+    /// # Errors
+    /// Fails if an endpoint is invalid.
+    pub fn v2_as_user(&self) -> Result<crate::Client, crate::Error> {
+        self.v2_with(match self.user().cloned() {
+            Some(User::Password { name, password }) => {
+                Some(crate::Credentials { user: name, password })
+            }
+            Some(User::Token(_)) | None => None,
+        })
+    }
+
+    fn v2_with(&self, user: Option<crate::Credentials>) -> Result<crate::Client, crate::Error> {
         let config = &self.shared.config;
         let endpoints = self.members.names().into_iter().map(|name| {
             let url = super::balance::url(&name, config);
             crate::Endpoint::parse(&url)
         });
         let mut settings = crate::Config::new(endpoints.collect::<Result<_, _>>()?);
+        settings.credentials = user;
         settings.dial_timeout = config.dial_timeout;
         settings.tls = config.tls.clone();
         settings.http_proxy = config.http_proxy.clone();
