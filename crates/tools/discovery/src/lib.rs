@@ -8,6 +8,10 @@
 
 mod changes;
 mod instance;
+mod layout;
+mod registrar;
 
 pub use changes::Changes;
 pub use instance::{Instance, Zone};
+pub use layout::{Entry, Layout, Store};
+pub use registrar::{Refused, Registrar, Timing, TooLarge};

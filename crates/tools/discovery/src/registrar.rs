@@ -1,0 +1,164 @@
+//! Keeps entries in the stores for as long as their owners want them.
+//!
+//! Reading order: `wanted` (what the caller has asked for), `plan` (what is left to do in one store),
+//! `keeper` (what both stores have in common), then `v3` and `v2`.
+
+mod keeper;
+mod plan;
+mod v2;
+mod v3;
+mod wanted;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use client::v3::Client;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::layout::{Entry, Store};
+use keeper::{Keeper, Progress, Report};
+pub use wanted::TooLarge;
+use wanted::Wanted;
+
+/// How long entries outlive their registrar, and how often it renews them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timing {
+    /// The TTL of the lease and of v2 entries, at least 1.
+    pub ttl_seconds: u32,
+    /// The time between renewals: more than zero, and less than the TTL.
+    pub renewal: Duration,
+}
+
+impl Timing {
+    /// Renews after each third of the TTL, so that one renewal may fail.
+    #[must_use]
+    pub fn of_ttl(ttl_seconds: u32) -> Self {
+        Self { ttl_seconds, renewal: Duration::from_secs(ttl_seconds.into()) / 3 }
+    }
+
+    fn ttl(self) -> Duration {
+        Duration::from_secs(self.ttl_seconds.into())
+    }
+}
+
+/// The cluster has answered, and refuses an entry: for example, the user has no permission or the
+/// database is full. The registrar goes on trying.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Refused(String);
+
+/// Registers entries, in the background. All v3 entries share one lease.
+///
+/// A new or changed entry replaces whatever its key holds. After that it is looked at with each
+/// renewal, and written again if it is gone or has been overwritten. But if somebody else now holds
+/// the key under a lease or TTL, it is left to them until it is free: it is neither written nor
+/// deleted.
+///
+/// If the registrar is dropped without [`Registrar::close`], its entries end with their TTL.
+pub struct Registrar {
+    client: Client,
+    timing: Timing,
+    wanted: watch::Sender<Wanted>,
+    /// The ID of the lease; 0 while there is none.
+    lease: Arc<AtomicI64>,
+    v3: Task,
+    v2: Task,
+}
+
+/// The task that looks after one store.
+struct Task {
+    handle: JoinHandle<()>,
+    progress: watch::Receiver<Progress>,
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.handle.abort();
+    }
+}
+
+impl Registrar {
+    /// Starts without entries, on the current tokio runtime. The cluster need not be reachable.
+    ///
+    /// `report` gets one line for the user when trouble begins, and one when it is over.
+    #[must_use]
+    pub fn start(
+        client: &Client,
+        timing: Timing,
+        report: impl Fn(&str) + Send + Sync + 'static,
+    ) -> Self {
+        // The keepers report outages themselves.
+        let client = client.with_outage_report(|_| {});
+        let report: Report = Arc::new(report);
+        let (wanted, lease) = (watch::Sender::new(Wanted::default()), Arc::<AtomicI64>::default());
+
+        let (keeper, progress) = Keeper::new(Store::V3, timing, &wanted, &report);
+        let handle = tokio::spawn(v3::keep(keeper, client.clone(), Arc::clone(&lease)));
+        let v3 = Task { handle, progress };
+
+        let (keeper, progress) = Keeper::new(Store::V2, timing, &wanted, &report);
+        let v2 = Task { handle: tokio::spawn(v2::keep(keeper, client.clone())), progress };
+        Self { client, timing, wanted, lease, v3, v2 }
+    }
+
+    /// Replaces the entries of an owner. If several owners have one key, the last to set it decides
+    /// the value, and the key stays until none of them wants it.
+    ///
+    /// # Errors
+    /// An entry is too large, or there would be too many. Nothing has changed then.
+    pub fn set(&self, owner: &str, entries: Vec<Entry>) -> Result<(), TooLarge> {
+        let mut outcome = Ok(false);
+        self.wanted.send_if_modified(|wanted| {
+            outcome = wanted.set(owner, entries);
+            outcome == Ok(true)
+        });
+        outcome.map(drop)
+    }
+
+    /// Takes the entries of an owner out.
+    pub fn remove(&self, owner: &str) {
+        self.wanted.send_if_modified(|wanted| wanted.remove(owner));
+    }
+
+    /// Lets the entries of an owner end one TTL from now. They are not written again.
+    pub fn abandon(&self, owner: &str) {
+        let now = Instant::now();
+        self.wanted.send_if_modified(|wanted| wanted.abandon(owner, now, self.timing.ttl()));
+    }
+
+    /// Compares all entries with the stores, and writes those that differ.
+    pub fn resync(&self) {
+        self.wanted.send_modify(Wanted::resync);
+    }
+
+    /// Waits until the stores have followed all calls so far, through an outage of any length.
+    ///
+    /// # Errors
+    /// The cluster refuses an entry.
+    pub async fn settled(&self) -> Result<(), Refused> {
+        self.settled_in(&self.v3).await?;
+        self.settled_in(&self.v2).await
+    }
+
+    /// Takes all entries out, also abandoned ones, and revokes the lease. Returns `false` if that
+    /// has not been done within `limit`; what is left ends with its TTL.
+    pub async fn close(self, limit: Duration) -> bool {
+        self.v3.handle.abort();
+        self.wanted.send_modify(Wanted::clear);
+        let revoked = v3::revoke(&self.client, self.lease.load(Ordering::Relaxed));
+        let both = async { tokio::join!(revoked, self.settled_in(&self.v2)) };
+        matches!(tokio::time::timeout(limit, both).await, Ok((true, Ok(()))))
+    }
+
+    async fn settled_in(&self, task: &Task) -> Result<(), Refused> {
+        let version = self.wanted.borrow().version();
+        let mut progress = task.progress.clone();
+        match progress.wait_for(|progress| progress.version >= version).await {
+            Ok(progress) => progress.refusal.clone().map_or(Ok(()), |text| Err(Refused(text))),
+            Err(_) => Err(Refused("the registrar has stopped".to_owned())),
+        }
+    }
+}

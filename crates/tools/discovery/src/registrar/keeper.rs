@@ -1,0 +1,188 @@
+//! What the tasks of both stores share: they follow the caller, tell it how far they are, and report
+//! trouble.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::Timing;
+use super::plan::Plan;
+use super::wanted::Wanted;
+use crate::layout::Store;
+
+/// How long requests have to fail before that is reported. An election is over sooner.
+const UNREPORTED: Duration = Duration::from_secs(2);
+/// Pause after the first failed request. It doubles with each further one.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Time limit of a request. It is short, so that another member is asked soon if one hangs, and
+/// grows while requests fail, so that a slow cluster can answer too.
+const ANSWER_TIME_MIN: Duration = Duration::from_secs(2);
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(16);
+
+pub(super) type Report = Arc<dyn Fn(&str) + Send + Sync>;
+
+/// How far a store has followed the caller.
+#[derive(Clone, Default)]
+pub(super) struct Progress {
+    /// The version of [`Wanted`] that has been carried out or refused.
+    pub(super) version: u64,
+    pub(super) refusal: Option<String>,
+}
+
+/// Why a request has failed, in words for the user.
+pub(super) enum Failure {
+    /// No member has answered; the request may have been carried out.
+    Outage(String),
+    /// The cluster would refuse this request for any key.
+    Refused(String),
+    /// The cluster refuses this request, but may take one for other keys.
+    KeyRefused(String),
+}
+
+pub(super) struct Keeper {
+    pub(super) plan: Plan,
+    pub(super) timing: Timing,
+    store: Store,
+    wanted: watch::Receiver<Wanted>,
+    /// The version of `wanted` that the plan has.
+    version: u64,
+    /// When the next abandoned entry ends.
+    next_end: Option<Instant>,
+    progress: watch::Sender<Progress>,
+    report: Report,
+    /// Requests that have failed in a row, and when the first of them was sent.
+    failures: u32,
+    answered_at: Instant,
+    is_trouble_reported: bool,
+    refused: BTreeMap<String, String>,
+    yielded: BTreeSet<String>,
+}
+
+impl Keeper {
+    pub(super) fn new(
+        store: Store,
+        timing: Timing,
+        wanted: &watch::Sender<Wanted>,
+        report: &Report,
+    ) -> (Self, watch::Receiver<Progress>) {
+        let (progress, receiver) = watch::channel(Progress::default());
+        let keeper = Self {
+            plan: Plan::default(),
+            timing,
+            store,
+            wanted: wanted.subscribe(),
+            version: 0,
+            next_end: None,
+            progress,
+            report: Arc::clone(report),
+            failures: 0,
+            answered_at: Instant::now(),
+            is_trouble_reported: false,
+            refused: BTreeMap::new(),
+            yielded: BTreeSet::new(),
+        };
+        (keeper, receiver)
+    }
+
+    /// Brings the plan up to date with the caller and the clock.
+    pub(super) fn follow(&mut self) {
+        let (wanted, now) = (self.wanted.borrow_and_update(), Instant::now());
+        if wanted.version() == self.version && self.next_end.is_none_or(|end| now < end) {
+            return;
+        }
+        self.plan.update(wanted.keys(self.store, now));
+        if wanted.resync_version() > self.version {
+            self.plan.doubt_all();
+        }
+        self.version = wanted.version();
+        let keys = self.plan.wanted();
+        self.next_end = keys.values().filter_map(|want| want.ends_at).min();
+        self.refused.retain(|key, _| keys.contains_key(key));
+        self.yielded.retain(|key| keys.contains_key(key));
+    }
+
+    /// Says that the plan has been carried out, and waits for more to do, at most until `deadline`.
+    pub(super) async fn rest(&mut self, deadline: Instant) {
+        let refusal = self.refused.values().next().cloned();
+        if refusal.is_none() && std::mem::take(&mut self.is_trouble_reported) {
+            self.say("the entries are up to date again");
+        }
+        self.progress.send_replace(Progress { version: self.version, refusal });
+        let deadline = self.next_end.map_or(deadline, |end| end.min(deadline));
+        if let Ok(Err(_)) = tokio::time::timeout_at(deadline, self.wanted.changed()).await {
+            // The registrar is gone, and aborts this task.
+            std::future::pending::<()>().await;
+        }
+        self.answered_at = Instant::now();
+    }
+
+    pub(super) fn answer_time(&self) -> Duration {
+        ANSWER_TIME_MAX.min(ANSWER_TIME_MIN.saturating_mul(1 + self.failures / 2))
+    }
+
+    pub(super) fn answered(&mut self) {
+        (self.failures, self.answered_at) = (0, Instant::now());
+    }
+
+    /// Takes note of a failure that concerns all keys, and pauses before the next attempt.
+    pub(super) async fn failed(&mut self, failure: Failure) {
+        match failure {
+            Failure::Outage(text) if self.answered_at.elapsed() >= UNREPORTED => {
+                self.trouble(&format!("the cluster does not answer: {text}"));
+            }
+            Failure::Outage(_) => {}
+            Failure::Refused(text) | Failure::KeyRefused(text) => {
+                let text = format!("cannot register: {text}");
+                self.trouble(&text);
+                self.progress.send_replace(Progress { version: self.version, refusal: Some(text) });
+            }
+        }
+        tokio::time::sleep(PAUSE_MAX.min(PAUSE_MIN * 2u32.pow(self.failures.min(8)))).await;
+        self.failures = self.failures.saturating_add(1);
+    }
+
+    /// Takes note that the store has the key as it should be.
+    pub(super) fn done(&mut self, key: &str) {
+        self.plan.done(key);
+        self.refused.remove(key);
+        self.yielded.remove(key);
+    }
+
+    /// Takes note that the key is left to another holder.
+    pub(super) fn yielded(&mut self, key: &str) {
+        self.plan.done(key);
+        self.refused.remove(key);
+        if self.yielded.is_empty() {
+            self.say(&format!(
+                "another process has registered {key:?}; leaving it to that one while it lives"
+            ));
+        }
+        self.yielded.insert(key.to_owned());
+    }
+
+    /// Takes note that the cluster refuses the key. It is tried again with the next renewal.
+    pub(super) fn refused(&mut self, key: &str, reason: &str) {
+        self.plan.done(key);
+        if self.plan.wanted().get(key).is_some_and(|want| !want.is_optional) {
+            let text = format!("cannot register {key:?}: {reason}");
+            self.trouble(&text);
+            self.refused.insert(key.to_owned(), text);
+        }
+    }
+
+    /// Reports the first trouble since the store last had all entries.
+    pub(super) fn trouble(&mut self, text: &str) {
+        if !std::mem::replace(&mut self.is_trouble_reported, true) {
+            self.say(&format!("{text}; trying again"));
+        }
+    }
+
+    fn say(&self, text: &str) {
+        let store = if self.store == Store::V2 { "v2: " } else { "" };
+        (self.report)(&format!("{store}{}", text.trim_end().replace(char::is_control, " ")));
+    }
+}

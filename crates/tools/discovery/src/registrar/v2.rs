@@ -1,0 +1,205 @@
+//! Keeps the v2 entries under a TTL.
+//!
+//! v2 has no leases. A key is ours while it has the index that our last write gave it, and each
+//! refresh and deletion has that index as its condition.
+
+use std::collections::BTreeMap;
+
+use client::{Delete, Error, Get, Keys, Node, PrevExist, Put};
+use futures_util::future::join_all;
+use tokio::time::Instant;
+
+use super::Timing;
+use super::keeper::{Failure, Keeper};
+use super::plan::{Action, Holder, Plan};
+
+/// Greatest number of requests at a time. Each needs a connection.
+const BATCH_MAX_KEYS: usize = 32;
+
+const KEY_NOT_FOUND: u16 = 100;
+const COMPARE_FAILED: u16 = 101;
+const KEY_EXISTS: u16 = 105;
+
+/// What we know of a key that we have written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Written {
+    At {
+        index: u64,
+        value: String,
+    },
+    /// A request got no answer, so the key may have an index that we have not seen.
+    Perhaps(String),
+}
+
+enum Outcome {
+    Ours(Node),
+    NotOurs,
+    Yielded,
+    /// The key has changed between two requests, and stays in the plan.
+    Raced,
+}
+
+/// Runs until it is aborted.
+pub(super) async fn keep(mut keeper: Keeper, client: client::v3::Client) {
+    let (mut written, mut keys) = (BTreeMap::new(), None);
+    let mut refresh_at = Instant::now();
+    loop {
+        keeper.follow();
+        let batch = keeper.plan.batch(BATCH_MAX_KEYS);
+        if !batch.is_empty() {
+            // Most registrars have no v2 entry, and need no second client.
+            let outcome = match keys.get_or_insert_with(|| client.v2_as_user().map(|it| it.keys()))
+            {
+                Ok(keys) => carry_out(&mut keeper, keys, &mut written, &batch).await,
+                Err(error) => Err(Failure::Refused(error.to_string())),
+            };
+            match outcome {
+                Ok(()) => keeper.answered(),
+                Err(failure) => keeper.failed(failure).await,
+            }
+        } else {
+            keeper.rest(refresh_at).await;
+            if Instant::now() >= refresh_at {
+                refresh_at = Instant::now() + keeper.timing.renewal;
+                keeper.plan.doubt_all();
+            }
+        }
+    }
+}
+
+async fn carry_out(
+    keeper: &mut Keeper,
+    keys: &Keys,
+    written: &mut BTreeMap<String, Written>,
+    batch: &[String],
+) -> Result<(), Failure> {
+    let visits = batch.iter().map(|key| {
+        let (plan, timing) = (&keeper.plan, keeper.timing);
+        let visit = Visit { keys, plan, timing, key, written: written.get(key) };
+        client::within(keeper.answer_time(), visit.run())
+    });
+    let outcomes = join_all(visits).await;
+    let mut result = Ok(());
+    for (key, outcome) in batch.iter().zip(outcomes) {
+        match outcome {
+            Ok(Outcome::Ours(Node { modified_index: index, value, .. })) => {
+                written.insert(key.clone(), Written::At { index, value });
+                keeper.done(key);
+            }
+            Ok(Outcome::NotOurs) => {
+                written.remove(key);
+                keeper.done(key);
+            }
+            Ok(Outcome::Yielded) => {
+                written.remove(key);
+                keeper.yielded(key);
+            }
+            Ok(Outcome::Raced) => {}
+            Err(error) => match failure(&error) {
+                Failure::KeyRefused(reason) => {
+                    written.remove(key);
+                    keeper.refused(key, &reason);
+                }
+                failure => {
+                    if let Some(want) = keeper.plan.wanted().get(key) {
+                        written.insert(key.clone(), Written::Perhaps(want.value.clone()));
+                    }
+                    result = Err(failure);
+                }
+            },
+        }
+    }
+    result
+}
+
+/// The requests that bring one key in line with the plan, and give it a new TTL.
+struct Visit<'a> {
+    keys: &'a Keys,
+    plan: &'a Plan,
+    timing: Timing,
+    key: &'a str,
+    written: Option<&'a Written>,
+}
+
+impl Visit<'_> {
+    async fn run(self) -> Result<Outcome, Error> {
+        match self.written {
+            Some(Written::At { index, value }) => {
+                match self.act(Holder::Us, value, *index).await? {
+                    Outcome::Raced => {}
+                    outcome => return Ok(outcome),
+                }
+            }
+            None if !self.plan.wanted().contains_key(self.key) => return Ok(Outcome::NotOurs),
+            Some(Written::Perhaps(_)) | None => {}
+        }
+        match self.keys.get(self.key, Get { quorum: true, ..Get::default() }).await {
+            Ok(found) => {
+                let Node { value, modified_index, .. } = &found.node;
+                self.act(self.holder(&found.node), value, *modified_index).await
+            }
+            Err(error) if error.is_code(KEY_NOT_FOUND) => self.act(Holder::Nobody, "", 0).await,
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Who holds a key that lacks the index that we know.
+    fn holder(&self, node: &Node) -> Holder {
+        let is_wanted = self.plan.wanted().get(self.key).is_some_and(|it| it.value == node.value);
+        // After a restore the key has an older index. It must not expire before we take it again.
+        let is_overdue = node.ttl.unsigned_abs()
+            <= self.timing.ttl().saturating_sub(self.timing.renewal).as_secs() / 2;
+        match self.written {
+            _ if node.expiration.is_none() => Holder::Nobody,
+            Some(Written::Perhaps(value)) if *value == node.value => Holder::Us,
+            _ if is_wanted && is_overdue => Holder::Us,
+            _ => Holder::Other,
+        }
+    }
+
+    /// Acts on a key that has this holder, value and index; 0 if it does not exist.
+    async fn act(&self, holder: Holder, value: &str, prev_index: u64) -> Result<Outcome, Error> {
+        let (Self { keys, key, .. }, ttl) = (self, self.timing.ttl_seconds.into());
+        let ours = |response: client::Response| Outcome::Ours(response.node);
+        let outcome = match self.plan.action(key, holder, value.as_bytes()) {
+            Action::Nothing if holder == Holder::Us => {
+                keys.refresh(key, ttl, prev_index).await.map(ours)
+            }
+            Action::Nothing => Ok(Outcome::NotOurs),
+            Action::Yield => Ok(Outcome::Yielded),
+            Action::Put(value) => {
+                let prev_exist = if prev_index == 0 { PrevExist::No } else { PrevExist::Any };
+                let put =
+                    Put { value: value.into(), ttl, prev_exist, prev_index, ..Put::default() };
+                keys.put(key, put).await.map(ours)
+            }
+            Action::Delete => {
+                let delete = Delete { prev_index, ..Delete::default() };
+                keys.delete(key, delete).await.map(|_| Outcome::NotOurs)
+            }
+        };
+        match outcome {
+            Err(Error::Key(error))
+                if matches!(error.code, KEY_NOT_FOUND | COMPARE_FAILED | KEY_EXISTS) =>
+            {
+                Ok(Outcome::Raced)
+            }
+            outcome => outcome,
+        }
+    }
+}
+
+fn failure(error: &Error) -> Failure {
+    match error {
+        Error::Key(_) | Error::Refused(_) => Failure::KeyRefused(error.to_string()),
+        Error::InvalidJson | Error::EmptyBody | Error::Status(_) => Failure::KeyRefused(
+            "the cluster does not serve the v2 API; start its members with --enable-v2".to_owned(),
+        ),
+        Error::Unavailable(_) | Error::Failed(_) | Error::DeadlineExceeded => {
+            Failure::Outage(error.to_string())
+        }
+        Error::NoEndpoints | Error::Tls(_) | Error::Endpoint(_) => {
+            Failure::Refused(error.to_string())
+        }
+    }
+}

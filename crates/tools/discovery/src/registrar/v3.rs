@@ -1,0 +1,269 @@
+//! Keeps the v3 entries under one lease.
+//!
+//! Keys are read before they are written, and written only if they have not changed since. So an
+//! entry that is already right wakes no watcher, and a request can be repeated after any failure.
+//! Nothing is watched: one question for the keys of the lease shows which entries are missing.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use client::v3::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use client::v3::etcdserverpb::request_op::Request;
+use client::v3::etcdserverpb::{
+    Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
+    PutRequest, RangeRequest, RequestOp, TxnRequest,
+};
+use client::v3::mvccpb::KeyValue;
+use client::v3::response_op::Response;
+use client::v3::{Client, Error};
+use tokio::time::Instant;
+use tonic::Code;
+
+use super::keeper::{Failure, Keeper};
+use super::plan::{Action, Holder};
+
+/// Greatest number of keys in a transaction: the default of `--max-txn-ops`. A batch that is refused
+/// is halved.
+const BATCH_MAX_KEYS: usize = 128;
+/// How often all values are compared. The keys of the lease do not show a value that was changed
+/// under the same lease.
+const RESYNC_PERIOD: Duration = Duration::from_secs(60);
+/// Time limit of one attempt to revoke the lease, and the pause before the next.
+const REVOKE_TIME: Duration = Duration::from_secs(2);
+const REVOKE_PAUSE: Duration = Duration::from_millis(100);
+
+const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
+
+/// Runs until it is aborted. `current` always has the ID of the lease, or 0.
+pub(super) async fn keep(mut keeper: Keeper, client: Client, current: Arc<AtomicI64>) {
+    loop {
+        let id = grant(&mut keeper, &client).await;
+        current.store(id, Ordering::Relaxed);
+        keeper.plan.claim_all();
+        let period = keeper.timing.renewal;
+        let mut lease = Lease { keeper: &mut keeper, client: &client, id, revision: 0 };
+        tokio::select! {
+            () = renew(&client, id, period) => {}
+            () = lease.keep_entries() => {}
+        }
+        current.store(0, Ordering::Relaxed);
+        keeper.trouble("the lease has ended, and the entries with it");
+    }
+}
+
+/// Revokes a lease, through an outage of any length. Returns `false` if the cluster refuses.
+pub(super) async fn revoke(client: &Client, id: i64) -> bool {
+    if id == 0 {
+        return true;
+    }
+    let client = client.with_time_limit(Some(REVOKE_TIME));
+    loop {
+        match client.lease_revoke(LeaseRevokeRequest { id }).await {
+            Ok(_) => return true,
+            Err(error) if error.is_text(LEASE_NOT_FOUND) => return true,
+            Err(error) if is_outage(&error) => tokio::time::sleep(REVOKE_PAUSE).await,
+            Err(_) => return false,
+        }
+    }
+}
+
+/// Creates a lease as soon as an entry needs one.
+async fn grant(keeper: &mut Keeper, client: &Client) -> i64 {
+    loop {
+        keeper.follow();
+        if keeper.plan.wanted().is_empty() {
+            keeper.plan = Default::default();
+            keeper.rest(Instant::now() + RESYNC_PERIOD).await;
+            continue;
+        }
+        let request = LeaseGrantRequest { ttl: keeper.timing.ttl_seconds.into(), id: 0 };
+        match client.with_time_limit(Some(keeper.answer_time())).lease_grant(request).await {
+            Ok(granted) => return granted.id,
+            Err(error) => keeper.failed(failure(&error)).await,
+        }
+    }
+}
+
+/// Renews the lease until the cluster says that it is gone. The clock cannot tell that: a cluster
+/// that was down gives its leases more time.
+async fn renew(client: &Client, id: i64, period: Duration) {
+    let mut keep_alive = client.keep_alive(id);
+    loop {
+        tokio::time::sleep(period).await;
+        match keep_alive.renew().await {
+            Ok(renewed) if renewed.ttl <= 0 => return,
+            Ok(_) => {}
+            // The requests for the entries meet the same refusal, and report it.
+            Err(_) => keep_alive = client.keep_alive(id),
+        }
+    }
+}
+
+struct Lease<'a> {
+    keeper: &'a mut Keeper,
+    client: &'a Client,
+    id: i64,
+    /// The revision of the last answer.
+    revision: i64,
+}
+
+impl Lease<'_> {
+    /// Returns when the lease is gone.
+    async fn keep_entries(&mut self) {
+        let period = self.keeper.timing.renewal;
+        let (mut audit_at, mut resync_at) = (Instant::now() + period, Instant::now());
+        let mut size = BATCH_MAX_KEYS;
+        loop {
+            self.keeper.follow();
+            let batch = self.keeper.plan.batch(size);
+            let outcome = if !batch.is_empty() {
+                self.carry_out(&batch).await
+            } else if Instant::now() >= audit_at {
+                if Instant::now() >= resync_at {
+                    resync_at = Instant::now() + RESYNC_PERIOD;
+                    self.keeper.plan.doubt_all();
+                }
+                self.audit().await.map(|()| audit_at = Instant::now() + period)
+            } else {
+                size = BATCH_MAX_KEYS;
+                self.keeper.rest(audit_at).await;
+                continue;
+            };
+            match outcome.map_err(|error| (error.is_text(LEASE_NOT_FOUND), failure(&error))) {
+                Ok(()) => self.keeper.answered(),
+                Err((true, _)) => return,
+                Err((_, Failure::KeyRefused(reason))) => match batch.as_slice() {
+                    // The lease has a key that the user may no longer read.
+                    [] => {
+                        self.keeper.plan.doubt_all();
+                        audit_at = Instant::now() + period;
+                    }
+                    [key] => self.keeper.refused(key, &reason),
+                    _ => size = batch.len() / 2,
+                },
+                Err((_, failure)) => {
+                    // The cluster may come back from a backup.
+                    resync_at = Instant::now();
+                    self.keeper.failed(failure).await;
+                }
+            }
+        }
+    }
+
+    fn client(&self) -> Client {
+        self.client.with_time_limit(Some(self.keeper.answer_time()))
+    }
+
+    /// Finds out which keys the lease has.
+    async fn audit(&mut self) -> Result<(), Error> {
+        let request = LeaseTimeToLiveRequest { id: self.id, keys: true };
+        let lease = self.client().lease_time_to_live(request).await?;
+        if lease.ttl < 0 && lease.granted_ttl == 0 {
+            return Err(tonic::Status::not_found(LEASE_NOT_FOUND).into());
+        }
+        let revision = lease.header.map_or(0, |header| header.revision);
+        // The cluster has been restored, or this member lags behind the one before.
+        if revision < std::mem::replace(&mut self.revision, revision) {
+            self.keeper.plan.doubt_all();
+        }
+        let keys = lease.keys.iter().filter_map(|key| String::from_utf8(key.to_vec()).ok());
+        self.keeper.plan.compare(&keys.collect());
+        Ok(())
+    }
+
+    /// Brings keys in line with the plan. If one changes meanwhile, all stay in the plan.
+    async fn carry_out(&mut self, keys: &[String]) -> Result<(), Error> {
+        let (mut request, mut is_yielded) = (TxnRequest::default(), Vec::new());
+        for (key, found) in keys.iter().zip(self.read(keys).await?) {
+            let holder = match found.lease {
+                0 => Holder::Nobody,
+                lease if lease == self.id => Holder::Us,
+                _ => Holder::Other,
+            };
+            let action = self.keeper.plan.action(key, holder, &found.value);
+            is_yielded.push(action == Action::Yield);
+            if let Some(write) = write(key, action, self.id) {
+                request.compare.push(is_unchanged(key, found.mod_revision));
+                request.success.push(RequestOp { request: Some(write) });
+            }
+        }
+        if !request.success.is_empty() {
+            let written = self.client().txn(request).await?;
+            self.revision = written.header.map_or(0, |header| header.revision);
+            if !written.succeeded {
+                return Ok(());
+            }
+        }
+        for (key, is_yielded) in keys.iter().zip(is_yielded) {
+            if is_yielded { self.keeper.yielded(key) } else { self.keeper.done(key) }
+        }
+        Ok(())
+    }
+
+    /// Returns one pair for each key; an empty one if the key does not exist.
+    async fn read(&self, keys: &[String]) -> Result<Vec<KeyValue>, Error> {
+        let reads = keys.iter().map(|key| {
+            let range = RangeRequest { key: key.clone().into(), ..RangeRequest::default() };
+            RequestOp { request: Some(Request::RequestRange(range)) }
+        });
+        let request = TxnRequest { success: reads.collect(), ..TxnRequest::default() };
+        let answers = self.client().txn(request).await?.responses.into_iter();
+        let pairs = answers.map(|answer| match answer.response {
+            Some(Response::Range(mut range)) => range.kvs.pop().unwrap_or_default(),
+            _ => KeyValue::default(),
+        });
+        Ok(pairs.chain(std::iter::repeat(KeyValue::default())).take(keys.len()).collect())
+    }
+}
+
+fn write(key: &str, action: Action<'_>, lease: i64) -> Option<Request> {
+    let key = key.to_owned().into();
+    match action {
+        Action::Nothing | Action::Yield => None,
+        Action::Put(value) => {
+            let value = value.to_owned().into();
+            Some(Request::RequestPut(PutRequest { key, value, lease, ..PutRequest::default() }))
+        }
+        Action::Delete => {
+            let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
+            Some(Request::RequestDeleteRange(request))
+        }
+    }
+}
+
+fn is_unchanged(key: &str, mod_revision: i64) -> Compare {
+    Compare {
+        key: key.to_owned().into(),
+        result: CompareResult::Equal.into(),
+        target: CompareTarget::Mod.into(),
+        target_union: Some(TargetUnion::ModRevision(mod_revision)),
+        ..Compare::default()
+    }
+}
+
+fn is_outage(error: &Error) -> bool {
+    let is_cut_short = matches!(
+        error.code(),
+        Some(Code::DeadlineExceeded | Code::Cancelled | Code::Internal | Code::Unknown)
+    );
+    is_cut_short
+        || error.is_passing()
+        || error.is_text("etcdserver: too many requests")
+        || matches!(error, Error::DeadlineExceeded { .. })
+}
+
+fn failure(error: &Error) -> Failure {
+    let text = match error {
+        Error::DeadlineExceeded { last: Some(last) } => last.to_string(),
+        _ => error.to_string(),
+    };
+    let is_about_keys = error.is_too_large()
+        || error.code() == Some(Code::PermissionDenied)
+        || error.is_text("etcdserver: key is not provided");
+    match (is_about_keys, is_outage(error)) {
+        (true, _) => Failure::KeyRefused(text),
+        (false, true) => Failure::Outage(text),
+        (false, false) => Failure::Refused(text),
+    }
+}
