@@ -178,6 +178,13 @@ impl Store {
         self.parts().any(|part| part.keys.contains(key))
     }
 
+    /// Whether an unfinished delete has yet to reach a key from `from` to before `until`.
+    #[must_use]
+    pub fn is_deleting_between(&self, from: &[u8], until: Option<&[u8]>) -> bool {
+        self.count_between(from, until)
+            < self.index.count(Bound::Included(from), before(until)).live
+    }
+
     /// The ranges that an unfinished delete has not reached.
     pub fn ranges_being_deleted(&self) -> impl Iterator<Item = KeyRange> {
         self.parts().filter_map(|part| match &part.keys {

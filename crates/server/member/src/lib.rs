@@ -11,6 +11,7 @@
 
 pub mod boot;
 mod clock;
+mod feed;
 mod host;
 pub mod message;
 mod options;
@@ -22,6 +23,7 @@ pub mod waiters;
 mod watch;
 
 pub use clock::{Clock, SystemClock};
+pub use feed::{Change, Feed};
 pub use host::{Host, Observed};
 pub use options::memory_budget::MemoryBudget;
 pub use options::tuning::Tuning;

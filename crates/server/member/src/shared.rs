@@ -1,5 +1,6 @@
 //! What the steps publish for requests. Each part guards its own fields.
 
+pub(crate) mod changed_keys;
 pub mod compaction_hashes;
 pub mod history;
 pub mod leasing;
@@ -12,7 +13,7 @@ pub(crate) mod request_id;
 pub mod state;
 pub mod stats;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use planted::Bug;
 use tokio::sync::watch;
@@ -22,6 +23,7 @@ use crate::clock::{Clock, Stopwatch};
 use crate::options::Options;
 use crate::options::memory_budget::MemoryBudget;
 use crate::options::tuning::Tuning;
+use crate::shared::changed_keys::ChangedKeys;
 use crate::shared::compaction_hashes::CompactionHashes;
 use crate::shared::leasing::Leasing;
 use crate::shared::logins::Logins;
@@ -64,6 +66,8 @@ pub struct Shared {
     /// The values for metrics.
     pub stats: Arc<Stats>,
     pub(crate) watch: WatchHub,
+    /// Empty unless a [`Feed`](crate::Feed) was opened.
+    pub(crate) changed_keys: OnceLock<Arc<ChangedKeys>>,
     ids: RequestIds,
     closing: watch::Sender<bool>,
 }
@@ -95,6 +99,7 @@ impl Shared {
             leasing,
             compaction_hashes: CompactionHashes::default(),
             stats: Arc::default(),
+            changed_keys: OnceLock::new(),
             ids: RequestIds::new(local, clock.since_epoch()),
             closing: watch::Sender::new(false),
             local,

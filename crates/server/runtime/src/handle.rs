@@ -10,12 +10,12 @@ use consensus::Input;
 use member::message::{CaptureFor, Message, ToDuties};
 use member::shared::stats::Stats;
 use member::v2_watch::{Slot, V2Watch};
-use member::{Host as _, Leadership, Options, Shared, WatchStats, WatchStream, requests};
+use member::{Feed, Host as _, Leadership, Options, Shared, WatchStats, WatchStream, requests};
 use membership::{ClusterVersion, Member, Release};
 use peers::{CallPool, SnapshotBody, Transport};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
-use types::{ClusterId, EtcdError, LogIndex, NodeId, Revision, Term, V2Error};
+use types::{ClusterId, EtcdError, LeaseId, LogIndex, NodeId, Revision, Term, V2Error};
 use v2store::Watch;
 
 use crate::threads::batcher;
@@ -145,6 +145,21 @@ impl Handle {
     /// quickly.
     pub fn with_machine<R>(&self, look: impl FnOnce(&Machine) -> R) -> R {
         look(&self.inner.shared.state.read().machine)
+    }
+
+    /// Opens the [`Feed`] of the keys with these prefixes.
+    ///
+    /// # Panics
+    /// If the member has had a feed before.
+    #[must_use]
+    pub fn feed(&self, prefixes: Vec<Vec<u8>>) -> Feed {
+        Feed::open(&self.inner.shared, prefixes)
+    }
+
+    /// Returns the remaining seconds of a lease if this member knows them, as only the leader does.
+    #[must_use]
+    pub fn lease_seconds(&self, id: LeaseId) -> Option<i64> {
+        self.inner.shared.leasing.remaining_seconds(id)
     }
 
     /// Returns the status of this member.

@@ -33,10 +33,7 @@ pub fn before_abort(act: impl Fn() + Send + Sync + 'static) {
 ///
 /// # Errors
 /// The system cannot start a thread.
-pub(crate) fn spawn(
-    name: &str,
-    work: impl FnOnce() + Send + 'static,
-) -> io::Result<JoinHandle<()>> {
+pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
     Builder::new().name(name.to_owned()).spawn(move || {
         let _end = AbortOnPanic;
         work();

@@ -229,6 +229,9 @@ impl Apply {
                 done.push(applied);
             }
             shared.stats.v2.wrote(&v2_before, &machine.v2().stats());
+            if let Some(changed_keys) = shared.changed_keys.get() {
+                changed_keys.applied(&done, machine.store());
+            }
             machine.store().unfinished_delete()
         };
         if let Some(revision) = unfinished_delete {

@@ -75,6 +75,9 @@ impl Apply {
             state.copy_flags(shared.local, &new.machine);
             shared.leasing.restored(new.machine.leases());
             shared.logins.reset(new.machine.auth());
+            if let Some(changed_keys) = shared.changed_keys.get() {
+                changed_keys.everything_changed();
+            }
             std::mem::replace(&mut *published, new)
         };
         let new = state.read();

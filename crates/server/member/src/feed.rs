@@ -1,0 +1,101 @@
+//! Lets one reader keep a copy of the keys with certain prefixes that is as new as the store.
+//!
+//! Invariants: the reader does all the work; `Apply` only queues changes, and never waits for more
+//!             than one chunk of keys.
+//! Source:     docs/decisions/0059-dns-catches-up-before-each-answer.md.
+
+use std::sync::Arc;
+
+use mvcc::kv::KvView;
+use mvcc::{EventKind, HistoryFault};
+
+use crate::shared::Shared;
+use crate::shared::changed_keys::ChangedKeys;
+
+/// The most keys that are read while the replicated state is locked once.
+const CHUNK_KEYS: usize = 500;
+
+/// One step from the reader's copy to the present keys.
+#[derive(Clone, Copy, Debug)]
+pub enum Change<'a> {
+    /// All keys must be forgotten. Those that exist follow.
+    Clear,
+    /// A key has this value and lease.
+    Put(KvView<'a>),
+    /// A key is gone.
+    Delete(&'a [u8]),
+}
+
+/// The changes of the keys with certain prefixes.
+pub struct Feed {
+    shared: Arc<Shared>,
+    changed: Arc<ChangedKeys>,
+}
+
+impl Feed {
+    /// Opens the feed of a member. It begins with the keys that exist.
+    ///
+    /// # Panics
+    /// If the member has had a feed before.
+    #[must_use]
+    pub fn open(shared: &Arc<Shared>, prefixes: Vec<Vec<u8>>) -> Self {
+        let changed = Arc::new(ChangedKeys::new(prefixes));
+        changed.everything_changed();
+        assert!(shared.changed_keys.set(Arc::clone(&changed)).is_ok(), "a second feed");
+        Self { shared: Arc::clone(shared), changed }
+    }
+
+    /// Passes on the changes since the last call. Afterwards the copy has every write that this
+    /// member had applied before this call. Without changes, this reads one atomic flag.
+    ///
+    /// # Errors
+    /// A value could not be read from the database. The next call begins again with all keys.
+    pub fn catch_up(&mut self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryFault> {
+        // Keys change while all are read, and the second round makes them those of one revision.
+        for _ in 0..2 {
+            let Some(news) = self.changed.take() else { break };
+            if news.is_everything {
+                self.read_all(copy).inspect_err(|_| self.changed.everything_changed())?;
+                continue;
+            }
+            for (kind, pair) in &news.changes {
+                let pair = KvView::parse(pair).expect("the store has encoded the pair");
+                copy(match kind {
+                    EventKind::Put => Change::Put(pair),
+                    EventKind::Delete => Change::Delete(pair.key),
+                });
+            }
+            break;
+        }
+        Ok(())
+    }
+
+    /// Makes the next [`Feed::catch_up`] begin again with all keys.
+    pub fn rewind(&mut self) {
+        self.changed.everything_changed();
+    }
+
+    fn read_all(&self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryFault> {
+        copy(Change::Clear);
+        let (state, mut chunk) = (&self.shared.state, Vec::new());
+        for (start, end) in &self.changed.prefixes {
+            let mut next = Some(start.clone());
+            while let Some(from) = next {
+                let keep = |latest: &mvcc::Latest| chunk.push(latest.clone());
+                next = state.read().machine.store().scan_latest(
+                    &from,
+                    end.as_deref(),
+                    CHUNK_KEYS,
+                    keep,
+                );
+                for latest in chunk.drain(..) {
+                    // If the row is gone, the key has changed, and that change is queued.
+                    let Some(pair) = latest.load(state)? else { continue };
+                    let pair = KvView::parse(&pair).map_err(|it| HistoryFault(it.to_string()))?;
+                    copy(Change::Put(pair));
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,97 @@
+//! Collects the changes of the keys with certain prefixes for a [`Feed`](crate::Feed).
+//!
+//! Invariants: a change is noted while the replicated state is locked for it. So whoever has seen
+//!             it there, or has its reply, also finds it here.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use apply::Applied;
+use mvcc::kv::Pair;
+use mvcc::{EventKind, Store};
+use types::Revision;
+
+/// If more changes wait, they are dropped, and the feed reads all its keys again.
+const QUEUED_MAX_BYTES: usize = 8 << 20;
+/// What a change takes beside its pair.
+const CHANGE_BYTES: usize = 64;
+
+/// The keys from a prefix to before the first key without it, if there is one.
+pub(crate) type Prefix = (Vec<u8>, Option<Vec<u8>>);
+
+pub(crate) struct ChangedKeys {
+    pub(crate) prefixes: Vec<Prefix>,
+    /// Whether the queue has news, for a look without the lock.
+    has_news: AtomicBool,
+    queue: Mutex<Queue>,
+}
+
+#[derive(Default)]
+struct Queue {
+    news: News,
+    bytes: usize,
+    /// The revision of the last large delete that was looked at.
+    large_delete: Option<Revision>,
+}
+
+/// What has happened since the last look.
+#[derive(Default)]
+pub(crate) struct News {
+    pub(crate) changes: Vec<(EventKind, Pair)>,
+    /// Whether any key may have changed. Then there are no `changes`.
+    pub(crate) is_everything: bool,
+}
+
+impl ChangedKeys {
+    pub(crate) fn new(prefixes: Vec<Vec<u8>>) -> Self {
+        let with_end = |prefix: Vec<u8>| {
+            let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
+            let end = last.map(|last| [&prefix[..last], &[prefix[last] + 1]].concat());
+            (prefix, end)
+        };
+        let prefixes = prefixes.into_iter().map(with_end).collect();
+        Self { prefixes, has_news: AtomicBool::new(false), queue: Mutex::default() }
+    }
+
+    /// Notes the changes of entries that have led to `store`.
+    #[cold]
+    pub(crate) fn applied(&self, entries: &[Applied], store: &Store) {
+        let events = entries.iter().flat_map(|applied| &applied.events);
+        let mut queue = self.lock();
+        for event in events.filter(|it| self.prefixes.iter().any(|(p, _)| it.key.starts_with(p))) {
+            queue.bytes += CHANGE_BYTES + event.kv.len();
+            queue.news.changes.push((event.kind, Pair::clone(&event.kv)));
+        }
+        // A large delete shows at once, but its events come later.
+        let known = std::mem::replace(&mut queue.large_delete, store.unfinished_delete());
+        let is_hit = |(start, end): &Prefix| store.is_deleting_between(start, end.as_deref());
+        let loses_keys = queue.large_delete != known && self.prefixes.iter().any(is_hit);
+        if loses_keys || queue.news.is_everything || queue.bytes > QUEUED_MAX_BYTES {
+            drop(queue);
+            self.everything_changed();
+        } else if !queue.news.changes.is_empty() {
+            self.has_news.store(true, Ordering::Release);
+        }
+    }
+
+    /// Notes that any key may have changed.
+    pub(crate) fn everything_changed(&self) {
+        let mut queue = self.lock();
+        (queue.news, queue.bytes) = (News { changes: Vec::new(), is_everything: true }, 0);
+        self.has_news.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn take(&self) -> Option<News> {
+        if !self.has_news.load(Ordering::Acquire) {
+            return None;
+        }
+        let mut queue = self.lock();
+        self.has_news.store(false, Ordering::Release);
+        queue.bytes = 0;
+        Some(std::mem::take(&mut queue.news))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
