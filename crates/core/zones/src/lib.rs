@@ -1,1 +1,28 @@
-//! The records of DNS zones, and the answers to questions about them.
+//! The DNS records of a member, parsed once, and the answers that follow from them.
+//!
+//! Owns:       the index of records, and the answers that were costly to find.
+//! Uses:       `skydns` for the layout of keys and records.
+//! Never:      I/O, clocks or randomness; DNS packets; keys outside the zones.
+//! Invariants: an answer depends only on the keys, the settings and [`Now`], not on the order of
+//!             earlier changes or questions, as long as the records fit into their memory.
+//! Source:     discovery.md; CoreDNS's plugin `etcd`.
+
+mod answer;
+mod name;
+
+mod index;
+mod parsed;
+
+mod cache;
+mod lookup;
+mod select;
+mod zones;
+
+pub use answer::{Answer, Code, Data, Kind, Set};
+pub use index::Counts;
+pub use name::Name;
+pub use parsed::Flaw;
+pub use zones::{Now, Settings, Zones};
+
+#[cfg(test)]
+mod tests;

@@ -208,6 +208,7 @@ impl Reader<'_> {
                 listen_urls: self.urls("listen-console-urls")?,
                 writes: parse_bool(self.text("console-write")),
             },
+            dns: crate::dns::Dns::read(self, notes)?,
             reuses_ports: self.switch("socket-reuse-port")?,
             peer_links: crate::PeerLinks::read(self)?,
             has_own_peer_urls: self.is_given("initial-advertise-peer-urls"),
@@ -477,6 +478,7 @@ fn effective(reader: &Reader<'_>, config: &Config) -> Vec<(&'static str, String)
     let flags = flags::all().filter(|flag| match flag.group {
         Group::Hidden => flag.status == Status::Gate && reader.is_given(flag.name),
         Group::Discovery => discovers,
+        Group::Dns => config.dns.is_some(),
         _ => true,
     });
     flags.map(|flag| (flag.name, value(flag))).collect()

@@ -6,6 +6,7 @@
 //! Source:     reference/server-config.md 2 and 3. Defaults are those of 3.7, or of the last
 //!             release that had the flag.
 
+mod dns;
 mod hidden;
 mod security;
 mod table;
@@ -88,6 +89,8 @@ pub enum Group {
     Storage,
     /// Limits and APIs for clients.
     Clients,
+    /// Answers to DNS questions.
+    Dns,
     /// Finding the members of a new cluster.
     Discovery,
     /// TLS between members.
@@ -108,12 +111,13 @@ pub enum Group {
 
 impl Group {
     /// The sections in the order of the help, with their titles.
-    pub const LISTED: [(Self, &'static str); 10] = [
+    pub const LISTED: [(Self, &'static str); 11] = [
         (Self::Member, "Member"),
         (Self::Clustering, "Clustering"),
         (Self::Discovery, "Discovery"),
         (Self::Storage, "Storage"),
         (Self::Clients, "Clients"),
+        (Self::Dns, "DNS"),
         (Self::Security, "Security"),
         (Self::PeerSecurity, "Security between members"),
         (Self::Proxy, "Proxy"),
@@ -124,7 +128,7 @@ impl Group {
 
 /// Returns all flags. Those of one group are in the order of the help.
 pub fn all() -> impl Iterator<Item = &'static Flag> {
-    table::LISTED.iter().chain(security::SECURITY).chain(hidden::HIDDEN)
+    table::LISTED.iter().chain(security::SECURITY).chain(dns::DNS).chain(hidden::HIDDEN)
 }
 
 /// Returns the flag with this name.

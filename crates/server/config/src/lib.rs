@@ -1,7 +1,8 @@
 //! Parses the command line and the environment of the `etcd` binary into a checked [`Config`].
 //!
 //! Owns:       the flag table, its defaults, and all error texts for wrong settings.
-//! Uses:       `tls` for the names of TLS versions and cipher suites; `gonet` for hosts.
+//! Uses:       `tls` for the names of TLS versions and cipher suites; `gonet` for hosts; `skydns`
+//!             for zones.
 //! Never:      logging (it returns the messages to log instead); opening sockets, or files except
 //!             in [`datadir`] and [`mod@file`]; name resolution except through a function that the
 //!             caller passes.
@@ -25,6 +26,7 @@ pub mod version;
 pub mod bootstrap;
 pub mod console;
 pub mod datadir;
+pub mod dns;
 pub mod flags;
 pub mod load;
 

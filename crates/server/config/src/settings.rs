@@ -93,6 +93,8 @@ pub struct Config {
     pub listen_metrics_urls: Vec<EndpointUrl>,
     /// The flags of the console.
     pub console: crate::console::Console,
+    /// `--listen-dns` with its settings.
+    pub dns: Option<crate::dns::Dns>,
     /// `--socket-reuse-port`.
     pub reuses_ports: bool,
     /// When connections to other members count as lost.

@@ -42,6 +42,20 @@ pub fn check_listeners(config: &Config) -> Result<(), StartError> {
             earlier.push((flag, url, address));
         }
     }
+    for address in config.dns.iter().flat_map(|dns| &dns.addresses) {
+        probe_address(*address).map_err(|error| StartError::Listen {
+            network: "tcp",
+            address: address.to_string(),
+            error,
+            user: "; correct listen-dns, or check the file on the member's machine".to_owned(),
+        })?;
+        let mut urls = earlier.iter().filter(|_| !config.reuses_ports);
+        if let Some((flag, url, _)) = urls.find(|it| it.2.is_some_and(|at| overlap(at, *address))) {
+            return Err(StartError::SameAddress(format!(
+                "{url} in {flag} and {address} in listen-dns"
+            )));
+        }
+    }
     Ok(())
 }
 
@@ -53,10 +67,14 @@ fn probe(url: &EndpointUrl) -> io::Result<Option<SocketAddr>> {
         return folder.map_or(Ok(None), |folder| folder.metadata().map(|_| None));
     }
     let address = listeners::resolve(url)?;
+    probe_address(address).map(|()| Some(address))
+}
+
+fn probe_address(address: SocketAddr) -> io::Result<()> {
     if !address.ip().is_unspecified() {
         gonet::listen(SocketAddr::new(address.ip(), 0), ListenOptions::default())?;
     }
-    Ok(Some(address))
+    Ok(())
 }
 
 fn overlap(left: SocketAddr, right: SocketAddr) -> bool {

@@ -58,12 +58,11 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    /// Starts one thread per core, each with its own runtime.
-    pub(crate) fn start(handle: &Handle, limits: Limits) -> io::Result<Self> {
+    /// Starts one thread per core, each with its own runtime, for up to `limit` connections.
+    pub(crate) fn start(handle: &Handle, limits: Limits, limit: usize) -> io::Result<Self> {
         let (stop, stopped) = watch::channel(false);
         let open = Arc::new(AtomicUsize::new(0));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let limit = crate::descriptors::for_clients();
         let (slots, lanes, threads) = (slots(limit), Vec::new(), Vec::new());
         let mut clients = Self { lanes, threads, open, limit, slots, stop };
         for core in 0..cores {

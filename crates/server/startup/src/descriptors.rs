@@ -1,5 +1,6 @@
 //! Divides the file descriptors of the process, so that connections cannot use up those for files.
 
+use config::Config;
 use nix::sys::resource::{Resource, getrlimit};
 
 use crate::clients::raise_descriptor_limit;
@@ -12,10 +13,12 @@ const FEW: u64 = 512;
 const FOR_FILES: usize = 86;
 /// Connections that the peer listeners may accept, however low the limit of open files is.
 const FOR_PEERS_MIN: usize = 64;
+/// Connections that DNS may keep, however high the limit is. Each may hold an answer of 64 KiB.
+const FOR_DNS_MAX: usize = 512;
 
 /// Raises the limit of open files to the maximum that the system allows, and logs a warning if it
 /// is low.
-pub(crate) fn prepare() {
+pub(crate) fn prepare(config: &Config) {
     raise_descriptor_limit();
     // The process may have inherited open descriptors from its supervisor, so the open ones are
     // subtracted from the limit.
@@ -25,7 +28,7 @@ pub(crate) fn prepare() {
     if left < FEW {
         tracing::warn!(
             left,
-            clients = for_clients(),
+            clients = for_clients(config),
             "few file descriptors are left, which limits the connections of clients; raise the limit of open files"
         );
     }
@@ -36,9 +39,15 @@ pub(crate) fn for_peers() -> usize {
     (limit() / 16).clamp(FOR_PEERS_MIN, peers::limits::CONNECTIONS_MAX)
 }
 
-/// Returns the limit for the connections of clients, who get what files and peers leave.
-pub(crate) fn for_clients() -> usize {
-    limit().saturating_sub(FOR_FILES + for_peers()).max(1)
+/// Returns the limit for the TCP connections of DNS: a sixteenth of the descriptors.
+pub(crate) fn for_dns() -> usize {
+    (limit() / 16).clamp(1, FOR_DNS_MAX)
+}
+
+/// Returns the limit for the connections of clients, who get what files, peers and DNS leave.
+pub(crate) fn for_clients(config: &Config) -> usize {
+    let dns = config.dns.as_ref().map_or(0, |_| for_dns());
+    limit().saturating_sub(FOR_FILES + for_peers() + dns).max(1)
 }
 
 fn limit() -> usize {

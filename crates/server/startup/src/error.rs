@@ -8,7 +8,7 @@ pub enum StartError {
     /// A listen address cannot be bound.
     #[error("listen {network} {address}: {}{user}", bind_text(error))]
     Listen {
-        /// Type of the listener: `tcp` or `unix`.
+        /// Type of the listener: `tcp`, `udp` or `unix`.
         network: &'static str,
         /// The listen address as configured.
         address: String,

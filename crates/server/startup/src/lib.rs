@@ -1,8 +1,8 @@
 //! The server: listeners, bootstrap, the running member, its client APIs and the shutdown.
 //!
 //! Owns:       sockets, runtimes, signals; the order of start and stop.
-//! Uses:       `runtime`, `frontend`, `peers`, `config`; `v2proxy` and `client` for the v2 proxy and
-//!             discovery.
+//! Uses:       `runtime`, `frontend`, `dns`, `peers`, `config`; `v2proxy` and `client` for the v2
+//!             proxy and discovery.
 //! Never:      takes part in the decisions of a protocol.
 //! Invariants: every listener is bound before any file is opened; clients are served only after the
 //!             member has published itself.
@@ -15,6 +15,7 @@ mod check;
 mod clients;
 mod descriptors;
 mod dial;
+mod dns_port;
 mod error;
 mod listeners;
 mod member_options;

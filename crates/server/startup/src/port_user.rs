@@ -1,13 +1,16 @@
 //! Finds the process that listens on an address, to name it when the address is in use.
 //!
-//! Source:     proc(5): `net/tcp`, `PID/fd`, `PID/comm`.
+//! Source:     proc(5): `net/tcp`, `net/udp`, `PID/fd`, `PID/comm`.
 
 use std::fs::{read_dir, read_link, read_to_string};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
-/// The state of a listening socket in `/proc/net/tcp`.
-const LISTENING: &str = "0A";
+/// A protocol: its table in `/proc/net`, the state of a listening socket there, and the option of
+/// `ss`.
+type Protocol = (&'static str, &'static str, char);
+const TCP: Protocol = ("tcp", "0A", 't');
+const UDP: Protocol = ("udp", "07", 'u');
 
 /// Says which process listens on an address that is in use, as `process 12 (etcd) listens there`.
 ///
@@ -15,16 +18,25 @@ const LISTENING: &str = "0A";
 /// text says how to find it.
 #[must_use]
 pub fn port_user(address: SocketAddr) -> String {
-    let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
+    user(address, TCP)
+}
+
+/// Like [`port_user`], for UDP.
+pub(crate) fn udp_port_user(address: SocketAddr) -> String {
+    user(address, UDP)
+}
+
+fn user(address: SocketAddr, (name, listening, option): Protocol) -> String {
+    let tables = ["", "6"].map(|family| format!("/proc/self/net/{name}{family}"));
     let tables = tables.map(|path| read_to_string(path).unwrap_or_default());
     let sockets: Vec<String> =
-        tables.iter().flat_map(|table| listening_sockets(table, address)).collect();
+        tables.iter().flat_map(|table| listening_sockets(table, listening, address)).collect();
     let processes = read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
     let found = processes.filter(|process| has_socket(process, &sockets)).find_map(describe);
     found.map_or_else(
         || {
             format!(
-                "another process listens there, which `sudo ss -ltnp sport = :{}` shows",
+                "another process listens there, which `sudo ss -l{option}np sport = :{}` shows",
                 address.port()
             )
         },
@@ -33,8 +45,8 @@ pub fn port_user(address: SocketAddr) -> String {
 }
 
 /// Returns the listening sockets that prevent others from listening on `address`. `table` is the
-/// content of `/proc/net/tcp` or `tcp6`. The sockets are named like the links in `/proc/PID/fd`.
-fn listening_sockets(table: &str, address: SocketAddr) -> Vec<String> {
+/// content of a file like `/proc/net/tcp`. The sockets are named like the links in `/proc/PID/fd`.
+fn listening_sockets(table: &str, listening: &str, address: SocketAddr) -> Vec<String> {
     let wanted = hex(address.ip());
     let is_any = |ip: &str| ip.bytes().all(|digit| digit == b'0');
     let read = |line: &str| {
@@ -42,7 +54,7 @@ fn listening_sockets(table: &str, address: SocketAddr) -> Vec<String> {
         let (ip, port) = columns.get(1)?.split_once(':')?;
         let is_same = u16::from_str_radix(port, 16) == Ok(address.port())
             && (ip == wanted || is_any(ip) || is_any(&wanted));
-        let is_listening = columns.get(3) == Some(&LISTENING);
+        let is_listening = columns.get(3) == Some(&listening);
         (is_same && is_listening).then(|| format!("socket:[{}]", columns.get(9).unwrap_or(&"")))
     };
     table.lines().filter_map(read).collect()
@@ -100,7 +112,7 @@ mod tests {
             &line(&format!("{}:094B", hex("127.0.0.2".parse().unwrap())), "0A", 5),
         ]
         .concat();
-        let sockets = |address: &str| listening_sockets(&table, address.parse().unwrap());
+        let sockets = |address: &str| listening_sockets(&table, "0A", address.parse().unwrap());
         assert_eq!(sockets("127.0.0.1:2379"), ["socket:[1]", "socket:[4]"]);
         assert_eq!(sockets("0.0.0.0:2379"), ["socket:[1]", "socket:[4]", "socket:[5]"]);
         assert_eq!(sockets("127.0.0.1:2381"), [""; 0]);

@@ -44,12 +44,15 @@ pub(crate) fn is_wanted(config: &Config, owner: Option<DataOwner>) -> bool {
 /// Runs the proxy, which serves clients until a signal stops the process.
 pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exit, StartError> {
     tracing::info!("proxy: this proxy supports v2 API only!");
+    if config.dns.is_some() {
+        tracing::warn!("a v2 proxy does not serve --listen-dns; give that flag to the members");
+    }
     let dialer = Arc::new(Dialer::new(&config.proxy.tls)?);
     let has_peer_tls =
         config.security.to_peers.ca.is_some() || config.security.to_peers.cert.is_some();
     let file = ClusterFile::below(&config.data_dir)?;
     let peer_urls = peer_urls(config, &file).await?;
-    let clients_max = crate::descriptors::for_clients() / DESCRIPTORS_PER_CLIENT;
+    let clients_max = crate::descriptors::for_clients(config) / DESCRIPTORS_PER_CLIENT;
     let clients_max = clients_max.clamp(1, Semaphore::MAX_PERMITS);
     let proxy = Proxy::start(Setup {
         requests_max: clients_max,

@@ -26,7 +26,8 @@ use crate::error::StartError;
 use crate::member_options::{console_options, grpc_options, limits_of, options_of, tuning_of};
 use crate::ports::{self, ClientPort};
 use crate::{
-    address, api_options, descriptors, proxy_mode, ready, renewal, repair, shutdown, waiting,
+    address, api_options, descriptors, dns_port, proxy_mode, ready, renewal, repair, shutdown,
+    waiting,
 };
 
 /// How long a start waits for the lock on the data directory, because the previous process may
@@ -62,7 +63,7 @@ pub enum Exit {
 /// # Errors
 /// [`StartError`] when the server could not start.
 pub fn run(config: Config, owner: Option<DataOwner>) -> Result<Exit, StartError> {
-    descriptors::prepare();
+    descriptors::prepare(&config);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .thread_name("peer")
@@ -86,6 +87,7 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
     let exporter = config.tracing.as_ref().map(Exporter::start).transpose().map_err(failed)?;
     let peers = ports::for_peers(&config)?;
     let clients = ports::for_clients(&config)?;
+    let dns = dns_port::open(&config)?;
     let options = options_of(&config);
     let PeerLinks { read_timeout, write_timeout, detects_lost_host } = config.peer_links;
     let network = Network {
@@ -98,7 +100,7 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
     let client = Client::new(Arc::clone(&network.connector));
     let (booted, peer_members) = match open(&config, &options, &client).await {
         Err(StartError::Bootstrap(error)) if bootstrap::v2::falls_back(&config, &error) => {
-            drop(peers);
+            drop((peers, dns));
             return proxy_mode::serve(&config, clients).await;
         }
         opened => opened?,
@@ -125,8 +127,9 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
     tokio::spawn(advance_ticks(handle.clone(), known));
     tokio::spawn(waiting::log_until_leader(handle.clone(), initial));
     tokio::spawn(address::announce_if_changed(handle.clone(), config.clone()));
-    let router = router_of(&config, api_options, &handle, exporter.as_ref());
-    let (exit, served) = serve_clients(&config, router, &handle, clients, v2_default).await?;
+    let router = router_of(&config, api_options, &handle, exporter.as_ref(), dns.as_ref());
+    let (exit, served) =
+        serve_clients(&config, router, &handle, clients, dns.as_ref(), v2_default).await?;
     handle.close_streams();
     let mut stopping = pin!(served.stop(options.timing.request_timeout()));
     if tokio::time::timeout(HAND_OVER_AFTER, &mut stopping).await.is_err() {
@@ -171,11 +174,13 @@ async fn serve_clients(
     router: Router,
     handle: &Handle,
     mut ports: Vec<ClientPort>,
+    dns: Option<&dns::Server>,
     v2_default: V2Default,
 ) -> Result<(Option<Exit>, Clients), StartError> {
     let mut signal = pin!(shutdown::requested());
     let system = |source| StartError::System { operation: "serve clients", source };
-    let clients = Clients::start(handle, limits_of(config)).map_err(system)?;
+    let connections_max = descriptors::for_clients(config);
+    let clients = Clients::start(handle, limits_of(config), connections_max).map_err(system)?;
     let open = |ClientPort { bound, protocol, scope }, v2_enabled| {
         let accepting = clients.accept(bound, protocol, router.for_listener(scope, v2_enabled));
         accepting.map(|task| drop(tokio::spawn(task))).map_err(system)
@@ -187,6 +192,9 @@ async fn serve_clients(
         true = become_ready(config, handle) => {}
         signal = &mut signal => return Ok((Some(Exit::Signal(signal as i32)), clients)),
         _ = handle.stopped() => return Ok((None, clients)),
+    }
+    if let Some(dns) = dns {
+        dns.answer_from(handle);
     }
     let v2_enabled = v2_default.decide(handle);
     ports.into_iter().try_for_each(|port| open(port, v2_enabled))?;
@@ -210,6 +218,7 @@ fn router_of(
     api_options: api::Options,
     handle: &Handle,
     exporter: Option<&Exporter>,
+    dns: Option<&dns::Server>,
 ) -> Router {
     let grpc = Grpc::new(Api::new(handle.clone(), api_options), &grpc_options(config))
         .with_gateway_calls_max(config.serving.max_concurrent_streams);
@@ -223,6 +232,9 @@ fn router_of(
         config.security.clients.as_ref().is_some_and(|tls| tls.client_cert_auth);
     let gates = config.gates;
     context.metrics.add_source(renewal::add_metrics);
+    if let Some(stats) = dns.map(dns::Server::stats) {
+        context.metrics.add_source(move |families| dns_port::add_metrics(&stats, families));
+    }
     context.metrics.add_source(move |families| {
         for gate in gates.0 {
             let labels = [("name", gate.name), ("stage", gate.stage)];

@@ -1,0 +1,129 @@
+//! Questions and answers, without their encoding.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use crate::name::Name;
+
+/// The type that a question asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "the variants are named after the types of DNS")]
+pub enum Kind {
+    A,
+    Aaaa,
+    Cname,
+    Mx,
+    Ns,
+    Ptr,
+    Soa,
+    Srv,
+    Txt,
+    /// Any other type, of which no name has data.
+    Other,
+}
+
+/// How a question ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Code {
+    /// The name exists, though perhaps without data of the type.
+    #[default]
+    NoError,
+    /// There is no key at or below the name.
+    NoSuchName,
+    /// The name is in none of the zones.
+    Refused,
+    /// Nothing was found, but a limit kept some records from being looked at.
+    Failure,
+}
+
+/// The answer to a question.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Answer {
+    /// The response code.
+    pub code: Code,
+    /// The data that was asked for. Each CNAME comes before the data of its target.
+    pub answers: Vec<Set>,
+    /// The SOA of the zone, if there is no data.
+    pub authority: Option<Set>,
+    /// The addresses of the targets.
+    pub additionals: Vec<Set>,
+}
+
+/// The resource records of one name and type.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Set {
+    /// Their name.
+    pub owner: Name,
+    /// Seconds for which resolvers may keep them: the shortest time among their records.
+    pub ttl: u32,
+    /// Not empty, without duplicates, and in ascending order of [`Data::priority`].
+    pub data: Vec<Data>,
+}
+
+/// The data of one resource record.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "the variants and fields are named as in DNS")]
+pub enum Data {
+    /// A or AAAA.
+    Address(IpAddr),
+    Cname(Name),
+    Mx {
+        preference: u16,
+        target: Name,
+    },
+    Ns(Name),
+    Ptr(Name),
+    Soa {
+        server: Name,
+        mailbox: Name,
+        serial: u32,
+    },
+    Srv {
+        priority: u16,
+        weight: u16,
+        port: u16,
+        target: Name,
+    },
+    /// The whole text, not yet cut into pieces.
+    Txt(Arc<[u8]>),
+}
+
+impl Data {
+    /// Returns the priority of an SRV or the preference of an MX, and otherwise 0. Clients try the
+    /// lowest first.
+    #[must_use]
+    pub fn priority(&self) -> u16 {
+        match self {
+            Self::Mx { preference: priority, .. } | Self::Srv { priority, .. } => *priority,
+            _ => 0,
+        }
+    }
+}
+
+impl Set {
+    pub(crate) fn of_one(owner: &Name, ttl: u32, data: Data) -> Self {
+        Self { owner: owner.clone(), ttl, data: vec![data] }
+    }
+}
+
+/// Gathers a [`Set`].
+#[derive(Default)]
+pub(crate) struct SetBuilder {
+    ttl: Option<u32>,
+    data: BTreeSet<Data>,
+}
+
+impl SetBuilder {
+    /// Adds data, unless the set has it already.
+    pub(crate) fn add(&mut self, data: Data, ttl: u32) {
+        if self.data.insert(data) {
+            self.ttl = Some(self.ttl.map_or(ttl, |shortest| shortest.min(ttl)));
+        }
+    }
+
+    /// Returns the set, unless it is empty.
+    pub(crate) fn finish(self, owner: &Name) -> Option<Set> {
+        Some(Set { ttl: self.ttl?, owner: owner.clone(), data: self.data.into_iter().collect() })
+    }
+}

@@ -1,0 +1,65 @@
+//! Keeps the answers that were made of many records, so that a question about a large service costs
+//! no more than the part of the answer that is sent.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::answer::{Answer, Kind};
+use crate::name::Name;
+use crate::select::VISITS_MAX;
+
+/// An answer for which fewer keys were looked at is quickly found again.
+const VISITS_MIN: usize = 32;
+/// Each change of a key is compared with all kept answers. If there are more, all are forgotten.
+const ANSWERS_MAX: usize = 256;
+/// Limit for the keys behind all kept answers, which take some 200 bytes for each.
+const VISITS_KEPT_MAX: usize = 2 * VISITS_MAX;
+
+#[derive(Default)]
+pub(crate) struct Cache {
+    /// Each answer with the beginning of all paths on which it depends.
+    answers: BTreeMap<(Name, Kind), (Arc<Answer>, Vec<u8>)>,
+    visits: usize,
+    /// The second in which the answers were made. Their TTLs and serial numbers depend on it.
+    unix_seconds: u32,
+}
+
+impl Cache {
+    pub(crate) fn find(
+        &mut self,
+        question: &(Name, Kind),
+        unix_seconds: u32,
+    ) -> Option<Arc<Answer>> {
+        if unix_seconds != self.unix_seconds {
+            *self = Self { unix_seconds, ..Self::default() };
+        }
+        self.answers.get(question).map(|(answer, _)| Arc::clone(answer))
+    }
+
+    pub(crate) fn offer(
+        &mut self,
+        question: (Name, Kind),
+        answer: &Arc<Answer>,
+        scope: Vec<u8>,
+        visits: usize,
+    ) {
+        if visits < VISITS_MIN {
+            return;
+        }
+        if self.answers.len() == ANSWERS_MAX || self.visits + visits > VISITS_KEPT_MAX {
+            self.clear();
+        }
+        self.visits += visits;
+        self.answers.insert(question, (Arc::clone(answer), scope));
+    }
+
+    /// Forgets the answers that may depend on the key at a path.
+    pub(crate) fn changed(&mut self, path: &[u8]) {
+        self.answers.retain(|_, (_, scope)| !path.starts_with(scope));
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.answers.clear();
+        self.visits = 0;
+    }
+}

@@ -1,0 +1,88 @@
+//! DNS names, and the paths of their keys.
+
+use std::fmt;
+use std::sync::Arc;
+
+const LABEL_MAX_BYTES: usize = 63;
+/// Greatest length of a name in a packet.
+const NAME_MAX_BYTES: usize = 255;
+
+/// A name in lower case, stored as in a packet: each label behind its length, then a zero.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Name(Arc<[u8]>);
+
+impl Name {
+    /// Joins labels, from left to right. `None` if one is empty or too long, or the name is.
+    pub fn from_labels<'a>(labels: impl IntoIterator<Item = &'a [u8]>) -> Option<Self> {
+        let (mut bytes, mut len) = ([0; NAME_MAX_BYTES], 0);
+        for label in labels {
+            if !(1..=LABEL_MAX_BYTES).contains(&label.len()) {
+                return None;
+            }
+            let room = bytes.get_mut(len..=len + label.len())?;
+            room[0] = u8::try_from(label.len()).ok()?;
+            room[1..].copy_from_slice(label);
+            room[1..].make_ascii_lowercase();
+            len += room.len();
+        }
+        bytes.get(..=len).map(|bytes| Self(bytes.into()))
+    }
+
+    /// Reads labels with dots between them, and perhaps one at the end. `.` is the root.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        match text {
+            "." => Self::from_labels([]),
+            _ => Self::from_labels(
+                text.strip_suffix('.').unwrap_or(text).split('.').map(str::as_bytes),
+            ),
+        }
+    }
+
+    /// Returns the name as it stands in a packet, without compression.
+    #[must_use]
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// Returns the ends of [`Name::as_bytes`] that are names: this one, its parent, and so on to the
+    /// root.
+    pub fn suffixes(&self) -> impl Iterator<Item = &[u8]> {
+        std::iter::successors(Some(self.as_bytes()), |name| {
+            (name[0] > 0).then(|| &name[1 + usize::from(name[0])..])
+        })
+    }
+
+    /// Whether this name is `other`, or below it.
+    pub(crate) fn is_within(&self, other: &Self) -> bool {
+        self.suffixes().any(|suffix| suffix == other.as_bytes())
+    }
+
+    /// Returns the name with these labels in front, if it is not too long then.
+    pub(crate) fn below(&self, labels: &str) -> Option<Self> {
+        Self::from_labels(labels.split('.').map(str::as_bytes).chain(self.labels()))
+    }
+
+    /// Returns the key of the name without the prefix: `/lan/shop/web` for `web.shop.lan`.
+    pub(crate) fn path(&self) -> Vec<u8> {
+        let mut path = vec![b'/'; self.0.len() - 1];
+        let mut end = path.len();
+        for label in self.labels() {
+            path[end - label.len()..end].copy_from_slice(label);
+            end -= label.len() + 1;
+        }
+        path
+    }
+
+    /// Returns the labels from left to right.
+    pub(crate) fn labels(&self) -> impl Iterator<Item = &[u8]> {
+        let labels = self.suffixes().map(|name| &name[1..][..usize::from(name[0])]);
+        labels.take_while(|label| !label.is_empty())
+    }
+}
+
+impl fmt::Debug for Name {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.labels().try_for_each(|label| write!(formatter, "{}.", label.escape_ascii()))
+    }
+}

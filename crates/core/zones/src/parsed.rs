@@ -1,0 +1,168 @@
+//! A record in the form from which answers are made.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use skydns::{BadRecord, Record};
+
+use crate::name::Name;
+
+/// Greatest size of a value. Any text in it fits into an answer over TCP.
+const VALUE_MAX_BYTES: usize = 32 << 10;
+const PRIORITY_DEFAULT: u16 = 10;
+const WEIGHT_DEFAULT: u32 = 100;
+/// Resolvers take a higher TTL for 0 (RFC 2181, section 8).
+const TTL_MAX_SECONDS: u32 = i32::MAX.cast_unsigned();
+
+/// Why a key is missing from answers.
+#[derive(Debug, thiserror::Error)]
+pub enum Flaw {
+    /// The value is no record.
+    #[error(transparent)]
+    Json(#[from] BadRecord),
+    /// The value is too large.
+    #[error("the value has more than {VALUE_MAX_BYTES} bytes")]
+    Large,
+    /// The host cannot be used.
+    #[error("\"host\" is neither an IP address nor a DNS name; a port belongs in \"port\"")]
+    Host,
+    /// A number is out of range.
+    #[error(
+        "no SRV, MX or NS: \"port\" and \"priority\" must be from 0 to 65535, and \"weight\" from \
+         0 to 4294967295"
+    )]
+    Number,
+    /// The key makes no name.
+    #[error(
+        "no SRV, MX or NS: the key makes no DNS name; use 1 to 63 characters between slashes and \
+         253 in all, or \"targetstrip\""
+    )]
+    Key,
+    /// There is no room for the record.
+    #[error("the records fill their share of the memory; delete some, or add memory")]
+    Memory,
+}
+
+/// What answers need of a key. Of a broken record, all fields are empty.
+#[derive(Debug, Default)]
+pub(crate) struct Parsed {
+    pub(crate) host: Option<Host>,
+    pub(crate) target: Option<Target>,
+    pub(crate) text: Option<Arc<[u8]>>,
+    pub(crate) group: Box<str>,
+    /// In seconds; 0 if the record has none.
+    pub(crate) ttl: u32,
+    /// 0 if the key has none.
+    pub(crate) lease: i64,
+    pub(crate) is_flawed: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum Host {
+    Address(IpAddr),
+    Name(Name),
+}
+
+/// What an SRV, MX or NS points to.
+#[derive(Debug)]
+pub(crate) struct Target {
+    /// The host if that is a name, and otherwise the name of the key.
+    pub(crate) name: Name,
+    pub(crate) port: u16,
+    pub(crate) priority: u16,
+    /// Above 0.
+    pub(crate) weight: u32,
+    pub(crate) takes_mail: bool,
+}
+
+impl Parsed {
+    /// Reads as much of a record as can be used.
+    pub(crate) fn read(path: &[u8], value: &[u8], lease: i64) -> (Self, Result<(), Flaw>) {
+        let mut parsed = Self { lease, ..Self::default() };
+        let outcome = parsed.fill(path, value);
+        parsed.is_flawed = outcome.is_err();
+        (parsed, outcome)
+    }
+
+    fn fill(&mut self, path: &[u8], value: &[u8]) -> Result<(), Flaw> {
+        if value.len() > VALUE_MAX_BYTES {
+            return Err(Flaw::Large);
+        }
+        let record = Record::parse(value)?;
+        if !record.host.is_empty() {
+            self.host = Some(Host::parse(&record.host).ok_or(Flaw::Host)?);
+        }
+        self.text = (!record.text.is_empty()).then(|| unescape(record.text.as_bytes()).into());
+        self.group = record.group.as_str().into();
+        self.ttl = record.ttl.min(TTL_MAX_SECONDS);
+        let name = match &self.host {
+            None => return Ok(()),
+            Some(Host::Name(name)) => name.clone(),
+            Some(Host::Address(_)) => name_of_key(path, record.target_strip).ok_or(Flaw::Key)?,
+        };
+        self.target = Some(Target::new(name, &record).ok_or(Flaw::Number)?);
+        Ok(())
+    }
+
+    /// Returns the size of what the fields point to.
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let name = match (&self.host, &self.target) {
+            (Some(Host::Name(name)), _) | (_, Some(Target { name, .. })) => name.as_bytes().len(),
+            _ => 0,
+        };
+        name + self.text.as_ref().map_or(0, |text| text.len()) + self.group.len()
+    }
+}
+
+impl Host {
+    fn parse(text: &str) -> Option<Self> {
+        if let Ok(address) = text.parse::<IpAddr>() {
+            return Some(Self::Address(address.to_canonical()));
+        }
+        // A mistyped address or a URL would become a CNAME, which resolvers prefer to the addresses
+        // beside it. Delegated reverse zones have a slash in their names (RFC 2317).
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.*/".contains(&byte);
+        let name = Name::parse(text).filter(|_| text.bytes().all(is_plain))?;
+        let is_number = |label: &[u8]| label.iter().all(|it| it.is_ascii_digit() || *it == b'/');
+        (!name.labels().last().is_some_and(is_number)).then_some(Self::Name(name))
+    }
+}
+
+impl Target {
+    fn new(name: Name, record: &Record) -> Option<Self> {
+        let (priority, weight) = (record.priority.try_into().ok()?, record.weight.try_into().ok()?);
+        Some(Self {
+            name,
+            port: record.port.try_into().ok()?,
+            priority: if priority == 0 { PRIORITY_DEFAULT } else { priority },
+            weight: if weight == 0 { WEIGHT_DEFAULT } else { weight },
+            takes_mail: record.mail,
+        })
+    }
+}
+
+/// Returns the name of a key without its first `strip` labels, unless it has no more than those. As
+/// in CoreDNS, a dot in a key separates labels too.
+fn name_of_key(path: &[u8], strip: i64) -> Option<Name> {
+    let path = path.strip_suffix(b"/").unwrap_or(path).strip_prefix(b"/")?;
+    let labels = path.rsplit(|it| *it == b'/').flat_map(|part| part.split(|it| *it == b'.'));
+    let strip = usize::try_from(strip).ok().filter(|strip| *strip < labels.clone().count());
+    Name::from_labels(labels.skip(strip.unwrap_or(0)))
+}
+
+/// Resolves `\;` and `\059` as in a zone file, which is how CoreDNS reads a text.
+fn unescape(mut text: &[u8]) -> Vec<u8> {
+    let mut plain = Vec::with_capacity(text.len());
+    loop {
+        let (byte, rest) = match text {
+            [b'\\', a @ b'0'..=b'9', b @ b'0'..=b'9', c @ b'0'..=b'9', rest @ ..] => {
+                let add = |sum: u8, digit: &u8| sum.wrapping_mul(10).wrapping_add(digit - b'0');
+                ([a, b, c].into_iter().fold(0, add), rest)
+            }
+            [] | [b'\\'] => return plain,
+            [b'\\', byte, rest @ ..] | [byte, rest @ ..] => (*byte, rest),
+        };
+        plain.push(byte);
+        text = rest;
+    }
+}

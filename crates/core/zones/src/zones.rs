@@ -1,0 +1,137 @@
+//! The zones of a member: takes changes of keys, and answers questions.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use crate::answer::{Answer, Kind};
+use crate::cache::Cache;
+use crate::index::{Counts, Index};
+use crate::lookup::Lookup;
+use crate::name::Name;
+use crate::parsed::Flaw;
+use crate::select::Selector;
+
+/// What is served.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The key below which the records are. Slashes at its end do not count.
+    pub prefix: String,
+    /// The names of the zones.
+    pub zones: Vec<Name>,
+    /// Whether a zone without records below `dns/apex` has the addresses of all its records.
+    pub apex_falls_back: bool,
+    /// Limit for [`Counts::bytes`]. Further records are left out.
+    pub memory_bytes: usize,
+}
+
+/// What an answer depends on besides the keys.
+#[derive(Clone, Copy)]
+pub struct Now<'a> {
+    /// The time, which is the serial number of all zones.
+    pub unix_seconds: u32,
+    /// Returns the remaining time of a lease, if it is known.
+    pub lease_seconds: &'a dyn Fn(i64) -> Option<i64>,
+}
+
+pub(crate) struct Zone {
+    pub(crate) name: Name,
+    pub(crate) path: Vec<u8>,
+    /// The names in the SOA.
+    pub(crate) server: Name,
+    pub(crate) mailbox: Name,
+}
+
+/// The records of all zones.
+pub struct Zones {
+    settings: Settings,
+    /// A zone comes before those that it is within.
+    zones: Vec<Zone>,
+    index: Index,
+    cache: Cache,
+}
+
+impl Zones {
+    /// Returns zones without records.
+    #[must_use]
+    pub fn new(mut settings: Settings) -> Self {
+        settings.prefix.truncate(settings.prefix.trim_end_matches('/').len());
+        let zone = |name: &Name| {
+            let below = |labels| name.below(labels).unwrap_or_else(|| name.clone());
+            let (server, mailbox) = (below("ns.dns"), below("hostmaster"));
+            Zone { name: name.clone(), path: name.path(), server, mailbox }
+        };
+        let mut zones: Vec<Zone> = settings.zones.iter().map(zone).collect();
+        zones.sort_by_key(|zone| Reverse(zone.path.len()));
+        Self { index: Index::new(settings.memory_bytes), cache: Cache::default(), settings, zones }
+    }
+
+    /// Returns prefixes that together cover the keys of all zones.
+    #[must_use]
+    pub fn key_prefixes(&self) -> Vec<Vec<u8>> {
+        self.zones
+            .iter()
+            .map(|zone| [self.settings.prefix.as_bytes(), &zone.path].concat())
+            .collect()
+    }
+
+    /// Takes the value of a key and its lease, or 0. A key outside the zones is ignored.
+    ///
+    /// # Errors
+    /// Why the key is missing from some or all answers. Its former value is gone all the same.
+    pub fn put(&mut self, key: &[u8], value: &[u8], lease: i64) -> Result<(), Flaw> {
+        let Some(path) = self.path_of(key) else { return Ok(()) };
+        self.cache.changed(path);
+        self.index.put(path, value, lease)
+    }
+
+    /// Forgets a key.
+    pub fn delete(&mut self, key: &[u8]) {
+        let Some(path) = self.path_of(key) else { return };
+        self.cache.changed(path);
+        self.index.delete(path);
+    }
+
+    /// Forgets all keys.
+    pub fn clear(&mut self) {
+        self.cache.clear();
+        self.index = Index::new(self.settings.memory_bytes);
+    }
+
+    /// Whether records were left out for lack of memory, and a quarter of it is free now. The
+    /// caller should then [clear](Zones::clear) the zones and put all keys again.
+    #[must_use]
+    pub fn has_room_again(&self) -> bool {
+        self.index.has_room_again()
+    }
+
+    /// Returns numbers about the records.
+    #[must_use]
+    pub fn counts(&self) -> Counts {
+        self.index.counts()
+    }
+
+    /// Answers a question.
+    pub fn answer(&mut self, name: &Name, kind: Kind, now: Now<'_>) -> Arc<Answer> {
+        let question = (name.clone(), kind);
+        if let Some(answer) = self.cache.find(&question, now.unix_seconds) {
+            return answer;
+        }
+        let mut lookup = Lookup {
+            selector: Selector::new(&self.index),
+            zones: &self.zones,
+            apex_falls_back: self.settings.apex_falls_back,
+            is_incomplete: self.index.counts().is_incomplete,
+            now,
+        };
+        let answer = Arc::new(lookup.answer(name, kind));
+        let Selector { scope, visits, .. } = lookup.selector;
+        self.cache.offer(question, &answer, scope.unwrap_or_default(), visits);
+        answer
+    }
+
+    fn path_of<'a>(&self, key: &'a [u8]) -> Option<&'a [u8]> {
+        let path = key.strip_prefix(self.settings.prefix.as_bytes())?;
+        let is_in = |zone: &Zone| matches!(path.strip_prefix(&*zone.path), Some([] | [b'/', ..]));
+        self.zones.iter().any(is_in).then_some(path)
+    }
+}

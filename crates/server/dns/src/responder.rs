@@ -1,0 +1,67 @@
+//! Turns a packet into its response, without sockets.
+
+use std::sync::Arc;
+
+use hickory_proto::op::ResponseCode;
+use zones::{Answer, Code, Kind, Name};
+
+use crate::request::{Protocol, Request, kind_of};
+use crate::response::Response;
+use crate::stats::Stats;
+
+/// 2⁶⁴ divided by the golden ratio. Its multiples spread evenly over a set of any size, also for a
+/// client that sees only every second or third of them.
+const TURN_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
+
+/// Makes and counts responses.
+#[derive(Default)]
+pub struct Responder {
+    stats: Arc<Stats>,
+    turn: u64,
+    response: Vec<u8>,
+}
+
+impl Responder {
+    pub(crate) fn new(stats: Arc<Stats>) -> Self {
+        Self { stats, ..Self::default() }
+    }
+
+    /// Returns the response to a packet, or `None` if it must not get one. `ask` answers a
+    /// question, or returns `None` while it cannot.
+    pub fn respond(
+        &mut self,
+        packet: &[u8],
+        protocol: Protocol,
+        ask: &mut dyn FnMut(&Name, Kind) -> Option<Arc<Answer>>,
+    ) -> Option<&[u8]> {
+        let Some(request) = Request::read(packet) else {
+            self.stats.dropped.add(1);
+            return None;
+        };
+        let question = request.question.as_ref().filter(|_| request.refusal.is_none());
+        let answer = question.and_then(|(query, name)| {
+            self.stats.asked(kind_of(query));
+            ask(name, kind_of(query))
+        });
+        let code = request.refusal.unwrap_or(match answer.as_ref().map(|answer| answer.code) {
+            Some(Code::NoError) => ResponseCode::NoError,
+            Some(Code::NoSuchName) => ResponseCode::NXDomain,
+            Some(Code::Refused) => ResponseCode::Refused,
+            Some(Code::Failure) | None => ResponseCode::ServFail,
+        });
+        self.turn = self.turn.wrapping_add(TURN_STEP);
+        let empty = Answer::default();
+        let response = Response {
+            request: &request,
+            code,
+            answer: answer.as_deref().unwrap_or(&empty),
+            room_bytes: request.room_bytes(protocol),
+            turn: self.turn,
+        };
+        if response.write(&mut self.response) {
+            self.stats.truncated.add(1);
+        }
+        self.stats.responded(protocol, code);
+        Some(&self.response)
+    }
+}

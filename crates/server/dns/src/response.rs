@@ -1,0 +1,201 @@
+//! Writes a response, with as much of the answer as there is room for.
+//!
+//! hickory writes the header and EDNS. The resource records are written here: the names of `zones`
+//! are encoded already, and each would cost hickory's encoder several allocations.
+
+use std::net::IpAddr;
+
+use hickory_proto::op::{Edns, Header, HeaderCounts, Metadata, Query, ResponseCode};
+use hickory_proto::rr::{DNSClass, RecordType};
+use hickory_proto::serialize::binary::{BinEncodable as _, BinEncoder};
+use zones::{Answer, Data, Name, Set};
+
+use crate::request::Request;
+
+const HEADER_BYTES: usize = 12;
+/// Size of an OPT record without options.
+const EDNS_BYTES: usize = 11;
+/// The size of questions that EDNS offers to take: what passes any network in one piece.
+const OFFERED_BYTES: u16 = 1232;
+/// Marks two bytes as the position of a name that stands earlier in the packet.
+const POINTER: u16 = 0xc000;
+const TEXT_PIECE_BYTES: usize = 255;
+/// Refresh, retry, expiry and the TTL of negative answers in seconds, as CoreDNS has them.
+const SOA_TIMES: [u32; 4] = [7200, 1800, 86_400, 30];
+
+/// What goes into a response.
+pub(crate) struct Response<'a> {
+    pub(crate) request: &'a Request,
+    pub(crate) code: ResponseCode,
+    pub(crate) answer: &'a Answer,
+    /// At least 512, which is enough for any question and EDNS.
+    pub(crate) room_bytes: usize,
+    /// Where resource records of equal priority begin, as a fraction of 2⁶⁴.
+    pub(crate) turn: u64,
+}
+
+impl Response<'_> {
+    /// Replaces the content of `out`. Returns whether the response is truncated.
+    pub(crate) fn write(&self, out: &mut Vec<u8>) -> bool {
+        out.clear();
+        out.resize(HEADER_BYTES, 0);
+        let mut metadata = Metadata::response_from_request(&self.request.metadata);
+        metadata.response_code = self.code;
+        metadata.authoritative =
+            matches!(self.code, ResponseCode::NoError | ResponseCode::NXDomain);
+        let mut counts = HeaderCounts::default();
+        if let Some((query, asked)) = &self.request.question {
+            counts.queries = 1;
+            write_question(query, out);
+            let end = self.room_bytes - self.request.edns.as_ref().map_or(0, |_| EDNS_BYTES);
+            let mut writer = Writer { out, asked, end, turn: self.turn };
+            metadata.truncation = !writer.sections(self.answer, &mut counts);
+        }
+        let end = out.len();
+        let mut encoder = BinEncoder::new(out);
+        if let Some(asked) = &self.request.edns {
+            let mut edns = Edns::new();
+            edns.set_max_payload(OFFERED_BYTES).set_rcode_high(self.code.high());
+            edns.set_dnssec_ok(asked.flags().dnssec_ok);
+            counts.additionals += 1;
+            encoder.set_offset(end);
+            edns.emit(&mut encoder).expect("its room was kept free");
+            encoder.set_offset(0);
+        }
+        Header { metadata, counts }.emit(&mut encoder).expect("its room was kept free");
+        metadata.truncation
+    }
+}
+
+fn write_question(query: &Query, out: &mut Vec<u8>) {
+    query.name.iter().for_each(|label| write_counted(label, out));
+    out.push(0);
+    out.extend(u16::from(query.query_type).to_be_bytes());
+    out.extend(u16::from(query.query_class).to_be_bytes());
+}
+
+/// Writes a label or a piece of text behind its length.
+fn write_counted(bytes: &[u8], out: &mut Vec<u8>) {
+    out.push(u8::try_from(bytes.len()).expect("labels and pieces are short"));
+    out.extend_from_slice(bytes);
+}
+
+struct Writer<'a> {
+    out: &'a mut Vec<u8>,
+    /// The name of the question, to which other names point.
+    asked: &'a Name,
+    /// The size that `out` may reach.
+    end: usize,
+    turn: u64,
+}
+
+impl Writer<'_> {
+    /// Returns whether all that the client needs has found room.
+    fn sections(&mut self, answer: &Answer, counts: &mut HeaderCounts) -> bool {
+        let is_whole = answer.answers.iter().all(|set| self.set(set, &mut counts.answers))
+            && answer.authority.iter().all(|set| self.set(set, &mut counts.authorities));
+        if is_whole {
+            // Clients can ask for what is missing here, but would take a part of a set for all of it.
+            for set in rotated(&answer.additionals, self.turn) {
+                let (len, count) = (self.out.len(), counts.additionals);
+                if !self.set(set, &mut counts.additionals) {
+                    self.out.truncate(len);
+                    counts.additionals = count;
+                    break;
+                }
+            }
+        }
+        is_whole
+    }
+
+    /// Writes a set, those of the lowest priority first, until there is no room. Returns whether it
+    /// is complete.
+    fn set(&mut self, set: &Set, count: &mut u16) -> bool {
+        let mut rest = &set.data[..];
+        while let Some(first) = rest.first() {
+            let equals;
+            (equals, rest) =
+                rest.split_at(rest.partition_point(|it| it.priority() == first.priority()));
+            for data in rotated(equals, self.turn) {
+                let len = self.out.len();
+                self.resource_record(set, data);
+                if self.out.len() > self.end {
+                    self.out.truncate(len);
+                    return false;
+                }
+                *count += 1;
+            }
+        }
+        true
+    }
+
+    fn resource_record(&mut self, set: &Set, data: &Data) {
+        self.name(&set.owner);
+        self.numbers([type_of(data).into(), DNSClass::IN.into()]);
+        self.out.extend(set.ttl.to_be_bytes());
+        self.numbers([0]);
+        let start = self.out.len();
+        match data {
+            Data::Address(IpAddr::V4(address)) => self.out.extend(address.octets()),
+            Data::Address(IpAddr::V6(address)) => self.out.extend(address.octets()),
+            Data::Cname(name) | Data::Ns(name) | Data::Ptr(name) => self.name(name),
+            Data::Mx { preference, target } => {
+                self.numbers([*preference]);
+                self.name(target);
+            }
+            Data::Soa { server, mailbox, serial } => {
+                self.name(server);
+                self.name(mailbox);
+                self.out.extend([*serial].iter().chain(&SOA_TIMES).flat_map(|it| it.to_be_bytes()));
+            }
+            Data::Srv { priority, weight, port, target } => {
+                self.numbers([*priority, *weight, *port]);
+                // RFC 2782 forbids a pointer here, and Go's resolver used to refuse one.
+                self.out.extend_from_slice(target.as_bytes());
+            }
+            Data::Txt(text) if text.is_empty() => self.out.push(0),
+            Data::Txt(text) => {
+                text.chunks(TEXT_PIECE_BYTES).for_each(|piece| write_counted(piece, self.out));
+            }
+        }
+        // Longer data has no room in any packet, and is taken back.
+        let len = u16::try_from(self.out.len() - start).unwrap_or(u16::MAX);
+        self.out[start - 2..start].copy_from_slice(&len.to_be_bytes());
+    }
+
+    /// Writes a name, with a pointer in place of the end that it shares with the question.
+    fn name(&mut self, name: &Name) {
+        let (whole, asked) = (name.as_bytes(), self.asked.as_bytes());
+        let is_shared = |end: &&[u8]| end.len() > 1 && self.asked.suffixes().any(|it| it == *end);
+        let Some(shared) = name.suffixes().find(is_shared) else {
+            return self.out.extend_from_slice(whole);
+        };
+        let position = HEADER_BYTES + asked.len() - shared.len();
+        self.out.extend_from_slice(&whole[..whole.len() - shared.len()]);
+        self.numbers([POINTER | u16::try_from(position).expect("a name is short")]);
+    }
+
+    fn numbers<const COUNT: usize>(&mut self, numbers: [u16; COUNT]) {
+        self.out.extend_from_slice(numbers.map(u16::to_be_bytes).as_flattened());
+    }
+}
+
+fn rotated<T>(items: &[T], turn: u64) -> impl Iterator<Item = &T> {
+    let start = (u128::from(turn) * items.len() as u128) >> u64::BITS;
+    let (last, first) = items.split_at(usize::try_from(start).expect("a fraction of a length"));
+    first.iter().chain(last)
+}
+
+fn type_of(data: &Data) -> RecordType {
+    match data {
+        Data::Address(IpAddr::V4(_)) => RecordType::A,
+        Data::Address(IpAddr::V6(_)) => RecordType::AAAA,
+        Data::Cname(_) => RecordType::CNAME,
+        Data::Mx { .. } => RecordType::MX,
+        Data::Ns(_) => RecordType::NS,
+        Data::Ptr(_) => RecordType::PTR,
+        Data::Soa { .. } => RecordType::SOA,
+        Data::Srv { .. } => RecordType::SRV,
+        Data::Txt(_) => RecordType::TXT,
+    }
+}

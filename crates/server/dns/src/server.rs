@@ -1,0 +1,154 @@
+//! The thread that serves all DNS sockets. However many questions arrive, they take one core.
+
+use std::cell::RefCell;
+use std::io;
+use std::net::{TcpListener, UdpSocket};
+use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use runtime::Handle;
+use tokio::sync::oneshot;
+use tokio::task::{JoinSet, LocalSet};
+use zones::Settings;
+
+use crate::records::Records;
+use crate::request::Protocol;
+use crate::responder::Responder;
+use crate::stats::Stats;
+use crate::tcp::{self, Connections, TcpLimits};
+use crate::udp;
+
+/// How often changed keys are read while no question arrives, so that none finds a long queue.
+const CHECK_PAUSE: Duration = Duration::from_millis(100);
+
+/// The two sockets of one address.
+pub struct Port {
+    tcp: TcpListener,
+    udp: UdpSocket,
+}
+
+impl Port {
+    /// Binds UDP to the address of a listener that does not block, with the same options.
+    ///
+    /// # Errors
+    /// Those of the system.
+    pub fn beside(tcp: TcpListener) -> io::Result<Self> {
+        Ok(Self { udp: udp::bind_beside(&tcp)?, tcp })
+    }
+}
+
+/// A running DNS server. It stops when this is dropped.
+pub struct Server {
+    member: Arc<OnceLock<Handle>>,
+    stats: Arc<Stats>,
+    _stop: oneshot::Sender<()>,
+}
+
+impl Server {
+    /// Starts to serve. Until [`Server::answer_from`], questions get SERVFAIL, upon which resolvers
+    /// ask their next server at once.
+    ///
+    /// # Errors
+    /// The system cannot start a thread, or register the sockets.
+    pub fn start(ports: Vec<Port>, settings: Settings, limits: TcpLimits) -> io::Result<Self> {
+        let (member, stats) = (Arc::new(OnceLock::new()), Arc::<Stats>::default());
+        let (stop, stopped) = oneshot::channel();
+        let service = Service {
+            responder: Responder::new(Arc::clone(&stats)),
+            source: Source {
+                member: Arc::clone(&member),
+                settings,
+                stats: Arc::clone(&stats),
+                records: None,
+            },
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let register = |Port { tcp, udp }| {
+            let _entered = runtime.enter();
+            Ok((tokio::net::TcpListener::from_std(tcp)?, tokio::net::UdpSocket::from_std(udp)?))
+        };
+        let ports = ports.into_iter().map(register).collect::<io::Result<_>>();
+        let ports = match ports {
+            Ok(ports) => ports,
+            Err(error) => {
+                // The caller may be async, where a runtime must not wait for its end.
+                runtime.shutdown_background();
+                return Err(error);
+            }
+        };
+        runtime::spawn_thread("dns", move || {
+            LocalSet::new().block_on(&runtime, serve(ports, service, limits, stopped));
+        })?;
+        Ok(Self { member, stats, _stop: stop })
+    }
+
+    /// Answers from the keys of a member that has caught up with its cluster. Only the first call
+    /// has an effect.
+    pub fn answer_from(&self, member: &Handle) {
+        self.member.get_or_init(|| member.clone());
+    }
+
+    /// Returns the counts, which keep changing.
+    #[must_use]
+    pub fn stats(&self) -> Arc<Stats> {
+        Arc::clone(&self.stats)
+    }
+}
+
+async fn serve(
+    ports: Vec<(tokio::net::TcpListener, tokio::net::UdpSocket)>,
+    service: Service,
+    limits: TcpLimits,
+    stopped: oneshot::Receiver<()>,
+) {
+    let stats = Arc::clone(&service.source.stats);
+    let connections = Rc::new(Connections::new(limits, Arc::clone(&stats)));
+    let (service, mut tasks) = (Rc::new(RefCell::new(service)), JoinSet::new());
+    for (listener, socket) in ports {
+        tasks.spawn_local(tcp::serve(listener, Rc::clone(&service), Rc::clone(&connections)));
+        tasks.spawn_local(udp::serve(socket, Rc::clone(&service), Arc::clone(&stats)));
+    }
+    tasks.spawn_local(async move {
+        loop {
+            tokio::time::sleep(CHECK_PAUSE).await;
+            if let Some(records) = service.borrow_mut().source.records() {
+                records.check();
+            }
+        }
+    });
+    tokio::select! {
+        _ = stopped => {}
+        Some(Err(error)) = tasks.join_next() => panic!("DNS has stopped: {error}"),
+    }
+}
+
+/// What the sockets share.
+pub(crate) struct Service {
+    responder: Responder,
+    source: Source,
+}
+
+impl Service {
+    pub(crate) fn respond(&mut self, packet: &[u8], protocol: Protocol) -> Option<&[u8]> {
+        let source = &mut self.source;
+        self.responder
+            .respond(packet, protocol, &mut |name, kind| source.records()?.answer(name, kind))
+    }
+}
+
+/// The records, as soon as there is a member.
+struct Source {
+    member: Arc<OnceLock<Handle>>,
+    settings: Settings,
+    stats: Arc<Stats>,
+    records: Option<Records>,
+}
+
+impl Source {
+    fn records(&mut self) -> Option<&mut Records> {
+        let member = self.member.get()?;
+        let open = || Records::new(member.clone(), self.settings.clone(), Arc::clone(&self.stats));
+        Some(self.records.get_or_insert_with(open))
+    }
+}

@@ -1,0 +1,127 @@
+//! Questions over TCP: each message follows its length, and a connection carries many.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::oneshot;
+
+use crate::request::{Protocol, REQUEST_MAX_BYTES};
+use crate::server::Service;
+use crate::stats::Stats;
+
+/// Pause after a connection could not be accepted, as when no file descriptor is left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// Enough for one question, so that it takes one read.
+const READ_BUFFER_BYTES: usize = 512;
+
+/// What slow and idle clients may hold.
+#[derive(Clone, Copy, Debug)]
+pub struct TcpLimits {
+    /// A further connection ends the one whose last question is the oldest.
+    pub connections: usize,
+    /// A connection ends if its client takes longer to send a question and read the response.
+    pub patience: Duration,
+}
+
+impl TcpLimits {
+    /// Returns the limits for so many connections, with a patience of 10 s.
+    #[must_use]
+    pub fn new(connections: usize) -> Self {
+        Self { connections, patience: Duration::from_secs(10) }
+    }
+}
+
+/// The open connections of all listeners.
+pub(crate) struct Connections {
+    limits: TcpLimits,
+    stats: Arc<Stats>,
+    /// Each connection ends when its sender is dropped. The one that has waited longest is first.
+    queue: RefCell<BTreeMap<u64, oneshot::Sender<()>>>,
+    last_place: Cell<u64>,
+}
+
+impl Connections {
+    pub(crate) fn new(limits: TcpLimits, stats: Arc<Stats>) -> Self {
+        Self { limits, stats, queue: RefCell::default(), last_place: Cell::new(0) }
+    }
+
+    /// Puts a connection at the end of the queue, and returns its place.
+    fn enter(&self, sender: oneshot::Sender<()>) -> u64 {
+        let (place, mut queue) = (self.last_place.get() + 1, self.queue.borrow_mut());
+        self.last_place.set(place);
+        if queue.len() >= self.limits.connections {
+            queue.pop_first();
+        }
+        queue.insert(place, sender);
+        self.stats.connections.set(queue.len() as u64);
+        place
+    }
+
+    fn leave(&self, place: u64) -> Option<oneshot::Sender<()>> {
+        let mut queue = self.queue.borrow_mut();
+        let sender = queue.remove(&place);
+        self.stats.connections.set(queue.len() as u64);
+        sender
+    }
+}
+
+pub(crate) async fn serve(
+    listener: TcpListener,
+    service: Rc<RefCell<Service>>,
+    connections: Rc<Connections>,
+) {
+    loop {
+        let Ok((stream, _)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        tokio::task::spawn_local(converse(stream, Rc::clone(&service), Rc::clone(&connections)));
+        // The connection that had to make room is closed before the next is accepted.
+        tokio::task::yield_now().await;
+    }
+}
+
+async fn converse(stream: TcpStream, service: Rc<RefCell<Service>>, connections: Rc<Connections>) {
+    // Without it, the second of two responses would wait for an acknowledgement.
+    drop(stream.set_nodelay(true));
+    let mut stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
+    let (sender, mut displaced) = oneshot::channel();
+    let mut place = connections.enter(sender);
+    loop {
+        let exchange = exchange(&mut stream, &service, &connections.stats);
+        let is_served = tokio::select! {
+            outcome = tokio::time::timeout(connections.limits.patience, exchange) => outcome == Ok(Some(())),
+            _ = &mut displaced => false,
+        };
+        let Some(sender) = connections.leave(place).filter(|_| is_served) else { return };
+        place = connections.enter(sender);
+        // A client that sends many questions at once must not keep the others waiting.
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Answers one question. Returns `None` if the connection must end.
+async fn exchange(
+    stream: &mut BufReader<TcpStream>,
+    service: &RefCell<Service>,
+    stats: &Stats,
+) -> Option<()> {
+    let len = usize::from(stream.read_u16().await.ok()?);
+    if len > REQUEST_MAX_BYTES {
+        stats.dropped.add(1);
+        return None;
+    }
+    let mut packet = vec![0; len];
+    stream.read_exact(&mut packet).await.ok()?;
+    let framed = {
+        let mut service = service.borrow_mut();
+        let response = service.respond(&packet, Protocol::Tcp)?;
+        [&u16::try_from(response.len()).ok()?.to_be_bytes(), response].concat()
+    };
+    stream.write_all(&framed).await.ok()
+}

@@ -1,0 +1,45 @@
+//! Questions over UDP.
+
+use std::cell::RefCell;
+use std::io;
+use std::net::TcpListener;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use socket2::{Domain, SockRef, Socket, Type};
+use tokio::net::UdpSocket;
+
+use crate::request::{Protocol, REQUEST_MAX_BYTES};
+use crate::server::Service;
+use crate::stats::Stats;
+
+/// Room for the questions that wait, some thousands. The system drops further ones, and lowers
+/// this to `net.core.rmem_max`.
+const RECEIVE_BUFFER_BYTES: usize = 2 << 20;
+
+pub(crate) fn bind_beside(listener: &TcpListener) -> io::Result<std::net::UdpSocket> {
+    let (address, model) = (listener.local_addr()?, SockRef::from(listener));
+    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(model.only_v6()?)?;
+    }
+    socket.set_reuse_port(model.reuse_port()?)?;
+    socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&address.into())?;
+    Ok(socket.into())
+}
+
+pub(crate) async fn serve(socket: UdpSocket, service: Rc<RefCell<Service>>, stats: Arc<Stats>) {
+    let mut packet = vec![0; REQUEST_MAX_BYTES];
+    loop {
+        // An error concerns one packet.
+        let Ok((len, client)) = socket.recv_from(&mut packet).await else { continue };
+        let mut service = service.borrow_mut();
+        let Some(response) = service.respond(&packet[..len], Protocol::Udp) else { continue };
+        // To wait for room would hold up all others, and the client asks again.
+        if SockRef::from(&socket).send_to(response, &client.into()).is_err() {
+            stats.dropped.add(1);
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Binds the addresses of `--listen-dns`, and shows the stats of DNS as metrics.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+
+use config::Config;
+use dns::{Name, Port, Server, Settings, Stats};
+use frontend::http::Families;
+use gonet::ListenOptions;
+
+use crate::error::StartError;
+use crate::port_user::{port_user, udp_port_user};
+use crate::{descriptors, memory};
+
+/// The parsed records may take this fraction of the memory.
+const MEMORY_SHARE: u64 = 8;
+
+/// Starts the DNS server, if there is one. It answers SERVFAIL until it gets a member.
+pub(crate) fn open(config: &Config) -> Result<Option<Server>, StartError> {
+    let Some(dns) = &config.dns else { return Ok(None) };
+    let ports = dns.addresses.iter().map(|address| {
+        let shares_port = |other: &SocketAddr| {
+            other.port() == address.port() && other.is_ipv4() != address.is_ipv4()
+        };
+        let keeps_to_family = dns.addresses.iter().any(shares_port);
+        bind(*address, ListenOptions { reuses_port: config.reuses_ports, keeps_to_family })
+    });
+    let ports = ports.collect::<Result<_, _>>()?;
+    let settings = Settings {
+        prefix: dns.prefix.clone(),
+        zones: dns.zones.iter().map(|zone| Name::parse(zone).expect("`config` checks")).collect(),
+        apex_falls_back: dns.apex_falls_back,
+        memory_bytes: usize::try_from(memory::for_process() / MEMORY_SHARE).unwrap_or(usize::MAX),
+    };
+    let server = Server::start(ports, settings, dns::TcpLimits::new(descriptors::for_dns()));
+    let server = server.map_err(|source| StartError::System { operation: "serve DNS", source })?;
+    let addresses: Vec<String> = dns.addresses.iter().map(ToString::to_string).collect();
+    tracing::info!(kind = "dns", ?addresses, zones = ?dns.zones, prefix = dns.prefix, "configured listeners");
+    Ok(Some(server))
+}
+
+fn bind(address: SocketAddr, options: ListenOptions) -> Result<Port, StartError> {
+    let failed = |network, user: fn(SocketAddr) -> String, error: io::Error| {
+        let user = match error.kind() {
+            ErrorKind::AddrInUse => {
+                format!("; {}; stop it, or change --listen-dns", user(address))
+            }
+            ErrorKind::PermissionDenied => {
+                "; give --listen-dns a port from 1024 on, or the server CAP_NET_BIND_SERVICE"
+                    .to_owned()
+            }
+            _ => "; give --listen-dns an address of this machine".to_owned(),
+        };
+        StartError::Listen { network, address: address.to_string(), error, user }
+    };
+    let tcp = gonet::listen(address, options).map_err(|error| failed("tcp", port_user, error))?;
+    Port::beside(tcp).map_err(|error| failed("udp", udp_port_user, error))
+}
+
+pub(crate) fn add_metrics(stats: &Stats, families: &mut Families) {
+    for (kind, count) in stats.questions() {
+        let help = "DNS questions by type.";
+        families.counter("etcd_dns_questions_total", help, &[("type", kind)], count as f64);
+    }
+    for (protocol, code, count) in stats.responses() {
+        let (help, labels) = ("DNS responses.", [("code", code), ("protocol", protocol)]);
+        families.counter("etcd_dns_responses_total", help, &labels, count as f64);
+    }
+    for (name, help, count) in [
+        (
+            "etcd_dns_truncated_responses_total",
+            "DNS responses that had no room for the whole answer.",
+            &stats.truncated,
+        ),
+        (
+            "etcd_dns_responses_without_leader_total",
+            "DNS responses made while the member knew no leader; they may be out of date.",
+            &stats.without_leader,
+        ),
+        (
+            "etcd_dns_dropped_packets_total",
+            "Packets that were no DNS question, or whose response could not be sent.",
+            &stats.dropped,
+        ),
+        ("etcd_dns_loads_total", "Times that all DNS records were read.", &stats.loads),
+    ] {
+        families.counter(name, help, &[], count.value() as f64);
+    }
+    for (name, help, count) in [
+        ("etcd_dns_records", "Keys in the DNS zones.", &stats.records),
+        ("etcd_dns_broken_records", "Keys that are missing from DNS answers.", &stats.broken),
+        ("etcd_dns_records_bytes", "Memory that the parsed DNS records take.", &stats.bytes),
+        (
+            "etcd_dns_records_incomplete",
+            "1 if DNS records were left out for lack of memory.",
+            &stats.incomplete,
+        ),
+        ("etcd_dns_tcp_connections", "Open TCP connections of DNS.", &stats.connections),
+    ] {
+        families.gauge(name, help, count.value() as f64);
+    }
+}
