@@ -1,0 +1,261 @@
+//! registrator's URIs, and the keys and values that they stand for.
+
+use discovery::{Entry, Layout, Store, Zone};
+use skydns::Record;
+
+use crate::naming::Instance;
+
+/// The client port, for a URI whose host has none.
+const PORT: u16 = 2379;
+/// The zone of `coredns://` without `?zone=`.
+const COREDNS_ZONE: &str = "local";
+
+/// How instances are stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Backend {
+    /// The host and port in the URI, if it has them.
+    pub endpoint: Option<String>,
+    /// The key below which all entries are, without a final slash.
+    pub root: String,
+    /// Where the entries are written.
+    pub store: Store,
+    kind: Kind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Kind {
+    /// As `service run` stores them: with names that DNS allows, and with tags.
+    Services {
+        zone: Zone,
+        name: String,
+    },
+    Etcd,
+    SkyDns2,
+    CoreDns,
+}
+
+/// Why a URI cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BadUri {
+    /// It has no scheme, or a part that no backend reads.
+    #[error("write it as BACKEND://HOST:PORT/PATH, such as etcd://127.0.0.1:2379/services")]
+    Syntax,
+    /// It has this scheme.
+    #[error("the backend {0:?} is not supported; use etcd, etcd2, etcd-legacy, skydns2 or coredns")]
+    Backend(String),
+    /// The path has an empty part, `.`, `..` or a control character.
+    #[error("its path cannot be the beginning of a key")]
+    Path,
+    /// The zone is missing or wrong.
+    #[error("it needs a zone that DNS allows, as in skydns2://HOST:PORT/shop.lan: {0}")]
+    Zone(#[from] skydns::BadName),
+}
+
+impl Backend {
+    /// The layout of `service run`, for the zone with this name below the key `prefix`.
+    #[must_use]
+    pub fn services(prefix: &str, name: &str) -> Self {
+        let zone = Zone::new(prefix, name);
+        let root = zone.key_of("");
+        let kind = Kind::Services { zone, name: name.to_owned() };
+        Self { endpoint: None, root, store: Store::V3, kind }
+    }
+
+    /// Reads a URI of registrator.
+    ///
+    /// # Errors
+    /// The URI is malformed, or its backend is not etcd.
+    pub fn parse(uri: &str) -> Result<Self, BadUri> {
+        let (scheme, rest) = uri.split_once("://").ok_or(BadUri::Syntax)?;
+        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+        if host.contains('@') {
+            return Err(BadUri::Syntax);
+        }
+        let path = path.trim_end_matches('/');
+        if !path.is_empty() && !is_path(path) {
+            return Err(BadUri::Path);
+        }
+        let prefix = if path.is_empty() { String::new() } else { format!("/{path}") };
+        let key = |prefix, zone| skydns::check_name(zone).map(|()| skydns::key(prefix, zone));
+        let (kind, store, root) = match scheme.to_ascii_lowercase().as_str() {
+            "etcd" => (Kind::Etcd, Store::Both, prefix),
+            "etcd2" => (Kind::Etcd, Store::V3, prefix),
+            "etcd-legacy" => (Kind::Etcd, Store::V2, prefix),
+            "skydns2" => (Kind::SkyDns2, Store::Both, key(skydns::PREFIX, path)?),
+            "coredns" => {
+                let zone = query.split('&').find_map(|pair| pair.strip_prefix("zone="));
+                let zone = zone.filter(|zone| !zone.is_empty()).unwrap_or(COREDNS_ZONE);
+                let prefix = if prefix.is_empty() { skydns::PREFIX } else { &prefix };
+                (Kind::CoreDns, Store::V3, key(prefix, zone)?)
+            }
+            _ => return Err(BadUri::Backend(scheme.to_owned())),
+        };
+        let endpoint = match host {
+            "" => None,
+            _ if host.ends_with(']') || !host.contains(':') => Some(format!("{host}:{PORT}")),
+            _ => Some(host.to_owned()),
+        };
+        Ok(Self { endpoint, root, store, kind })
+    }
+
+    /// Whether the values have a place for tags.
+    #[must_use]
+    pub fn has_tags(&self) -> bool {
+        matches!(self.kind, Kind::Services { .. })
+    }
+
+    /// Returns the entry of an instance, which is always below the root, or why there is none.
+    pub(crate) fn entry(&self, instance: Instance) -> Result<Entry, String> {
+        let Instance { service, id, address: host, port, tags } = instance;
+        let tags = if self.has_tags() { tags } else { Vec::new() };
+        let record = Record { host, port: port.into(), tags, ..Record::default() };
+        let mut instance = discovery::Instance { service, id: self.stored_id(&id), record };
+        if let Kind::Services { zone, name } = &self.kind {
+            if skydns::check_name(&instance.service).is_err() {
+                instance.service = skydns::label(&instance.service);
+            }
+            let whole =
+                format!("{}.{}.{name}", instance.id, instance.service.trim_end_matches('.'));
+            skydns::check_name(&whole)
+                .map_err(|error| format!("DNS does not allow {whole:.80?}: {error}"))?;
+            return Ok(Layout::SkyDns(zone.clone()).entry(&instance));
+        }
+        let path = format!("{}/{}", instance.service, instance.id);
+        if !is_path(&path) {
+            return Err(format!("its name and ID cannot be part of a key: {path:?}"));
+        }
+        let value =
+            if self.kind == Kind::Etcd { instance.endpoint() } else { instance.record.to_json() };
+        Ok(Entry { key: format!("{}/{path}", self.root), value, store: self.store })
+    }
+
+    /// Whether an entry below the root is that of a container on the host with this name and address.
+    pub(crate) fn is_of_host(&self, key: &str, value: &[u8], name: &str, address: &str) -> bool {
+        let id = key.rsplit('/').next().unwrap_or_default();
+        let separator = if self.has_plain_ids() { ':' } else { '-' };
+        let rest = id.strip_prefix(&self.stored_id(name)).and_then(|it| it.strip_prefix(separator));
+        let Some(rest) = rest else { return false };
+        let rest = rest.strip_suffix(&format!("{separator}udp")).unwrap_or(rest);
+        let Some((container, port)) = rest.rsplit_once(separator) else { return false };
+        // `node1-b-web-80` may be of the host `node1-b`, so the address has to tell.
+        let is_here = || Record::parse(value).is_ok_and(|record| record.host == address);
+        !container.is_empty()
+            && !container.contains(':')
+            && port.parse::<u16>().is_ok()
+            && (self.has_plain_ids() || is_here())
+    }
+
+    /// Whether IDs keep their colons, so that the key alone tells the host.
+    pub(crate) fn has_plain_ids(&self) -> bool {
+        matches!(self.kind, Kind::Etcd | Kind::SkyDns2)
+    }
+
+    fn stored_id(&self, id: &str) -> String {
+        match self.kind {
+            Kind::Services { .. } => skydns::label(id),
+            Kind::CoreDns => id.replace([':', '.'], "-"),
+            Kind::Etcd | Kind::SkyDns2 => id.to_owned(),
+        }
+    }
+}
+
+/// Whether v2, which resolves `..`, stores a path as it is, and a file can have it in one line.
+fn is_path(path: &str) -> bool {
+    path.split('/').all(|part| !matches!(part, "" | "." | "..")) && !path.contains(char::is_control)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn backend(uri: &str) -> Backend {
+        match uri {
+            "" => Backend::services(skydns::PREFIX, skydns::ZONE),
+            _ => Backend::parse(uri).unwrap(),
+        }
+    }
+
+    fn entry(uri: &str, service: &str, id: &str) -> Result<Entry, String> {
+        let (service, id, tags) = (service.to_owned(), id.to_owned(), vec!["a\"\n".to_owned()]);
+        backend(uri).entry(Instance { service, id, address: "fd00::5".into(), port: 80, tags })
+    }
+
+    #[test]
+    fn each_backend_has_its_keys_and_stores() {
+        let (plain, json) = ("[fd00::5]:80", r#"{"host":"fd00::5","port":80}"#);
+        let tagged = r#"{"host":"fd00::5","port":80,"tags":["a\"\n"]}"#;
+        for (uri, key, value, store) in [
+            ("", "/skydns/internal/service/web/n-1-c-80", tagged, Store::V3),
+            ("etcd://h/services/", "/services/Web/n.1:c:80", plain, Store::Both),
+            ("etcd://h", "/Web/n.1:c:80", plain, Store::Both),
+            ("etcd2://h/a/b", "/a/b/Web/n.1:c:80", plain, Store::V3),
+            ("etcd-legacy:///a", "/a/Web/n.1:c:80", plain, Store::V2),
+            ("skydns2://h/shop.lan", "/skydns/lan/shop/Web/n.1:c:80", json, Store::Both),
+            ("coredns://h/dns?a=b&zone=shop.lan", "/dns/lan/shop/Web/n-1-c-80", json, Store::V3),
+            ("coredns://h", "/skydns/local/Web/n-1-c-80", json, Store::V3),
+        ] {
+            let expected = Entry { key: key.into(), value: value.into(), store };
+            assert_eq!(entry(uri, "Web", "n.1:c:80"), Ok(expected), "{uri}");
+        }
+    }
+
+    #[test]
+    fn the_host_of_a_uri_is_the_endpoint() {
+        for (uri, expected) in [
+            ("etcd://h:4001/a", Ok(Some("h:4001"))),
+            ("etcd://h/a", Ok(Some("h:2379"))),
+            ("etcd://[fd00::1]", Ok(Some("[fd00::1]:2379"))),
+            ("etcd:///a", Ok(None)),
+            ("h:2379", Err(BadUri::Syntax)),
+            ("etcd://me:secret@h/a", Err(BadUri::Syntax)),
+            ("consul://h:8500", Err(BadUri::Backend("consul".into()))),
+            ("etcd://h/a/../b", Err(BadUri::Path)),
+            ("skydns2://h", Err(BadUri::Zone(skydns::BadName::EmptyLabel))),
+            ("coredns://h?zone=a/b", Err(BadUri::Zone(skydns::BadName::Character('/')))),
+        ] {
+            let expected = expected.map(|endpoint| endpoint.map(str::to_owned));
+            assert_eq!(Backend::parse(uri).map(|it| it.endpoint), expected, "{uri}");
+        }
+    }
+
+    #[test]
+    fn no_name_or_id_leads_out_of_the_root() {
+        let long = ["a".repeat(60).as_str(); 4].join(".");
+        for (service, id, in_etcd, in_zone) in [
+            ("eu/web", "a/b", Some("eu/web/a/b"), Some("eu-web/a-b")),
+            ("eu.web", "x", Some("eu.web/x"), Some("web/eu/x")),
+            ("../../etc", "x", None, Some("etc/x")),
+            ("web", "../../x", None, Some("web/x")),
+            ("/web", "x/", None, Some("web/x")),
+            ("web\nserver evil", "x\0", None, Some("web-server-evil/x")),
+            ("wéb *", "x", Some("wéb */x"), Some("w-b/x")),
+            (&long, "x", Some(&format!("{long}/x")), None),
+        ] {
+            for (uri, expected) in [("etcd://h/services", in_etcd), ("", in_zone)] {
+                let expected = expected.map(|path| format!("{}/{path}", backend(uri).root));
+                assert_eq!(entry(uri, service, id).ok().map(|it| it.key), expected, "{service}");
+            }
+        }
+    }
+
+    #[test]
+    fn cleanup_knows_the_entries_of_this_host() {
+        for (uri, id, host, expected) in [
+            ("etcd://h", "node1:web:80", "", true),
+            ("skydns2://h/a", "node1:web:53:udp", "10.0.0.9", true),
+            ("etcd://h", "node11:web:80", "", false),
+            ("etcd://h", "node1:80", "", false),
+            ("etcd://h", "node1:a:web:80", "", false),
+            ("etcd://h", "node1:web:http", "", false),
+            ("", "node1-my-web-80", "10.0.0.1", true),
+            ("coredns://h", "node1-web-53-udp", "10.0.0.1", true),
+            ("", "node1-b-web-80", "10.0.0.2", false),
+            ("", "node1-80", "10.0.0.1", false),
+        ] {
+            let (key, value) = (format!("/a/{id}"), format!(r#"{{"host":"{host}"}}"#));
+            let found = backend(uri).is_of_host(&key, value.as_bytes(), "node1", "10.0.0.1");
+            assert_eq!(found, expected, "{id}");
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! Carries news from the engine to the tracker, and its decisions to the registrar.
+
+use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
+use std::time::Duration;
+
+use client::v3::Client;
+use discovery::Registrar;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::backend::Backend;
+use crate::cleanup;
+use crate::engine::{Engine, EngineError, Events};
+use crate::inspector::{Inspector, Tags};
+use crate::naming::Rules;
+use crate::tracker::{Deregister, Effect, Input, Tracker};
+
+/// Time between two lists. They show whether the engine still answers, and what its stream has missed.
+const LIST_PERIOD: Duration = Duration::from_secs(10);
+/// Podman sends no event when it begins to stop a container, but its list no longer has it.
+const PODMAN_LIST_PERIOD: Duration = Duration::from_secs(1);
+/// The pause after a list is at least this many times as long as the list took, up to `LIST_PERIOD`.
+const LIST_PAUSE_FACTOR: u32 = 20;
+const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
+const CLEANUP_RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// Limit for the inputs that wait for the tracker. Then the engine's stream is not read.
+const INPUTS_MAX: usize = 256;
+
+/// What to register, and how.
+#[derive(Debug)]
+pub struct Settings {
+    /// Whose containers.
+    pub engine: Engine,
+    /// How long entries stay while the engine is away; `None` for ever.
+    pub engine_patience: Option<Duration>,
+    /// The layout of the entries.
+    pub backend: Backend,
+    /// Their names and addresses.
+    pub rules: Rules,
+    /// Tags for all instances.
+    pub tags: Option<Tags>,
+    /// What happens when a container ends.
+    pub deregister: Deregister,
+    /// How often everything is compared anew, besides after an outage of the engine.
+    pub resync_period: Option<Duration>,
+    /// Whether entries of this host without a container are removed at those times, and at the start.
+    pub has_cleanup: bool,
+    /// Takes a line for the user. It may contain any text of a container.
+    pub say: fn(&str),
+}
+
+struct Follower<'a> {
+    settings: &'a Settings,
+    client: &'a Client,
+    registrar: &'a Registrar,
+    inspector: Inspector<'a>,
+    tracker: RefCell<Tracker>,
+    inputs: mpsc::Sender<Input>,
+    synced: Notify,
+    is_away: Cell<bool>,
+}
+
+/// Keeps the entries of `registrar` in line with the containers, until the future is dropped.
+/// Outages of the engine and of the cluster are reported, and do not end it.
+pub async fn follow(settings: &Settings, client: &Client, registrar: &Registrar) -> Infallible {
+    let (inputs, receiver) = mpsc::channel(INPUTS_MAX);
+    let follower = Follower {
+        settings,
+        client,
+        registrar,
+        inspector: Inspector::new(settings),
+        tracker: RefCell::new(Tracker::new(settings.deregister, settings.engine_patience)),
+        inputs,
+        synced: Notify::new(),
+        is_away: Cell::new(false),
+    };
+    tokio::select! {
+        never = Box::pin(follower.track(receiver)) => never,
+        never = Box::pin(follower.listen()) => never,
+        never = Box::pin(follower.clean()), if settings.has_cleanup => never,
+    }
+}
+
+impl Follower<'_> {
+    async fn track(&self, mut inputs: mpsc::Receiver<Input>) -> Infallible {
+        let (start, say) = (Instant::now(), self.settings.say);
+        let mut inspections = FuturesUnordered::new();
+        loop {
+            let wake_at = self.tracker.borrow().wake_at();
+            let input = tokio::select! {
+                Some(input) = inputs.recv() => input,
+                Some(input) = inspections.next() => input,
+                () = sleep_until(start + wake_at.unwrap_or_default()), if wake_at.is_some() => {
+                    Input::Tick
+                }
+            };
+            let effects = self.tracker.borrow_mut().step(start.elapsed(), input);
+            for effect in effects {
+                match effect {
+                    Effect::Inspect(id) => inspections.push(async move {
+                        let outcome = self.inspector.inspect(&id).await;
+                        Input::Inspected(id, outcome.map_err(|error| error.to_string()))
+                    }),
+                    Effect::Set(id, entries) => {
+                        if let Err(error) = self.registrar.set(&id.to_string(), entries) {
+                            self.registrar.remove(&id.to_string());
+                            say(&format!("{id:.12}: not registered: {error}"));
+                        }
+                    }
+                    Effect::Abandon(id) => self.registrar.abandon(&id.to_string()),
+                    Effect::Say(text) => say(&text),
+                    Effect::Synced => {
+                        self.registrar.resync();
+                        self.synced.notify_one();
+                    }
+                }
+            }
+        }
+    }
+
+    async fn listen(&self) -> Infallible {
+        let Settings { engine, engine_patience, say, .. } = self.settings;
+        loop {
+            // The stream comes before the list, so that no change falls between them.
+            let Err(error) = match engine.events().await {
+                Ok(events) => {
+                    let period = if events.is_podman { PODMAN_LIST_PERIOD } else { LIST_PERIOD };
+                    tokio::select! {
+                        ended = self.read_events(events) => ended,
+                        ended = self.read_lists(period) => ended,
+                    }
+                }
+                Err(error) => Err(error),
+            };
+            self.send(Input::Lost).await;
+            if !self.is_away.replace(true) {
+                let time = engine_patience.map(|time| format!(" for {time:?}")).unwrap_or_default();
+                let socket = &engine.socket;
+                say(&format!("lost the engine at {socket}: {error}; the entries stay{time}"));
+            }
+            sleep(RECONNECT_PAUSE).await;
+        }
+    }
+
+    async fn read_events(&self, mut events: Events) -> Result<Infallible, EngineError> {
+        loop {
+            for event in events.next().await? {
+                self.send(Input::Event(event)).await;
+            }
+        }
+    }
+
+    async fn read_lists(&self, period: Duration) -> Result<Infallible, EngineError> {
+        let Settings { engine, resync_period, say, .. } = self.settings;
+        let mut resync_at = Some(Instant::now());
+        loop {
+            let is_due = resync_at.is_some_and(|time| time <= Instant::now());
+            if is_due {
+                resync_at = resync_period.map(|period| Instant::now() + period);
+            }
+            // At boot the network may come up later than this program.
+            let is_moved = (is_due || self.inspector.host_address().is_empty())
+                && self.inspector.find_host_address(&self.client.endpoints()).await;
+            if is_due || is_moved {
+                self.send(Input::Resync).await;
+            }
+            let asked_at = Instant::now();
+            let running = engine.list().await?;
+            let pause = (asked_at.elapsed() * LIST_PAUSE_FACTOR).clamp(period, LIST_PERIOD);
+            if self.is_away.replace(false) {
+                say("the engine is back");
+            }
+            self.send(Input::Listed(running)).await;
+            let next = Instant::now() + pause.min(engine.timeout);
+            sleep_until(resync_at.map_or(next, |time| time.min(next))).await;
+        }
+    }
+
+    async fn send(&self, input: Input) {
+        // The receiver lives as long as this future.
+        let _ = self.inputs.send(input).await;
+    }
+
+    async fn clean(&self) -> Infallible {
+        loop {
+            self.synced.notified().await;
+            let mut is_said = false;
+            while let Err(error) = self.clean_once().await {
+                if !std::mem::replace(&mut is_said, true) {
+                    (self.settings.say)(&format!("-cleanup has failed: {error}; trying again"));
+                }
+                sleep(CLEANUP_RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    async fn clean_once(&self) -> Result<(), String> {
+        let Settings { backend, rules, say, .. } = self.settings;
+        let host = (rules.hostname.as_str(), &*self.inspector.host_address());
+        let mut found = cleanup::find(self.client, backend, host).await?;
+        {
+            let tracker = self.tracker.borrow();
+            let wanted = tracker.keys();
+            found.retain(|entry| !wanted.contains(entry.key.as_str()));
+        }
+        for entry in &found {
+            if cleanup::remove(self.client, entry).await? {
+                say(&format!("removed {}, which has no container", entry.key));
+            }
+        }
+        if !found.is_empty() {
+            // A container may have come back meanwhile.
+            self.registrar.resync();
+        }
+        Ok(())
+    }
+}

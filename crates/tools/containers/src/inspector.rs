@@ -1,0 +1,146 @@
+//! Asks the engine about a container, and makes its entries.
+
+use std::cell::Cell;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gonet::Address;
+use gotemplate::{Dialect, Template};
+
+use crate::container::{Condition, Container, Id};
+use crate::engine::EngineError;
+use crate::follow::Settings;
+use crate::naming::{self, Context};
+use crate::tracker::Inspection;
+
+/// Time limit for looking up the name of this host.
+const LOOKUP_TIME: Duration = Duration::from_secs(5);
+
+/// `-tags`: a template whose dot is the engine's description of a container.
+#[derive(Clone, Debug)]
+pub struct Tags(Arc<Template>);
+
+impl Tags {
+    /// Parses the template.
+    ///
+    /// # Errors
+    /// The syntax is wrong, or a function is unknown.
+    pub fn parse(text: &[u8]) -> Result<Self, gotemplate::Error> {
+        Template::parse("tags", text, Dialect::Registrator).map(|it| Self(Arc::new(it)))
+    }
+
+    async fn render(&self, json: Vec<u8>) -> Result<String, String> {
+        let template = Arc::clone(&self.0);
+        // A slow template must not delay the renewal of the lease.
+        let rendered = tokio::task::spawn_blocking(move || template.render_json(&json)).await;
+        let text = rendered.map_err(|error| error.to_string())?.map_err(|it| it.to_string())?;
+        Ok(String::from_utf8_lossy(&text).into_owned())
+    }
+}
+
+pub(crate) struct Inspector<'a> {
+    settings: &'a Settings,
+    host_address: Cell<Option<IpAddr>>,
+    is_tagless_said: Cell<bool>,
+}
+
+impl<'a> Inspector<'a> {
+    pub(crate) fn new(settings: &'a Settings) -> Self {
+        Self { settings, host_address: Cell::new(None), is_tagless_said: Cell::new(false) }
+    }
+
+    /// `-ip`, or the address that has been found; empty if there is none.
+    pub(crate) fn host_address(&self) -> String {
+        let found = || self.host_address.get().map(|address| address.to_string());
+        self.settings.rules.ip.clone().or_else(found).unwrap_or_default()
+    }
+
+    /// Looks for the address of this host, and returns whether it has changed: that of its name, or
+    /// else the one from which it reaches a member. Many hosts give their name a loopback address.
+    pub(crate) async fn find_host_address(&self, endpoints: &[String]) -> bool {
+        let rules = &self.settings.rules;
+        if rules.ip.is_some() {
+            return false;
+        }
+        let is_reachable = |address: &IpAddr| naming::is_reachable(&address.to_string());
+        let mut named = resolve(&Address::new(&rules.hostname, 0)).await;
+        named.retain(|address| is_reachable(&address.ip()));
+        let mut found = gonet::preferred(&named).map(|address| address.ip());
+        for endpoint in endpoints {
+            if found.is_none() {
+                found = source_towards(endpoint).await.filter(is_reachable);
+            }
+        }
+        // A name server that fails must not take the containers out.
+        found.is_some() && self.host_address.replace(found) != found
+    }
+
+    /// Returns `None` if the container does not exist.
+    pub(crate) async fn inspect(&self, id: &Id) -> Result<Option<Inspection>, EngineError> {
+        let Settings { engine, tags, .. } = self.settings;
+        let Some(json) = engine.inspect(id).await? else { return Ok(None) };
+        let container: Container = serde_json::from_slice(&json)?;
+        let mut inspection = Inspection {
+            name: container.name().to_owned(),
+            condition: container.condition(),
+            started_at: container.started_at().to_owned(),
+            stop_signal: container.stop_signal(),
+            stop_timeout: container.stop_timeout(),
+            entries: Vec::new(),
+            notes: Vec::new(),
+        };
+        if inspection.condition != Condition::Ready {
+            return Ok(Some(inspection));
+        }
+        let mut owner: Option<Container> = None;
+        if let Some(id) = container.network_owner() {
+            let json = engine.inspect(&id).await?;
+            owner = Some(json.map_or(Ok(Container::default()), |it| serde_json::from_slice(&it))?);
+        }
+        let tags = match tags {
+            Some(tags) => tags.render(json).await,
+            None => Ok(String::new()),
+        };
+        let context = Context {
+            host_address: self.host_address.get(),
+            network_owner: owner.as_ref(),
+            tags: tags.as_deref().unwrap_or_default(),
+        };
+        for instance in naming::instances(&container, &self.settings.rules, context) {
+            // Without its tags an instance could get requests that are not meant for it.
+            let instance = tags.clone().and(instance);
+            match instance.and_then(|instance| self.entry(instance)) {
+                Ok(entry) => inspection.entries.push(entry),
+                Err(reason) => inspection.notes.push(format!("not registered: {reason}")),
+            }
+        }
+        inspection.notes.dedup();
+        Ok(Some(inspection))
+    }
+
+    fn entry(&self, instance: naming::Instance) -> Result<discovery::Entry, String> {
+        let Settings { backend, say, .. } = self.settings;
+        let has_tags = instance.tags.iter().any(|tag| tag != "udp");
+        if has_tags && !backend.has_tags() && !self.is_tagless_said.replace(true) {
+            say("SERVICE_TAGS has no effect: registrator's keys have no place for tags");
+        }
+        backend.entry(instance)
+    }
+}
+
+async fn resolve(address: &Address) -> Vec<std::net::SocketAddr> {
+    let found = tokio::time::timeout(LOOKUP_TIME, address.resolve()).await;
+    found.ok().and_then(Result::ok).unwrap_or_default()
+}
+
+/// The local address of the route to an endpoint. Connecting a UDP socket sends nothing.
+async fn source_towards(endpoint: &str) -> Option<IpAddr> {
+    let authority = endpoint.split_once("://").map_or(endpoint, |(_, rest)| rest);
+    let address = Address::parse_authority(authority.trim_end_matches('/')).ok()?;
+    let member = gonet::preferred(&resolve(&address).await)?;
+    let socket = std::net::UdpSocket::bind(if member.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" });
+    let source =
+        socket.and_then(|socket| socket.connect(member).and_then(|()| socket.local_addr()));
+    source.ok().map(|address| address.ip())
+}

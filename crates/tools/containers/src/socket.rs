@@ -1,0 +1,95 @@
+//! Where the engine listens.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use gonet::Address;
+
+/// The sockets of registrator's image, of Docker and of Podman.
+const SYSTEM_SOCKETS: &[&str] =
+    &["/tmp/docker.sock", "/var/run/docker.sock", "/run/podman/podman.sock"];
+/// The sockets of rootless Docker and Podman, below `XDG_RUNTIME_DIR`.
+const USER_SOCKETS: &[&str] = &["docker.sock", "podman/podman.sock"];
+
+/// The address of an engine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Socket {
+    /// A Unix socket.
+    Unix(PathBuf),
+    /// A TCP port.
+    Tcp(Address),
+}
+
+impl Socket {
+    /// Reads `unix://PATH`, `tcp://HOST:PORT`, or a path. Returns `None` for anything else.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        match text.split_once("://").unwrap_or(("unix", text)) {
+            (_, "") => None,
+            ("unix", path) => Some(Self::Unix(path.into())),
+            ("tcp", address) => {
+                Address::parse_authority(address.trim_end_matches('/')).ok().map(Self::Tcp)
+            }
+            _ => None,
+        }
+    }
+
+    /// The usual sockets, in the order in which they are tried. `runtime_dir` is the value of
+    /// `XDG_RUNTIME_DIR`.
+    #[must_use]
+    pub fn usual(runtime_dir: Option<&Path>) -> Vec<PathBuf> {
+        let of_user = USER_SOCKETS.iter().filter_map(|name| Some(runtime_dir?.join(name)));
+        SYSTEM_SOCKETS.iter().map(PathBuf::from).chain(of_user).collect()
+    }
+
+    /// The first of the usual sockets that exists.
+    #[must_use]
+    pub fn find(runtime_dir: Option<&Path>, exists: impl Fn(&Path) -> bool) -> Option<Self> {
+        Self::usual(runtime_dir).into_iter().find(|path| exists(path)).map(Self::Unix)
+    }
+}
+
+impl fmt::Display for Socket {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unix(path) => write!(formatter, "unix://{}", path.display()),
+            Self::Tcp(address) => write!(formatter, "tcp://{address}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_read_as_docker_host_has_them() {
+        for (text, expected) in [
+            ("unix:///run/a.sock", Some("unix:///run/a.sock")),
+            ("/run/a.sock", Some("unix:///run/a.sock")),
+            ("tcp://node1:2375/", Some("tcp://node1:2375")),
+            ("tcp://[fd00::1]:2376", Some("tcp://[fd00::1]:2376")),
+            ("tcp://node1", None),
+            ("ssh://node1", None),
+            ("unix://", None),
+        ] {
+            assert_eq!(Socket::parse(text).map(|it| it.to_string()).as_deref(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_first_socket_that_exists_is_taken() {
+        let order = [
+            "/tmp/docker.sock",
+            "/var/run/docker.sock",
+            "/run/podman/podman.sock",
+            "/run/user/7/docker.sock",
+            "/run/user/7/podman/podman.sock",
+        ];
+        for first in 0..=order.len() {
+            let exists = |path: &Path| order[first..].iter().any(|known| path == Path::new(known));
+            let expected = order.get(first).map(|path| Socket::Unix(path.into()));
+            assert_eq!(Socket::find(Some(Path::new("/run/user/7")), exists), expected);
+        }
+    }
+}

@@ -1,0 +1,391 @@
+//! Decides which containers are registered, and when the engine is asked about them.
+//!
+//! Never:      does I/O or reads a clock.
+//! Invariants: only an inspection puts a container in. An event or a list can take it out, or lead
+//!             to an inspection, so neither a repeated nor a late event does lasting harm.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use discovery::Entry;
+
+use crate::container::{Condition, Id};
+use crate::event::{Change, Event};
+
+/// Limit for the containers that are followed. Further ones are taken up when others have ended.
+const CONTAINERS_MAX: usize = 50_000;
+/// Limit for the inspections at a time. Further ones wait in turn.
+const INSPECTIONS_MAX: usize = 8;
+/// Limit for the remarks about one container.
+const NOTES_MAX: usize = 8;
+/// Pause after an inspection has failed.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// When a container is inspected again after [`Change::Checked`].
+const AFTER_CHECK: [Duration; 3] =
+    [Duration::from_millis(100), Duration::from_millis(600), Duration::from_secs(4)];
+/// SIGINT, SIGKILL and SIGTERM. They stop a container, as does its own stop signal.
+const STOPPING_SIGNALS: [i32; 3] = [2, 9, 15];
+/// How long a container stays out if it survives such a signal, unless its stop timeout is longer.
+/// The event does not tell the time that `docker stop` was given.
+const STOPPING_TIME_MIN: Duration = Duration::from_secs(120);
+/// An exit code has this bit if a signal has ended the process.
+const BY_SIGNAL: i64 = 128;
+
+/// `-deregister`: when the entries of a container that has ended are taken out at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deregister {
+    /// Whatever its exit code.
+    Always,
+    /// After exit code 0 or a signal. Otherwise they end with their TTL.
+    OnSuccess,
+}
+
+/// What an inspection has found.
+#[derive(Clone, Debug)]
+pub(crate) struct Inspection {
+    pub(crate) name: String,
+    pub(crate) condition: Condition,
+    pub(crate) started_at: String,
+    pub(crate) stop_signal: Option<i32>,
+    pub(crate) stop_timeout: Duration,
+    pub(crate) entries: Vec<Entry>,
+    /// Why further entries are missing.
+    pub(crate) notes: Vec<String>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Input {
+    Event(Event),
+    /// These containers run.
+    Listed(Vec<Id>),
+    /// The outcome of [`Effect::Inspect`]; `None` if the container does not exist.
+    Inspected(Id, Result<Option<Inspection>, String>),
+    /// All containers are to be inspected after the next list.
+    Resync,
+    /// The engine is away until the next list.
+    Lost,
+    /// The time of [`Tracker::wake_at`] has come.
+    Tick,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Inspect(Id),
+    /// Replace the entries of the container.
+    Set(Id, Vec<Entry>),
+    /// Let the entries of the container end with their TTL.
+    Abandon(Id),
+    Say(String),
+    /// Each container has been inspected since the start, an outage or a resync.
+    Synced,
+}
+
+#[derive(Debug)]
+pub(crate) struct Tracker {
+    deregister: Deregister,
+    /// How long entries stay while the engine is away; `None` for ever.
+    patience: Option<Duration>,
+    now: Duration,
+    containers: BTreeMap<Id, Tracked>,
+    queue: VecDeque<Id>,
+    inspections: usize,
+    timers: BTreeSet<(Duration, Id)>,
+    is_away: bool,
+    gives_up_at: Option<Duration>,
+    needs_resync: bool,
+    /// The containers that a resync still has to inspect.
+    unsynced: Option<BTreeSet<Id>>,
+    is_full_said: bool,
+    effects: Vec<Effect>,
+}
+
+#[derive(Debug, Default)]
+struct Tracked {
+    name: String,
+    entries: Vec<Entry>,
+    notes: Vec<String>,
+    /// Whether the next list is expected to have it.
+    is_up: bool,
+    /// `None` until the present run has been inspected.
+    started_at: Option<String>,
+    stop_signal: Option<i32>,
+    stop_timeout: Duration,
+    stopping_until: Duration,
+    turn: Turn,
+    /// When it is inspected without an event.
+    timers: Vec<Duration>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Turn {
+    #[default]
+    Idle,
+    Queued,
+    /// `is_void`: the answer may be from before the container ended, and must not put it back.
+    Inspected {
+        is_repeated: bool,
+        is_void: bool,
+    },
+}
+
+impl Tracker {
+    pub(crate) fn new(deregister: Deregister, patience: Option<Duration>) -> Self {
+        Self {
+            deregister,
+            patience,
+            now: Duration::ZERO,
+            containers: BTreeMap::new(),
+            queue: VecDeque::new(),
+            inspections: 0,
+            timers: BTreeSet::new(),
+            is_away: false,
+            gives_up_at: None,
+            needs_resync: true,
+            unsynced: None,
+            is_full_said: false,
+            effects: Vec::new(),
+        }
+    }
+
+    /// `now` is the time since any fixed moment.
+    #[must_use]
+    pub(crate) fn step(&mut self, now: Duration, input: Input) -> Vec<Effect> {
+        self.now = now;
+        match input {
+            Input::Event(Event::Of(id, change)) => self.changed(&id, change),
+            Input::Event(Event::Unreadable) | Input::Resync => self.needs_resync = true,
+            Input::Listed(ids) => self.listed(&ids.into_iter().collect()),
+            Input::Inspected(id, outcome) => self.inspected(&id, outcome),
+            Input::Lost => self.lost(),
+            Input::Tick => self.tick(),
+        }
+        self.start_inspections();
+        if self.unsynced.take_if(|ids| ids.is_empty()).is_some() {
+            self.effects.push(Effect::Synced);
+        }
+        std::mem::take(&mut self.effects)
+    }
+
+    pub(crate) fn wake_at(&self) -> Option<Duration> {
+        self.timers.first().map(|(time, _)| *time).into_iter().chain(self.gives_up_at).min()
+    }
+
+    /// The keys of all registered containers.
+    pub(crate) fn keys(&self) -> BTreeSet<&str> {
+        self.containers.values().flat_map(|it| &it.entries).map(|it| it.key.as_str()).collect()
+    }
+
+    fn changed(&mut self, id: &Id, change: Change) {
+        let now = self.now;
+        let Some(container) = self.admit(id) else { return };
+        match change {
+            Change::Started => {
+                (container.is_up, container.stopping_until) = (true, Duration::ZERO);
+                container.started_at = None;
+                self.enqueue(id);
+            }
+            Change::Signalled(signal) => {
+                if STOPPING_SIGNALS.contains(&signal) || container.stop_signal == Some(signal) {
+                    container.stopping_until = now + container.stop_timeout.max(STOPPING_TIME_MIN);
+                    self.set(id, Vec::new(), "it is being stopped");
+                }
+                self.enqueue(id);
+            }
+            Change::Exited(code) => {
+                if let Turn::Inspected { is_void, .. } = &mut container.turn {
+                    *is_void = true;
+                }
+                self.exited(id, code);
+            }
+            Change::Checked => {
+                self.set_timers(id, AFTER_CHECK.map(|pause| now + pause).to_vec());
+                self.enqueue(id);
+            }
+            Change::Other => self.enqueue(id),
+        }
+        self.forget_if_idle(id);
+    }
+
+    fn listed(&mut self, running: &BTreeSet<Id>) {
+        (self.is_away, self.gives_up_at) = (false, None);
+        let is_resync = std::mem::take(&mut self.needs_resync);
+        let mut doubted = BTreeSet::new();
+        for id in running {
+            self.admit(id);
+        }
+        for (id, container) in &mut self.containers {
+            let is_up = running.contains(id);
+            if std::mem::replace(&mut container.is_up, is_up) != is_up || is_resync {
+                doubted.insert(id.clone());
+            }
+        }
+        doubted.iter().for_each(|id| self.enqueue(id));
+        if is_resync {
+            self.unsynced = Some(doubted);
+        }
+    }
+
+    fn inspected(&mut self, id: &Id, outcome: Result<Option<Inspection>, String>) {
+        let Some(container) = self.containers.get_mut(id) else { return };
+        let Turn::Inspected { is_repeated, is_void } = container.turn else { return };
+        container.turn = Turn::Idle;
+        self.inspections -= 1;
+        if let Some(unsynced) = &mut self.unsynced {
+            unsynced.remove(id);
+        }
+        match outcome {
+            _ if is_void || self.is_away => {}
+            Ok(Some(inspection)) => self.found(id, inspection),
+            Ok(None) => self.exited(id, 0),
+            Err(_) if !container.is_up => self.exited(id, 0),
+            Err(error) => {
+                self.note(id, vec![format!("cannot inspect it: {error}; trying again")]);
+                self.set_timers(id, vec![self.now + RETRY_PAUSE]);
+            }
+        }
+        if is_repeated {
+            self.enqueue(id);
+        }
+        self.forget_if_idle(id);
+    }
+
+    fn found(&mut self, id: &Id, inspection: Inspection) {
+        let Inspection { name, condition, started_at, entries, notes, .. } = inspection;
+        let Some(container) = self.containers.get_mut(id) else { return };
+        container.name = name;
+        (container.stop_signal, container.stop_timeout) =
+            (inspection.stop_signal, inspection.stop_timeout);
+        // An engine that restarts stops its containers, and starts them while nobody listens.
+        if container.started_at.replace(started_at.clone()).is_some_and(|old| old != started_at) {
+            container.stopping_until = Duration::ZERO;
+        }
+        let stopping_until = container.stopping_until;
+        match condition {
+            Condition::Exited(code) => self.exited(id, code),
+            _ if self.now < stopping_until => self.set_timers(id, vec![stopping_until]),
+            Condition::NotReady(reason) => self.set(id, Vec::new(), reason),
+            Condition::Ready => {
+                container.is_up = true;
+                self.note(id, notes);
+                self.set(id, entries, "it has no entries any more");
+            }
+        }
+    }
+
+    fn exited(&mut self, id: &Id, code: i64) {
+        let Some(container) = self.containers.get_mut(id) else { return };
+        (container.is_up, container.stopping_until) = (false, Duration::ZERO);
+        let has_failed = code != 0 && code & BY_SIGNAL == 0;
+        if has_failed && self.deregister == Deregister::OnSuccess && !container.entries.is_empty() {
+            container.entries.clear();
+            self.effects.push(Effect::Abandon(id.clone()));
+            self.say(id, &format!("exit code {code}; its entries end with their TTL"));
+        }
+        self.set(id, Vec::new(), "it has ended");
+        self.set_timers(id, Vec::new());
+    }
+
+    fn lost(&mut self) {
+        if !std::mem::replace(&mut self.is_away, true) {
+            self.gives_up_at = self.patience.map(|patience| self.now + patience);
+        }
+        (self.needs_resync, self.unsynced) = (true, None);
+    }
+
+    fn tick(&mut self) {
+        let now = self.now;
+        if self.gives_up_at.take_if(|time| *time <= now).is_some() {
+            for id in self.containers.keys().cloned().collect::<Vec<_>>() {
+                self.set(&id, Vec::new(), "the engine is away");
+            }
+        }
+        let due = self.timers.iter().take_while(|(time, _)| *time <= now);
+        for id in due.map(|(_, id)| id.clone()).collect::<Vec<_>>() {
+            let later = self.containers.get(&id).into_iter().flat_map(|it| &it.timers);
+            self.set_timers(&id, later.copied().filter(|time| *time > now).collect());
+            self.enqueue(&id);
+        }
+    }
+
+    fn admit(&mut self, id: &Id) -> Option<&mut Tracked> {
+        if self.containers.len() < CONTAINERS_MAX || self.containers.contains_key(id) {
+            return Some(self.containers.entry(id.clone()).or_default());
+        }
+        if !std::mem::replace(&mut self.is_full_said, true) {
+            let text = format!("more than {CONTAINERS_MAX} containers run; some are left out");
+            self.effects.push(Effect::Say(text));
+        }
+        None
+    }
+
+    fn forget_if_idle(&mut self, id: &Id) {
+        let is_idle = |it: &Tracked| {
+            !it.is_up && it.turn == Turn::Idle && it.entries.is_empty() && it.timers.is_empty()
+        };
+        if self.containers.get(id).is_some_and(is_idle) {
+            self.containers.remove(id);
+        }
+    }
+
+    fn enqueue(&mut self, id: &Id) {
+        let Some(container) = self.containers.get_mut(id) else { return };
+        match &mut container.turn {
+            Turn::Idle => {
+                container.turn = Turn::Queued;
+                self.queue.push_back(id.clone());
+            }
+            Turn::Queued => {}
+            Turn::Inspected { is_repeated, .. } => *is_repeated = true,
+        }
+    }
+
+    fn start_inspections(&mut self) {
+        while !self.is_away && self.inspections < INSPECTIONS_MAX {
+            let Some(id) = self.queue.pop_front() else { return };
+            let Some(container) = self.containers.get_mut(&id) else { continue };
+            container.turn = Turn::Inspected { is_repeated: false, is_void: false };
+            self.inspections += 1;
+            self.effects.push(Effect::Inspect(id));
+        }
+    }
+
+    fn set_timers(&mut self, id: &Id, times: Vec<Duration>) {
+        let Some(container) = self.containers.get_mut(id) else { return };
+        for time in std::mem::replace(&mut container.timers, times) {
+            self.timers.remove(&(time, id.clone()));
+        }
+        self.timers.extend(container.timers.iter().map(|time| (*time, id.clone())));
+    }
+
+    /// `reason` is said if the container loses all its entries.
+    fn set(&mut self, id: &Id, entries: Vec<Entry>, reason: &str) {
+        let Some(container) = self.containers.get_mut(id).filter(|it| it.entries != entries) else {
+            return;
+        };
+        container.entries.clone_from(&entries);
+        let text = match entries.as_slice() {
+            [] => format!("taking it out: {reason}"),
+            [Entry { key, value, .. }] => format!("registering {key} as {value}"),
+            [first, ..] => format!("registering {} entries, such as {}", entries.len(), first.key),
+        };
+        self.effects.push(Effect::Set(id.clone(), entries));
+        self.say(id, &text);
+    }
+
+    /// Says what has not been said about the container the last time.
+    fn note(&mut self, id: &Id, mut notes: Vec<String>) {
+        let Some(container) = self.containers.get_mut(id) else { return };
+        notes.truncate(NOTES_MAX);
+        let known = std::mem::replace(&mut container.notes, notes.clone());
+        notes.iter().filter(|note| !known.contains(note)).for_each(|note| self.say(id, note));
+    }
+
+    fn say(&mut self, id: &Id, text: &str) {
+        let name = self.containers.get(id).map(|it| &it.name).filter(|name| !name.is_empty());
+        let name = name.cloned().unwrap_or_else(|| format!("{id:.12}"));
+        self.effects.push(Effect::Say(format!("{name}: {text}")));
+    }
+}
+
+#[cfg(test)]
+mod tests;

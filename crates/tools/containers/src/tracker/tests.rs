@@ -1,0 +1,254 @@
+use discovery::Store;
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use super::*;
+
+const SICK: Condition = Condition::NotReady("sick");
+
+/// A tracker with an engine that answers when it is told to.
+struct Bench {
+    tracker: Tracker,
+    now: Duration,
+    containers: BTreeMap<Id, Condition>,
+    /// The answers that are on their way.
+    answers: VecDeque<Input>,
+    is_failing: bool,
+    /// How often all containers have been restarted.
+    run: usize,
+    registered: BTreeSet<Id>,
+    abandoned: usize,
+    synced: usize,
+    said: Vec<String>,
+}
+
+fn id(number: usize) -> Id {
+    Id::new(&format!("c{number}")).unwrap()
+}
+
+impl Bench {
+    /// Starts with this many registered containers.
+    fn new(deregister: Deregister, count: usize) -> Self {
+        let mut bench = Self {
+            tracker: Tracker::new(deregister, Some(Duration::from_secs(60))),
+            now: Duration::ZERO,
+            containers: (0..count).map(|number| (id(number), Condition::Ready)).collect(),
+            answers: VecDeque::new(),
+            is_failing: false,
+            run: 0,
+            registered: BTreeSet::new(),
+            abandoned: 0,
+            synced: 0,
+            said: Vec::new(),
+        };
+        bench.list();
+        assert_eq!(bench.synced, 0);
+        assert_eq!((bench.pass(0), bench.synced), (count, 1));
+        bench
+    }
+
+    fn step(&mut self, input: Input) {
+        for effect in self.tracker.step(self.now, input) {
+            match effect {
+                Effect::Inspect(id) => {
+                    let found = self.containers.get(&id).map(|it| inspection(&id, *it, self.run));
+                    let outcome = if self.is_failing { Err("500".to_owned()) } else { Ok(found) };
+                    self.answers.push_back(Input::Inspected(id, outcome));
+                }
+                Effect::Set(id, entries) if entries.is_empty() => {
+                    assert!(self.registered.remove(&id));
+                }
+                Effect::Set(id, _) => assert!(self.registered.insert(id)),
+                Effect::Abandon(id) => self.abandoned += usize::from(self.registered.remove(&id)),
+                Effect::Say(text) => self.said.push(text),
+                Effect::Synced => self.synced += 1,
+            }
+        }
+        assert!(self.answers.len() <= INSPECTIONS_MAX);
+        assert!(self.tracker.queue.len() <= self.tracker.containers.len());
+    }
+
+    fn event(&mut self, number: usize, condition: Condition, change: Change) {
+        self.containers.insert(id(number), condition);
+        self.step(Input::Event(Event::Of(id(number), change)));
+    }
+
+    fn list(&mut self) {
+        let running = self.containers.iter().filter(|(_, it)| !matches!(it, Condition::Exited(_)));
+        self.step(Input::Listed(running.map(|(id, _)| id.clone()).collect()));
+    }
+
+    /// Lets seconds pass, in which the engine answers. Returns how many containers are registered.
+    fn pass(&mut self, seconds: u64) -> usize {
+        let end = self.now + Duration::from_secs(seconds);
+        loop {
+            while let Some(answer) = self.answers.pop_front() {
+                self.step(answer);
+            }
+            let Some(time) = self.tracker.wake_at().filter(|time| *time <= end) else { break };
+            self.now = self.now.max(time);
+            self.step(Input::Tick);
+        }
+        self.now = end;
+        self.registered.len()
+    }
+}
+
+fn inspection(id: &Id, condition: Condition, run: usize) -> Inspection {
+    Inspection {
+        name: id.to_string(),
+        condition,
+        started_at: run.to_string(),
+        stop_signal: Some(28),
+        stop_timeout: Duration::ZERO,
+        entries: vec![Entry { key: id.to_string(), value: String::new(), store: Store::V3 }],
+        notes: vec!["a note".to_owned()],
+    }
+}
+
+#[test]
+fn only_a_stopping_signal_takes_a_container_out_and_not_for_ever() {
+    for (signal, expected) in [(15, 0), (9, 0), (2, 0), (28, 0), (1, 1), (3, 1), (10, 1)] {
+        let mut bench = Bench::new(Deregister::Always, 1);
+        bench.event(0, Condition::Ready, Change::Signalled(signal));
+        assert_eq!(bench.registered.len(), expected, "{signal}");
+        bench.event(0, Condition::Ready, Change::Checked);
+        bench.step(Input::Resync);
+        bench.list();
+        assert_eq!((bench.pass(119), bench.pass(1)), (expected, 1), "{signal}");
+    }
+}
+
+#[test]
+fn a_container_that_is_restarted_is_back_at_once() {
+    let mut bench = Bench::new(Deregister::Always, 1);
+    bench.event(0, Condition::Ready, Change::Signalled(15));
+    bench.event(0, Condition::Exited(0), Change::Exited(0));
+    bench.event(0, Condition::Ready, Change::Started);
+    assert_eq!(bench.pass(0), 1);
+
+    bench.event(0, Condition::Ready, Change::Signalled(15));
+    bench.step(Input::Lost);
+    assert_eq!(bench.pass(5), 0);
+    bench.run += 1;
+    bench.list();
+    assert_eq!(bench.pass(0), 1);
+}
+
+#[test]
+fn an_answer_from_before_the_end_puts_nothing_back() {
+    let mut bench = Bench::new(Deregister::Always, 1);
+    bench.event(0, Condition::Ready, Change::Other);
+    bench.event(0, Condition::Exited(0), Change::Exited(0));
+    assert_eq!((bench.registered.len(), bench.pass(0)), (0, 0));
+}
+
+#[test]
+fn checklist_52_a_failed_container_is_left_to_its_ttl() {
+    for (deregister, code, expected) in [
+        (Deregister::OnSuccess, 1, 1),
+        (Deregister::OnSuccess, 0, 0),
+        (Deregister::OnSuccess, 137, 0),
+        (Deregister::Always, 1, 0),
+    ] {
+        let mut bench = Bench::new(deregister, 2);
+        bench.event(0, Condition::Exited(code), Change::Exited(code));
+        // Only the list shows the end of the second.
+        bench.containers.insert(id(1), Condition::Exited(code));
+        bench.list();
+        assert_eq!((bench.pass(0), bench.abandoned), (0, 2 * expected), "{code}");
+    }
+}
+
+#[test]
+fn a_result_that_podman_stores_after_its_event_is_seen() {
+    let mut bench = Bench::new(Deregister::Always, 1);
+    bench.event(0, Condition::Ready, Change::Checked);
+    bench.containers.insert(id(0), SICK);
+    assert_eq!((bench.pass(0), bench.pass(1)), (1, 0));
+}
+
+#[test]
+fn entries_outlast_a_short_outage_of_the_engine_only() {
+    let mut bench = Bench::new(Deregister::Always, 3);
+    bench.step(Input::Lost);
+    bench.containers.insert(id(0), SICK);
+    assert_eq!(bench.pass(59), 3);
+    bench.list();
+    assert_eq!(bench.pass(3600), 2);
+
+    bench.step(Input::Lost);
+    assert_eq!(bench.pass(59), 2);
+    bench.step(Input::Lost);
+    assert_eq!((bench.pass(1), bench.pass(3600)), (0, 0));
+    bench.containers.remove(&id(1));
+    bench.list();
+    assert_eq!((bench.pass(0), bench.synced), (1, 3));
+}
+
+#[test]
+fn a_failed_inspection_changes_nothing_and_is_repeated() {
+    let mut bench = Bench::new(Deregister::Always, 2);
+    bench.is_failing = true;
+    bench.event(0, SICK, Change::Other);
+    assert_eq!(bench.pass(100), 2);
+    bench.containers.remove(&id(1));
+    bench.list();
+    assert_eq!(bench.pass(0), 1);
+    bench.is_failing = false;
+    assert_eq!(bench.pass(2), 0);
+    assert_eq!(bench.said.iter().filter(|text| text.contains("cannot inspect")).count(), 1);
+}
+
+#[test]
+fn a_note_is_said_once() {
+    let mut bench = Bench::new(Deregister::Always, 1);
+    bench.step(Input::Resync);
+    bench.list();
+    bench.pass(0);
+    assert_eq!(bench.said, ["c0: a note", "c0: registering c0 as "]);
+}
+
+/// Whatever order events, lists and answers have, the ready containers are registered in the end,
+/// and nothing is remembered of those that are gone.
+#[test]
+fn flapping_containers_end_up_right() {
+    let runs = (0..100).map(|seed| (seed, 4, 150)).chain([(0, 10_000, 15_000)]);
+    for (seed, count, steps) in runs {
+        let mut random = SmallRng::seed_from_u64(seed);
+        let mut bench = Bench::new(Deregister::OnSuccess, count);
+        let mut stream = VecDeque::new();
+        for _ in 0..steps {
+            let id = id(random.random_range(0..count));
+            let is_running = !matches!(bench.containers[&id], Condition::Exited(_));
+            let (condition, change) = match random.random_range(0..4) {
+                _ if !is_running => (Condition::Ready, Change::Started),
+                0 => (SICK, Change::Other),
+                1 => (Condition::Ready, Change::Checked),
+                code => (Condition::Exited(code - 2), Change::Exited(code - 2)),
+            };
+            bench.containers.insert(id.clone(), condition);
+            stream.push_back(Input::Event(Event::Of(id, change)));
+            for _ in 0..random.random_range(0..5) {
+                let from = if random.random() { &mut stream } else { &mut bench.answers };
+                from.pop_front().into_iter().for_each(|input| bench.step(input));
+            }
+            match random.random_range(0..10 * count) {
+                0 => bench.list(),
+                1 => {
+                    stream.clear();
+                    bench.step(Input::Lost);
+                    bench.list();
+                }
+                _ => {}
+            }
+        }
+        stream.into_iter().for_each(|input| bench.step(input));
+        bench.pass(0);
+        let ready = bench.containers.iter().filter(|(_, it)| **it == Condition::Ready);
+        assert!(ready.map(|(id, _)| id).eq(&bench.registered), "seed {seed}");
+        bench.containers.clear();
+        bench.list();
+        assert_eq!((bench.pass(10), bench.tracker.containers.len()), (0, 0), "seed {seed}");
+    }
+}
