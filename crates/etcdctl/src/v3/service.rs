@@ -1,11 +1,21 @@
 //! `service`: registers and finds the instances of services.
+//!
+//! Reading order: `list`; then `settings` (the flags), `registration` (checks and registers),
+//! `register`, and `run` with `process` and `signals`.
 
 mod containers;
+mod list;
+mod process;
+mod register;
+mod registration;
+mod run;
+mod settings;
+mod signals;
 
 use cli::Command;
 
 pub(crate) const COMMAND: Command = Command::group(
     "service",
     "register and find the instances of services",
-    &[containers::COMMAND],
+    &[run::COMMAND, register::COMMAND, containers::COMMAND, list::LIST, list::WATCH],
 );

@@ -3,6 +3,8 @@
 use client::v3::etcdserverpb::WatchCreateRequest;
 use client::v3::{Client, Error, Watcher};
 
+use crate::outage::{PAUSE, is_outage};
+
 /// A watch that survives lost members, compactions and restores.
 ///
 /// It hands out no events. The caller reads the keys again, with a linearizable read, so a burst of
@@ -38,7 +40,13 @@ impl Changes {
     /// The cluster refuses the watch, for example because the user has no permission.
     pub async fn next(&mut self) -> Result<Option<i64>, Error> {
         loop {
-            let response = self.watcher.next().await?;
+            let response = match self.watcher.next().await {
+                Err(error) if is_outage(&error) => {
+                    tokio::time::sleep(PAUSE).await;
+                    continue;
+                }
+                response => response?,
+            };
             if response.canceled && response.compact_revision == 0 {
                 self.restart();
                 return Err(tonic::Status::failed_precondition(response.cancel_reason).into());

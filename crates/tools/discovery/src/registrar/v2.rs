@@ -4,6 +4,7 @@
 //! refresh and deletion has that index as its condition.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use client::{Delete, Error, Get, Keys, Node, PrevExist, Put};
 use futures_util::future::join_all;
@@ -19,6 +20,8 @@ const BATCH_MAX_KEYS: usize = 32;
 const KEY_NOT_FOUND: u16 = 100;
 const COMPARE_FAILED: u16 = 101;
 const KEY_EXISTS: u16 = 105;
+
+const NOT_SERVED: &str = "the cluster does not serve the v2 API; start it with --enable-v2";
 
 /// What we know of a key that we have written.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,11 +48,13 @@ pub(super) async fn keep(mut keeper: Keeper, client: client::v3::Client) {
     let mut refresh_at = Instant::now();
     loop {
         keeper.follow();
-        let batch = keeper.plan.batch(BATCH_MAX_KEYS);
-        if !batch.is_empty() {
+        let (batch, renewal) = (keeper.plan.batch(BATCH_MAX_KEYS), keeper.timing.renewal);
+        if batch.is_empty() {
+            keeper.rest(refresh_at).await;
+        } else {
             // Most registrars have no v2 entry, and need no second client.
-            let outcome = match keys.get_or_insert_with(|| client.v2_as_user().map(|it| it.keys()))
-            {
+            let keys = keys.get_or_insert_with(|| client.v2_as_user().map(|it| it.keys()));
+            let outcome = match keys {
                 Ok(keys) => carry_out(&mut keeper, keys, &mut written, &batch).await,
                 Err(error) => Err(Failure::Refused(error.to_string())),
             };
@@ -57,12 +62,12 @@ pub(super) async fn keep(mut keeper: Keeper, client: client::v3::Client) {
                 Ok(()) => keeper.answered(),
                 Err(failure) => keeper.failed(failure).await,
             }
-        } else {
-            keeper.rest(refresh_at).await;
-            if Instant::now() >= refresh_at {
-                refresh_at = Instant::now() + keeper.timing.renewal;
-                keeper.plan.doubt_all();
-            }
+        }
+        // Other work may delay a refresh, but not until the keys expire.
+        let slack = keeper.timing.ttl().saturating_sub(renewal) / 2;
+        if Instant::now() >= refresh_at + if batch.is_empty() { Duration::ZERO } else { slack } {
+            refresh_at = Instant::now() + renewal;
+            keeper.plan.doubt_all();
         }
     }
 }
@@ -95,6 +100,13 @@ async fn carry_out(
                 keeper.yielded(key);
             }
             Ok(Outcome::Raced) => {}
+            Err(Error::InvalidJson | Error::EmptyBody | Error::Status(_)) => {
+                // The other keys would get the same answer.
+                for key in keeper.plan.batch(usize::MAX) {
+                    written.remove(&key);
+                    keeper.refused(&key, NOT_SERVED);
+                }
+            }
             Err(error) => match failure(&error) {
                 Failure::KeyRefused(reason) => {
                     written.remove(key);
@@ -147,8 +159,8 @@ impl Visit<'_> {
     fn holder(&self, node: &Node) -> Holder {
         let is_wanted = self.plan.wanted().get(self.key).is_some_and(|it| it.value == node.value);
         // After a restore the key has an older index. It must not expire before we take it again.
-        let is_overdue = node.ttl.unsigned_abs()
-            <= self.timing.ttl().saturating_sub(self.timing.renewal).as_secs() / 2;
+        let left = Duration::from_secs(node.ttl.unsigned_abs());
+        let is_overdue = left + self.timing.renewal < self.timing.ttl();
         match self.written {
             _ if node.expiration.is_none() => Holder::Nobody,
             Some(Written::Perhaps(value)) if *value == node.value => Holder::Us,
@@ -192,14 +204,9 @@ impl Visit<'_> {
 fn failure(error: &Error) -> Failure {
     match error {
         Error::Key(_) | Error::Refused(_) => Failure::KeyRefused(error.to_string()),
-        Error::InvalidJson | Error::EmptyBody | Error::Status(_) => Failure::KeyRefused(
-            "the cluster does not serve the v2 API; start its members with --enable-v2".to_owned(),
-        ),
         Error::Unavailable(_) | Error::Failed(_) | Error::DeadlineExceeded => {
             Failure::Outage(error.to_string())
         }
-        Error::NoEndpoints | Error::Tls(_) | Error::Endpoint(_) => {
-            Failure::Refused(error.to_string())
-        }
+        _ => Failure::Refused(error.to_string()),
     }
 }

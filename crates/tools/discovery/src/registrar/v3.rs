@@ -21,7 +21,8 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use super::keeper::{Failure, Keeper};
-use super::plan::{Action, Holder};
+use super::plan::{Action, Holder, Plan};
+use crate::outage::{cause, is_outage};
 
 /// Greatest number of keys in a transaction: the default of `--max-txn-ops`. A batch that is refused
 /// is halved.
@@ -73,7 +74,7 @@ async fn grant(keeper: &mut Keeper, client: &Client) -> i64 {
     loop {
         keeper.follow();
         if keeper.plan.wanted().is_empty() {
-            keeper.plan = Default::default();
+            keeper.plan = Plan::default();
             keeper.rest(Instant::now() + RESYNC_PERIOD).await;
             continue;
         }
@@ -242,22 +243,8 @@ fn is_unchanged(key: &str, mod_revision: i64) -> Compare {
     }
 }
 
-fn is_outage(error: &Error) -> bool {
-    let is_cut_short = matches!(
-        error.code(),
-        Some(Code::DeadlineExceeded | Code::Cancelled | Code::Internal | Code::Unknown)
-    );
-    is_cut_short
-        || error.is_passing()
-        || error.is_text("etcdserver: too many requests")
-        || matches!(error, Error::DeadlineExceeded { .. })
-}
-
 fn failure(error: &Error) -> Failure {
-    let text = match error {
-        Error::DeadlineExceeded { last: Some(last) } => last.to_string(),
-        _ => error.to_string(),
-    };
+    let text = cause(error);
     let is_about_keys = error.is_too_large()
         || error.code() == Some(Code::PermissionDenied)
         || error.is_text("etcdserver: key is not provided");

@@ -1,0 +1,40 @@
+//! `service register`: registers an instance that something else has started.
+
+use cli::{Call, Command, Stop};
+
+use super::registration::Registration;
+use super::settings::{FLAGS, Settings, bad};
+use super::signals::{Meaning, Signals};
+use crate::v3::session::{self, Session};
+
+pub(super) const COMMAND: Command = Command::new(
+    "register",
+    "<name>",
+    "register an instance that already runs, while it is healthy",
+    FLAGS,
+    run,
+)
+.with_details(
+    "Runs until it is stopped. It then takes the entry out and waits for --drain, so stop it before the instance.\n\
+     Example: etcdctl service register db --port 5432 --check cmd:pg_isready",
+);
+
+fn run(call: &Call) -> Result<(), Stop> {
+    if call.arguments.len() != 1 {
+        return Err(bad("service register takes the name of a service"));
+    }
+    let settings = Settings::of(call)?;
+    session::run(call, async |session: Session| {
+        let mut signals = Signals::catch(Meaning::OwnProcess)?;
+        let registration = Registration::new(&session, &settings);
+        tokio::select! {
+            never = Box::pin(registration.keep()) => match never {},
+            _ = signals.next_stop(|_| {}) => {}
+        }
+        tokio::select! {
+            () = async { tokio::time::sleep(registration.close().await).await } => {}
+            _ = signals.next_stop(|_| {}) => {}
+        }
+        Ok(())
+    })
+}

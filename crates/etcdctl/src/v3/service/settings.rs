@@ -1,0 +1,310 @@
+//! The flags that describe an instance, for `service run` and `service register`.
+
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use cli::{Call, Flag, Kind, Stop};
+use discovery::{Check, CheckSettings, Entry, Instance, Layout, Thresholds, Timing, Zone};
+use skydns::Record;
+
+use crate::v3::session::BAD_ARGUMENTS;
+
+/// Greatest TTL, and greatest value of the flags that take a time.
+const TIME_MAX_SECONDS: u32 = 86_400;
+/// Shortest interval and time limit of checks.
+const CHECK_TIME_MIN: Duration = Duration::from_millis(10);
+const THRESHOLD_MAX: u32 = 1000;
+/// Greatest size of all tags together, and of a prefix. Both fit into an entry, even as JSON.
+const TEXT_MAX_BYTES: usize = 4096;
+
+pub(super) const ZONE: Flag =
+    Flag::new(&["zone"], Kind::Text, "DNS zone of the services").or(skydns::ZONE);
+pub(super) const PREFIX: Flag =
+    Flag::new(&["prefix"], Kind::Text, "key below which the records are stored").or(skydns::PREFIX);
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::new(&["port"], Kind::Number, "port on which the instance listens; required"),
+    Flag::new(
+        &["address"],
+        Kind::Text,
+        "IP address or name of the instance; by default this machine's, as the cluster sees it",
+    ),
+    Flag::new(&["id"], Kind::Text, "name of the instance; by default made of address and port"),
+    Flag::new(&["tag"], Kind::Texts, "tag for templates; repeat it, or separate tags by commas"),
+    Flag::number(&["priority"], "priority in SRV answers; clients prefer lower ones").or("10"),
+    Flag::number(&["weight"], "share among the instances of one priority").or("100"),
+    Flag::number(&["ttl"], "seconds after which the entry ends if etcdctl cannot renew it")
+        .or("10"),
+    Flag::number(&["dns-ttl"], "seconds for which resolvers may keep the record").or("2"),
+    Flag::new(&["drain"], Kind::Time, "time for clients to move away after the entry is gone")
+        .or("3s"),
+    Flag::new(
+        &["check"],
+        Kind::Text,
+        "tcp, /PATH for HTTP, an http or https URL, grpc, cmd:COMMAND, or none",
+    )
+    .or("tcp"),
+    Flag::new(&["check-interval"], Kind::Time, "time from one check to the next").or("1s"),
+    Flag::new(&["check-timeout"], Kind::Time, "time after which a check has failed").or("2s"),
+    Flag::number(&["rise"], "checks in a row that must pass to register the instance").or("2"),
+    Flag::number(&["fall"], "checks in a row that must fail to take it out").or("3"),
+    Flag::new(&["check-cacert"], Kind::Path, "file with the CA certificates for checks over TLS"),
+    Flag::new(&["check-skip-tls-verify"], Kind::Switch, "accept any certificate in checks"),
+    Flag::new(
+        &["layout"],
+        Kind::Texts,
+        "keys to write beside those of skydns: registrator[=PREFIX], grpc[=PREFIX]",
+    ),
+    ZONE,
+    PREFIX,
+];
+
+/// An instance, and how it is checked and registered.
+pub(super) struct Settings {
+    pub(super) service: String,
+    /// `None` if the address has to be found out.
+    pub(super) address: Option<String>,
+    pub(super) port: u16,
+    id: Option<String>,
+    /// The record, without its host.
+    record: Record,
+    layouts: Vec<Layout>,
+    pub(super) timing: Timing,
+    pub(super) drain: Duration,
+    pub(super) check: Option<Check>,
+    pub(super) interval: Duration,
+    pub(super) thresholds: Thresholds,
+}
+
+impl Settings {
+    /// Reads the flags. The first argument is the name of the service.
+    pub(super) fn of(call: &Call) -> Result<Self, Stop> {
+        if !call.flags.is_given("port") {
+            return Err(bad("--port is missing: name the port on which the instance listens"));
+        }
+        let short = |name| number(call, name, 1..=u16::MAX.into());
+        let port = short("port")?;
+        let record = Record {
+            port: port.into(),
+            // The record leaves out what is the default of its readers, too.
+            priority: Some(short("priority")?).filter(|it| *it != 10).unwrap_or(0).into(),
+            weight: Some(short("weight")?).filter(|it| *it != 100).unwrap_or(0).into(),
+            ttl: number(call, "dns-ttl", 1..=TIME_MAX_SECONDS)?,
+            tags: tags(call)?,
+            ..Record::default()
+        };
+        Ok(Self {
+            service: service(call)?,
+            address: address(call)?,
+            port: u16::try_from(port).unwrap_or(u16::MAX),
+            id: id(call)?,
+            record,
+            layouts: layouts(call)?,
+            timing: Timing::of_ttl(number(call, "ttl", 1..=TIME_MAX_SECONDS)?),
+            drain: time(call, "drain", Duration::ZERO)?,
+            check: check(call)?,
+            interval: time(call, "check-interval", CHECK_TIME_MIN)?,
+            thresholds: Thresholds {
+                rise: number(call, "rise", 1..=THRESHOLD_MAX)?,
+                fall: number(call, "fall", 1..=THRESHOLD_MAX)?,
+            },
+        })
+    }
+
+    /// The instance at this address. Its ID does not depend on the process, so one that starts
+    /// again replaces the entry that it has left behind.
+    pub(super) fn instance(&self, host: &str) -> Instance {
+        let id = self.id.clone().unwrap_or_else(|| skydns::label(&format!("{host}-{}", self.port)));
+        let record = Record { host: host.to_owned(), ..self.record.clone() };
+        Instance { service: self.service.clone(), id, record }
+    }
+
+    pub(super) fn entries(&self, instance: &Instance) -> Vec<Entry> {
+        self.layouts.iter().map(|layout| layout.entry(instance)).collect()
+    }
+}
+
+/// Reads `--zone` and `--prefix`.
+pub(super) fn zone(call: &Call) -> Result<Zone, Stop> {
+    let name = call.flags.string("zone");
+    skydns::check_name(&name)
+        .map_err(|why| bad(&format!("--zone {name:?} is no DNS name: {why}")))?;
+    Ok(Zone::new(&plain("prefix", call.flags.string("prefix"))?, &name))
+}
+
+/// Reads the first argument as the name of a service, with or without the zone.
+pub(super) fn service(call: &Call) -> Result<String, Stop> {
+    let (name, zone) = (call.word(0), call.flags.string("zone"));
+    let refuse =
+        |why: &dyn std::fmt::Display| bad(&format!("{name:?} cannot name a service: {why}"));
+    skydns::check_name(&name).map_err(|why| refuse(&why))?;
+    let suffix = format!(".{}", zone.trim_end_matches('.'));
+    let short = name.trim_end_matches('.');
+    let short = short.strip_suffix(&suffix).unwrap_or(short);
+    if short.split('.').any(|label| label.eq_ignore_ascii_case("any")) {
+        return Err(refuse(&"in DNS questions, `any` stands for all names"));
+    }
+    // The name of an instance has one more label.
+    if skydns::check_name(&format!("{}.{short}{suffix}", "i".repeat(63)))
+        == Err(skydns::BadName::Long)
+    {
+        return Err(refuse(&"with the zone, it has more than 189 characters"));
+    }
+    Ok(short.to_owned())
+}
+
+fn address(call: &Call) -> Result<Option<String>, Stop> {
+    if !call.flags.is_given("address") {
+        return Ok(None);
+    }
+    let text = call.flags.string("address");
+    let is_name = skydns::check_name(&text).is_ok() && text.contains(char::is_alphabetic);
+    match text.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
+        Ok(ip) if ip.to_canonical().is_unspecified() || ip.is_multicast() => Err(bad(&format!(
+            "clients cannot connect to --address {text}: name an address of this machine, or leave \
+             the flag out"
+        ))),
+        Ok(ip) => Ok(Some(ip.to_canonical().to_string())),
+        Err(_) if is_name => Ok(Some(text)),
+        Err(_) => Err(bad(&format!("--address {text:?} is neither an IP address nor a DNS name"))),
+    }
+}
+
+fn id(call: &Call) -> Result<Option<String>, Stop> {
+    let id = call.flags.string("id").to_ascii_lowercase();
+    match skydns::label(&id) {
+        _ if !call.flags.is_given("id") => Ok(None),
+        label if label == id => Ok(Some(id)),
+        label => Err(bad(&format!("--id {id:?} is no label that DNS allows; {label:?} is one"))),
+    }
+}
+
+fn tags(call: &Call) -> Result<Vec<String>, Stop> {
+    Ok(items(&plain("tag", call.flags.texts("tag").join(","))?).map(str::to_owned).collect())
+}
+
+fn layouts(call: &Call) -> Result<Vec<Layout>, Stop> {
+    let mut layouts = vec![Layout::SkyDns(zone(call)?)];
+    for text in items(&plain("layout", call.flags.texts("layout").join(","))?) {
+        layouts.push(match text.split_once('=').map_or((text, None), |it| (it.0, Some(it.1))) {
+            ("skydns", None) => continue,
+            ("registrator", prefix) => Layout::Registrator(prefix.unwrap_or("/services").into()),
+            ("grpc", prefix) => Layout::Grpc(prefix.unwrap_or_default().into()),
+            _ => {
+                let known = "skydns, registrator[=PREFIX] or grpc[=PREFIX]";
+                return Err(bad(&format!("--layout {text:?} is unknown: write {known}")));
+            }
+        });
+    }
+    Ok(layouts)
+}
+
+fn check(call: &Call) -> Result<Option<Check>, Stop> {
+    let tls = tls::ClientSettings {
+        ca: call.flags.text("check-cacert").map(Into::into),
+        skip_verify: call.flags.is("check-skip-tls-verify"),
+        ..tls::ClientSettings::default()
+    };
+    let text = call.flags.string("check");
+    let has_tls = text.starts_with("https") || text.starts_with("grpcs");
+    if !has_tls && (tls.ca.is_some() || tls.skip_verify) {
+        return Err(bad(&format!("--check {text:?} uses no TLS: write https:///PATH or grpcs")));
+    }
+    let settings = CheckSettings { timeout: time(call, "check-timeout", CHECK_TIME_MIN)?, tls };
+    Check::parse(&text, &settings).map_err(|why| bad(&format!("--check {text:?}: {why}")))
+}
+
+fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|item| !item.is_empty())
+}
+
+/// Refuses a text that would break a line of a configuration file, or be too large for an entry.
+fn plain(flag: &str, text: String) -> Result<String, Stop> {
+    if text.len() > TEXT_MAX_BYTES || text.contains(char::is_control) {
+        let rule = format!("at most {TEXT_MAX_BYTES} bytes, and no control characters");
+        return Err(bad(&format!("--{flag} may have {rule}")));
+    }
+    Ok(text)
+}
+
+fn number(call: &Call, flag: &str, range: RangeInclusive<u32>) -> Result<u32, Stop> {
+    let number = u32::try_from(call.flags.number(flag)).ok().filter(|it| range.contains(it));
+    number
+        .ok_or_else(|| bad(&format!("--{flag} must be from {} to {}", range.start(), range.end())))
+}
+
+fn time(call: &Call, flag: &str, min: Duration) -> Result<Duration, Stop> {
+    let range = min..=Duration::from_secs(TIME_MAX_SECONDS.into());
+    let time = call.flags.time(flag).filter(|time| range.contains(time));
+    time.ok_or_else(|| bad(&format!("--{flag} must be from {}ms to 24h", min.as_millis())))
+}
+
+pub(super) fn bad(text: &str) -> Stop {
+    Stop::error(BAD_ARGUMENTS, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(line: &str) -> Result<Settings, Stop> {
+        let words: Vec<_> = line.split(' ').map(Into::into).collect();
+        Settings::of(&super::super::register::COMMAND.parse(&words).unwrap())
+    }
+
+    #[test]
+    fn flags_make_entries() {
+        for (line, expected) in [
+            ("web --port 80", {
+                r#"/skydns/internal/service/web/10-0-0-1-80 {"host":"10.0.0.1","port":80,"ttl":2}"#
+            }),
+            ("web.service.internal. --port 80 --address [fd00:0::1] --layout skydns", {
+                r#"/skydns/internal/service/web/fd00--1-80 {"host":"fd00::1","port":80,"ttl":2}"#
+            }),
+            (
+                "Web --port 1 --id A --zone lan --prefix /d --weight 5 --priority 7 --tag a,b --tag c",
+                {
+                    r#"/d/lan/web/a {"host":"10.0.0.1","port":1,"priority":7,"weight":5,"ttl":2,"tags":["a","b","c"]}"#
+                },
+            ),
+            ("web --port 1 --id a --address h.lan --layout registrator", "/services/web/a h.lan:1"),
+            ("web --port 1 --id a --layout grpc,registrator=/r", "/r/web/a 10.0.0.1:1"),
+        ] {
+            let Ok(settings) = read(line) else { panic!("{line}") };
+            let instance = settings.instance(settings.address.as_deref().unwrap_or("10.0.0.1"));
+            let last = settings.entries(&instance).pop().unwrap();
+            assert_eq!(format!("{} {}", last.key, last.value), expected);
+        }
+    }
+
+    #[test]
+    fn mistakes_name_the_flag_and_the_cure() {
+        let long = format!("{} --port 1", ["a".repeat(60).as_str(); 3].join("."));
+        for (line, expected) in [
+            ("web", "--port is missing"),
+            ("web --port 65536", "--port must be from 1 to 65535"),
+            ("my/web --port 1", "it has '/'; use letters"),
+            ("any --port 1", "stands for all names"),
+            (&long, "more than 189 characters"),
+            ("web --port 1 --zone a..b", "--zone \"a..b\" is no DNS name"),
+            ("web --port 1 --address 0.0.0.0", "clients cannot connect"),
+            ("web --port 1 --address ::", "clients cannot connect"),
+            ("web --port 1 --address=", "neither an IP address nor a DNS name"),
+            ("web --port 1 --address 10.0.0.256", "neither"),
+            ("web --port 1 --address 10.0.0.1:80", "neither"),
+            ("web --port 1 --id a.b", "\"a-b\" is one"),
+            ("web --port 1 --tag a\nb", "no control characters"),
+            ("web --port 1 --ttl 0", "--ttl must be from 1 to 86400"),
+            ("web --port 1 --rise -1", "--rise must be from 1 to 1000"),
+            ("web --port 1 --check-interval 0s", "from 10ms to 24h"),
+            ("web --port 1 --check ping", "write tcp, /PATH"),
+            ("web --port 1 --check-skip-tls-verify", "uses no TLS"),
+            ("web --port 1 --check https --check-cacert /no/such", "/no/such"),
+            ("web --port 1 --layout consul", "is unknown"),
+        ] {
+            let Err(stop) = read(line) else { panic!("{line}") };
+            assert!(stop.text().contains(expected), "{line}: {}", stop.text());
+        }
+    }
+}

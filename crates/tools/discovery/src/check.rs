@@ -1,0 +1,176 @@
+//! Asks an instance whether it works.
+
+mod command;
+mod network;
+
+use std::time::Duration;
+
+use gonet::Address;
+use tls::ClientSettings;
+
+use network::{Protocol, Target};
+
+/// What all kinds of checks may need.
+#[derive(Clone, Debug)]
+pub struct CheckSettings {
+    /// The time after which a check has failed.
+    pub timeout: Duration,
+    /// Which certificates `https` and `grpcs` accept.
+    pub tls: ClientSettings,
+}
+
+/// Why a text describes no check.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BadCheck {
+    /// The text has none of the known forms.
+    #[error("write tcp, /PATH, an http or https URL, grpc, cmd:COMMAND or none")]
+    Kind,
+    /// The host, port or path of a URL is invalid.
+    #[error("write the URL as SCHEME://[HOST][:PORT][/PATH], without a user or spaces")]
+    Url,
+    /// The file with the CA certificates cannot be used.
+    #[error("{0}")]
+    Tls(String),
+}
+
+/// A way to find out whether an instance works.
+pub struct Check {
+    kind: Kind,
+    timeout: Duration,
+}
+
+enum Kind {
+    Network(Box<Target>),
+    Command(String),
+}
+
+impl Check {
+    /// Reads `tcp`, `http`, `https`, `grpc` or `grpcs`, each perhaps with `://[HOST][:PORT][/PATH]`;
+    /// `/PATH` for HTTP; or `cmd:COMMAND`. For gRPC the path names a service. `none` gives `None`.
+    ///
+    /// # Errors
+    /// See [`BadCheck`].
+    pub fn parse(text: &str, settings: &CheckSettings) -> Result<Option<Self>, BadCheck> {
+        let kind = match text.strip_prefix("cmd:") {
+            Some(line) if line.trim().is_empty() => return Err(BadCheck::Kind),
+            Some(line) => Kind::Command(line.to_owned()),
+            None if text == "none" => return Ok(None),
+            None => Kind::Network(Box::new(target(text, &settings.tls)?)),
+        };
+        Ok(Some(Self { kind, timeout: settings.timeout }))
+    }
+
+    /// Checks the instance at this host and port once. Dropping the future ends a command.
+    ///
+    /// # Errors
+    /// Why the check has failed, in one short line for the user.
+    pub async fn run(&self, host: &str, port: u16) -> Result<(), String> {
+        let instance = Address::new(host, port);
+        let check = async {
+            match &self.kind {
+                Kind::Network(target) => target.check(&instance).await,
+                Kind::Command(line) => command::check(line, &instance).await,
+            }
+        };
+        match tokio::time::timeout(self.timeout, Box::pin(check)).await {
+            Ok(outcome) => outcome.map_err(|reason| one_line(&reason)),
+            Err(_) => Err(format!("no result within {:?}", self.timeout)),
+        }
+    }
+}
+
+/// Greatest length of the reason for a failure, in characters.
+const REASON_MAX_CHARS: usize = 300;
+
+fn one_line(text: &str) -> String {
+    let plain = |c: char| if c.is_control() { ' ' } else { c };
+    text.trim().chars().take(REASON_MAX_CHARS).map(plain).collect()
+}
+
+fn target(text: &str, settings: &ClientSettings) -> Result<Target, BadCheck> {
+    let (scheme, rest) = match text.split_once("://") {
+        _ if text.starts_with('/') => ("http", text),
+        parts => parts.unwrap_or((text, "")),
+    };
+    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let protocol = match scheme {
+        "tcp" if path.is_empty() => Protocol::Tcp,
+        "tcp" => return Err(BadCheck::Url),
+        "http" | "https" if path.is_empty() => Protocol::Http(http::Uri::from_static("/")),
+        "http" | "https" => Protocol::Http(path.parse().map_err(|_| BadCheck::Url)?),
+        "grpc" | "grpcs" => Protocol::Grpc(path.trim_start_matches('/').to_owned()),
+        _ => return Err(BadCheck::Kind),
+    };
+    let (host, port) = host_and_port(authority).ok_or(BadCheck::Url)?;
+    // As in any URL, a host without a port has the port of the scheme.
+    let port = port.or(match scheme {
+        "http" if host.is_some() => Some(80),
+        "https" if host.is_some() => Some(443),
+        _ => None,
+    });
+    let tls = match scheme {
+        "https" => Some(tls::client(settings, tls::Alpn::Http1)),
+        "grpcs" => Some(tls::client(settings, tls::Alpn::Http2)),
+        _ => None,
+    };
+    let tls = tls.transpose().map_err(|error| BadCheck::Tls(error.to_string()))?;
+    Ok(Target { protocol, host, port, tls })
+}
+
+fn host_and_port(authority: &str) -> Option<(Option<String>, Option<u16>)> {
+    let (host, port) = match authority.rsplit_once(':') {
+        Some((host, port)) if !port.ends_with(']') => {
+            (host, Some(port.parse().ok().filter(|port| *port != 0)?))
+        }
+        _ => (authority, None),
+    };
+    let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(inner) => Some(inner.parse::<std::net::Ipv6Addr>().ok()?.to_string()),
+        None if host.is_empty() => None,
+        None => Some(skydns::check_name(host).ok().map(|()| host.to_owned())?),
+    };
+    Some((host, port))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_of_checks() {
+        let tls = ClientSettings { skip_verify: true, ..ClientSettings::default() };
+        let settings = CheckSettings { timeout: Duration::ZERO, tls };
+        for (text, expected) in [
+            ("none", Ok("none")),
+            ("tcp", Ok("Tcp me:8")),
+            ("tcp://:9", Ok("Tcp me:9")),
+            ("http", Ok("Http(/) me:8")),
+            ("/up?to=http://x", Ok("Http(/up?to=http://x) me:8")),
+            ("http://a.lan/up", Ok("Http(/up) a.lan:80")),
+            ("https:///up", Ok("Http(/up) me:8 TLS")),
+            ("https://[::1]", Ok("Http(/) ::1:443 TLS")),
+            ("grpc", Ok(r#"Grpc("") me:8"#)),
+            ("grpcs://10.0.0.1:9/shop.Cart", Ok(r#"Grpc("shop.Cart") 10.0.0.1:9 TLS"#)),
+            ("cmd:test -e /up", Ok("test -e /up")),
+            ("", Err(BadCheck::Kind)),
+            ("cmd: ", Err(BadCheck::Kind)),
+            ("curl http://a", Err(BadCheck::Kind)),
+            ("tcp://a/b", Err(BadCheck::Url)),
+            ("http://a:0", Err(BadCheck::Url)),
+            ("http://a:65536", Err(BadCheck::Url)),
+            ("http://me@a", Err(BadCheck::Url)),
+            ("/a b\r\nX: y", Err(BadCheck::Url)),
+        ] {
+            let shown = Check::parse(text, &settings).map(|check| match check.map(|it| it.kind) {
+                None => "none".to_owned(),
+                Some(Kind::Command(line)) => line,
+                Some(Kind::Network(target)) => {
+                    let Address { host, port } = target.address(&Address::new("me", 8));
+                    let tls = if target.tls.is_some() { " TLS" } else { "" };
+                    format!("{:?} {host}:{port}{tls}", target.protocol)
+                }
+            });
+            assert_eq!(shown, expected.map(str::to_owned), "{text}");
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! Tells an outage, which passes, from a refusal.
+
+use std::time::Duration;
+
+use client::v3::Error;
+use tonic::Code;
+
+/// Pause before a request is repeated after an outage.
+pub(crate) const PAUSE: Duration = Duration::from_millis(200);
+
+/// Whether the request has failed for want of a working member. One that shuts down cuts requests
+/// short with all kinds of codes.
+pub(crate) fn is_outage(error: &Error) -> bool {
+    let is_cut_short = matches!(
+        error.code(),
+        Some(Code::DeadlineExceeded | Code::Cancelled | Code::Internal | Code::Unknown)
+    );
+    is_cut_short
+        || error.is_passing()
+        || error.is_text("etcdserver: too many requests")
+        || matches!(error, Error::DeadlineExceeded { .. })
+}
+
+/// The text of an error; if the time has run out, that of the last attempt.
+pub(crate) fn cause(error: &Error) -> String {
+    match error {
+        Error::DeadlineExceeded { last: Some(last) } => last.to_string(),
+        _ => error.to_string(),
+    }
+}
