@@ -24,14 +24,14 @@ const KEY_EXISTS: u16 = 105;
 const NOT_SERVED: &str = "the cluster does not serve the v2 API; start it with --enable-v2";
 
 /// What we know of a key that we have written.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Written {
-    At {
-        index: u64,
-        value: String,
-    },
-    /// A request got no answer, so the key may have an index that we have not seen.
-    Perhaps(String),
+#[derive(Default)]
+struct Written {
+    /// The index in the last answer; 0 if there was none.
+    index: u64,
+    value: String,
+    /// The value of a request that got no answer. The key may have it, with an index that we have
+    /// not seen.
+    unanswered: Option<String>,
 }
 
 enum Outcome {
@@ -88,7 +88,7 @@ async fn carry_out(
     for (key, outcome) in batch.iter().zip(outcomes) {
         match outcome {
             Ok(Outcome::Ours(Node { modified_index: index, value, .. })) => {
-                written.insert(key.clone(), Written::At { index, value });
+                written.insert(key.clone(), Written { index, value, unanswered: None });
                 keeper.done(key);
             }
             Ok(Outcome::NotOurs) => {
@@ -114,7 +114,8 @@ async fn carry_out(
                 }
                 failure => {
                     if let Some(want) = keeper.plan.wanted().get(key) {
-                        written.insert(key.clone(), Written::Perhaps(want.value.clone()));
+                        written.entry(key.clone()).or_default().unanswered =
+                            Some(want.value.clone());
                     }
                     result = Err(failure);
                 }
@@ -136,14 +137,14 @@ struct Visit<'a> {
 impl Visit<'_> {
     async fn run(self) -> Result<Outcome, Error> {
         match self.written {
-            Some(Written::At { index, value }) => {
+            Some(Written { index, value, unanswered: None }) => {
                 match self.act(Holder::Us, value, *index).await? {
                     Outcome::Raced => {}
                     outcome => return Ok(outcome),
                 }
             }
             None if !self.plan.wanted().contains_key(self.key) => return Ok(Outcome::NotOurs),
-            Some(Written::Perhaps(_)) | None => {}
+            Some(_) | None => {}
         }
         match self.keys.get(self.key, Get { quorum: true, ..Get::default() }).await {
             Ok(found) => {
@@ -158,12 +159,14 @@ impl Visit<'_> {
     /// Who holds a key that lacks the index that we know.
     fn holder(&self, node: &Node) -> Holder {
         let is_wanted = self.plan.wanted().get(self.key).is_some_and(|it| it.value == node.value);
-        // After a restore the key has an older index. It must not expire before we take it again.
+        // If its holder has died, the key should not expire before we take it over.
         let left = Duration::from_secs(node.ttl.unsigned_abs());
         let is_overdue = left + self.timing.renewal < self.timing.ttl();
         match self.written {
             _ if node.expiration.is_none() => Holder::Nobody,
-            Some(Written::Perhaps(value)) if *value == node.value => Holder::Us,
+            Some(written) if written.unanswered.as_ref() == Some(&node.value) => Holder::Us,
+            // Only a restore gives a key an older index.
+            Some(written) if node.modified_index <= written.index => Holder::Us,
             _ if is_wanted && is_overdue => Holder::Us,
             _ => Holder::Other,
         }
