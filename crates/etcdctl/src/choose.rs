@@ -100,6 +100,8 @@ fn choose(
     old: &Result<Request, Stop>,
 ) -> Choice {
     match (new, old) {
+        // `template` reads the keys of both APIs.
+        (Ok(Request::Run(_, call)), _) if call.name() == "template" => Choice::Is(Api::V3),
         _ if variable == Some(Api::V2) => Choice::Is(Api::V2),
         // A command that exists only in v2 is run with v2, even if `ETCDCTL_API` says v3.
         _ if names_v2_command(words) => Choice::Is(Api::V2),

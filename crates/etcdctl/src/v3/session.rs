@@ -130,11 +130,7 @@ pub(crate) async fn silent_client(call: &Call) -> Option<Client> {
 
 impl Session {
     async fn open(call: Call) -> Result<Self, Stop> {
-        if call.globals.is("debug") {
-            for line in debug_lines(&call) {
-                note(&line);
-            }
-        }
+        note_flags(&call);
         let format = Format::of(&call)?;
         let config = config(&call).await?;
         let client = Client::new(config).map_err(|error| match &error {
@@ -223,7 +219,7 @@ pub(crate) fn unusable(code: i32, error: &Error, flags: TlsFlags) -> Stop {
 }
 
 /// Creates the settings of the client from the flags of the program.
-async fn config(call: &Call) -> Result<Config, Stop> {
+pub(crate) async fn config(call: &Call) -> Result<Config, Stop> {
     let flags = &call.globals;
     for name in ["cert", "key", "cacert"] {
         if flags.is_given(name) && flags.text(name).is_none() {
@@ -309,6 +305,13 @@ pub(crate) fn user(call: &Call, prefix: &str, prompt: &str) -> Result<Option<Use
     };
     // Like Go's client, requests no auth token if the password is empty.
     Ok((!password.is_empty()).then_some(User::Password { name, password }))
+}
+
+/// Prints the flags of the program if `--debug` is given.
+pub(crate) fn note_flags(call: &Call) {
+    if call.globals.is("debug") {
+        debug_lines(call).iter().for_each(|line| note(line));
+    }
 }
 
 /// Formats each flag of the program as an environment variable. Passwords and tokens are replaced.

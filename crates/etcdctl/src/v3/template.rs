@@ -1,3 +1,59 @@
-//! `template`: keeps files current that are rendered from keys.
+//! `template`: keeps files current that are rendered from keys. A link named `confd` does the same.
+//!
+//! Source:     discovery.md.
 
-pub(crate) const COMMAND: cli::Command = cli::Command::group("template", "", &[]);
+use std::ffi::OsString;
+
+use cli::{Call, Command, Stop, print};
+use client::HttpProxy;
+use client::v3::Config;
+use templates::{Caller, Settings};
+
+use super::session::{self, BAD_ARGUMENTS};
+
+pub(crate) const COMMAND: Command = Command::new(
+    "template",
+    "",
+    "keep files current that are rendered from keys and services",
+    templates::FLAGS,
+    run,
+)
+.with_go_flags()
+.with_details(
+    "Renders the resources in conf.d/ as confd does, or the templates of --template as consul-template does:\n  \
+     etcdctl template --confdir /etc/confd --watch\n  \
+     etcdctl template --template 'web.tmpl:/etc/nginx/conf.d/web.conf:nginx -s reload'\n\
+     One dash is as good as two. A link named confd to this program takes confd's place.",
+);
+
+fn run(call: &Call) -> Result<(), Stop> {
+    if !call.arguments.is_empty() {
+        let stop = Stop::error(
+            BAD_ARGUMENTS,
+            format!("template takes only flags, not {:?}", call.word(0)),
+        );
+        return Err(
+            stop.with_hint("write --template IN:OUT, and turn a switch off as in --watch=false")
+        );
+    }
+    if call.flags.is("version") {
+        return print(&super::version_text());
+    }
+    let settings = Settings::read(&call.flags, Caller::Etcdctl)?;
+    let mut call = session::with_environment(call)?;
+    call.share("password");
+    session::note_flags(&call);
+    crate::runtime::run(async { templates::run(settings, session::config(&call).await?).await })
+}
+
+/// Runs a command line of confd.
+pub(crate) fn run_as_confd(words: &[OsString]) -> Result<(), Stop> {
+    let (flags, caller) = templates::confd_flags(words)?;
+    if flags.is("version") {
+        return print(&format!("confd 0.16.0 (etch {})\n", config::version::ETCH));
+    }
+    let settings = Settings::read(&flags, caller)?;
+    let mut config = Config::new(vec!["127.0.0.1:2379".to_owned()]);
+    config.http_proxy = HttpProxy::from_environment();
+    crate::runtime::run(templates::run(settings, config))
+}

@@ -47,6 +47,11 @@ impl Call {
         stop.with_hints(self.flags.wrong_choices().chain(self.globals.wrong_choices()))
     }
 
+    /// Gives a flag of the program the value of the command's flag of the same name, which hides it.
+    pub fn share(&mut self, name: &'static str) {
+        self.globals.given.extend(self.flags.last(name).map(|value| (name, value.clone())));
+    }
+
     /// The words with which the command is called, such as `member add`.
     #[must_use]
     pub fn name(&self) -> String {
@@ -73,6 +78,18 @@ pub struct Flags {
 impl Flags {
     pub(crate) fn of(table: &'static [Flag]) -> Self {
         Self { given: Vec::new(), table }
+    }
+
+    /// Parses words as Go's package `flag` does: the first plain word ends the flags. Returns that
+    /// word and all after it, too.
+    ///
+    /// # Errors
+    /// The error text of that package if a flag is wrong.
+    pub fn leading(
+        table: &'static [Flag],
+        words: &[OsString],
+    ) -> Result<(Self, Vec<OsString>), String> {
+        crate::parse::go_flag::leading(table, words).map(|parsed| (parsed.flags, parsed.arguments))
     }
 
     pub(crate) fn table(&self) -> &'static [Flag] {

@@ -1,0 +1,249 @@
+//! Compares a text with its destination, stages it, and puts it in place.
+//!
+//! Invariants: a staged file is never readable for more users than the destination will be. After
+//!             an error the destination has its old text.
+
+use std::ffi::OsStr;
+use std::fs::{self, File, Metadata, Permissions};
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::fd::AsRawFd as _;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::{
+    FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown,
+};
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+use nix::fcntl::{AT_FDCWD, AtFlags, FallocateFlags, fallocate};
+use nix::unistd::{AccessFlags, faccessat, getegid, geteuid};
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use crate::log::cause;
+use crate::mark::Mark;
+
+/// The mode of a new file whose resource names none.
+const DEFAULT_MODE: u32 = 0o644;
+/// The mode of a staged file that will not become the destination itself.
+const PRIVATE_MODE: u32 = 0o600;
+/// This much of a destination's name is part of the name of its staged file.
+const NAME_MAX_BYTES: usize = 200;
+/// This much of the old text is read, unless the new one is larger.
+const OLD_TEXT_MAX_BYTES: u64 = 64 << 20;
+
+/// What a resource says about its destination, besides the text.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Attributes {
+    pub(crate) mode: Option<u32>,
+    pub(crate) uid: Option<u32>,
+    pub(crate) gid: Option<u32>,
+    /// Whether an existing file keeps an owner that is not named, instead of getting this program's.
+    pub(crate) keeps_owner: bool,
+    pub(crate) is_in_place: bool,
+}
+
+/// A destination as it is now, and what it is to become.
+pub(crate) struct Destination {
+    /// Absolute, and without links.
+    target: PathBuf,
+    /// Where the staged file and the mark are: beside the target if that is allowed.
+    workplace: PathBuf,
+    old: Option<(Metadata, Vec<u8>)>,
+    text: Vec<u8>,
+    mode: u32,
+    /// `None` for the one that the file has.
+    uid: Option<u32>,
+    gid: Option<u32>,
+    is_in_place: bool,
+}
+
+/// A staged file. It is removed when this is dropped.
+pub(crate) struct Staged {
+    pub(crate) path: PathBuf,
+    pub(crate) is_kept: bool,
+}
+
+impl Drop for Staged {
+    fn drop(&mut self) {
+        if !self.is_kept {
+            // A check may have removed it.
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+/// The same for all paths that lead to one file, whether that exists or not.
+pub(crate) fn identity(dest: &Path) -> PathBuf {
+    resolve(dest).or_else(|_| std::path::absolute(dest)).unwrap_or_default()
+}
+
+fn resolve(dest: &Path) -> io::Result<PathBuf> {
+    let dest = std::path::absolute(dest)?;
+    match (dest.canonicalize(), dest.parent(), dest.file_name()) {
+        (Err(error), ..) if error.kind() == ErrorKind::NotFound && dest.is_symlink() => {
+            Err(io::Error::other("it is a link to a file that does not exist"))
+        }
+        (Err(error), Some(directory), Some(name)) if error.kind() == ErrorKind::NotFound => {
+            let absent =
+                || io::Error::other(format!("there is no directory {}", directory.display()));
+            let path = directory.canonicalize().map_err(|_| absent())?.join(name);
+            let is_directory = dest.as_os_str().as_bytes().ends_with(b"/");
+            if is_directory { Err(io::Error::other("it ends with /")) } else { Ok(path) }
+        }
+        (resolved, ..) => resolved,
+    }
+}
+
+impl Destination {
+    /// Looks at `dest`, which is to get `text`.
+    pub(crate) fn inspect(dest: &Path, text: Vec<u8>, wanted: Attributes) -> io::Result<Self> {
+        let target = resolve(dest)?;
+        let old = match target.metadata() {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            Ok(old) if old.is_dir() => return Err(io::Error::other("it is a directory")),
+            Ok(old) if !old.is_file() => return Err(io::Error::other("it is not a regular file")),
+            old => {
+                let (mut bytes, limit) =
+                    (Vec::new(), OLD_TEXT_MAX_BYTES.max(text.len() as u64 + 1));
+                File::open(&target)?.take(limit).read_to_end(&mut bytes)?;
+                Some((old?, bytes))
+            }
+        };
+        let directory = target.parent().unwrap_or(&target);
+        let is_closed = old.is_some()
+            && faccessat(AT_FDCWD, directory, AccessFlags::W_OK, AtFlags::AT_EACCESS).is_err();
+        let is_in_place =
+            is_closed || (old.is_some() && (wanted.is_in_place || is_mounted(&target)));
+        let takes_over = !wanted.keeps_owner && !is_in_place;
+        Ok(Self {
+            workplace: if is_closed { std::env::temp_dir() } else { directory.to_owned() },
+            mode: wanted
+                .mode
+                .or(old.as_ref().map(|(old, _)| old.mode() & 0o7777))
+                .unwrap_or(DEFAULT_MODE),
+            uid: wanted.uid.or(takes_over.then(|| geteuid().as_raw())),
+            gid: wanted.gid.or(takes_over.then(|| getegid().as_raw())),
+            target,
+            old,
+            text,
+            is_in_place,
+        })
+    }
+
+    /// The old and the new text.
+    pub(crate) fn texts(&self) -> (Option<&[u8]>, &[u8]) {
+        (self.old.as_ref().map(|(_, text)| &text[..]), &self.text)
+    }
+
+    pub(crate) fn is_current(&self) -> bool {
+        self.texts().0 == Some(&self.text) && self.wrong_attributes().is_empty()
+    }
+
+    /// Describes each attribute that differs, as in `has mode 0644 should be 0600`.
+    pub(crate) fn wrong_attributes(&self) -> Vec<String> {
+        let Some((old, _)) = &self.old else { return Vec::new() };
+        let ids = [("UID", old.uid(), self.uid), ("GID", old.gid(), self.gid)].map(
+            |(name, is, wanted)| {
+                wanted.filter(|it| *it != is).map(|it| format!("has {name} {is} should be {it}"))
+            },
+        );
+        let (is, wanted) = (old.mode() & 0o7777, self.mode);
+        let mode = (is != wanted).then(|| format!("has mode {is:04o} should be {wanted:04o}"));
+        ids.into_iter().chain([mode]).flatten().collect()
+    }
+
+    pub(crate) fn mark(&self) -> Mark {
+        Mark::new(&self.workplace, &self.target)
+    }
+
+    /// Writes the text to a new file, from which a check can read it.
+    pub(crate) fn stage(&self) -> io::Result<Staged> {
+        let name = self.target.file_name().unwrap_or_default().as_bytes();
+        let number = SmallRng::from_os_rng().random::<u32>().to_string();
+        let name = [b".", &name[..name.len().min(NAME_MAX_BYTES)], number.as_bytes()].concat();
+        let path = self.workplace.join(OsStr::from_bytes(&name));
+        let mut file =
+            File::options().write(true).create_new(true).mode(PRIVATE_MODE).open(&path)?;
+        let staged = Staged { path, is_kept: false };
+        file.write_all(&self.text)?;
+        // Elsewhere the directory of the destination would not protect it.
+        if self.target.parent() == Some(&self.workplace) {
+            self.give_attributes(&file)?;
+        }
+        if !self.is_in_place {
+            file.sync_all()?;
+        }
+        Ok(staged)
+    }
+
+    /// Makes the text that of the destination, durably. A check may have edited the staged file.
+    pub(crate) fn replace(&self, staged: &mut Staged) -> io::Result<()> {
+        if !self.is_in_place {
+            match fs::rename(&staged.path, &self.target) {
+                Err(error) if error.kind() == ErrorKind::ResourceBusy => {}
+                renamed => {
+                    renamed?;
+                    staged.is_kept = true;
+                    // Some file systems cannot sync a directory, and the file is in place by now.
+                    let _ = File::open(&self.workplace).and_then(|directory| directory.sync_all());
+                    return Ok(());
+                }
+            }
+        }
+        self.overwrite(&fs::read(&staged.path)?)
+    }
+
+    fn overwrite(&self, text: &[u8]) -> io::Result<()> {
+        let file = File::options().write(true).open(&self.target)?;
+        // A full disk must show before the old text is touched.
+        let length = i64::try_from(text.len()).unwrap_or(i64::MAX);
+        if let Err(error @ (Errno::ENOSPC | Errno::EDQUOT)) =
+            fallocate(&file, FallocateFlags::FALLOC_FL_KEEP_SIZE, 0, length)
+        {
+            return Err(error.into());
+        }
+        if !self.wrong_attributes().is_empty() {
+            self.give_attributes(&file)?;
+        }
+        let write = |text: &[u8]| {
+            file.write_all_at(text, 0)?;
+            file.set_len(text.len() as u64)?;
+            file.sync_all()
+        };
+        write(text).inspect_err(|_| drop(self.texts().0.map(write)))
+    }
+
+    fn give_attributes(&self, file: &File) -> io::Result<()> {
+        let (is, mut mode) = (file.metadata()?, self.mode);
+        let (uid, gid) =
+            (self.uid.filter(|it| *it != is.uid()), self.gid.filter(|it| *it != is.gid()));
+        if uid.or(gid).is_some() {
+            let refused =
+                |error| io::Error::other(format!("cannot change its owner: {}", cause(&error)));
+            fchown(file, uid, gid).map_err(refused)?;
+        }
+        if let Some((old, _)) = &self.old {
+            // Only root may keep the owner. What was meant for the old group is not for another.
+            if self.uid.is_none() && old.uid() != is.uid() {
+                let _ = fchown(file, Some(old.uid()), None);
+            }
+            if self.gid.is_none()
+                && old.gid() != is.gid()
+                && fchown(file, None, Some(old.gid())).is_err()
+            {
+                mode = (mode & !0o070) | (mode & (mode << 3) & 0o070);
+            }
+        }
+        file.set_permissions(Permissions::from_mode(mode))
+    }
+}
+
+/// Whether a file is mounted by itself, as into a container.
+fn is_mounted(target: &Path) -> bool {
+    let mount = |path: &Path| {
+        let file = File::open(path).ok()?;
+        let facts = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd())).ok()?;
+        facts.lines().find(|line| line.starts_with("mnt_id:")).map(str::to_owned)
+    };
+    matches!((mount(target), target.parent().and_then(mount)), (Some(own), Some(other)) if own != other)
+}

@@ -1,0 +1,201 @@
+//! What the engine remembers of each destination between its jobs.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow::{Break, Continue};
+use std::sync::Arc;
+
+use gotemplate::Wanted;
+use tokio::task::AbortHandle;
+
+use super::{Engine, Flow, Message};
+use crate::catalog::{Listing, Plan};
+use crate::job::{self, Done, Failure, Job, Report};
+use crate::log::Level;
+use crate::mark::Mark;
+use crate::schedule::{FileId, Outcome, Reload};
+use crate::settings::{Mode, Settings};
+use crate::shell;
+use crate::store::{self, Needs};
+
+/// Greatest number of keys, prefixes and services that one template may ask for.
+const WANTED_MAX: usize = 20_000;
+/// How often in a row a template may ask for more, because one key names the next.
+const ROUNDS_MAX: u32 = 64;
+
+pub(super) struct File {
+    plan: Arc<Plan>,
+    wanted: BTreeSet<Wanted>,
+    rounds: u32,
+    /// Of the keys at the last success.
+    digest: Option<u64>,
+    /// Whether the next job renders even if the keys are the same.
+    is_forced: bool,
+    is_first: bool,
+    mark: Option<Mark>,
+    /// The last failure. It is logged again only after a change.
+    error: Option<String>,
+    job: Option<(AbortHandle, Arc<Plan>)>,
+}
+
+impl File {
+    fn new(plan: Arc<Plan>) -> Self {
+        let wanted = BTreeSet::new();
+        Self {
+            plan,
+            wanted,
+            rounds: 0,
+            digest: None,
+            is_forced: true,
+            is_first: true,
+            mark: None,
+            error: None,
+            job: None,
+        }
+    }
+
+    pub(super) fn needs(&self, settings: &Settings) -> Needs {
+        job::needs(&self.plan.resource, &self.wanted, settings)
+    }
+
+    /// Notes what the template has asked for. Returns whether that differs from before.
+    fn want(&mut self, mut wanted: BTreeSet<Wanted>, result: &mut Result<Done, Failure>) -> bool {
+        self.rounds += 1;
+        if !matches!(result, Ok(Done::Incomplete)) {
+            self.rounds = 0;
+        } else if self.rounds > ROUNDS_MAX || wanted.len() > WANTED_MAX {
+            let text = format!(
+                "the template asks for more than {WANTED_MAX} keys, or follows more than {ROUNDS_MAX} in a row"
+            );
+            (*result, self.rounds) = (Err(Failure::Template(text)), 0);
+            wanted.clear();
+        } else {
+            // Without the rest, a template could alternate between two sets of keys.
+            wanted.extend(self.wanted.iter().cloned());
+        }
+        std::mem::replace(&mut self.wanted, wanted) != self.wanted
+    }
+}
+
+impl Engine {
+    /// Takes over the resources of a scan.
+    pub(super) fn adopt(&mut self, Listing { plans, problems }: Listing) {
+        problems.difference(&self.problems).for_each(|problem| self.settings.log.error(problem));
+        self.schedule.lacks_files = !problems.is_empty();
+        self.has_failed |= !problems.is_empty();
+        self.problems = problems;
+        for (id, file) in self.files.iter().filter(|(id, _)| !plans.contains_key(id)) {
+            let dest = file.plan.resource.dest.display();
+            self.settings
+                .log
+                .info(format_args!("Target config {dest} stays, but is no longer updated"));
+            file.job.iter().for_each(|(job, _)| job.abort());
+            self.schedule.remove(*id);
+        }
+        self.files.retain(|id, _| plans.contains_key(id));
+        for (id, plan) in plans {
+            if self.files.get(&id).is_some_and(|file| Arc::ptr_eq(&file.plan, &plan)) {
+                continue;
+            }
+            let resource = &plan.resource;
+            let dest = resource.dest.to_string_lossy();
+            let reload = resource.reload.as_ref().map(|line| Reload {
+                line: shell::fill(line, &dest, &dest),
+                timeout: resource.reload_timeout,
+                pause: resource.reload_pause,
+            });
+            self.schedule.set(id, resource.wait, reload, self.began.elapsed());
+            let file = self.files.entry(id).or_insert_with(|| File::new(Arc::clone(&plan)));
+            file.mark.take_if(|_| plan.resource.reload.is_none()).iter().for_each(Mark::clear);
+            (file.plan, file.is_forced, file.error) = (plan, true, None);
+        }
+        self.are_routes_stale = true;
+    }
+
+    pub(super) fn render_all(&mut self) {
+        for (id, file) in &mut self.files {
+            (file.is_forced, file.error) = (true, None);
+            self.schedule.refresh(*id, self.began.elapsed());
+        }
+    }
+
+    pub(super) fn start_job(&mut self, id: FileId) {
+        let Some(file) = self.files.get_mut(&id) else { return };
+        let job = Job {
+            settings: Arc::clone(&self.settings),
+            store: Arc::clone(&self.store),
+            plan: Arc::clone(&file.plan),
+            wanted: file.wanted.clone(),
+            digest: file.digest.take().filter(|_| !file.is_forced),
+            is_first: file.is_first,
+        };
+        file.is_forced = false;
+        let inbox = self.inbox.clone();
+        let task = self.tasks.spawn(async move {
+            let _ = inbox.send(Message::Finished(id, Box::pin(job.run()).await)).await;
+        });
+        file.job = Some((task, Arc::clone(&file.plan)));
+    }
+
+    pub(super) fn finished(
+        &mut self,
+        id: FileId,
+        Report { mut result, wanted, digest }: Report,
+    ) -> Flow {
+        let Some(file) = self.files.get_mut(&id) else { return Continue(()) };
+        let Some((_, plan)) = file.job.take() else { return Continue(()) };
+        self.are_routes_stale |= wanted.is_some_and(|wanted| file.want(wanted, &mut result));
+        if matches!(result, Ok(Done::Unchanged | Done::Written(_))) {
+            (file.digest, file.is_first, file.error) = (digest, false, None);
+        }
+        let outcome = match result {
+            Ok(Done::Incomplete) => Outcome::Incomplete,
+            Ok(Done::Unchanged) => Outcome::Unchanged,
+            Ok(Done::Written(mark)) => {
+                file.mark = mark.or(file.mark.take());
+                Outcome::Written
+            }
+            Err(failure) => {
+                self.failed(id, &plan, failure)?;
+                Outcome::Failed
+            }
+        };
+        if outcome != Outcome::Incomplete && digest.is_some() && self.outage.take().is_some() {
+            self.settings.log.info("The cluster answers again");
+        }
+        self.schedule.finished(id, outcome, self.began.elapsed());
+        Continue(())
+    }
+
+    fn failed(&mut self, id: FileId, plan: &Plan, failure: Failure) -> Flow {
+        let (settings, resource) = (&self.settings, &plan.resource);
+        let Some(file) = self.files.get_mut(&id) else { return Continue(()) };
+        let is_repeated = settings.mode != Mode::Once;
+        let about = |error| format!("{error} ({} stays as it is)", resource.dest.display());
+        self.has_failed = true;
+        let (level, text, last) = match failure {
+            Failure::Template(error)
+                if is_repeated && settings.is_error_fatal && resource.is_from_flag() =>
+            {
+                let cure = "-template-error-fatal=false would go on";
+                return Break(Err(settings.log.fatal(format!("{}; {cure}", about(error)))));
+            }
+            Failure::Read(store::Failure::Outage(error)) => (Level::Error, error, &mut self.outage),
+            Failure::AbsentKey(error) if is_repeated => {
+                (Level::Warning, format!("Waiting for a key: {}", about(error)), &mut file.error)
+            }
+            Failure::Read(store::Failure::Refused(error))
+            | Failure::Template(error)
+            | Failure::AbsentKey(error) => (Level::Error, about(error), &mut file.error),
+            Failure::File(error) => (Level::Error, error, &mut file.error),
+        };
+        settings.log.write(if last.as_ref() == Some(&text) { Level::Debug } else { level }, &text);
+        *last = Some(text);
+        Continue(())
+    }
+
+    pub(super) fn unmark(&mut self, id: FileId) {
+        if let Some(mark) = self.files.get_mut(&id).and_then(|file| file.mark.take()) {
+            mark.clear();
+        }
+    }
+}

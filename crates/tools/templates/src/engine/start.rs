@@ -1,0 +1,133 @@
+//! Sets up a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cli::Stop;
+use client::v3::Config;
+use tokio::sync::{Notify, mpsc};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{Engine, INBOX_MAX, Message};
+use crate::catalog::Catalog;
+use crate::log::{Log, cause};
+use crate::schedule::{Rules, Schedule};
+use crate::settings::{Mode, Settings};
+use crate::span::Routes;
+use crate::store::Store;
+use crate::watches::Watches;
+
+/// Jobs side by side while watching. Otherwise they run in the order of their names, as in confd,
+/// because a check may need a file that comes before it.
+const WATCH_WIDTH: usize = 16;
+/// Pause between two looks at resources and templates: this much, and some more for each resource,
+/// so that the share of the CPU stays the same.
+const SCAN_PAUSE: Duration = Duration::from_millis(500);
+const SCAN_PAUSE_EACH: Duration = Duration::from_millis(4);
+
+/// Renders the files of `settings`: once, or until a signal comes or the child ends. `config` has
+/// the settings of the client that hold unless `settings` names others.
+///
+/// # Errors
+/// With exit code 1 if the run cannot begin, if a single run has not written and reloaded every
+/// file, or after a fatal error of a template. With the child's exit code, unless that is 0.
+pub async fn run(settings: Settings, mut config: Config) -> Result<(), Stop> {
+    let (settings, (sender, mut inbox)) = (Arc::new(settings), mpsc::channel(INBOX_MAX));
+    let log = &settings.log;
+    if let Some(confdir) =
+        settings.confdir.as_ref().filter(|it| settings.resources.is_empty() && !it.exists())
+    {
+        let (confdir, cure) =
+            (confdir.display(), "name one with -confdir, or a template with -template");
+        log.warning(format_args!(
+            "Cannot load template resources: confdir '{confdir}' does not exist; {cure}"
+        ));
+        return Ok(());
+    }
+    log.info(format_args!("Backend set to {}", settings.backend.name()));
+    settings.connect(&mut config).await.map_err(|error| log.fatal(error))?;
+    log.info(format_args!("Backend source(s) set to {}", config.endpoints.join(", ")));
+    let store = Store::new(config, settings.backend, settings.request_timeout, log);
+    let store = Arc::new(store.map_err(|error| log.fatal(error))?);
+    let caught = settings.signals.catch(settings.exec.is_some(), &sender);
+    caught.map_err(|error| log.fatal(format!("Cannot wait for signals: {}", cause(&error))))?;
+
+    let mut catalog = Catalog::new(Arc::clone(&settings));
+    catalog.scan().map_err(|error| log.fatal(error))?;
+    if catalog.count() == 0 {
+        log.warning("Found no templates");
+    }
+    let mut engine = Engine::new(Arc::clone(&settings), store, sender.clone());
+    engine.adopt(catalog.listing());
+    if settings.mode != Mode::Once {
+        if engine.has_failed && settings.is_error_fatal && settings.confdir.is_none() {
+            return Err(Stop::silent(1));
+        }
+        tokio::spawn(scan(catalog, Arc::clone(&engine.scan_now), sender.clone(), log.clone()));
+    }
+    if let Mode::Every(interval) = settings.mode {
+        tokio::spawn(tick(interval, sender));
+    }
+    let end = engine.work(&mut inbox).await.break_value().unwrap_or(Ok(()));
+    engine.end(&mut inbox, end).await
+}
+
+impl Engine {
+    fn new(settings: Arc<Settings>, store: Arc<Store>, inbox: mpsc::Sender<Message>) -> Self {
+        let is_watching = settings.mode == Mode::Watch;
+        let watches = is_watching
+            .then(|| Watches::new(Arc::clone(&store), inbox.clone(), settings.log.clone()));
+        let schedule = Schedule::new(Rules {
+            is_once: settings.mode == Mode::Once,
+            width: if is_watching { WATCH_WIDTH } else { 1 },
+            has_child: settings.exec.is_some(),
+        });
+        Self {
+            settings,
+            store,
+            began: Instant::now(),
+            inbox,
+            schedule,
+            files: BTreeMap::new(),
+            tasks: JoinSet::new(),
+            watches,
+            routes: Routes::default(),
+            are_routes_stale: false,
+            scan_now: Arc::default(),
+            problems: BTreeSet::new(),
+            outage: None,
+            has_failed: false,
+            child: None,
+        }
+    }
+}
+
+/// Reports each change of the resources and templates.
+async fn scan(mut catalog: Catalog, now: Arc<Notify>, inbox: mpsc::Sender<Message>, log: Log) {
+    let mut last_error = None;
+    loop {
+        let count = u32::try_from(catalog.count()).unwrap_or(u32::MAX);
+        let _ = timeout(SCAN_PAUSE + SCAN_PAUSE_EACH * count, now.notified()).await;
+        let scanned = spawn_blocking(move || {
+            let listing = catalog.scan().map(|has_changed| has_changed.then(|| catalog.listing()));
+            (catalog, listing)
+        });
+        let Ok((returned, listing)) = scanned.await else { return };
+        catalog = returned;
+        let error = listing.as_ref().err().cloned();
+        error.iter().filter(|_| error != last_error).for_each(|error| log.error(error));
+        last_error = error;
+        if let Ok(Some(listing)) = listing {
+            let _ = inbox.send(Message::Scanned(listing)).await;
+        }
+    }
+}
+
+async fn tick(interval: Duration, inbox: mpsc::Sender<Message>) {
+    loop {
+        sleep(interval).await;
+        let _ = inbox.send(Message::Tick).await;
+    }
+}

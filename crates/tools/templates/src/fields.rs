@@ -1,0 +1,126 @@
+//! Reads the fields of a TOML file as leniently as confd does, and names the place of each mistake.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+/// Greatest size of confd.toml and of a resource.
+pub(crate) const TOML_MAX_BYTES: u64 = 1 << 20;
+
+/// Reads a file that a person has written.
+pub(crate) fn read_text(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
+    // Opening a pipe would wait for a writer.
+    if !path.metadata()?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let mut bytes = Vec::new();
+    File::open(path)?.take(max_bytes + 1).read_to_end(&mut bytes)?;
+    match bytes[..] {
+        _ if bytes.len() as u64 > max_bytes => {
+            Err(io::Error::other(format!("it is larger than {} MiB", max_bytes >> 20)))
+        }
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [_, 0, _, 0, ..] | [0, _, 0, _, ..] => {
+            Err(io::Error::other("it is saved as UTF-16; save it as UTF-8"))
+        }
+        _ => Ok(bytes),
+    }
+}
+
+/// Prepares TOML for [`Fields::parse`]. Comments may be in any encoding.
+pub(crate) fn decode(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').replace("\r\n", "\n")
+}
+
+/// One table of a file. Case, `_` and `-` do not matter in names, and unknown fields are ignored.
+/// Each error begins with a line and a column.
+#[derive(Default)]
+pub(crate) struct Fields<'a> {
+    text: &'a str,
+    table: DeTable<'a>,
+}
+
+impl<'a> Fields<'a> {
+    pub(crate) fn parse(text: &'a str) -> Result<Self, String> {
+        let table = DeTable::parse(text).map_err(|error| {
+            located(text, error.span().map_or(0, |span| span.start), error.message())
+        })?;
+        Ok(Self { text, table: table.into_inner() })
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.find(name).is_some()
+    }
+
+    pub(crate) fn table(&self, name: &str) -> Result<Option<Self>, String> {
+        let Some(value) = self.find(name) else { return Ok(None) };
+        let table = value.get_ref().as_table();
+        let table = table.ok_or_else(|| self.wrong(name, value, "it must be one table"))?;
+        Ok(Some(Self { text: self.text, table: table.clone() }))
+    }
+
+    /// Returns a text, a number or a boolean as text; `None` if the field is absent or empty.
+    pub(crate) fn text(&self, name: &str) -> Result<Option<String>, String> {
+        self.parsed(name, |text| Ok(text.to_owned()))
+    }
+
+    /// Like [`Self::text`], but converts the text.
+    pub(crate) fn parsed<T>(
+        &self,
+        name: &str,
+        parse: fn(&str) -> Result<T, String>,
+    ) -> Result<Option<T>, String> {
+        let Some(value) = self.find(name) else { return Ok(None) };
+        let text = self.scalar(name, value)?;
+        let parsed = (!text.is_empty()).then(|| parse(&text)).transpose();
+        parsed.map_err(|reason| self.wrong(name, value, &reason))
+    }
+
+    /// Returns a list of texts. A single text counts as a list.
+    pub(crate) fn texts(&self, name: &str) -> Result<Vec<String>, String> {
+        let Some(value) = self.find(name) else { return Ok(Vec::new()) };
+        let items = value.get_ref().as_array().map_or(std::slice::from_ref(value), |it| &it[..]);
+        items.iter().map(|item| self.scalar(name, item)).collect()
+    }
+
+    fn find(&self, name: &str) -> Option<&Spanned<DeValue<'a>>> {
+        let plain = |name: &str| name.replace(['_', '-'], "").to_lowercase();
+        let similar = || self.table.iter().find(|(key, _)| plain(key.get_ref()) == plain(name));
+        self.table.get(name).or_else(|| Some(similar()?.1))
+    }
+
+    fn scalar(&self, name: &str, value: &Spanned<DeValue<'_>>) -> Result<String, String> {
+        match value.get_ref() {
+            DeValue::String(text) if text.contains(char::REPLACEMENT_CHARACTER) => {
+                Err(self.wrong(name, value, "it is not UTF-8; save the file as UTF-8"))
+            }
+            DeValue::String(text) => Ok(text.to_string()),
+            DeValue::Integer(number) => Ok(number.to_string()),
+            DeValue::Boolean(is_on) => Ok(is_on.to_string()),
+            _ => Err(self.wrong(name, value, "it must be a text in quotes")),
+        }
+    }
+
+    fn wrong(&self, name: &str, value: &Spanned<DeValue<'_>>, reason: &str) -> String {
+        located(self.text, value.span().start, &format!("{name}: {reason}"))
+    }
+}
+
+fn located(text: &str, offset: usize, reason: &str) -> String {
+    let before = text.get(..offset).unwrap_or(text);
+    let line = before.matches('\n').count() + 1;
+    let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
+    format!("line {line}, column {column}: {reason}")
+}
+
+pub(crate) fn switch(text: &str) -> Result<bool, String> {
+    config::flags::parse_bool(text).ok_or_else(|| format!("{text:?} is neither true nor false"))
+}
+
+pub(crate) fn duration(text: &str) -> Result<std::time::Duration, String> {
+    let nanos = config::duration::parse_nanos(text.trim()).and_then(|it| u64::try_from(it).ok());
+    let nanos = nanos.ok_or_else(|| format!("{text:?} is no duration such as 500ms or 2s"))?;
+    Ok(std::time::Duration::from_nanos(nanos))
+}

@@ -1,0 +1,226 @@
+//! The flags of confd and consul-template, and the command line of a link named `confd`.
+
+use std::ffi::OsString;
+use std::fmt::Write as _;
+use std::sync::LazyLock;
+
+use cli::{Flag, Flags, Kind, Stop};
+
+use crate::settings::Caller;
+
+/// confd's exit code for a wrong flag.
+const BAD_FLAG: i32 = 2;
+
+/// The flags of `etcdctl template`.
+pub const FLAGS: &[Flag] = &[
+    Flag::new(
+        &["template"],
+        Kind::Texts,
+        "IN:OUT[:COMMAND]: render IN to OUT, then run COMMAND; may be repeated",
+    ),
+    Flag::new(&["confdir"], Kind::Path, "directory with conf.d/ and templates/").or("/etc/confd"),
+    Flag::new(&["config-file"], Kind::Path, "file with settings; flags override it")
+        .or("/etc/confd/confd.toml"),
+    Flag::new(&["onetime", "once"], Kind::Switch, "render each file once, and exit"),
+    Flag::new(
+        &["watch"],
+        Kind::Switch,
+        "render after each change of the keys; the default with --template",
+    ),
+    Flag::number(&["interval"], "seconds between renders without --watch").or("600"),
+    Flag::new(
+        &["wait", "debounce"],
+        Kind::Text,
+        "MIN[:MAX]: render after MIN without a change, at the latest after MAX",
+    ),
+    Flag::new(&["noop"], Kind::Switch, "print the difference; write nothing and run nothing"),
+    Flag::new(&["dry"], Kind::Switch, "print each file; write nothing and run nothing"),
+    Flag::new(&["sync-only"], Kind::Switch, "write the files, but run no check and no reload"),
+    Flag::new(
+        &["in-place"],
+        Kind::Switch,
+        "write into existing files, so that containers which mount them see it",
+    ),
+    Flag::new(&["keep-stage-file"], Kind::Switch, "keep the staged files"),
+    Flag::new(&["check-cmd-timeout"], Kind::Time, "time limit of a check; 0 for none").or("30s"),
+    Flag::new(&["reload-cmd-timeout"], Kind::Time, "time limit of a reload; 0 for none").or("60s"),
+    Flag::new(&["template-error-fatal"], Kind::Switch, "exit if a template of --template fails")
+        .or("true"),
+    Flag::new(
+        &["prefix"],
+        Kind::Text,
+        "key below which the keys are; replaces the prefix of each resource",
+    ),
+    Flag::new(
+        &["join-prefix"],
+        Kind::Switch,
+        "put --prefix in front of the prefix of each resource instead",
+    ),
+    Flag::new(&["zone"], Kind::Text, "zone of the services").or(skydns::ZONE),
+    Flag::new(&["dns-prefix"], Kind::Text, "key below which the zones are").or(skydns::PREFIX),
+    Flag::new(
+        &["exec"],
+        Kind::Text,
+        "command to run once all files exist, and to restart after a change",
+    ),
+    Flag::new(
+        &["exec-reload-signal"],
+        Kind::Text,
+        "signal for that command after a change, instead of a restart",
+    ),
+    Flag::new(&["exec-kill-signal"], Kind::Text, "signal that stops that command").or("SIGINT"),
+    Flag::new(&["exec-kill-timeout"], Kind::Time, "time after that signal until SIGKILL").or("30s"),
+    Flag::new(
+        &["exec-splay"],
+        Kind::Time,
+        "longest random pause before a restart or reload signal",
+    )
+    .or("0s"),
+    Flag::new(&["reload-signal"], Kind::Text, "signal at which all files are rendered again")
+        .or("SIGHUP"),
+    Flag::new(&["kill-signal"], Kind::Text, "signal at which this program ends, besides SIGTERM")
+        .or("SIGINT"),
+    Flag::new(&["backend"], Kind::Text, "etcd (v2 if it has the key, else v3), etcdv2 or etcdv3")
+        .or("etcd"),
+    Flag::new(&["backend-timeout"], Kind::Time, "time limit of a request").or("3s"),
+    Flag::new(&["node", "n"], Kind::Texts, "endpoint of the cluster; may be repeated"),
+    Flag::new(
+        &["srv-domain"],
+        Kind::Text,
+        "domain whose SRV records _BACKEND._tcp name the endpoints",
+    ),
+    Flag::new(&["srv-record"], Kind::Text, "full name of the SRV records that name the endpoints"),
+    Flag::new(&["scheme"], Kind::Text, "http or https, for endpoints from SRV records"),
+    Flag::new(&["client-ca-keys"], Kind::Path, "file with the CA certificates to trust"),
+    Flag::new(&["client-cert"], Kind::Path, "file with the client's certificate"),
+    Flag::new(&["client-key"], Kind::Path, "file with the private key of that certificate"),
+    Flag::new(
+        &["client-insecure"],
+        Kind::Switch,
+        "do not check the server's certificate; only for tests",
+    ),
+    Flag::new(&["basic-auth"], Kind::Switch, "log in with --username and --password"),
+    Flag::new(&["username"], Kind::Text, "name of the user, with --basic-auth"),
+    Flag::new(&["password"], Kind::Text, "password of the user"),
+    Flag::new(&["log-level"], Kind::Text, "error, warn, info or debug").or("info"),
+    Flag::new(&["version"], Kind::Switch, "print the version, and exit"),
+];
+
+/// Flags of confd's other backends. Scripts pass them whatever the backend is.
+const OTHER_BACKENDS: Flag = Flag::new(
+    &[
+        "auth-token",
+        "auth-type",
+        "app-id",
+        "user-id",
+        "role-id",
+        "secret-id",
+        "path",
+        "table",
+        "separator",
+        "file",
+        "filter",
+    ],
+    Kind::Text,
+    "for backends other than etcd; no effect",
+);
+const KEYRING: Flag =
+    Flag::new(&["secret-keyring"], Kind::Path, "refused: encrypted values are not supported");
+
+static CONFD_FLAGS: LazyLock<Vec<Flag>> =
+    LazyLock::new(|| [FLAGS, &[OTHER_BACKENDS, KEYRING]].concat());
+
+/// The commands of the fork abtreece/confd, which are its backends.
+const FORK_COMMANDS: &[&str] = &[
+    "etcd",
+    "consul",
+    "vault",
+    "redis",
+    "zookeeper",
+    "dynamodb",
+    "ssm",
+    "acm",
+    "secretsmanager",
+    "env",
+    "file",
+];
+
+/// Parses the words of `confd`, as Go's package `flag` does, or those of the fork's `confd etcd`.
+///
+/// # Errors
+/// The usage: with exit code 2 after a wrong flag, with 0 after `-help`.
+pub fn confd_flags(words: &[OsString]) -> Result<(Flags, Caller), Stop> {
+    let parse = |words: &[OsString]| {
+        Flags::leading(&CONFD_FLAGS, words)
+            .map_err(|error| Stop::new(BAD_FLAG, format!("{error}\n{}", usage())))
+    };
+    let (mut flags, mut rest) = parse(words)?;
+    let mut caller = Caller::Confd;
+    if let Some(command) = rest.first().filter(|word| FORK_COMMANDS.iter().any(|it| word == it)) {
+        // The fork has no v2.
+        let backend = if command == "etcd" { "etcdv3".into() } else { command.clone() };
+        let before = &words[..words.len() - rest.len()];
+        (flags, rest) = parse(&[&["-backend".into(), backend], before, &rest[1..]].concat())?;
+        caller = Caller::Fork;
+    }
+    if flags.is("help") {
+        return Err(Stop::new(0, usage()));
+    }
+    if flags.text("secret-keyring").is_some() {
+        return Err(Stop::plain("-secret-keyring: encrypted values are not supported"));
+    }
+    if let Some(word) = rest.first() {
+        cli::hint(&format!("{word:?} is no flag, so it is ignored with all that follows it"));
+    }
+    Ok((flags, caller))
+}
+
+fn usage() -> String {
+    let mut text = "Usage of confd:\n".to_owned();
+    for flag in &*CONFD_FLAGS {
+        let value = if flag.kind == Kind::Switch { "" } else { " value" };
+        let (names, help) = (flag.names.join(", -"), flag.help.replace("--", "-"));
+        let _ = write!(text, "  -{names}{value}\n    \t{help}");
+        if !flag.default.is_empty() {
+            let _ = write!(text, " (default {})", flag.default);
+        }
+        text.push('\n');
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(line: &str) -> Result<(Flags, Caller), Stop> {
+        confd_flags(&line.split(' ').map(OsString::from).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn the_first_plain_word_ends_the_flags() {
+        let (flags, caller) = parse("-table t --watch=false -onetime true -noop").unwrap();
+        assert!(flags.is("onetime") && !flags.is("noop") && !flags.is("watch"));
+        assert_eq!(caller, Caller::Confd);
+    }
+
+    #[test]
+    fn the_fork_has_flags_on_both_sides_of_its_backend() {
+        let (flags, caller) = parse("--onetime etcd --node a -n b").unwrap();
+        assert_eq!((caller, flags.string("backend").as_str()), (Caller::Fork, "etcdv3"));
+        assert!(flags.is("onetime") && flags.texts("node") == ["a", "b"]);
+    }
+
+    #[test]
+    fn mistakes_and_help_print_the_usage() {
+        for (line, code, text) in [
+            ("-bogus", 2, "flag provided but not defined: -bogus\nUsage of confd:\n"),
+            ("-interval x", 2, "invalid value \"x\" for flag -interval: parse error\nUsage"),
+            ("-h", 0, "Usage of confd:\n"),
+            ("-secret-keyring k", 1, "-secret-keyring: "),
+        ] {
+            let stop = parse(line).unwrap_err();
+            assert!(stop.code() == code && stop.text().starts_with(text), "{line}: {stop:?}");
+        }
+    }
+}

@@ -1,0 +1,284 @@
+//! One attempt to bring a destination up to date: read, render, compare, check, replace.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::ops::Bound::{Included, Unbounded};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use gotemplate::{Data, Instance, Keys, Services, Wanted};
+
+use crate::catalog::Plan;
+use crate::command::{self, IfAbandoned};
+use crate::destination::{Destination, Staged};
+use crate::log::cause;
+use crate::mark::Mark;
+use crate::resource::Resource;
+use crate::settings::{Output, Settings};
+use crate::span::Span;
+use crate::store::{self, Found, Needs, Store};
+use crate::{preview, shell};
+
+/// What a job starts from.
+pub(crate) struct Job {
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) store: Arc<Store>,
+    pub(crate) plan: Arc<Plan>,
+    /// What the template has asked for so far. The watches cover it before the job reads it.
+    pub(crate) wanted: BTreeSet<Wanted>,
+    /// Of the keys from which the destination was rendered last, unless it is to be rendered anyway.
+    pub(crate) digest: Option<u64>,
+    /// Whether no job has yet looked for a mark of an earlier run.
+    pub(crate) is_first: bool,
+}
+
+/// How a job has ended.
+pub(crate) struct Report {
+    pub(crate) result: Result<Done, Failure>,
+    /// What the template has asked for, if it was rendered.
+    pub(crate) wanted: Option<BTreeSet<Wanted>>,
+    pub(crate) digest: Option<u64>,
+}
+
+/// What a job has achieved.
+pub(crate) enum Done {
+    Unchanged,
+    /// The destination needs its reload, and has a mark if there is one.
+    Written(Option<Mark>),
+    /// The template has asked for something that was not read.
+    Incomplete,
+}
+
+/// Why a job has failed.
+pub(crate) enum Failure {
+    Read(store::Failure),
+    Template(String),
+    /// consul-template's `key` has named this key, which does not exist.
+    AbsentKey(String),
+    File(String),
+}
+
+/// What is left to do after the render.
+enum Step {
+    Done(Done),
+    Check(Box<Destination>, Staged),
+}
+
+/// The parts of the store that a resource reads.
+pub(crate) fn needs(resource: &Resource, wanted: &BTreeSet<Wanted>, settings: &Settings) -> Needs {
+    let service = |wanted: &Wanted| match wanted {
+        Wanted::Service(name) => Some(Span::tree(&settings.zone.key_of(name))),
+        Wanted::AllServices => Some(Span::tree(&settings.zone.key_of(""))),
+        Wanted::Key(_) | Wanted::Prefix(_) => None,
+    };
+    Needs {
+        keys: named_spans(resource, wanted).map(|(_, span)| span).collect(),
+        services: wanted.iter().filter_map(service).collect(),
+        are_keys_required: !resource.is_from_flag(),
+    }
+}
+
+/// The keys of a resource, each with the name under which the template sees it.
+fn named_spans<'a>(
+    resource: &'a Resource,
+    wanted: &'a BTreeSet<Wanted>,
+) -> impl Iterator<Item = (&'a str, Span)> {
+    let asked = wanted.iter().filter_map(|wanted| match wanted {
+        Wanted::Key(name) => Some((name.as_str(), false)),
+        Wanted::Prefix(name) => Some((name.strip_suffix('/').unwrap_or(name), true)),
+        Wanted::Service(_) | Wanted::AllServices => None,
+    });
+    resource.keys.iter().map(|key| (key.as_str(), true)).chain(asked).map(|(name, is_tree)| {
+        let is_joined = resource.prefix.is_empty() || name.is_empty() || name.starts_with('/');
+        let key = format!("{}{}{name}", resource.prefix, if is_joined { "" } else { "/" });
+        (name, Span { key, is_tree })
+    })
+}
+
+/// The keys of one span.
+fn inside<'a>(found: &'a Found, span: &'a Span) -> impl Iterator<Item = (&'a Bytes, &'a Bytes)> {
+    let start = span.key.as_bytes();
+    let from = found.values.range::<[u8], _>((Included(start), Unbounded));
+    from.take_while(move |(key, _)| key.starts_with(start)).filter(|(key, _)| span.has(key))
+}
+
+impl Job {
+    pub(crate) async fn run(self) -> Report {
+        let job = Arc::new(self);
+        let mut report = Report { result: Ok(Done::Unchanged), wanted: None, digest: None };
+        report.result = job.attempt(&mut report).await;
+        report
+    }
+
+    async fn attempt(self: &Arc<Self>, report: &mut Report) -> Result<Done, Failure> {
+        let resource = &self.plan.resource;
+        let needs = needs(resource, &self.wanted, &self.settings);
+        let found = self.store.read(&needs).await.map_err(Failure::Read)?;
+        report.digest = Some(found.digest());
+        if report.digest == self.digest {
+            return Ok(Done::Unchanged);
+        }
+        let (wanted, step) = self.blocking(move |job| job.render(&found)).await?;
+        report.wanted = Some(wanted);
+        let (destination, mut staged) = match step? {
+            Step::Done(done) => return Ok(done),
+            Step::Check(destination, staged) => (destination, staged),
+        };
+        if let Some(check) = &resource.check {
+            let line = shell::fill(
+                check,
+                &staged.path.to_string_lossy(),
+                &resource.dest.to_string_lossy(),
+            );
+            self.settings.log.debug(format_args!("Running {line}"));
+            let ended = command::run(&line, resource.check_timeout, IfAbandoned::Kill).await;
+            if let Some(error) = ended.error() {
+                // The same failure has the same text, although each staged file has another name.
+                let error = error.replace(&*staged.path.to_string_lossy(), "{{.src}}");
+                let dest = resource.dest.display();
+                return Err(Failure::File(format!(
+                    "Config check failed: {error} ({dest} stays as it is)"
+                )));
+            }
+            self.settings.log.debug(format_args!("Output: {}", ended.output));
+        }
+        self.blocking(move |job| {
+            job.replace(&destination, &mut staged).map_err(|error| job.unwritable(&error))
+        })
+        .await?
+    }
+
+    /// Works on another thread, because templates look up names and disks may be slow.
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        let job = Arc::clone(self);
+        // The engine ends when no job holds the store any more, so the job is dropped last.
+        let done = tokio::task::spawn_blocking(move || (work(&job), job)).await;
+        done.map(|(result, _)| result).map_err(|error| Failure::File(error.to_string()))
+    }
+
+    fn render(&self, found: &Found) -> (BTreeSet<Wanted>, Result<Step, Failure>) {
+        let data =
+            Data { keys: Arc::new(self.keys(found)), services: Arc::new(self.services(found)) };
+        let rendered = self.plan.template.render(&data);
+        let step = match rendered.output {
+            _ if !rendered.wanted.is_subset(&self.wanted) => Ok(Step::Done(Done::Incomplete)),
+            Ok(text) => self.compare(text),
+            Err(error) if error.absent_key().is_some() => {
+                Err(Failure::AbsentKey(error.to_string()))
+            }
+            Err(error) => Err(Failure::Template(error.to_string())),
+        };
+        (rendered.wanted, step)
+    }
+
+    fn keys(&self, found: &Found) -> Keys {
+        let mut keys = Keys::new();
+        for (name, span) in named_spans(&self.plan.resource, &self.wanted) {
+            keys.extend(inside(found, &span).map(|(key, value)| {
+                let name = [name.as_bytes(), &key[span.key.len()..]].concat();
+                (if name.is_empty() { Bytes::from("/") } else { name.into() }, value.clone())
+            }));
+        }
+        keys
+    }
+
+    fn services(&self, found: &Found) -> Services {
+        let (zone, mut services) = (&self.settings.zone, Services::new());
+        let instances = |name: &str| {
+            let span = Span::tree(&zone.key_of(name));
+            let found = inside(found, &span).filter_map(|(key, value)| zone.instance(key, value));
+            found
+                .map(|it| (it.service, Instance { id: it.id, record: it.record }))
+                .collect::<Vec<_>>()
+        };
+        if self.wanted.contains(&Wanted::AllServices) {
+            for (name, instance) in instances("") {
+                services.entry(name).or_default().push(instance);
+            }
+        }
+        for wanted in &self.wanted {
+            // As in DNS, `db` also has the instances of `eu.db`.
+            if let Wanted::Service(name) = wanted {
+                services
+                    .insert(name.clone(), instances(name).into_iter().map(|(_, it)| it).collect());
+            }
+        }
+        services.retain(|_, instances| !instances.is_empty());
+        services
+    }
+
+    fn compare(&self, text: Vec<u8>) -> Result<Step, Failure> {
+        let (resource, log, output) =
+            (&self.plan.resource, &self.settings.log, self.settings.output);
+        let (dest, name) = (&resource.dest, resource.dest.display());
+        let unwritable = |error| self.unwritable(&error);
+        if output == Output::PrintText {
+            preview::print_text(dest, &text).map_err(Failure::File)?;
+            return Ok(Step::Done(Done::Unchanged));
+        }
+        if let Some(directory) =
+            dest.parent().filter(|it| resource.is_from_flag() && *it != "" && !it.exists())
+        {
+            if output == Output::PrintDifference {
+                preview::print_difference(dest, None, &text).map_err(Failure::File)?;
+                return Ok(Step::Done(Done::Unchanged));
+            }
+            std::fs::create_dir_all(directory).map_err(unwritable)?;
+        }
+        let destination =
+            Destination::inspect(dest, text, resource.attributes).map_err(unwritable)?;
+        if destination.is_current() {
+            log.debug(format_args!("Target config {name} in sync"));
+            let mark = destination.mark();
+            if self.is_first
+                && output == Output::Write
+                && resource.reload.is_some()
+                && mark.is_set()
+            {
+                log.info(format_args!("Target config {name} still needs its reload"));
+                return Ok(Step::Done(Done::Written(Some(mark))));
+            }
+            return Ok(Step::Done(Done::Unchanged));
+        }
+        destination.wrong_attributes().iter().for_each(|it| log.info(format_args!("{name} {it}")));
+        log.info(format_args!("Target config {name} out of sync"));
+        if self.settings.keeps_stage_file {
+            let mut kept = destination.stage().map_err(unwritable)?;
+            log.info(format_args!("Keeping staged file: {}", kept.path.display()));
+            kept.is_kept = true;
+        }
+        if output == Output::PrintDifference {
+            let (old, new) = destination.texts();
+            preview::print_difference(dest, old, new).map_err(Failure::File)?;
+            log.warning(format_args!("Noop mode enabled. {name} will not be modified"));
+            return Ok(Step::Done(Done::Unchanged));
+        }
+        let staged = destination.stage().map_err(unwritable)?;
+        Ok(Step::Check(Box::new(destination), staged))
+    }
+
+    fn replace(&self, destination: &Destination, staged: &mut Staged) -> io::Result<Done> {
+        let resource = &self.plan.resource;
+        // The mark comes first, so that no crash leaves a new file without its reload.
+        let mark = resource.reload.is_some().then(|| destination.mark());
+        let is_new = mark.as_ref().map_or(Ok(false), Mark::set)?;
+        destination
+            .replace(staged)
+            .inspect_err(|_| mark.iter().filter(|_| is_new).for_each(Mark::clear))?;
+        self.settings
+            .log
+            .info(format_args!("Target config {} has been updated", resource.dest.display()));
+        Ok(Done::Written(mark))
+    }
+
+    fn unwritable(&self, error: &io::Error) -> Failure {
+        Failure::File(format!(
+            "Cannot write {}: {}",
+            self.plan.resource.dest.display(),
+            cause(error)
+        ))
+    }
+}

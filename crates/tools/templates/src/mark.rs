@@ -1,0 +1,39 @@
+//! The mark that says that a destination has been written but not reloaded, also to a later run.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use nix::unistd::geteuid;
+
+/// An empty file. Its name begins with `.` and ends with `~`, which programs that include a whole
+/// directory skip.
+#[derive(Clone, Debug)]
+pub(crate) struct Mark(PathBuf);
+
+impl Mark {
+    /// The mark for the file `target`, in `directory`.
+    pub(crate) fn new(directory: &Path, target: &Path) -> Self {
+        let checksum = crc32c::crc32c(target.as_os_str().as_encoded_bytes());
+        Self(directory.join(format!(".reload-{}-{checksum:08x}~", geteuid())))
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        // In the directory for temporary files, anybody can make a file of this name.
+        self.0.symlink_metadata().is_ok_and(|file| file.uid() == geteuid().as_raw())
+    }
+
+    /// Returns whether it was not set before.
+    pub(crate) fn set(&self) -> io::Result<bool> {
+        match File::create_new(&self.0) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
+            created => created.map(|_| true),
+        }
+    }
+
+    pub(crate) fn clear(&self) {
+        // A mark that stays costs one more reload at the next start.
+        let _ = fs::remove_file(&self.0);
+    }
+}

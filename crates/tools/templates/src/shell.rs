@@ -1,0 +1,157 @@
+//! Puts paths into command lines, with the quotes that the shell needs at that place.
+
+/// Where the shell is in a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Within {
+    Single,
+    Double,
+    Parentheses,
+    Backticks,
+}
+
+/// Follows the quotes of a line.
+#[derive(Default)]
+struct Scanner {
+    open: Vec<Within>,
+    is_escaped: bool,
+    last: char,
+}
+
+impl Scanner {
+    fn read(&mut self, letter: char) {
+        let last = std::mem::replace(&mut self.last, letter);
+        if std::mem::take(&mut self.is_escaped) {
+            self.last = '\\';
+            return;
+        }
+        match (self.open.last(), letter) {
+            (Some(Within::Single), '\'')
+            | (Some(Within::Double), '"')
+            | (Some(Within::Parentheses), ')')
+            | (Some(Within::Backticks), '`') => drop(self.open.pop()),
+            (Some(Within::Single), _) => {}
+            (_, '\\') => self.is_escaped = true,
+            (_, '`') => self.open.push(Within::Backticks),
+            (Some(Within::Double), '(') if last == '$' => self.open.push(Within::Parentheses),
+            (Some(Within::Double), _) => {}
+            (_, '(') => self.open.push(Within::Parentheses),
+            (_, '\'') => self.open.push(Within::Single),
+            (_, '"') => self.open.push(Within::Double),
+            _ => {}
+        }
+    }
+
+    fn quote(&self, path: &str) -> String {
+        // A plain path stays plain, so that it also passes through `ssh` and `sh -c`.
+        if path.chars().all(|it| it.is_alphanumeric() || "/._-+,:@%".contains(it)) {
+            return path.to_owned();
+        }
+        let single = path.replace('\'', r"'\''");
+        let quoted = match self.open.last() {
+            Some(Within::Single) => single,
+            Some(Within::Double) => with_backslashes(path, "\\$`\""),
+            _ => format!("'{single}'"),
+        };
+        if self.open.contains(&Within::Backticks) {
+            with_backslashes(&quoted, "\\$`")
+        } else {
+            quoted
+        }
+    }
+}
+
+fn with_backslashes(text: &str, special: &str) -> String {
+    text.chars()
+        .flat_map(|it| special.contains(it).then_some('\\').into_iter().chain([it]))
+        .collect()
+}
+
+/// Replaces `{{.src}}` and `{{.dest}}`, and `{{"{{"}}` by the braces that it stands for. Other
+/// braces stay, because tools such as `docker inspect` have templates of their own.
+pub(crate) fn fill(line: &str, src: &str, dest: &str) -> String {
+    let (mut filled, mut scanner, mut rest) = (String::new(), Scanner::default(), line);
+    while let Some(letter) = rest.chars().next() {
+        let (text, after) = match action(rest) {
+            Some((".src", after)) => (scanner.quote(src), after),
+            Some((".dest", after)) => (scanner.quote(dest), after),
+            Some((r#""{{""#, after)) => ("{{".to_owned(), after),
+            _ => {
+                scanner.read(letter);
+                (letter.to_string(), &rest[letter.len_utf8()..])
+            }
+        };
+        filled.push_str(&text);
+        rest = after;
+    }
+    filled
+}
+
+/// Splits `{{ inside }}after`.
+fn action(text: &str) -> Option<(&str, &str)> {
+    let (inside, after) = text.strip_prefix("{{")?.split_once("}}")?;
+    Some((inside.trim_matches([' ', '-']), after))
+}
+
+/// Makes the shell give way to a single command, so that signals reach the command itself.
+pub(crate) fn with_exec(line: &str) -> String {
+    const BUILT_IN: &[&str] = &["exec", "exit", "eval", "."];
+    let (line, mut scanner) = (line.trim(), Scanner::default());
+    let is_single = line.chars().all(|letter| {
+        let is_plain = scanner.open.is_empty() && !scanner.is_escaped;
+        let is_operator = match letter {
+            '&' => !matches!(scanner.last, '>' | '<'),
+            '(' => scanner.last != '$',
+            _ => matches!(letter, ';' | '|' | '\n'),
+        };
+        scanner.read(letter);
+        !(is_plain && is_operator)
+    });
+    match line.split_whitespace().next() {
+        Some(first) if is_single && first.contains('=') => format!("exec env {line}"),
+        Some(first) if is_single && !BUILT_IN.contains(&first) => format!("exec {line}"),
+        _ => line.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shell_sees_the_path_whatever_quotes_are_around_it() {
+        let lines = [
+            "printf %s {{.src}}",
+            "printf %s '{{ .dest }}'",
+            r#"printf %s "{{.src}}""#,
+            r#": \' "'" '"'; printf %s {{.src}}"#,
+            r#"printf %s "$(printf %s {{.src}})""#,
+            r#"printf %s "$(printf %s "{{.src}}")""#,
+            r#"x=`printf %s '{{.src}}'`; printf %s "$x""#,
+        ];
+        for path in ["/a/.b1", "/a b/it's \"$HOME\" `x` $(y);\\*\nz"] {
+            let script = lines.map(|line| fill(line, path, path)).join("\necho\n");
+            let shell = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&shell.stdout), [path; 7].join("\n"), "{script}");
+        }
+    }
+
+    #[test]
+    fn other_braces_stay() {
+        let line = r#"docker inspect -f '{{.State}} {{"{{"}}.Id}}' {{.src}} {{"#;
+        assert_eq!(fill(line, "/s", "/d"), "docker inspect -f '{{.State}} {{.Id}}' /s {{");
+    }
+
+    #[test]
+    fn only_a_single_command_replaces_the_shell() {
+        for (line, before) in [
+            ("nginx -g 'daemon off;' 2>&1", "exec "),
+            ("app $(hostname)", "exec "),
+            ("PORT=1 app", "exec env "),
+            ("exit 7", ""),
+            ("cd /a && app", ""),
+            ("(app)", ""),
+        ] {
+            assert_eq!(with_exec(line), format!("{before}{line}"));
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Names of signals, and what each one means to this program.
+
+use std::io;
+
+use nix::sys::signal::Signal::{
+    self, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH,
+};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc::Sender;
+
+use crate::engine::Message;
+
+/// Signals that go to the child, unless they have a meaning here.
+const PASSED_ON: [Signal; 6] = [SIGHUP, SIGINT, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH];
+
+/// The signals that the settings give a meaning.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OwnSignals {
+    pub(crate) reload: Option<Signal>,
+    pub(crate) kill: Option<Signal>,
+}
+
+impl OwnSignals {
+    /// Sends these signals and SIGTERM to the engine; with a child, also those for the child.
+    pub(crate) fn catch(self, has_child: bool, inbox: &Sender<Message>) -> io::Result<()> {
+        let own = [self.reload, self.kill, Some(SIGTERM)];
+        let is_caught =
+            |it: &Signal| own.contains(&Some(*it)) || (has_child && PASSED_ON.contains(it));
+        for caught in Signal::iterator().filter(is_caught) {
+            let (mut stream, inbox) = (signal(SignalKind::from_raw(caught as i32))?, inbox.clone());
+            tokio::spawn(async move {
+                while stream.recv().await.is_some()
+                    && inbox.send(Message::Signal(caught)).await.is_ok()
+                {}
+            });
+        }
+        Ok(())
+    }
+}
+
+/// Parses `SIGHUP` or `hup`. The empty text and `SIGNULL` mean none.
+pub(crate) fn parse(text: &str) -> Result<Option<Signal>, String> {
+    let name = text.to_ascii_uppercase();
+    match name.strip_prefix("SIG").unwrap_or(&name) {
+        "" | "NULL" => Ok(None),
+        name => match format!("SIG{name}").parse() {
+            Ok(signal) => Ok(Some(signal)),
+            Err(_) => Err(format!("{text:?} is no signal such as SIGHUP")),
+        },
+    }
+}
+
+/// Like [`parse`], for a signal to this program.
+pub(crate) fn parse_caught(text: &str) -> Result<Option<Signal>, String> {
+    match parse(text)? {
+        Some(signal) if signal != SIGTERM && !PASSED_ON.contains(&signal) => Err(format!(
+            "{signal} cannot be used; take SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1 or SIGUSR2"
+        )),
+        signal => Ok(signal),
+    }
+}

@@ -1,0 +1,208 @@
+//! Reads keys of v2.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use client::v3::{self, User};
+use client::{Client, Config, Credentials, Error, Get, Keys, Node};
+
+use super::{Backend, Failure, Found, outage};
+use crate::span::Span;
+
+/// For how long a cluster without v2 is not asked again.
+const CLOSED_MEMORY: Duration = Duration::from_secs(60);
+/// How often several keys are read in order to see them at one index. If they keep changing, the
+/// last read counts, and the watch brings another.
+const ATTEMPTS_MAX: usize = 4;
+
+const NOT_FOUND: u16 = 100;
+const NOT_A_DIRECTORY: u16 = 104;
+const UNAUTHORIZED: u16 = 110;
+
+/// The v2 API of the cluster.
+pub(crate) struct V2 {
+    pub(crate) keys: Keys,
+    endpoints: String,
+    /// The newest index that a watch has seen; 0 without watches.
+    index: AtomicU64,
+    /// Whether v2 has ever had a key for us. From then on its absence is an error, or a proxy's
+    /// error page would empty the files.
+    is_used: AtomicBool,
+    closed_at: Mutex<Option<Instant>>,
+}
+
+/// The answer for one key.
+struct Answer {
+    index: u64,
+    /// The error if the key is absent.
+    node: Result<Node, String>,
+}
+
+impl V2 {
+    pub(super) fn new(
+        v3: &v3::Client,
+        of_v3: v3::Config,
+        limit: Option<Duration>,
+    ) -> Result<Self, Error> {
+        let mut config = Config::new(v3.v2()?.endpoints());
+        (config.tls, config.http_proxy) = (of_v3.tls, of_v3.http_proxy);
+        (config.dial_timeout, config.header_timeout) = (of_v3.dial_timeout, limit);
+        if let Some(User::Password { name, password }) = of_v3.user {
+            config.credentials = Some(Credentials { user: name, password });
+        }
+        Ok(Self {
+            keys: Client::new(config)?.keys(),
+            endpoints: of_v3.endpoints.join(", "),
+            index: AtomicU64::new(0),
+            is_used: AtomicBool::new(false),
+            closed_at: Mutex::default(),
+        })
+    }
+
+    /// Adds the keys of `spans` to `found`. Returns the spans that v2 lacks, with the error for
+    /// each but an empty root; `None` if the cluster has no v2.
+    pub(super) async fn read(
+        &self,
+        spans: &[Span],
+        backend: Backend,
+        found: &mut Found,
+    ) -> Result<Option<BTreeMap<Span, Option<String>>>, Failure> {
+        let may_close = backend == Backend::Either && !self.is_used.load(Relaxed);
+        let closed_at = || self.closed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if may_close && closed_at().is_some_and(|at| at.elapsed() < CLOSED_MEMORY) {
+            return Ok(None);
+        }
+        let answers = match self.read_at_one_index(spans).await {
+            Err(error) if may_close && Self::is_closed(&error) => {
+                *closed_at() = Some(Instant::now());
+                return Ok(None);
+            }
+            answers => answers.map_err(|error| self.failure(&error))?,
+        };
+        let mut absent = BTreeMap::new();
+        for (span, answer) in spans.iter().zip(answers) {
+            match answer.node {
+                Err(error) => drop(absent.insert(span.clone(), Some(error))),
+                Ok(node) if span.key.is_empty() && is_empty(&node) => {
+                    drop(absent.insert(span.clone(), None))
+                }
+                Ok(node) => {
+                    self.is_used.store(true, Relaxed);
+                    add(node, span, found)?;
+                }
+            }
+        }
+        Ok(Some(absent))
+    }
+
+    /// Whether v2 has any key.
+    pub(super) async fn has_keys(&self) -> Result<bool, Failure> {
+        let root = self.get("/", Get::default()).await.map_err(|error| self.failure(&error))?;
+        Ok(root.node.is_ok_and(|root| !is_empty(&root)))
+    }
+
+    /// Asks a quorum for the present index. The user must be allowed to read `span`.
+    pub(crate) async fn present_index(&self, span: &Span) -> Result<u64, Error> {
+        let before = self.index.load(Relaxed);
+        let index = self.get(&span.key, Get { quorum: true, ..Get::default() }).await?.index;
+        if index < before {
+            // The cluster was restored from a backup.
+            self.index.store(index, Relaxed);
+        }
+        self.advance(index);
+        Ok(index)
+    }
+
+    /// Makes later reads see at least this index.
+    pub(crate) fn advance(&self, index: u64) {
+        self.index.fetch_max(index, Relaxed);
+        *self.closed_at.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
+    /// Whether the cluster serves no v2, or none for users of v3.
+    pub(crate) fn is_closed(error: &Error) -> bool {
+        match error {
+            Error::Key(error) => {
+                error.code == UNAUTHORIZED && error.cause.starts_with("v3 auth is on")
+            }
+            _ => *error == Error::InvalidJson,
+        }
+    }
+
+    /// Whether the user may not read the key.
+    pub(crate) fn is_denial(error: &Error) -> bool {
+        error.is_code(UNAUTHORIZED) && !Self::is_closed(error)
+    }
+
+    /// v2 has no reads at a past index. Two rounds with equal answers show that nothing has
+    /// changed between them.
+    async fn read_at_one_index(&self, spans: &[Span]) -> Result<Vec<Answer>, Error> {
+        let mut answers: Vec<Answer> = Vec::new();
+        for _ in 0..ATTEMPTS_MAX {
+            let before = std::mem::take(&mut answers);
+            for span in spans {
+                answers.push(self.read_span(span).await?);
+            }
+            let is_equal = |(one, other): (&Answer, &Answer)| {
+                one.node.as_ref().ok() == other.node.as_ref().ok()
+            };
+            if answers.iter().all(|answer| answer.index == answers[0].index)
+                || (!before.is_empty() && before.iter().zip(&answers).all(is_equal))
+            {
+                break;
+            }
+        }
+        Ok(answers)
+    }
+
+    /// A quorum read of v2 is a write to the log. It is saved if the member has come as far as the watches.
+    async fn read_span(&self, span: &Span) -> Result<Answer, Error> {
+        let how = Get { recursive: span.is_tree, sorted: true, quorum: false };
+        let least = self.index.load(Relaxed);
+        if least > 0 {
+            let answer = self.get(&span.key, how).await?;
+            if answer.index >= least {
+                return Ok(answer);
+            }
+        }
+        self.get(&span.key, Get { quorum: true, ..how }).await
+    }
+
+    async fn get(&self, key: &str, how: Get) -> Result<Answer, Error> {
+        match self.keys.get(if key.is_empty() { "/" } else { key }, how).await {
+            Ok(response) => Ok(Answer { index: response.index, node: Ok(response.node) }),
+            Err(Error::Key(error)) if matches!(error.code, NOT_FOUND | NOT_A_DIRECTORY) => {
+                Ok(Answer { index: error.index, node: Err(error.to_string()) })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn failure(&self, error: &Error) -> Failure {
+        let cause = match error {
+            Error::Unavailable(all) if !all.0.is_empty() => {
+                return outage(&self.endpoints, &all.0[0].to_string());
+            }
+            Error::InvalidJson => "the endpoint does not serve v2".to_owned(),
+            _ => error.to_string(),
+        };
+        Failure::Refused(format!("Cannot read from v2: {cause}; -backend etcdv3 asks v3 alone"))
+    }
+}
+
+fn is_empty(directory: &Node) -> bool {
+    directory.nodes.as_ref().is_none_or(Vec::is_empty)
+}
+
+fn add(root: Node, span: &Span, found: &mut Found) -> Result<(), Failure> {
+    let mut nodes = vec![root];
+    while let Some(node) = nodes.pop() {
+        nodes.extend(node.nodes.into_iter().flatten());
+        if !node.dir && span.has(node.key.as_bytes()) {
+            found.add(node.key.into(), node.value.into(), node.modified_index)?;
+        }
+    }
+    Ok(())
+}

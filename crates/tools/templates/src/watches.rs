@@ -1,0 +1,215 @@
+//! Watches what the templates read, with few watches for many templates.
+//!
+//! Invariants: whenever a watch begins, or begins again, it says so once it is in force, and all that it covers
+//!             is read again. So no change falls between a read and a watch, whatever has happened
+//!             to the cluster's history.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::v3::etcdserverpb::WatchCreateRequest;
+use client::{Error, Watch};
+use tokio::sync::mpsc::Sender;
+use tokio::task::AbortHandle;
+use tokio::time::{sleep, timeout};
+
+use crate::engine::Message;
+use crate::log::Log;
+use crate::schedule::retry_pause;
+use crate::span::{Span, cover};
+use crate::store::{Backend, Needs, Store, V2, is_denial};
+
+/// Pause before a watch of v2 tries to reach the cluster again.
+const OUTAGE_PAUSE: Duration = Duration::from_millis(500);
+/// After this long without an event, a watch of v2 checks that its member is still part of the
+/// cluster. A cluster without v2 is asked again as often.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The error code of v2 for a watch that has fallen behind the history.
+const HISTORY_CLEARED: u16 = 401;
+
+/// One of the two stores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Api {
+    V2,
+    V3,
+}
+
+/// What a watch reports.
+pub(crate) enum News {
+    /// The watch of this key has begun. Anything below it may have changed before.
+    Began(String),
+    Changed(Vec<String>),
+    /// The user may not read all of this span.
+    Denied(Api, Span),
+}
+
+/// The running watches.
+pub(crate) struct Watches {
+    reporter: Reporter,
+    running: BTreeMap<(Api, Span), AbortHandle>,
+    denied: BTreeMap<Api, BTreeSet<Span>>,
+}
+
+#[derive(Clone)]
+struct Reporter {
+    store: Arc<Store>,
+    inbox: Sender<Message>,
+    log: Log,
+}
+
+impl Watches {
+    pub(crate) fn new(store: Arc<Store>, inbox: Sender<Message>, log: Log) -> Self {
+        Self {
+            reporter: Reporter { store, inbox, log },
+            running: BTreeMap::new(),
+            denied: BTreeMap::new(),
+        }
+    }
+
+    /// Avoids this span from the next call of [`Self::follow`] on, where a narrower one will do.
+    /// Returns whether that is news.
+    pub(crate) fn deny(&mut self, api: Api, span: Span) -> bool {
+        self.denied.entry(api).or_default().insert(span)
+    }
+
+    /// Starts and ends watches, so that they cover `needs`.
+    pub(crate) fn follow(&mut self, needs: Needs) {
+        let backend = self.reporter.store.backend;
+        let Needs { keys, services: mut for_v3, .. } = needs;
+        let for_v2 =
+            keys.iter().filter(|span| span.fits_v2() && backend != Backend::V3).cloned().collect();
+        for_v3.extend(keys.into_iter().filter(|_| backend != Backend::V2));
+        let mut wanted = BTreeSet::new();
+        for (api, spans) in [(Api::V2, for_v2), (Api::V3, for_v3)] {
+            wanted.extend(
+                cover(&spans, self.denied.entry(api).or_default()).into_iter().map(|it| (api, it)),
+            );
+        }
+        for (_, task) in self.running.iter().filter(|(watch, _)| !wanted.contains(watch)) {
+            task.abort();
+        }
+        self.running.retain(|watch, _| wanted.contains(watch));
+        for (api, span) in wanted {
+            let reporter = self.reporter.clone();
+            self.running.entry((api, span.clone())).or_insert_with(|| match api {
+                Api::V2 => tokio::spawn(reporter.watch_v2(span)).abort_handle(),
+                Api::V3 => tokio::spawn(reporter.watch_v3(span)).abort_handle(),
+            });
+        }
+    }
+}
+
+impl Reporter {
+    async fn watch_v3(self, span: Span) {
+        let mut failures = 0;
+        loop {
+            let mut end = self.follow_v3(&span, span.range()).await;
+            if span.is_tree && end.as_ref().is_err_and(|error| is_denial(error)) {
+                end = self.follow_v3(&span, span.range_below()).await;
+            }
+            match end {
+                Ok(()) => failures = 0,
+                Err(error) => {
+                    self.refused(Api::V3, &span, &error, is_denial(&error), &mut failures).await
+                }
+            }
+        }
+    }
+
+    /// Follows one stream until it breaks, or until the cluster refuses it.
+    async fn follow_v3(&self, span: &Span, (key, end): (String, String)) -> Result<(), String> {
+        let mut watcher = self.store.v3.watch(WatchCreateRequest {
+            key: key.into(),
+            range_end: end.into(),
+            fragment: true,
+            ..WatchCreateRequest::default()
+        });
+        let mut has_begun = false;
+        loop {
+            let response = watcher.next().await.map_err(|error| error.to_string())?;
+            if response.canceled && response.compact_revision == 0 {
+                return Err(response.cancel_reason);
+            }
+            // The client would go on from the last revision, which a restored cluster uses again.
+            if response.canceled || (response.created && has_begun) {
+                return Ok(());
+            }
+            if !std::mem::replace(&mut has_begun, true) {
+                self.report(News::Began(span.key.clone())).await;
+            }
+            let pairs = response.events.iter().filter_map(|event| event.kv.as_ref());
+            let keys = pairs.map(|pair| String::from_utf8_lossy(&pair.key).into_owned());
+            self.report(News::Changed(keys.collect())).await;
+        }
+    }
+
+    async fn watch_v2(self, span: Span) {
+        let mut failures = 0;
+        loop {
+            match self.follow_v2(&span).await {
+                error if error.is_code(HISTORY_CLEARED) => failures = 0,
+                Error::Unavailable(_) => sleep(OUTAGE_PAUSE).await,
+                error if V2::is_closed(&error) && self.store.backend == Backend::Either => {
+                    sleep(SILENCE_MAX).await
+                }
+                error => {
+                    let is_denial = V2::is_denial(&error);
+                    self.refused(Api::V2, &span, &error.to_string(), is_denial, &mut failures)
+                        .await;
+                }
+            }
+        }
+    }
+
+    async fn follow_v2(&self, span: &Span) -> Error {
+        let v2 = &self.store.v2;
+        let mut index = None;
+        loop {
+            let present = match v2.present_index(span).await {
+                Ok(present) => present,
+                Err(error) => return error,
+            };
+            let after_index = index.filter(|index| *index <= present).unwrap_or(present);
+            if index.replace(after_index) != Some(after_index) {
+                self.report(News::Began(span.key.clone())).await;
+            }
+            let key = if span.key.is_empty() { "/" } else { &span.key };
+            let mut watcher = v2.keys.watch(key, Watch { after_index, recursive: span.is_tree });
+            while let Ok(event) = timeout(SILENCE_MAX, watcher.next()).await {
+                let node = match event {
+                    Ok(event) => event.node,
+                    Err(error) => return error,
+                };
+                index = Some(node.modified_index);
+                v2.advance(node.modified_index);
+                self.report(News::Changed(vec![node.key])).await;
+            }
+        }
+    }
+
+    /// Pauses after a refusal. The keys are read after each pause, so files stay roughly current.
+    async fn refused(
+        &self,
+        api: Api,
+        span: &Span,
+        error: &str,
+        is_denial: bool,
+        failures: &mut u32,
+    ) {
+        if is_denial {
+            self.report(News::Denied(api, span.clone())).await;
+        }
+        // By the second time, narrower watches have replaced this one if they can.
+        if *failures == 1 {
+            self.log.error(format_args!("Cannot watch {:?}: {error}", span.key));
+        }
+        sleep(retry_pause(failures)).await;
+        self.report(News::Changed(vec![span.key.clone()])).await;
+    }
+
+    async fn report(&self, news: News) {
+        // The engine outlives its watches.
+        let _ = self.inbox.send(Message::Watch(news)).await;
+    }
+}
