@@ -1,20 +1,33 @@
 //! Go's template language, with the functions of confd, consul-template and registrator.
 //!
 //! Owns:       nothing; a parsed template never changes.
-//! Uses:       `gotmpl`.
+//! Uses:       `gotmpl` to parse (decision 0062); `gonet` for the functions that ask DNS.
 //! Never:      talks to etcd; writes a file; starts a process.
-//! Invariants: every error names a line and a column.
-//! Source:     Go's `text/template`.
+//! Invariants: every error names a line and a column; texts are bytes, and need not be UTF-8;
+//!             parsing and rendering stay within `limits` and within a stack of 2 MB.
+//! Source:     `text/template` and `fmt` of Go 1.26; confd 0.16; consul-template 0.42.
 
 mod data;
+mod error;
+mod format;
+mod functions;
+mod limits;
+mod run;
+mod syntax;
+#[cfg(test)]
+mod tests;
+mod value;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 pub use data::{Data, Instance, Keys, Services, Wanted};
-use gotmpl::{TemplateError, Value};
+pub use error::Error;
+use functions::Context;
+use limits::Budget;
+use syntax::Tree;
+use value::Value;
 
-/// Whose functions a template has.
+/// Whose functions a template has, beside Go's own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
     /// confd's, and `service` and `services`.
@@ -23,22 +36,6 @@ pub enum Dialect {
     Consul,
     /// Those of registrator's `-tags`. None of them reads the store.
     Registrator,
-}
-
-/// Why a template cannot be parsed or rendered: `template: name:line:column: reason`.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text}")]
-pub struct Error {
-    text: String,
-    absent_key: Option<String>,
-}
-
-impl Error {
-    /// The key for which consul-template's `key` would wait, if its absence is the reason.
-    #[must_use]
-    pub fn absent_key(&self) -> Option<&str> {
-        self.absent_key.as_deref()
-    }
 }
 
 /// The outcome of a render.
@@ -53,47 +50,39 @@ pub struct Rendered {
 
 /// A parsed template.
 #[derive(Debug)]
-pub struct Template {
-    name: String,
-    text: String,
-}
+pub struct Template(Tree);
 
 impl Template {
-    /// Parses a template. `name` appears in errors.
+    /// Parses a template of at most 4 MiB. `name` appears in errors. A byte-order mark at the
+    /// start is dropped.
     ///
     /// # Errors
-    /// The syntax is wrong.
-    pub fn parse(name: &str, text: &[u8], _dialect: Dialect) -> Result<Self, Error> {
-        let text = String::from_utf8_lossy(text).into_owned();
-        gotmpl::Template::new(name).parse(&text).map_err(failed)?;
-        Ok(Self { name: name.to_owned(), text })
+    /// The syntax is wrong, or the template names a function or a variable that does not exist.
+    pub fn parse(name: &str, text: &[u8], dialect: Dialect) -> Result<Self, Error> {
+        Tree::parse(name, text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text), dialect).map(Self)
     }
 
-    /// Renders the template. May block for lookups in DNS.
+    /// Renders the template, to at most 32 MiB. Blocks for up to 30 s, and for 5 s more if it asks
+    /// DNS.
     #[must_use]
     pub fn render(&self, data: &Data) -> Rendered {
-        let keys = Arc::clone(&data.keys);
-        let getv = move |args: &[Value]| {
-            let name = args.first().and_then(Value::as_str).unwrap_or_default();
-            let value = keys.get(name.as_bytes());
-            let value = value.map(|it| Value::String(String::from_utf8_lossy(it).into()));
-            let absent = || TemplateError::Exec(format!("key does not exist: {name}"));
-            value.or_else(|| args.get(1).cloned()).ok_or_else(absent)
-        };
-        let template = gotmpl::Template::new(&self.name).func("getv", getv).parse(&self.text);
-        let output = template.and_then(|it| it.execute_to_string(&Value::Nil));
-        Rendered { output: output.map(String::into_bytes).map_err(failed), wanted: BTreeSet::new() }
+        self.render_within(data, &Value::Absent, Budget::full())
     }
 
-    /// Renders the template with a JSON text as dot, and with an empty store.
+    /// Renders the template with a JSON text as dot, and with an empty store. The JSON stands for
+    /// a struct of Docker's Go client: whole numbers are integers, and `Id` is also `ID`.
     ///
     /// # Errors
-    /// The template fails.
-    pub fn render_json(&self, _json: &[u8]) -> Result<Vec<u8>, Error> {
-        self.render(&Data::default()).output
+    /// The text is not JSON, or the template fails.
+    pub fn render_json(&self, json: &[u8]) -> Result<Vec<u8>, Error> {
+        let dot = functions::json::parse_as_struct(json);
+        let dot = dot.map_err(|reason| self.0.error(0, &format!("bad data: {reason}")))?;
+        self.render_within(&Data::default(), &dot, Budget::full()).output
     }
-}
 
-fn failed(error: TemplateError) -> Error {
-    Error { text: error.to_string(), absent_key: None }
+    fn render_within(&self, data: &Data, dot: &Value, budget: Budget) -> Rendered {
+        let mut context = Context::new(data, budget);
+        let output = run::run(&self.0, &mut context, dot);
+        Rendered { output, wanted: context.wanted }
+    }
 }

@@ -1,0 +1,47 @@
+//! The error of parsing and of rendering.
+
+/// Messages quote values, which may be of any size.
+const MESSAGE_MAX_CHARS: usize = 1000;
+
+/// Why a template cannot be parsed or rendered: `template: name:line:column: reason`.
+///
+/// As in Go, the column is the number of bytes before the place in its line. The text has no
+/// control characters.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub struct Error {
+    text: String,
+    absent_key: Option<String>,
+}
+
+impl Error {
+    /// The key or prefix for which consul-template would wait, if its absence is the reason.
+    #[must_use]
+    pub fn absent_key(&self) -> Option<&str> {
+        self.absent_key.as_deref()
+    }
+
+    /// An error at the end of `before`, which is the start of the template.
+    pub(crate) fn new(name: &str, before: &[u8], reason: &str) -> Self {
+        let line = 1 + memchr::memchr_iter(b'\n', before).count();
+        let column = before.len() - memchr::memrchr(b'\n', before).map_or(0, |at| at + 1);
+        let raw = format!("template: {name}:{line}:{column}: {}", cut(reason, MESSAGE_MAX_CHARS));
+        let mut text = String::new();
+        for c in raw.chars() {
+            if c.is_control() { text.extend(c.escape_default()) } else { text.push(c) }
+        }
+        Self { text, absent_key: None }
+    }
+
+    pub(crate) fn waiting_for(self, key: String) -> Self {
+        Self { absent_key: Some(key), ..self }
+    }
+}
+
+/// Shortens a text to about `max_chars`.
+pub(crate) fn cut(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
+        Some((at, _)) => format!("{}...", &text[..at]),
+        None => text.to_owned(),
+    }
+}
