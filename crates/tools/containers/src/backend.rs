@@ -28,6 +28,7 @@ enum Kind {
     Services {
         zone: Zone,
         name: String,
+        dns_ttl: u32,
     },
     Etcd,
     SkyDns2,
@@ -52,12 +53,12 @@ pub enum BadUri {
 }
 
 impl Backend {
-    /// The layout of `service run`, for the zone with this name below the key `prefix`.
+    /// The layout of `service run`, in a zone with this name. Resolvers may keep a record for
+    /// `dns_ttl` seconds.
     #[must_use]
-    pub fn services(prefix: &str, name: &str) -> Self {
-        let zone = Zone::new(prefix, name);
+    pub fn services(zone: Zone, name: &str, dns_ttl: u32) -> Self {
         let root = zone.key_of("");
-        let kind = Kind::Services { zone, name: name.to_owned() };
+        let kind = Kind::Services { zone, name: name.to_owned(), dns_ttl };
         Self { endpoint: None, root, store: Store::V3, kind }
     }
 
@@ -108,10 +109,10 @@ impl Backend {
     /// Returns the entry of an instance, which is always below the root, or why there is none.
     pub(crate) fn entry(&self, instance: Instance) -> Result<Entry, String> {
         let Instance { service, id, address: host, port, tags } = instance;
-        let tags = if self.has_tags() { tags } else { Vec::new() };
-        let record = Record { host, port: port.into(), tags, ..Record::default() };
+        let record = Record { host, port: port.into(), ..Record::default() };
         let mut instance = discovery::Instance { service, id: self.stored_id(&id), record };
-        if let Kind::Services { zone, name } = &self.kind {
+        if let Kind::Services { zone, name, dns_ttl } = &self.kind {
+            (instance.record.tags, instance.record.ttl) = (tags, *dns_ttl);
             if skydns::check_name(&instance.service).is_err() {
                 instance.service = skydns::label(&instance.service);
             }
@@ -171,7 +172,7 @@ mod tests {
 
     fn backend(uri: &str) -> Backend {
         match uri {
-            "" => Backend::services(skydns::PREFIX, skydns::ZONE),
+            "" => Backend::services(Zone::default(), skydns::ZONE, 2),
             _ => Backend::parse(uri).unwrap(),
         }
     }
@@ -184,7 +185,7 @@ mod tests {
     #[test]
     fn each_backend_has_its_keys_and_stores() {
         let (plain, json) = ("[fd00::5]:80", r#"{"host":"fd00::5","port":80}"#);
-        let tagged = r#"{"host":"fd00::5","port":80,"tags":["a\"\n"]}"#;
+        let tagged = r#"{"host":"fd00::5","port":80,"ttl":2,"tags":["a\"\n"]}"#;
         for (uri, key, value, store) in [
             ("", "/skydns/internal/service/web/n-1-c-80", tagged, Store::V3),
             ("etcd://h/services/", "/services/Web/n.1:c:80", plain, Store::Both),

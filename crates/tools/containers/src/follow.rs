@@ -16,7 +16,7 @@ use crate::cleanup;
 use crate::engine::{Engine, EngineError, Events};
 use crate::inspector::{Inspector, Tags};
 use crate::naming::Rules;
-use crate::tracker::{Deregister, Effect, Input, Tracker};
+use crate::tracker::{Deregister, Effect, Input, Tracker, Update};
 
 /// Time between two lists. They show whether the engine still answers, and what its stream has missed.
 const LIST_PERIOD: Duration = Duration::from_secs(10);
@@ -24,6 +24,10 @@ const LIST_PERIOD: Duration = Duration::from_secs(10);
 const PODMAN_LIST_PERIOD: Duration = Duration::from_secs(1);
 /// The pause after a list is at least this many times as long as the list took, up to `LIST_PERIOD`.
 const LIST_PAUSE_FACTOR: u32 = 20;
+/// The registrar goes through all entries after a change, so changes that follow each other within
+/// this time reach it as one batch.
+const BATCH_PAUSE_PER_CONTAINER: Duration = Duration::from_micros(200);
+const BATCH_PAUSE_MAX: Duration = Duration::from_millis(500);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
 const CLEANUP_RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Limit for the inputs that wait for the tracker. Then the engine's stream is not read.
@@ -86,10 +90,12 @@ pub async fn follow(settings: &Settings, client: &Client, registrar: &Registrar)
 
 impl Follower<'_> {
     async fn track(&self, mut inputs: mpsc::Receiver<Input>) -> Infallible {
-        let (start, say) = (Instant::now(), self.settings.say);
+        let start = Instant::now();
         let mut inspections = FuturesUnordered::new();
+        let (mut batch, mut batch_at) = (Vec::new(), Duration::ZERO);
         loop {
             let wake_at = self.tracker.borrow().wake_at();
+            let wake_at = wake_at.into_iter().chain(batch.first().map(|_| batch_at)).min();
             let input = tokio::select! {
                 Some(input) = inputs.recv() => input,
                 Some(input) = inspections.next() => input,
@@ -97,26 +103,37 @@ impl Follower<'_> {
                     Input::Tick
                 }
             };
-            let effects = self.tracker.borrow_mut().step(start.elapsed(), input);
-            for effect in effects {
+            let now = start.elapsed();
+            for effect in self.tracker.borrow_mut().step(now, input) {
                 match effect {
                     Effect::Inspect(id) => inspections.push(async move {
                         let outcome = self.inspector.inspect(&id).await;
                         Input::Inspected(id, outcome.map_err(|error| error.to_string()))
                     }),
-                    Effect::Set(id, entries) => {
-                        if let Err(error) = self.registrar.set(&id.to_string(), entries) {
-                            self.registrar.remove(&id.to_string());
-                            say(&format!("{id:.12}: not registered: {error}"));
-                        }
-                    }
-                    Effect::Abandon(id) => self.registrar.abandon(&id.to_string()),
-                    Effect::Say(text) => say(&text),
-                    Effect::Synced => {
-                        self.registrar.resync();
-                        self.synced.notify_one();
-                    }
+                    Effect::Say(text) => (self.settings.say)(&text),
+                    Effect::Update(update) => batch.push(update),
                 }
+            }
+            if now >= batch_at && !batch.is_empty() {
+                batch.drain(..).for_each(|update| self.update(update));
+                let count = u32::try_from(self.tracker.borrow().len()).unwrap_or(u32::MAX);
+                batch_at = now + BATCH_PAUSE_MAX.min(BATCH_PAUSE_PER_CONTAINER * count);
+            }
+        }
+    }
+
+    fn update(&self, update: Update) {
+        match update {
+            Update::Set(id, entries) => {
+                if let Err(error) = self.registrar.set(&id.to_string(), entries) {
+                    self.registrar.remove(&id.to_string());
+                    (self.settings.say)(&format!("{id:.12}: not registered: {error}"));
+                }
+            }
+            Update::Abandon(id) => self.registrar.abandon(&id.to_string()),
+            Update::Synced => {
+                self.registrar.resync();
+                self.synced.notify_one();
             }
         }
     }
@@ -163,7 +180,7 @@ impl Follower<'_> {
             }
             // At boot the network may come up later than this program.
             let is_moved = (is_due || self.inspector.host_address().is_empty())
-                && self.inspector.find_host_address(&self.client.endpoints()).await;
+                && self.inspector.find_host_address(self.client).await;
             if is_due || is_moved {
                 self.send(Input::Resync).await;
             }

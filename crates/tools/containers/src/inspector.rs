@@ -5,8 +5,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use client::v3::Client;
 use gonet::Address;
 use gotemplate::{Dialect, Template};
+use tokio::time::timeout;
 
 use crate::container::{Condition, Container, Id};
 use crate::engine::EngineError;
@@ -14,7 +16,7 @@ use crate::follow::Settings;
 use crate::naming::{self, Context};
 use crate::tracker::Inspection;
 
-/// Time limit for looking up the name of this host.
+/// Time limit for each way to find the address of this host.
 const LOOKUP_TIME: Duration = Duration::from_secs(5);
 
 /// `-tags`: a template whose dot is the engine's description of a container.
@@ -58,19 +60,19 @@ impl<'a> Inspector<'a> {
 
     /// Looks for the address of this host, and returns whether it has changed: that of its name, or
     /// else the one from which it reaches a member. Many hosts give their name a loopback address.
-    pub(crate) async fn find_host_address(&self, endpoints: &[String]) -> bool {
+    pub(crate) async fn find_host_address(&self, client: &Client) -> bool {
         let rules = &self.settings.rules;
         if rules.ip.is_some() {
             return false;
         }
         let is_reachable = |address: &IpAddr| naming::is_reachable(&address.to_string());
-        let mut named = resolve(&Address::new(&rules.hostname, 0)).await;
+        let named = timeout(LOOKUP_TIME, Address::new(&rules.hostname, 0).resolve()).await;
+        let mut named = named.ok().and_then(Result::ok).unwrap_or_default();
         named.retain(|address| is_reachable(&address.ip()));
         let mut found = gonet::preferred(&named).map(|address| address.ip());
-        for endpoint in endpoints {
-            if found.is_none() {
-                found = source_towards(endpoint).await.filter(is_reachable);
-            }
+        if found.is_none() {
+            let routed = timeout(LOOKUP_TIME, discovery::own_address(client)).await;
+            found = routed.ok().and_then(Result::ok).map(|own| own.ip).filter(is_reachable);
         }
         // A name server that fails must not take the containers out.
         found.is_some() && self.host_address.replace(found) != found
@@ -127,20 +129,4 @@ impl<'a> Inspector<'a> {
         }
         backend.entry(instance)
     }
-}
-
-async fn resolve(address: &Address) -> Vec<std::net::SocketAddr> {
-    let found = tokio::time::timeout(LOOKUP_TIME, address.resolve()).await;
-    found.ok().and_then(Result::ok).unwrap_or_default()
-}
-
-/// The local address of the route to an endpoint. Connecting a UDP socket sends nothing.
-async fn source_towards(endpoint: &str) -> Option<IpAddr> {
-    let authority = endpoint.split_once("://").map_or(endpoint, |(_, rest)| rest);
-    let address = Address::parse_authority(authority.trim_end_matches('/')).ok()?;
-    let member = gonet::preferred(&resolve(&address).await)?;
-    let socket = std::net::UdpSocket::bind(if member.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" });
-    let source =
-        socket.and_then(|socket| socket.connect(member).and_then(|()| socket.local_addr()));
-    source.ok().map(|address| address.ip())
 }

@@ -4,6 +4,8 @@
 //! Invariants: only an inspection puts a container in. An event or a list can take it out, or lead
 //!             to an inspection, so neither a repeated nor a late event does lasting harm.
 
+mod messages;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -11,6 +13,8 @@ use discovery::Entry;
 
 use crate::container::{Condition, Id};
 use crate::event::{Change, Event};
+pub use messages::Deregister;
+pub(crate) use messages::{Effect, Input, Inspection, Update};
 
 /// Limit for the containers that are followed. Further ones are taken up when others have ended.
 const CONTAINERS_MAX: usize = 50_000;
@@ -30,55 +34,6 @@ const STOPPING_SIGNALS: [i32; 3] = [2, 9, 15];
 const STOPPING_TIME_MIN: Duration = Duration::from_secs(120);
 /// An exit code has this bit if a signal has ended the process.
 const BY_SIGNAL: i64 = 128;
-
-/// `-deregister`: when the entries of a container that has ended are taken out at once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deregister {
-    /// Whatever its exit code.
-    Always,
-    /// After exit code 0 or a signal. Otherwise they end with their TTL.
-    OnSuccess,
-}
-
-/// What an inspection has found.
-#[derive(Clone, Debug)]
-pub(crate) struct Inspection {
-    pub(crate) name: String,
-    pub(crate) condition: Condition,
-    pub(crate) started_at: String,
-    pub(crate) stop_signal: Option<i32>,
-    pub(crate) stop_timeout: Duration,
-    pub(crate) entries: Vec<Entry>,
-    /// Why further entries are missing.
-    pub(crate) notes: Vec<String>,
-}
-
-#[derive(Debug)]
-pub(crate) enum Input {
-    Event(Event),
-    /// These containers run.
-    Listed(Vec<Id>),
-    /// The outcome of [`Effect::Inspect`]; `None` if the container does not exist.
-    Inspected(Id, Result<Option<Inspection>, String>),
-    /// All containers are to be inspected after the next list.
-    Resync,
-    /// The engine is away until the next list.
-    Lost,
-    /// The time of [`Tracker::wake_at`] has come.
-    Tick,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
-    Inspect(Id),
-    /// Replace the entries of the container.
-    Set(Id, Vec<Entry>),
-    /// Let the entries of the container end with their TTL.
-    Abandon(Id),
-    Say(String),
-    /// Each container has been inspected since the start, an outage or a resync.
-    Synced,
-}
 
 #[derive(Debug)]
 pub(crate) struct Tracker {
@@ -161,13 +116,18 @@ impl Tracker {
         }
         self.start_inspections();
         if self.unsynced.take_if(|ids| ids.is_empty()).is_some() {
-            self.effects.push(Effect::Synced);
+            self.effects.push(Effect::Update(Update::Synced));
         }
         std::mem::take(&mut self.effects)
     }
 
     pub(crate) fn wake_at(&self) -> Option<Duration> {
         self.timers.first().map(|(time, _)| *time).into_iter().chain(self.gives_up_at).min()
+    }
+
+    /// The number of containers that are followed.
+    pub(crate) fn len(&self) -> usize {
+        self.containers.len()
     }
 
     /// The keys of all registered containers.
@@ -278,7 +238,7 @@ impl Tracker {
         let has_failed = code != 0 && code & BY_SIGNAL == 0;
         if has_failed && self.deregister == Deregister::OnSuccess && !container.entries.is_empty() {
             container.entries.clear();
-            self.effects.push(Effect::Abandon(id.clone()));
+            self.effects.push(Effect::Update(Update::Abandon(id.clone())));
             self.say(id, &format!("exit code {code}; its entries end with their TTL"));
         }
         self.set(id, Vec::new(), "it has ended");
@@ -368,7 +328,7 @@ impl Tracker {
             [Entry { key, value, .. }] => format!("registering {key} as {value}"),
             [first, ..] => format!("registering {} entries, such as {}", entries.len(), first.key),
         };
-        self.effects.push(Effect::Set(id.clone(), entries));
+        self.effects.push(Effect::Update(Update::Set(id.clone(), entries)));
         self.say(id, &text);
     }
 

@@ -55,13 +55,15 @@ impl Bench {
                     let outcome = if self.is_failing { Err("500".to_owned()) } else { Ok(found) };
                     self.answers.push_back(Input::Inspected(id, outcome));
                 }
-                Effect::Set(id, entries) if entries.is_empty() => {
+                Effect::Update(Update::Set(id, entries)) if entries.is_empty() => {
                     assert!(self.registered.remove(&id));
                 }
-                Effect::Set(id, _) => assert!(self.registered.insert(id)),
-                Effect::Abandon(id) => self.abandoned += usize::from(self.registered.remove(&id)),
+                Effect::Update(Update::Set(id, _)) => assert!(self.registered.insert(id)),
+                Effect::Update(Update::Abandon(id)) => {
+                    self.abandoned += usize::from(self.registered.remove(&id))
+                }
                 Effect::Say(text) => self.said.push(text),
-                Effect::Synced => self.synced += 1,
+                Effect::Update(Update::Synced) => self.synced += 1,
             }
         }
         assert!(self.answers.len() <= INSPECTIONS_MAX);

@@ -8,6 +8,7 @@ use cli::{Call, Flag, Flags, Kind, Stop};
 use containers::{Backend, Deregister, Engine, Rules, Settings, Socket, Tags};
 use discovery::Timing;
 
+use crate::v3::service::settings;
 use crate::v3::session::FAILED;
 
 /// registrator's exit code for wrong arguments.
@@ -37,9 +38,9 @@ pub(super) const FLAGS: &[Flag] = &[
         Kind::Text,
         "name of this host in the IDs of instances; else the system's",
     ),
-    Flag::new(&["zone"], Kind::Text, "zone of the services, without a URI").or(skydns::ZONE),
-    Flag::new(&["prefix"], Kind::Text, "key below which the zones are, without a URI")
-        .or(skydns::PREFIX),
+    settings::ZONE,
+    settings::PREFIX,
+    Flag::number(&["dns-ttl"], "seconds for which resolvers may keep a record").or("2"),
     Flag::new(
         &["ip"],
         Kind::Text,
@@ -148,14 +149,14 @@ fn backend(call: &Call) -> Result<Backend, Stop> {
         return Err(stop.with_hint("a switch takes its value behind =, as in -internal=true"));
     }
     if call.arguments.is_empty() {
-        let zone = flags.string("zone");
-        skydns::check_name(&zone).map_err(|error| wrong(format!("bad zone {zone:?}: {error}")))?;
-        return Ok(Backend::services(&flags.string("prefix"), &zone));
+        let (zone, name) = (settings::zone(call)?, flags.string("zone"));
+        return match count(flags, "dns-ttl")? {
+            0 => Err(wrong("--dns-ttl must be greater than 0")),
+            dns_ttl => Ok(Backend::services(zone, &name, dns_ttl)),
+        };
     }
-    if flags.is_given("zone") || flags.is_given("prefix") {
-        return Err(wrong(
-            "--zone and --prefix cannot be used with a URI, which names the keys itself",
-        ));
+    if let Some(name) = ["zone", "prefix", "dns-ttl"].into_iter().find(|it| flags.is_given(it)) {
+        return Err(wrong(format!("--{name} cannot be used with a URI, which sets the layout")));
     }
     Backend::parse(&call.word(0)).map_err(|error| wrong(format!("bad URI: {error}")))
 }

@@ -1,0 +1,63 @@
+//! What goes into the tracker, and what comes out.
+
+use std::time::Duration;
+
+use discovery::Entry;
+
+use crate::container::{Condition, Id};
+use crate::event::Event;
+
+/// `-deregister`: when the entries of a container that has ended are taken out at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deregister {
+    /// Whatever its exit code.
+    Always,
+    /// After exit code 0 or a signal. Otherwise they end with their TTL.
+    OnSuccess,
+}
+
+/// What an inspection has found.
+#[derive(Clone, Debug)]
+pub(crate) struct Inspection {
+    pub(crate) name: String,
+    pub(crate) condition: Condition,
+    pub(crate) started_at: String,
+    pub(crate) stop_signal: Option<i32>,
+    pub(crate) stop_timeout: Duration,
+    pub(crate) entries: Vec<Entry>,
+    /// Why further entries are missing.
+    pub(crate) notes: Vec<String>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Input {
+    Event(Event),
+    /// These containers run.
+    Listed(Vec<Id>),
+    /// The outcome of [`Effect::Inspect`]; `None` if the container does not exist.
+    Inspected(Id, Result<Option<Inspection>, String>),
+    /// All containers are to be inspected after the next list.
+    Resync,
+    /// The engine is away until the next list.
+    Lost,
+    /// The time of `Tracker::wake_at` has come.
+    Tick,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Inspect(Id),
+    Update(Update),
+    Say(String),
+}
+
+/// What the registrar is told.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Update {
+    /// Replace the entries of the container.
+    Set(Id, Vec<Entry>),
+    /// Let the entries of the container end with their TTL.
+    Abandon(Id),
+    /// Each container has been inspected since the start, an outage or a resync.
+    Synced,
+}
