@@ -1,0 +1,161 @@
+//! Engines that restart, hang or say too much, and containers that flap or have hostile labels.
+
+use e2e::etcd::START_PATIENCE;
+use e2e::{Authority, Cluster, Process, Program};
+use serde_json::json;
+
+use super::mock::{Mock, Mode, container};
+use super::{PATIENCE, command, expect, expect_log, range, start, v2, v3};
+
+const A: (&str, &str) = ("shop/node1:a:80", "192.0.2.7:1");
+const B: (&str, &str) = ("shop/node1:b:80", "192.0.2.7:2");
+
+fn words(cluster: &Cluster, flags: &str) -> String {
+    format!("-ip 192.0.2.7 {flags} etcd2://{}/s", cluster.member(0).client())
+}
+
+fn follow(cluster: &Cluster, mock: &Mock, flags: &str) -> Process {
+    start(cluster.directory(), command(&mock.socket, &words(cluster, flags)))
+}
+
+#[test]
+fn checklist_56_an_engine_that_restarts_or_hangs() {
+    let cluster = Cluster::start("containers", Program::Ours, 1);
+    let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
+    let entries = || v3(etcd, "/s/");
+    mock.set_mode(Mode::SlowToSubscribe);
+    mock.run("a", "1:80");
+    mock.run("b", "2:80");
+    let process = follow(&cluster, &mock, "");
+    expect(entries, &[A, B]);
+    // No list shows this change, which falls between the request for the stream and its beginning.
+    mock.set_health("b", "unhealthy");
+    mock.set_mode(Mode::Up);
+    expect(entries, &[A]);
+
+    let revision = range(etcd, "/s/").kvs[0].mod_revision;
+    mock.set_mode(Mode::Down);
+    expect_log(&process, "the entries stay for 60s");
+    mock.run("b", "2:80");
+    mock.set_mode(Mode::Down);
+    mock.set_mode(Mode::Up);
+    expect(entries, &[A, B]);
+    assert_eq!(range(etcd, "/s/").kvs[0].mod_revision, revision);
+    mock.exit("a", 0);
+    expect(entries, &[B]);
+    drop(process);
+
+    mock.run("a", "1:80");
+    let process = follow(&cluster, &mock, "--engine-timeout 500ms -retry-attempts -1");
+    expect(entries, &[A, B]);
+    mock.set_mode(Mode::Hanging);
+    expect_log(&process, "no answer within 500ms");
+    expect(entries, &[]);
+    mock.set_mode(Mode::Up);
+    expect(entries, &[A, B]);
+}
+
+#[test]
+fn retries_wait_for_a_cluster_that_starts_later() {
+    let mut cluster = Cluster::start("containers", Program::Ours, 1);
+    let mock = Mock::start(cluster.directory());
+    mock.run("a", "1:80");
+    cluster.member_mut(0).kill9();
+    let flags = "-retry-attempts -1 -retry-interval 50 --command-timeout 300ms";
+    let process = follow(&cluster, &mock, flags);
+    expect_log(&process, "trying again in 50ms");
+    cluster.member_mut(0).restart();
+    cluster.member_mut(0).wait_ready(START_PATIENCE);
+    expect(|| v3(cluster.member(0), "/s/"), &[A]);
+}
+
+#[test]
+fn a_hostile_container_harms_no_other() {
+    let cluster = Cluster::start("containers", Program::Ours, 1);
+    let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
+    let words = format!("-ip 192.0.2.7 etcd://{}/s", etcd.client());
+    let process = start(cluster.directory(), command(&mock.socket, &words));
+    expect_log(&process, "following the containers");
+    mock.run("up", "1:80 SERVICE_NAME=../outside");
+    mock.run("escape", "1:80 SERVICE_ID=\x1b[2J\nforged");
+    mock.run("large", &format!("1:80 label:a={}", "a".repeat(5 << 20)));
+    mock.change("odd", "start", json!({}), |it| *it = json!({"State": {"Running": true}}));
+    mock.run("query", "1:80 SERVICE_ID=%2e%2e%2f?dir=true#");
+    mock.run("a", "1:80");
+    for text in [
+        "up: not registered: its name and ID cannot be part of a key",
+        r"\u{1b}[2J\nforged",
+        "large: cannot inspect it: its answer has more than 4194304 bytes",
+        "odd: cannot inspect it: its answer is not that of Docker or Podman",
+    ] {
+        expect_log(&process, text);
+    }
+    for read in [v3, v2] {
+        expect(
+            || read(etcd, "/"),
+            &[(&format!("s/{}", A.0), A.1), ("s/shop/%2e%2e%2f?dir=true#", A.1)],
+        );
+    }
+}
+
+#[test]
+fn two_thousand_containers_flap() {
+    const COUNT: usize = 2000;
+    let cluster = Cluster::start("containers", Program::Ours, 1);
+    let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
+    let _process = follow(&cluster, &mock, "");
+    mock.run("a", "1:80");
+    expect(|| v3(etcd, "/s/"), &[A]);
+    let names: Vec<String> = (0..COUNT).map(|number| format!("c{number}")).collect();
+    for round in 1..=3 {
+        let description = container("", &format!("{round}:80"));
+        for name in &names {
+            mock.exit(name, 1);
+            mock.change(name, "start", json!({}), |it| {
+                *it = description.clone();
+                it["Name"] = name.as_str().into();
+            });
+        }
+    }
+    names.iter().skip(COUNT / 2).for_each(|name| mock.exit(name, 0));
+    let keys: Vec<String> = names.iter().map(|name| format!("shop/node1:{name}:80")).collect();
+    let expected = keys.iter().take(COUNT / 2).map(|key| (key.as_str(), "192.0.2.7:3"));
+    expect(|| v3(etcd, "/s/"), &expected.chain([A]).collect::<Vec<_>>());
+}
+
+#[test]
+fn docker_host_may_be_a_tcp_port_with_tls() {
+    let cluster = Cluster::start("containers", Program::Ours, 1);
+    let (directory, host) = (cluster.directory(), cluster.addresses().claim());
+    let mock = Mock::start(directory);
+    mock.run("a", "1:80");
+    let authority = Authority::new(directory.path(), "engine");
+    let (server, client) = (authority.server("s", &[&host.to_string()]), authority.client("c"));
+    for (from, to) in [(&authority.ca, "ca"), (&client.cert, "cert"), (&client.key, "key")] {
+        std::fs::copy(from, directory.join(format!("{to}.pem"))).unwrap();
+    }
+    let mut settings = tls::ServerSettings::new(server.cert, server.key);
+    settings.trusted_ca = Some(authority.ca.clone());
+    let (acceptor, socket) = (tls::server(&settings).unwrap(), mock.socket.clone());
+
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let runtime = runtime.unwrap();
+    let listener = runtime.block_on(tokio::net::TcpListener::bind((host, 0))).unwrap();
+    let flags = format!("--engine tcp://{}", listener.local_addr().unwrap());
+    runtime.spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let mut outer = acceptor.accept(stream).await.unwrap().stream;
+            let mut inner = tokio::net::UnixStream::connect(&socket).await.unwrap();
+            tokio::spawn(
+                async move { tokio::io::copy_bidirectional(&mut outer, &mut inner).await },
+            );
+        }
+    });
+    let mut command = command(&directory.join("absent.sock"), &words(&cluster, &flags));
+    command.env("DOCKER_TLS_VERIFY", "1").env("DOCKER_CERT_PATH", directory.path());
+    let mut process = start(directory, command);
+    expect(|| v3(cluster.member(0), "/s/"), &[A]);
+    process.signal(nix::sys::signal::Signal::SIGINT);
+    assert_eq!(process.wait(PATIENCE), e2e::Exit::Code(0));
+}
