@@ -241,6 +241,7 @@ mod tests {
             "help get",
             "version",
             "completion bash",
+            "template -watch -prefix ls",
             "bogus",
             "",
         ] {

@@ -19,6 +19,7 @@ pub(crate) const COMMAND: Command = Command::new(
     run,
 )
 .with_go_flags()
+.with_full_name()
 .with_details(
     "Renders the resources in conf.d/ as confd does, or the templates of --template as consul-template does:\n  \
      etcdctl template --confdir /etc/confd --watch\n  \

@@ -81,6 +81,8 @@ pub struct Command {
     pub flags: &'static [Flag],
     /// Whether one dash before a long name is the same as two, as in programs that use Go's package `flag`.
     pub has_go_flags: bool,
+    /// Whether a prefix of the name is not enough. So a new command leaves the prefixes of older ones as they are.
+    pub needs_full_name: bool,
     /// What happens when the command is called.
     pub action: Action,
 }
@@ -118,6 +120,7 @@ impl Command {
             details: "",
             flags: &[],
             has_go_flags: false,
+            needs_full_name: false,
             action: Action::Group(members),
         }
     }
@@ -132,6 +135,12 @@ impl Command {
     #[must_use]
     pub const fn with_go_flags(self) -> Self {
         Self { has_go_flags: true, ..self }
+    }
+
+    /// Returns the command, accepting no prefix for its name.
+    #[must_use]
+    pub const fn with_full_name(self) -> Self {
+        Self { needs_full_name: true, ..self }
     }
 
     /// Returns the command under a heading of the program's help.

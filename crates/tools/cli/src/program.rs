@@ -265,7 +265,7 @@ impl Program {
         word: &OsStr,
     ) -> Option<&'static Command> {
         let has_prefix = |command: &&Command| command.name.as_bytes().starts_with(word.as_bytes());
-        let mut longer = commands.iter().filter(has_prefix);
+        let mut longer = commands.iter().filter(|it| !it.needs_full_name).filter(has_prefix);
         find(commands, word).or_else(|| longer.next().filter(|_| longer.next().is_none()))
     }
 

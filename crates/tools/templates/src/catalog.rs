@@ -17,8 +17,8 @@ use crate::resource::Resource;
 use crate::schedule::FileId;
 use crate::settings::{Output, Settings};
 
-/// Greatest size of a template.
-const TEMPLATE_MAX_BYTES: u64 = 16 << 20;
+/// Greatest size of a template, as in `gotemplate`.
+const TEMPLATE_MAX_BYTES: u64 = 4 << 20;
 /// Greatest number of files and directories below conf.d.
 const FILES_MAX: usize = 100_000;
 /// A file that has changed more recently than this may be half saved, and is left for the next scan.

@@ -98,7 +98,8 @@ impl Destination {
     /// Looks at `dest`, which is to get `text`.
     pub(crate) fn inspect(dest: &Path, text: Vec<u8>, wanted: Attributes) -> io::Result<Self> {
         let target = resolve(dest)?;
-        let old = match target.metadata() {
+        // Through `dest`, so that the kernel's protection against others' links in /tmp applies.
+        let old = match dest.metadata() {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             Ok(old) if old.is_dir() => return Err(io::Error::other("it is a directory")),
             Ok(old) if !old.is_file() => return Err(io::Error::other("it is not a regular file")),
@@ -152,6 +153,11 @@ impl Destination {
         ids.into_iter().chain([mode]).flatten().collect()
     }
 
+    /// Whether the text goes into the existing file, so that only a check needs a staged file.
+    pub(crate) fn is_in_place(&self) -> bool {
+        self.is_in_place
+    }
+
     pub(crate) fn mark(&self) -> Mark {
         Mark::new(&self.workplace, &self.target)
     }
@@ -162,8 +168,14 @@ impl Destination {
         let number = SmallRng::from_os_rng().random::<u32>().to_string();
         let name = [b".", &name[..name.len().min(NAME_MAX_BYTES)], number.as_bytes()].concat();
         let path = self.workplace.join(OsStr::from_bytes(&name));
-        let mut file =
-            File::options().write(true).create_new(true).mode(PRIVATE_MODE).open(&path)?;
+        let file = File::options().write(true).create_new(true).mode(PRIVATE_MODE).open(&path);
+        let mut file = file.map_err(|error| {
+            io::Error::other(format!(
+                "cannot make a file in {}: {}",
+                self.workplace.display(),
+                cause(&error)
+            ))
+        })?;
         let staged = Staged { path, is_kept: false };
         file.write_all(&self.text)?;
         // Elsewhere the directory of the destination would not protect it.
@@ -177,7 +189,8 @@ impl Destination {
     }
 
     /// Makes the text that of the destination, durably. A check may have edited the staged file.
-    pub(crate) fn replace(&self, staged: &mut Staged) -> io::Result<()> {
+    pub(crate) fn replace(&self, staged: Option<Staged>) -> io::Result<()> {
+        let Some(mut staged) = staged else { return self.overwrite(&self.text) };
         if !self.is_in_place {
             match fs::rename(&staged.path, &self.target) {
                 Err(error) if error.kind() == ErrorKind::ResourceBusy => {}

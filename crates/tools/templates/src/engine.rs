@@ -137,6 +137,7 @@ impl Engine {
         match news {
             News::Began(key) => {
                 self.settings.log.debug(format_args!("Watching {key:?}"));
+                self.store.end_outage();
                 self.routes.find(&key, &mut affected);
                 affected.into_iter().for_each(|id| self.schedule.refresh(id, now));
             }

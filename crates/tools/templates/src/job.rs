@@ -61,7 +61,7 @@ pub(crate) enum Failure {
 /// What is left to do after the render.
 enum Step {
     Done(Done),
-    Check(Box<Destination>, Staged),
+    Replace(Box<Destination>, Option<Staged>),
 }
 
 /// The parts of the store that a resource reads.
@@ -120,11 +120,11 @@ impl Job {
         }
         let (wanted, step) = self.blocking(move |job| job.render(&found)).await?;
         report.wanted = Some(wanted);
-        let (destination, mut staged) = match step? {
+        let (destination, staged) = match step? {
             Step::Done(done) => return Ok(done),
-            Step::Check(destination, staged) => (destination, staged),
+            Step::Replace(destination, staged) => (destination, staged),
         };
-        if let Some(check) = &resource.check {
+        if let (Some(check), Some(staged)) = (&resource.check, &staged) {
             let line = shell::fill(
                 check,
                 &staged.path.to_string_lossy(),
@@ -143,7 +143,7 @@ impl Job {
             self.settings.log.debug(format_args!("Output: {}", ended.output));
         }
         self.blocking(move |job| {
-            job.replace(&destination, &mut staged).map_err(|error| job.unwritable(&error))
+            job.replace(&destination, staged).map_err(|error| job.unwritable(&error))
         })
         .await?
     }
@@ -256,15 +256,23 @@ impl Job {
             log.warning(format_args!("Noop mode enabled. {name} will not be modified"));
             return Ok(Step::Done(Done::Unchanged));
         }
-        let staged = destination.stage().map_err(unwritable)?;
-        Ok(Step::Check(Box::new(destination), staged))
+        let is_staged = resource.check.is_some() || !destination.is_in_place();
+        let staged = is_staged.then(|| destination.stage()).transpose().map_err(unwritable)?;
+        Ok(Step::Replace(Box::new(destination), staged))
     }
 
-    fn replace(&self, destination: &Destination, staged: &mut Staged) -> io::Result<Done> {
+    fn replace(&self, destination: &Destination, staged: Option<Staged>) -> io::Result<Done> {
         let resource = &self.plan.resource;
         // The mark comes first, so that no crash leaves a new file without its reload.
         let mark = resource.reload.is_some().then(|| destination.mark());
-        let is_new = mark.as_ref().map_or(Ok(false), Mark::set)?;
+        let is_new = mark.as_ref().map_or(Ok(false), Mark::set).unwrap_or_else(|error| {
+            // A container may have no other file that can be written.
+            let (dest, cause) = (resource.dest.display(), cause(&error));
+            self.settings
+                .log
+                .warning(format_args!("A later run cannot repeat the reload of {dest}: {cause}"));
+            false
+        });
         destination
             .replace(staged)
             .inspect_err(|_| mark.iter().filter(|_| is_new).for_each(Mark::clear))?;

@@ -196,6 +196,7 @@ impl Schedule {
     /// The file is rendered without a wait.
     pub(crate) fn refresh(&mut self, id: FileId, now: Duration) {
         let Some(file) = self.files.get_mut(&id) else { return };
+        file.failures = 0;
         let Next { since, due } = file.next.unwrap_or(Next { since: None, due: now });
         file.next = Some(Next { since: since.or(Some(now)), due: due.min(now) });
     }

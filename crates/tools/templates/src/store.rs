@@ -24,6 +24,9 @@ const READ_MAX_BYTES: usize = 256 << 20;
 /// for its time limit.
 const OUTAGE_MEMORY: Duration = Duration::from_millis(400);
 
+/// Each watch reports an outage. Reports that are closer together than this are logged as one.
+const SAME_OUTAGE: Duration = Duration::from_secs(5);
+
 const TLS_FLAGS: TlsFlags =
     TlsFlags { ca: "-client-ca-keys", cert: "-client-cert", key: "-client-key" };
 
@@ -109,11 +112,18 @@ impl Store {
         limit: Option<Duration>,
         log: &Log,
     ) -> Result<Self, String> {
-        let log = log.clone();
         let v3 = Client::new(config.clone()).map_err(|error| error.to_string())?;
         let v3 = v3.with_time_limit(limit).with_response_limit(READ_MAX_BYTES);
-        let v3 = v3
-            .with_outage_report(move |error| log.debug(format_args!("Watch is waiting: {error}")));
+        let (log, endpoints, logged_at) =
+            (log.clone(), config.endpoints.join(", "), Mutex::new(None::<Instant>));
+        let v3 = v3.with_outage_report(move |error| {
+            let last =
+                logged_at.lock().unwrap_or_else(PoisonError::into_inner).replace(Instant::now());
+            if last.is_none_or(|last| last.elapsed() > SAME_OUTAGE) {
+                let cause = error.connection_failure().unwrap_or_else(|| error.to_string());
+                log.warning(format_args!("Watches are waiting for {endpoints}: {cause}"));
+            }
+        });
         let v2 = V2::new(&v3, config, limit).map_err(|error| error.to_string())?;
         Ok(Self { backend, v2, v3, outage: Mutex::default() })
     }
@@ -129,6 +139,11 @@ impl Store {
             *outage() = Some((Instant::now(), failure.clone()));
         }
         found
+    }
+
+    /// Lets the next read ask the cluster, which has just answered a watch.
+    pub(crate) fn end_outage(&self) {
+        *self.outage.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
     async fn read_both(&self, needs: &Needs) -> Result<Found, Failure> {
@@ -182,6 +197,10 @@ impl Store {
                     next = request(below);
                     continue;
                 }
+                (Err(error), _) if error.is_too_large() && next.limit > 1 => {
+                    next.limit /= 2;
+                    continue;
+                }
                 (Err(error), _) => return Err(self.failure(span, &error)),
             };
             if *revision == 0 {
@@ -197,10 +216,8 @@ impl Store {
     }
 
     fn failure(&self, span: &Span, error: &Error) -> Failure {
-        if error.is_passing()
-            || matches!(error, Error::DeadlineExceeded { .. })
-            || error.to_string() == "context deadline exceeded"
-        {
+        // The member and the client both have the time limit, and the text is the same for both.
+        if error.is_passing() || error.to_string() == "context deadline exceeded" {
             let cause = error.connection_failure().unwrap_or_else(|| error.to_string());
             return outage(&self.v3.endpoints().join(", "), &cause);
         }
