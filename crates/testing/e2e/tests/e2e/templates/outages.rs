@@ -1,0 +1,133 @@
+//! A cluster that is away, restored or compacted, and one with TLS and users.
+
+use e2e::{Authority, Cluster, Program, TempDir};
+use nix::sys::signal::Signal;
+
+use super::Host;
+
+/// Both stores through an absent start, a restore that uses revisions again, and a lost history.
+pub(super) fn files_stay_and_everything_resumes(program: Program, has_v2: bool) {
+    let cluster = Cluster::describe("templates", &[program], |_, spec| {
+        spec.set("enable-v2", has_v2.to_string())
+            .set("heartbeat-interval", "10")
+            .set("election-timeout", "100")
+    });
+    let (host, spec) = (Host::new(&cluster), &cluster.specs()[0]);
+    let data = spec.data_dir().display().to_string();
+    let write = |value: &str| {
+        host.sh(&format!(
+            "put /new/k {value}; {} /old/k {value}",
+            if has_v2 { "set2" } else { "put" }
+        ));
+    };
+    let wait_for = |value: &str| ["out/new", "out/old"].map(|name| host.wait_for(name, value));
+    host.sh(r#"for n in new old; do resource $n "{{getv \"/$n/k\"}}" "keys = '/$n'"; printf kept > out/$n; done"#);
+    let mut running = host.start("-watch -backend-timeout 1s");
+    running.wait_log("No answer from");
+    wait_for("kept");
+
+    let mut member = spec.start();
+    write("first");
+    wait_for("first");
+    running.0.signal(Signal::SIGSTOP);
+    member.kill9();
+    host.sh(&format!("cp -a {data} backup"));
+    member.restart();
+    write("missed");
+    host.sh(r#"put /x 1; put /x 2; etcdctl compaction $(etcdctl get /x -w fields | sed -n 's/"Revision" : //p')"#);
+    running.0.signal(Signal::SIGCONT);
+    wait_for("missed");
+
+    write("lost");
+    wait_for("lost");
+    member.kill9();
+    host.sh(&format!("rm -r {data}; mv backup {data}"));
+    member.restart();
+    wait_for("first");
+    write("restored");
+    wait_for("restored");
+
+    if has_v2 {
+        // v2 keeps 1000 events.
+        running.0.signal(Signal::SIGSTOP);
+        write("seen");
+        std::thread::scope(|scope| {
+            let (address, body) = (member.client(), "value=1");
+            for _ in 0..20 {
+                scope.spawn(move || {
+                    (0..51).for_each(|_| {
+                        drop(e2e::http::form(address, "PUT", "/v2/keys/x", body).unwrap())
+                    })
+                });
+            }
+        });
+        write("cleared");
+        running.0.signal(Signal::SIGCONT);
+        wait_for("cleared");
+    }
+}
+
+#[test]
+fn files_stay_and_everything_resumes_on_etch() {
+    files_stay_and_everything_resumes(Program::Ours, true);
+}
+
+#[test]
+fn a_user_with_few_rights_and_a_token_that_is_lost() {
+    let mut cluster = Cluster::start_with("templates", &[Program::Ours], |_, spec| {
+        spec.set("bcrypt-cost", "4").unset("enable-v2")
+    });
+    let host = Host::new(&cluster);
+    host.sh(r#"export ETCDCTL_API=3
+        etcdctl user add root:r; etcdctl role add root; etcdctl user grant-role root root
+        etcdctl user add app:p; etcdctl role add app; etcdctl user grant-role app app
+        for n in 1 2 3 4 5 6 7 8 9; do
+            etcdctl role grant-permission app --prefix read /few/$n/
+            resource $n "{{getvs \"/few/$n/*\"}}" "keys = '/few/$n'"
+        done
+        etcdctl auth enable"#);
+    let refused = host.run("once -basic-auth -username app -password wrong");
+    assert!(
+        refused.stdout == "exit 1\n" && refused.stderr.contains("authentication failed"),
+        "{refused:?}"
+    );
+    assert_eq!(host.sh("once -basic-auth -username app -password p"), "exit 0\n");
+
+    let running = host.start("-watch --user app --password p -log-level debug");
+    running.wait_log("Watching \"/few/9\"");
+    host.sh("put --user root:r /few/9/k one");
+    host.wait_for("out/9", "[one]");
+    cluster.member_mut(0).kill9();
+    cluster.member_mut(0).restart();
+    host.sh("put --user root:r /few/9/k two");
+    host.wait_for("out/9", "[two]");
+}
+
+#[test]
+fn certificates_from_the_settings_of_confd_or_of_etcdctl() {
+    let directory = TempDir::new("templates");
+    let authority = Authority::new(directory.path(), "ca");
+    let client = authority.client("client");
+    let [ca, cert, key] =
+        [&authority.ca, &client.cert, &client.key].map(|it| it.display().to_string());
+    let cluster = Cluster::start_with("templates", &[Program::Ours], |_, spec| {
+        let plain = spec.setting("listen-client-urls").unwrap().to_owned();
+        let secure = plain.replace("http:", "https:").replace(":2379", ":2381");
+        let host = secure["https://".len()..].split(':').next().unwrap();
+        let server = authority.server("member", &[host]);
+        spec.set("listen-client-urls", format!("{plain},{secure}"))
+            .set("cert-file", server.cert.to_string_lossy())
+            .set("key-file", server.key.to_string_lossy())
+            .set("trusted-ca-file", &ca)
+            .set("client-cert-auth", "true")
+    });
+    Host::new(&cluster).sh("set2 /app/name v2; put /new v3");
+    let host = Host::at(&format!("https://{}:2381", cluster.hosts()[0]));
+    let finished = host.run(&format!(
+        r#"resource a '{{{{getv "/app/name"}}}}{{{{getv "/new"}}}}' 'keys = ["/app", "/new"]'
+        once; export CONFD_CLIENT_KEY={key}; once -client-ca-keys {ca} -client-cert {cert}; cat out/a; rm out/a
+        etcdctl template -once -config-file none -confdir etc --cacert {ca} --cert {cert}; cat out/a"#
+    ));
+    assert_eq!(finished.stdout, "exit 1\nexit 0\nv2v3v2v3", "{}", finished.stderr);
+    assert!(finished.stderr.contains("certificate with -client-ca-keys"), "{}", finished.stderr);
+}
