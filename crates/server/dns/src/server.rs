@@ -4,10 +4,11 @@ use std::cell::RefCell;
 use std::io;
 use std::net::{TcpListener, UdpSocket};
 use std::rc::Rc;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use runtime::Handle;
+use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::task::{JoinSet, LocalSet};
 use zones::Settings;
@@ -63,23 +64,15 @@ impl Server {
                 records: None,
             },
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let register = |Port { tcp, udp }| {
-            let _entered = runtime.enter();
-            Ok((tokio::net::TcpListener::from_std(tcp)?, tokio::net::UdpSocket::from_std(udp)?))
-        };
-        let ports = ports.into_iter().map(register).collect::<io::Result<_>>();
-        let ports = match ports {
-            Ok(ports) => ports,
-            Err(error) => {
-                // The caller may be async, where a runtime must not wait for its end.
-                runtime.shutdown_background();
-                return Err(error);
+        let (report, started) = mpsc::channel();
+        runtime::spawn_thread("dns", move || match register(ports) {
+            Ok((runtime, ports)) => {
+                drop(report.send(Ok(())));
+                LocalSet::new().block_on(&runtime, serve(ports, service, limits, stopped));
             }
-        };
-        runtime::spawn_thread("dns", move || {
-            LocalSet::new().block_on(&runtime, serve(ports, service, limits, stopped));
+            Err(error) => drop(report.send(Err(error))),
         })?;
+        started.recv().map_err(io::Error::other)??;
         Ok(Self { member, stats, _stop: stop })
     }
 
@@ -96,8 +89,20 @@ impl Server {
     }
 }
 
+type Registered = Vec<(tokio::net::TcpListener, tokio::net::UdpSocket)>;
+
+fn register(ports: Vec<Port>) -> io::Result<(Runtime, Registered)> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let ports = ports.into_iter().map(|Port { tcp, udp }| {
+        let _entered = runtime.enter();
+        Ok((tokio::net::TcpListener::from_std(tcp)?, tokio::net::UdpSocket::from_std(udp)?))
+    });
+    let ports = ports.collect::<io::Result<_>>()?;
+    Ok((runtime, ports))
+}
+
 async fn serve(
-    ports: Vec<(tokio::net::TcpListener, tokio::net::UdpSocket)>,
+    ports: Registered,
     service: Service,
     limits: TcpLimits,
     stopped: oneshot::Receiver<()>,

@@ -3,6 +3,7 @@
 mod configuration;
 mod connections;
 mod database;
+mod dns;
 mod json;
 mod log;
 mod machine;
@@ -46,6 +47,8 @@ pub const TARGETS: &[Target] = &[
     target("v2-paths", 7000, Text, v2_requests::paths, v2_requests::read_path),
     target("v2-forms", 3000, Text, v2_requests::forms, v2_requests::read_form),
     target("v2-auth", 5000, Text, json::users_and_roles, json::read_user_and_role),
+    target("dns-packets", 2000, Binary, dns::questions, dns::read_question),
+    target("dns-records", 300, Text, dns::records, dns::read_record),
     target("peer-urls", 6000, Text, json::members, json::read_peer_urls),
     target("members", 8000, Text, json::members, json::read_member),
     target("peer-messages", 8000, Binary, peers::message_streams, peers::read_messages),
