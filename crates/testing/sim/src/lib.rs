@@ -32,6 +32,7 @@ mod clients;
 mod damage;
 mod data_loss;
 mod faults;
+mod fed_keys;
 mod judge;
 mod lease_clients;
 mod liveness;

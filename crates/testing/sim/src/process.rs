@@ -16,6 +16,7 @@ use member::shared::state::Published;
 use member::steps::{Fault, Next, Setup, Step as _, Steps};
 use types::RequestId;
 
+use crate::fed_keys::FedKeys;
 use crate::host::SimHost;
 use crate::service::{Ending, Service};
 
@@ -74,6 +75,7 @@ pub(crate) struct Process {
     pub(crate) calls: BTreeMap<RequestId, Pending<Ending>>,
     /// The calls that have ended in the last run of [`Task::Requests`].
     pub(crate) ended: Vec<(RequestId, Ending)>,
+    pub(crate) fed_keys: Option<FedKeys>,
     steps: Steps,
     /// Raft acts on a message as it receives it, so its messages wait here until it runs.
     to_raft: Vec<ToRaft>,
@@ -88,7 +90,8 @@ impl Process {
             (Arc::clone(&host) as _, Service { shared: Arc::clone(shared), host })
         });
         let (calls, ended, to_raft, transfers, timings) = Default::default();
-        Self { service, calls, ended, steps, to_raft, transfers, timings }
+        let fed_keys = FedKeys::open(&service.shared);
+        Self { service, calls, ended, fed_keys, steps, to_raft, transfers, timings }
     }
 
     /// Passes a message to its step, and returns the task that must run for it.

@@ -276,6 +276,9 @@ impl World {
         if matches!(task, Task::Publish | Task::CatchUp | Task::Duties) {
             running.service.shared.check_invariants();
         }
+        if let (Task::Apply, Ok(_), Some(fed_keys)) = (task, &next, &mut running.fed_keys) {
+            fed_keys.check()?;
+        }
         let ended = std::mem::take(&mut running.ended);
         match next {
             Ok(Next::Again | Next::Yield) if Task::WRITERS.contains(&task) => {
