@@ -1,0 +1,47 @@
+//! What members answer as leader and follower, without quorum, and before they have caught up.
+
+use e2e::etcd::START_PATIENCE;
+use e2e::eventually;
+
+use super::resolver::summary;
+use super::{PATIENCE, Writer, instances, metric, resolver, start};
+
+const WITHOUT_LEADER: &str = "etcd_dns_responses_without_leader_total";
+
+#[test]
+fn members_answer_from_what_they_have_applied_once_they_have_caught_up() {
+    let mut cluster = start("dns-cluster", 3, &[]);
+    let resolvers: Vec<_> = cluster.members().iter().map(resolver).collect();
+    let writers: Vec<_> = cluster.members().iter().map(Writer::new).collect();
+    writers[0].grant(1, 1000);
+    writers[0].put_all(instances("leased", 1), 1);
+    for number in 0..30 {
+        writers[number % 3].put("web", &format!("{{'host':'10.0.0.{number}'}}"));
+        assert_eq!(resolvers[number % 3].ask("web A"), format!("web 300 A 10.0.0.{number}"));
+    }
+    let last = "web 300 A 10.0.0.29";
+    let leader = cluster.wait_leader(PATIENCE);
+    let (follower, survivor) = ((leader + 1) % 3, (leader + 2) % 3);
+    let ttl = |number: usize| resolvers[number].udp("leased A", None).answers[0].ttl;
+    assert!((500..=1010).contains(&ttl(leader)), "only the leader knows the remaining time");
+    assert_eq!(ttl(follower), 30);
+
+    eventually("the last write", PATIENCE, || {
+        (resolvers[survivor].ask("web A") == last).then_some(())
+    });
+    let before = metric(cluster.member(survivor), WITHOUT_LEADER);
+    cluster.member_mut(leader).kill9();
+    cluster.member_mut(follower).kill9();
+    eventually("an answer without a leader", PATIENCE, || {
+        assert_eq!(resolvers[survivor].ask("web A"), last);
+        (metric(cluster.member(survivor), WITHOUT_LEADER) > before).then_some(())
+    });
+
+    cluster.member_mut(survivor).kill9();
+    let mut alone = cluster.specs()[survivor].spawn();
+    let response = eventually("the DNS port", PATIENCE, || resolvers[survivor].tcp("web A"));
+    assert_eq!(summary(&response), "ServFail");
+    let _second = cluster.specs()[leader].spawn();
+    alone.wait_ready(START_PATIENCE);
+    assert_eq!(resolvers[survivor].ask("web A"), last);
+}
