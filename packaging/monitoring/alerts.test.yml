@@ -117,3 +117,10 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="EtcdFewFileDescriptors", alertstate="firing"})', eval_time: 25m}
       - {expr: 'count(ALERTS{alertname="EtcdFewFileDescriptors", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_dns_broken_records', values: 0x30 1x60}
+      - {series: 'etcd_dns_records_incomplete', values: 0x90}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdDnsRecordsMissing", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdDnsRecordsMissing", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}

@@ -130,3 +130,10 @@ groups:
         annotations:
           summary: "Over 80 % of the file descriptors are in use."
           description: "Raise LimitNOFILE, or find the client that leaks connections."
+      - alert: EtcdDnsRecordsMissing
+        expr: etcd_dns_broken_records > 0 or etcd_dns_records_incomplete > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Keys in the DNS zones are missing from answers."
+          description: "The log names them and the cure: search for 'skipping a DNS record'."
