@@ -1,10 +1,11 @@
 //! `service`: registers and finds the instances of services.
 //!
-//! Reading order: `list`; then `settings` (the flags), `registration` (checks and registers),
+//! Reading order: `list`; then `settings` (the flags), `login`, `registration` (checks and registers),
 //! `register`, and `run` with `process` and `signals`.
 
 mod containers;
 mod list;
+mod login;
 mod process;
 mod register;
 mod registration;

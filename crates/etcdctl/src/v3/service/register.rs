@@ -2,10 +2,11 @@
 
 use cli::{Call, Command, Stop};
 
+use super::login;
 use super::registration::Registration;
 use super::settings::{FLAGS, Settings, bad};
-use super::signals::{Meaning, Signals};
-use crate::v3::session::{self, Session};
+use super::signals::{Addressee, Signals};
+use crate::v3::session::Session;
 
 pub(super) const COMMAND: Command = Command::new(
     "register",
@@ -24,8 +25,8 @@ fn run(call: &Call) -> Result<(), Stop> {
         return Err(bad("service register takes the name of a service"));
     }
     let settings = Settings::of(call)?;
-    session::run(call, async |session: Session| {
-        let mut signals = Signals::catch(Meaning::OwnProcess)?;
+    login::run(call, async |session: Session| {
+        let mut signals = Signals::catch(Addressee::OwnProcess)?;
         let registration = Registration::new(&session, &settings);
         tokio::select! {
             never = Box::pin(registration.keep()) => match never {},

@@ -19,8 +19,8 @@ const ADDRESS_PAUSE: Duration = Duration::from_millis(500);
 /// Pause after the first check. It doubles up to the interval until a check has passed, so that an
 /// instance which starts quickly is found quickly.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
-/// How long an instance may take to start before the user is told why it is not registered.
-const UNREPORTED: Duration = Duration::from_secs(5);
+/// For how many intervals an instance may start before the user is told why it is not registered.
+const UNREPORTED_INTERVALS: u32 = 5;
 /// The registrar has a single owner.
 const OWNER: &str = "";
 
@@ -108,7 +108,7 @@ impl<'a> Registration<'a> {
     ) {
         let Settings { service, port, interval, thresholds, .. } = self.settings;
         let (mut health, mut pause) = (Health::new(*thresholds), FIRST_PAUSE.min(*interval));
-        let mut report_at = Some(Instant::now() + UNREPORTED);
+        let mut report_at = Some(Instant::now() + *interval * UNREPORTED_INTERVALS);
         loop {
             let began = Instant::now();
             let outcome = check.run(&instance.record.host, *port).await;

@@ -9,11 +9,12 @@ use std::process::ExitStatus;
 use cli::{Call, Command, Stop};
 use tokio::sync::oneshot;
 
+use super::login;
 use super::process::Process;
 use super::registration::{Registration, say};
 use super::settings::{FLAGS, Settings, bad};
-use super::signals::{Meaning, Signals};
-use crate::v3::session::{self, Session};
+use super::signals::{Addressee, Signals};
+use crate::v3::session::Session;
 
 /// Shells add the number of the signal that has ended a process to this exit code.
 const ENDED_BY_SIGNAL: i32 = 128;
@@ -36,8 +37,8 @@ fn run(call: &Call) -> Result<(), Stop> {
         return Err(bad("service run takes the name of a service, then -- and a command"));
     }
     let settings = Settings::of(call)?;
-    session::run(call, async |session: Session| {
-        let signals = Signals::catch(Meaning::Child)?;
+    login::run(call, async |session: Session| {
+        let signals = Signals::catch(Addressee::Child)?;
         let process = Process::start(&call.arguments[1..])?;
         let registration = Registration::new(&session, &settings);
         let status = Box::pin(supervise(&settings, registration, &process, signals)).await?;

@@ -18,7 +18,7 @@ const ECHO_TIME: Duration = Duration::from_millis(200);
 
 /// Whom the signals are meant for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Meaning {
+pub(super) enum Addressee {
     OwnProcess,
     /// SIGHUP then asks the child to reload, unless it comes from a terminal that has closed.
     Child,
@@ -26,22 +26,22 @@ pub(super) enum Meaning {
 
 pub(super) struct Signals {
     caught: Vec<(Signal, unix::Signal)>,
-    meaning: Meaning,
+    addressee: Addressee,
     had_terminal: bool,
     last_stop: Option<(Signal, Instant)>,
 }
 
 impl Signals {
     /// Starts to catch signals, so that they no longer end the program.
-    pub(super) fn catch(meaning: Meaning) -> Result<Self, Stop> {
-        let others = if meaning == Meaning::Child { OTHERS } else { &[] };
+    pub(super) fn catch(addressee: Addressee) -> Result<Self, Stop> {
+        let others = if addressee == Addressee::Child { OTHERS } else { &[] };
         let wanted = STOPS.iter().chain(others).filter(|it| **it != SIGHUP || !is_under_nohup());
         let caught =
             wanted.map(|it| Ok((*it, unix::signal(unix::SignalKind::from_raw(*it as i32))?)));
         let caught = caught
             .collect::<std::io::Result<_>>()
             .map_err(|error| Stop::error(FAILED, format!("wait for signals: {error}")))?;
-        Ok(Self { caught, meaning, had_terminal: has_terminal(), last_stop: None })
+        Ok(Self { caught, addressee, had_terminal: has_terminal(), last_stop: None })
     }
 
     /// Waits for a signal to stop, and calls `forward` with all others.
@@ -49,7 +49,7 @@ impl Signals {
         loop {
             let signal = self.next().await;
             let is_reload = signal == SIGHUP
-                && self.meaning == Meaning::Child
+                && self.addressee == Addressee::Child
                 && (!self.had_terminal || has_terminal());
             let is_echo =
                 |(last, at): (Signal, Instant)| last == signal && at.elapsed() < ECHO_TIME;
