@@ -1,1 +1,59 @@
-//! `etcdctl service`.
+//! `etcdctl service run`, `register`, `list` and `watch`.
+
+#[cfg(feature = "real")]
+mod address;
+mod checks;
+#[cfg(feature = "real")]
+mod haproxy;
+mod keys;
+mod run;
+
+use std::time::Duration;
+
+use e2e::{Cluster, Finished, Process, Program, Shell, eventually};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A cluster, and a shell in which `etcdctl` talks to it.
+struct Site {
+    cluster: Cluster,
+    shell: Shell,
+}
+
+impl Site {
+    fn start(label: &str, program: Program) -> Self {
+        Self::of(Cluster::start(label, program, 1))
+    }
+
+    fn of(cluster: Cluster) -> Self {
+        let home = cluster.directory().join("home");
+        let shell = Shell::new(home, Program::OurEtcdctl, &cluster.endpoints().join(","));
+        Self { cluster, shell }
+    }
+
+    fn run(&self, line: &str) -> Finished {
+        e2e::etcdctl::run(self.shell.command(line), "", PATIENCE)
+    }
+
+    #[track_caller]
+    fn output(&self, line: &str) -> String {
+        self.run(line).success()
+    }
+}
+
+/// Waits until the process has printed `text` this often.
+#[track_caller]
+fn wait_for(process: &Process, text: &str, count: usize) {
+    let has_printed = || (process.log().matches(text).count() >= count).then_some(());
+    eventually(&format!("{count} times {text:?}"), PATIENCE, has_printed);
+}
+
+/// Waits until the process with this ID has ended, whether or not it has been reaped.
+#[track_caller]
+fn wait_gone(id: &str) {
+    let is_gone = || {
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", id.trim()));
+        stat.ok().is_none_or(|stat| stat.contains(") Z ")).then_some(())
+    };
+    eventually(&format!("the end of process {id}"), PATIENCE, is_gone);
+}

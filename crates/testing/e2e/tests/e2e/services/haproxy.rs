@@ -1,0 +1,205 @@
+//! A real HAProxy under load, whose configuration follows instances that stop and die.
+//!
+//! HAProxy neither checks nor retries here, so each request to a dead instance shows.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use e2e::{Cluster, Exit, Process, Program, SetAtEnd, eventually};
+use nix::sys::signal::Signal;
+
+use super::{PATIENCE, Site, wait_for};
+
+const BALANCER: &str = r#"global
+    nbthread 1
+    maxconn 100
+    stats socket unix@admin.sock level admin expose-fd listeners
+listen web
+    bind HOST:8000
+    mode http
+    balance roundrobin
+    retries 0
+    timeout connect 30s
+    timeout client 30s
+    timeout server 30s
+    http-after-response set-header x-server %[srv_name]
+{{- range service "web"}}
+    server {{.ID}} {{.Address}}:{{.Port}}
+{{- end}}
+"#;
+
+const RELOAD: &str = r#"old=$(cat balancer.pid 2> /dev/null)
+/usr/sbin/haproxy -D -f web.cfg -p balancer.pid ${old:+-x admin.sock -sf $old} && cp web.cfg loaded
+"#;
+
+/// The instances are HAProxies too: they start quickly, and SIGTERM ends them without any grace.
+const INSTANCE: &str = r#"global
+    nbthread 1
+    maxconn 100
+frontend instance
+    bind "$BIND"
+    mode http
+    timeout client 30s
+    http-request return status 200
+"#;
+
+const TTL: Duration = Duration::from_secs(3);
+/// Longest time from the death of a leader until the next one lets leases run, with an election
+/// timeout of 500 ms.
+const ELECTION: Duration = Duration::from_millis(1500);
+/// For the leader to notice the end of a lease, for the template and the reload, on a busy machine.
+const SLACK: Duration = Duration::from_secs(5);
+/// Pause between the requests of one client.
+const PACE: Duration = Duration::from_millis(5);
+
+/// The ID of each instance, and its TTL. With a long one, only `service run` can end the entry.
+const INSTANCES: [(&str, u64); 7] = [
+    ("survivor", 10),
+    ("stopped", 600),
+    ("crashed", 600),
+    ("orphaned", TTL.as_secs()),
+    ("restarted", 600),
+    ("crashed-with-leader", 600),
+    ("orphaned-with-leader", TTL.as_secs()),
+];
+
+struct Request {
+    sent: Instant,
+    /// The instance that HAProxy has chosen; or the error, if HAProxy has not answered.
+    server: String,
+    is_served: bool,
+}
+
+/// Ends the HAProxy that the reloads have left in the background.
+struct Balancer(std::path::PathBuf);
+
+impl Drop for Balancer {
+    fn drop(&mut self) {
+        if let Some(id) =
+            std::fs::read_to_string(&self.0).ok().and_then(|it| it.trim().parse().ok())
+        {
+            let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(id), Signal::SIGKILL);
+        }
+    }
+}
+
+#[test]
+fn a_stop_loses_no_request_and_the_dead_get_none_after_the_bound() {
+    let cluster = Cluster::start_with("service-haproxy", &[Program::Ours; 3], |_, spec| {
+        spec.set("heartbeat-interval", "50").set("election-timeout", "500")
+    });
+    let mut site = Site::of(cluster);
+    let (host, home) = (site.cluster.addresses().claim(), site.shell.home().to_owned());
+    let balancer = BALANCER.replace("HOST", &host.to_string());
+    for (name, text) in [("web.tmpl", &*balancer), ("reload", RELOAD), ("instance.cfg", INSTANCE)] {
+        std::fs::write(home.join(name), text).unwrap();
+    }
+    let _balancer = Balancer(home.join("balancer.pid"));
+    let _template =
+        site.shell.start("etcdctl template -watch -template 'web.tmpl:web.cfg:sh reload'");
+    let watch = site.shell.start("etcdctl service watch web -w json");
+    let runs = std::array::from_fn(|number| start(&site, host, number));
+    wait_loaded(&site, INSTANCES.len());
+    wait_for(&watch, r#""add""#, INSTANCES.len());
+
+    let (requests, is_over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
+    let deadlines = std::thread::scope(|scope| {
+        let _end = SetAtEnd(&is_over);
+        for _ in 0..2 {
+            scope.spawn(|| load((host, 8000).into(), &requests, &is_over));
+        }
+        let more_requests = || {
+            let enough = requests.lock().unwrap().len() + 50;
+            eventually("requests", PATIENCE, || {
+                (requests.lock().unwrap().len() > enough).then_some(())
+            });
+        };
+        more_requests();
+        let (deadlines, _living) = cause_trouble(&mut site, host, runs);
+        more_requests();
+        is_over.store(true, Ordering::Relaxed);
+        let living = format!("{host}:8005\n{host}:8001\n");
+        assert_eq!(site.output("etcdctl service list web"), living);
+        assert_eq!(watch.log().matches(r#""add""#).count(), INSTANCES.len(), "{}", watch.log());
+        deadlines
+    });
+
+    let requests = requests.into_inner().unwrap();
+    for (id, _) in INSTANCES {
+        assert!(requests.iter().any(|it| it.server == id && it.is_served), "{id} got nothing");
+    }
+    for lost in requests.iter().filter(|request| !request.is_served) {
+        let Some((_, deadline)) = deadlines.iter().find(|(id, _)| *id == lost.server) else {
+            panic!("a request was lost: {}", lost.server);
+        };
+        assert!(lost.sent <= *deadline, "{} {:?} too late", lost.server, lost.sent - *deadline);
+    }
+}
+
+/// Returns until when each instance may lose requests, and the processes that live on.
+fn cause_trouble(
+    site: &mut Site,
+    host: Ipv4Addr,
+    runs: [Process; 7],
+) -> ([(&'static str, Instant); 5], [Process; 2]) {
+    let [survivor, mut stopped, _crashed, mut orphaned, mut restarted, _also, mut with_leader] =
+        runs;
+    stopped.signal(Signal::SIGTERM);
+    site.output("kill -9 $(cat crashed.pid)");
+    orphaned.signal(Signal::SIGKILL);
+    restarted.signal(Signal::SIGKILL);
+    let first = Instant::now() + SLACK;
+    let restarted = start(site, host, 4);
+    wait_for(&restarted, ": registered", 1);
+    assert_eq!(stopped.wait(PATIENCE), Exit::Code(143));
+    wait_loaded(site, 4);
+
+    let leader = site.cluster.wait_leader(PATIENCE);
+    site.cluster.member_mut(leader).kill9();
+    site.output("kill -9 $(cat crashed-with-leader.pid)");
+    with_leader.signal(Signal::SIGKILL);
+    let second = Instant::now() + SLACK + ELECTION;
+    wait_loaded(site, 2);
+    let deadlines = [
+        ("crashed", first),
+        ("restarted", first),
+        ("orphaned", first + TTL),
+        ("crashed-with-leader", second),
+        ("orphaned-with-leader", second + TTL),
+    ];
+    (deadlines, [survivor, restarted])
+}
+
+fn start(site: &Site, host: Ipv4Addr, number: usize) -> Process {
+    let ((id, ttl), port) = (INSTANCES[number], 8001 + number);
+    let server = format!("BIND={host}:{port} exec /usr/sbin/haproxy -db -f instance.cfg");
+    let flags = format!("--id {id} --address {host} --port {port} --ttl {ttl} --rise 1");
+    let flags = format!("{flags} --command-timeout 30s");
+    site.shell
+        .start(&format!("etcdctl service run web {flags} -- sh -c 'echo $$ > {id}.pid; {server}'"))
+}
+
+/// Waits until HAProxy has loaded a configuration with this many instances.
+#[track_caller]
+fn wait_loaded(site: &Site, count: usize) {
+    eventually(&format!("HAProxy with {count} servers"), PATIENCE, || {
+        let loaded = std::fs::read_to_string(site.shell.home().join("loaded")).ok()?;
+        (loaded.matches("\n    server ").count() == count).then_some(())
+    });
+}
+
+fn load(balancer: SocketAddr, requests: &Mutex<Vec<Request>>, is_over: &AtomicBool) {
+    while !is_over.load(Ordering::Relaxed) {
+        let sent = Instant::now();
+        let (server, is_served) = match e2e::http::get(balancer, "/") {
+            Ok(answer) => {
+                (answer.header("x-server").unwrap_or("none").into(), answer.status == 200)
+            }
+            Err(error) => (error.to_string(), false),
+        };
+        requests.lock().expect("no panic").push(Request { sent, server, is_served });
+        std::thread::sleep(PACE);
+    }
+}

@@ -1,0 +1,105 @@
+//! The keys that a registration writes, and what `service list` and `service watch` make of them.
+
+use e2e::{Exit, Program};
+use nix::sys::signal::Signal;
+
+use super::{PATIENCE, Site, wait_for};
+
+#[test]
+fn layouts_lists_and_watches() {
+    check_keys(&Site::start("service-keys", Program::Ours));
+}
+
+#[cfg(feature = "real")]
+#[test]
+fn layouts_lists_and_watches_against_gos_etcd() {
+    let cluster = e2e::Cluster::start_with("service-keys-go", &[Program::GoEtcd34], |_, spec| {
+        spec.set("heartbeat-interval", "20").set("election-timeout", "100")
+    });
+    check_keys(&Site::of(cluster));
+}
+
+fn check_keys(site: &Site) {
+    let watch = site.shell.start("etcdctl service watch web");
+    let json = site.shell.start("etcdctl service watch -w json");
+    let flags = "--port 80 --address fd00::5 --id a --tag x,y --weight 5 --check none --drain 0s";
+    let line = format!("etcdctl service register web {flags} --ttl 5 --layout registrator,grpc");
+    let mut register = site.shell.start(&line);
+    wait_for(&register, "registered [fd00::5]:80 as a", 1);
+    let keys = r#"/services/web/a
+[fd00::5]:80
+/skydns/internal/service/web/a
+{"host":"fd00::5","port":80,"weight":5,"ttl":2,"tags":["x","y"]}
+web/a
+{"Op":0,"Addr":"[fd00::5]:80","Metadata":null}
+"#;
+    assert_eq!(site.output("etcdctl get '' --prefix"), keys);
+    assert_eq!(site.output("ETCDCTL_API=2 etcdctl get /services/web/a"), "[fd00::5]:80\n");
+    let fields = r#""service":"web","id":"a","address":"fd00::5","port":80,"priority":10,"weight":5,"tags":["x","y"]"#;
+    assert_eq!(site.output("etcdctl service list web -w json"), format!("[{{{fields}}}]\n"));
+    assert!(site.output("etcdctl service list -w table").contains("| [fd00::5]:80 |"));
+    wait_for(&json, &format!("{{\"event\":\"add\",{fields}}}\n"), 1);
+    wait_for(&watch, "+ [fd00::5]:80\n", 1);
+
+    // A neighbour, a broken record, and one that would write to the terminal.
+    site.output(
+        r#"zone=/skydns/internal/service
+        etcdctl put $zone/web-2/a '{"host":"10.0.0.2","port":2}'
+        etcdctl put $zone/web/broken oops
+        etcdctl put $zone/web/eu/c '{"host":"a\u001b\nb","port":3}'"#,
+    );
+    let odd = r"a\u{1b}\nb:3";
+    assert_eq!(site.output("etcdctl service list web"), format!("[fd00::5]:80\n{odd}\n"));
+    let all = format!("web-2 10.0.0.2:2\nweb [fd00::5]:80\neu.web {odd}\n");
+    assert_eq!(site.output("etcdctl service list"), all);
+    assert_eq!(site.output("etcdctl service list web --zone other.lan -w json"), "[]\n");
+    wait_for(&watch, odd, 1);
+
+    // A refresh sends no value, and must not lose it.
+    let v2_key = || e2e::http::get(site.cluster.member(0).client(), "/v2/keys/services/web/a");
+    let first = v2_key().unwrap().body;
+    let expiration =
+        |body: &str| body.split('"').skip_while(|it| *it != "expiration").nth(2).map(str::to_owned);
+    let renewed = e2e::eventually("a refresh", PATIENCE, || {
+        Some(v2_key().unwrap().body).filter(|body| expiration(body) != expiration(&first))
+    });
+    assert!(renewed.contains(r#""value":"[fd00::5]:80""#), "{renewed}");
+
+    register.signal(Signal::SIGINT);
+    assert_eq!(register.wait(PATIENCE), Exit::Code(0));
+    wait_for(&watch, "- [fd00::5]:80\n", 1);
+    wait_for(&json, &format!("{{\"event\":\"remove\",{fields}}}\n"), 1);
+    assert_eq!(watch.log(), format!("+ [fd00::5]:80\n+ {odd}\n- [fd00::5]:80\n"));
+    assert_eq!(site.output("etcdctl ls /services/web; etcdctl lease list"), "found 0 leases\n");
+}
+
+#[test]
+fn a_refusal_is_explained_once_and_outlasted() {
+    let cluster = e2e::Cluster::start_with("service-auth", &[Program::Ours], |_, spec| {
+        spec.set("bcrypt-cost", "4")
+    });
+    let site = Site::of(cluster);
+    site.output(
+        "set -e; etcdctl user add root:r; etcdctl user grant-role root root; etcdctl user add web:w
+        etcdctl role add web; etcdctl user grant-role web web; ETCDCTL_API=3 etcdctl auth enable",
+    );
+    let wrong = site.run("etcdctl --user web:x service run web --port 80 -- echo started");
+    assert_eq!((wrong.exit, wrong.stdout.as_str()), (Exit::Code(2), ""));
+    assert!(wrong.stderr.contains("hint: check the name and the password"), "{}", wrong.stderr);
+    let register = site
+        .shell
+        .start("etcdctl --user web:w service register web --port 80 --check none --ttl 2");
+    wait_for(&register, "permission denied", 1);
+    wait_for(&register, "hint: no role of the user allows this", 1);
+    for command in ["list", "watch"] {
+        let refused = site.run(&format!("etcdctl --user web:w service {command}"));
+        assert!(refused.exit == Exit::Code(1) && refused.stderr.contains("permission denied"));
+    }
+    let key = "/skydns/internal/service/web";
+    site.output(&format!(
+        "etcdctl --user root:r role grant-permission web readwrite {key} --prefix"
+    ));
+    wait_for(&register, "the entries are up to date again", 1);
+    assert_eq!(site.output("etcdctl --user web:w service list web"), "127.0.0.1:80\n");
+    assert_eq!(register.log().matches("permission denied").count(), 1);
+}
