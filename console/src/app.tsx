@@ -17,6 +17,7 @@ import { Keys } from "./views/keys/keys";
 import { Leases } from "./views/leases";
 import { Locks } from "./views/locks";
 import { Metrics } from "./views/metrics";
+import { Services } from "./views/services/services";
 import { Users } from "./views/users/users";
 import { Watch } from "./views/watch";
 
@@ -28,6 +29,7 @@ const COMPONENTS: Record<View, ComponentType> = {
   users: Users,
   cluster: ClusterView,
   metrics: Metrics,
+  services: Services,
 };
 
 export function App() {

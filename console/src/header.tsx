@@ -9,7 +9,7 @@ import { hasShortcuts, theme } from "./ui/preferences";
 import { go, hasTwoStores, linkTo, store, VIEWS, view } from "./ui/route";
 
 const SHORTCUTS: [string, MessageName][] = [
-  ["1 … 7", "shortcutView"],
+  ["1 … 8", "shortcutView"],
   ["/", "shortcutSearch"],
   ["↑ ↓ ← →", "shortcutMove"],
   ["Enter", "shortcutOpen"],

@@ -8,6 +8,7 @@ export const general = {
   users: ["Users", "用户"],
   cluster: ["Cluster", "集群"],
   metrics: ["Metrics", "指标"],
+  services: ["Services", "服务"],
   views: ["Views", "视图"],
   store: ["Store", "存储"],
   skipToContent: ["Skip to content", "跳到正文"],

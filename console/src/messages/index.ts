@@ -5,9 +5,10 @@ import { cluster } from "./cluster";
 import { general } from "./general";
 import { keys } from "./keys";
 import { problems } from "./problems";
+import { services } from "./services";
 import { users } from "./users";
 
-export const MESSAGES = { ...general, ...problems, ...keys, ...users, ...cluster };
+export const MESSAGES = { ...general, ...problems, ...keys, ...users, ...cluster, ...services };
 
 export type MessageName = keyof typeof MESSAGES;
 export type Values = Record<string, string | number>;

@@ -53,6 +53,22 @@ export function readJson(text: string): unknown {
   return JSON.parse(quoted.join(""));
 }
 
+/** Returns the names in an object with the JSON of their values, or `null` if the text is no object. */
+export function fieldsOf(text: string): [string, string][] | null {
+  const all = isJson(text) ? tokens(text) : [];
+  if (all[0] !== "{") return null;
+  const fields: [string, string][] = [];
+  let [depth, name] = [0, 1];
+  all.forEach((token, at) => {
+    if (depth === 1 && at > name && (token === "," || token === "}")) {
+      fields.push([JSON.parse(all[name] as string), all.slice(name + 2, at).join("")]);
+      name = at + 1;
+    }
+    depth += Number(token === "{" || token === "[") - Number(token === "}" || token === "]");
+  });
+  return fields;
+}
+
 export const compact = (json: string): string => tokens(json).join("");
 
 export function indent(json: string): string {

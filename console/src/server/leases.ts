@@ -46,6 +46,12 @@ export async function lease(id: string): Promise<Lease | null> {
   return found.grantedTTL ? leaseOf(id, found.grantedTTL, found.TTL, found.keys) : null;
 }
 
+/** Returns when a lease will end, like `endsAt`. The user need not be able to read its keys. */
+export async function leaseEnd(id: string): Promise<number> {
+  const found = await call<{ TTL?: string }>("lease/timetolive", { ID: id });
+  return leaseOf(id, "0", found.TTL).endsAt;
+}
+
 export const revoke = (id: string): Promise<unknown> => call("lease/revoke", { ID: id });
 
 export async function locks(prefix: Bytes): Promise<{ locks: Lock[]; isCut: boolean }> {

@@ -3,6 +3,7 @@
 import { signal } from "@preact/signals";
 import { type Bytes, fromBase64 } from "../model/bytes";
 import { Refusal } from "../model/refusal";
+import type { Dns } from "../model/services";
 import { below, covers, type Span, within } from "../model/spans";
 import {
   authenticate,
@@ -35,6 +36,8 @@ export interface Session {
   hasLeader: boolean;
   maxTxnOps: number;
   maxRequestBytes: number;
+  /** Missing if the member does not answer DNS. */
+  dns?: Dns;
 }
 
 interface RightsJson {
@@ -134,7 +137,7 @@ function inTurn(work: () => Promise<void>): Promise<void> {
 
 async function load(): Promise<void> {
   const ask = () => call<SessionJson>("etch/session");
-  const askAccess = () => request<{ writes_v3: boolean; writes_v2: boolean }>("access");
+  const askAccess = () => request<{ writes_v3: boolean; writes_v2: boolean; dns?: Dns }>("access");
   let [found, access] = await Promise.all([ask(), askAccess()]);
   if (found.v3.is_auth_on && !found.v3.is_admitted && (await renewToken())) found = await ask();
   if (!found.v3.user) credentials.token = "";
@@ -150,6 +153,7 @@ async function load(): Promise<void> {
     hasLeader: found.has_leader ?? false,
     maxTxnOps: Number(found.max_txn_ops ?? 0),
     maxRequestBytes: Number(found.max_request_bytes ?? 0),
+    dns: access.dns,
   };
   if (sessionError.peek() || JSON.stringify(next) !== JSON.stringify(session.peek())) {
     reloadViews();

@@ -21,6 +21,8 @@ export interface WatchEvent {
   /** `null` if the key was deleted. */
   value: Bytes | null;
   revision: number;
+  /** v3 only. */
+  lease?: string;
 }
 
 export interface Store {
@@ -35,6 +37,9 @@ export interface Store {
   groups(steps: Step[]): Step[][];
   /** Returns the number of steps that were made. The others have met somebody else's change. */
   write(group: Step[]): Promise<number>;
-  /** Returns a function that yields events, and on a later call continues where it has failed. */
-  watcher(prefix: Bytes): (signal: AbortSignal) => AsyncGenerator<WatchEvent[]>;
+  /**
+   * Returns a function that yields events, and on a later call continues where it has failed.
+   * It begins now, or in v3 at the revision `first`.
+   */
+  watcher(prefix: Bytes, first?: number): (signal: AbortSignal) => AsyncGenerator<WatchEvent[]>;
 }

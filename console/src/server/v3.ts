@@ -60,9 +60,12 @@ export const v3: Store = {
     return (await call<{ succeeded?: boolean }>("kv/txn", request)).succeeded ? group.length : 0;
   },
 
-  watcher(prefix) {
+  watcher(prefix, first = 0) {
     // A watcher is refused as a whole if it covers one key that the user may not read.
-    const parts = within(below(prefix), rightsIn("v3").readable).map((span) => ({ span, next: 0 }));
+    const parts = within(below(prefix), rightsIn("v3").readable).map((span) => ({
+      span,
+      next: first,
+    }));
     return async function* (signal) {
       if (parts.length === 0) throw new Refusal("denied");
       const requests = parts.map(({ span, next }, at) => ({
@@ -77,8 +80,9 @@ export const v3: Store = {
           if (response.created) part.next ||= Number(response.header.revision) + 1;
           for (const { type, kv } of response.events ?? []) {
             const value = type === "DELETE" ? null : fromBase64(kv.value);
-            events.push({ key: fromBase64(kv.key), value, revision: Number(kv.mod_revision) });
-            part.next = Number(kv.mod_revision) + 1;
+            const revision = Number(kv.mod_revision);
+            events.push({ key: fromBase64(kv.key), value, revision, lease: kv.lease });
+            part.next = revision + 1;
           }
         }
         yield events;

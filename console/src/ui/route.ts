@@ -6,7 +6,17 @@ import type { Store } from "../server/store";
 import { v2 } from "../server/v2";
 import { v3 } from "../server/v3";
 
-export const VIEWS = ["keys", "watch", "leases", "locks", "users", "cluster", "metrics"] as const;
+/** The position of a view is its shortcut, so a new one goes to the end. */
+export const VIEWS = [
+  "keys",
+  "watch",
+  "leases",
+  "locks",
+  "users",
+  "cluster",
+  "metrics",
+  "services",
+] as const;
 export type View = (typeof VIEWS)[number];
 /** An empty value removes its parameter. */
 export type Parameters = Record<string, string>;

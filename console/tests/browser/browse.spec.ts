@@ -241,6 +241,7 @@ test("every view fits a phone, in the other language and theme too", async ({
     "users",
     "cluster",
     "metrics",
+    "services",
   ]) {
     await ui.go(link);
     await expect(ui.page.locator("main h1 + *").first()).toBeVisible();

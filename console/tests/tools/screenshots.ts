@@ -1,7 +1,7 @@
 /** Makes the pictures in `docs/images`, from a cluster with made-up data. */
 
 import { expect } from "@playwright/test";
-import { base64, type Cluster } from "../harness/cluster";
+import { base64, type Cluster, ownAddress } from "../harness/cluster";
 import { below, test } from "../harness/fixtures";
 import { configMap } from "../harness/samples";
 
@@ -93,4 +93,21 @@ test("screenshots", async ({ ui, cluster }) => {
   await ui.go(`keys?key=${KEY}`);
   await expect(page.locator(".cm-content")).toBeVisible();
   await shoot("phone");
+});
+
+test("services", async ({ ui, startCluster }) => {
+  const cluster = await startCluster(1, [`--listen-dns=${ownAddress()}:8053`]);
+  const zone = "/skydns/internal/service/";
+  for (const [name, count] of Object.entries({ checkout: 4, db: 2, search: 12, web: 3 })) {
+    for (let at = 1; at <= count; at++) {
+      const record = { host: `10.0.4.${at + 10}`, port: 8080, tags: [at < 4 ? "v2" : "canary"] };
+      const pair = { [`${zone}${name}/node-${at}-8080`]: JSON.stringify(record) };
+      await cluster.put(pair, "v3", await cluster.grantLease(10 + 3 * at));
+    }
+  }
+  await cluster.put({ [`${zone}checkout/by-hand`]: '{"host":"10.0.4.9","port":"8080"}' });
+  await ui.page.setViewportSize({ width: 1200, height: 420 });
+  await ui.open(cluster, "services", "");
+  await expect(ui.page.getByRole("timer")).toHaveCount(4);
+  await ui.page.screenshot({ path: "../docs/images/console-services.png" });
 });

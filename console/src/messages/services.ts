@@ -1,0 +1,78 @@
+/** Texts for services, their instances and DNS. */
+
+export const services = {
+  loadingServices: ["Loading services…", "正在加载服务…"],
+  servicesDenied: [
+    "Services are stored below {prefix}, and your roles may read nothing there.",
+    "服务存储在 {prefix} 下，而你的角色无权读取其中的任何键。",
+  ],
+  tooManyRecords: [
+    "There are more than {count} records, or more than 64 MiB of them. Use etcdctl service list NAME, or the view Keys.",
+    "记录超过 {count} 条或 64 MiB。请使用 etcdctl service list NAME 或“键”视图。",
+  ],
+  serviceFilter: ["Filter by name, ID, address or tag", "按名称、ID、地址或标签过滤"],
+  serviceTotals: [
+    "{services:service|services} with {instances:instance|instances}",
+    "{services} 个服务，共 {instances} 个实例",
+  ],
+  noServiceMatches: ["No service matches the filter.", "没有符合过滤条件的服务。"],
+  instances: ["Instances", "实例"],
+  instanceCount: ["{count:instance|instances}", "{count} 个实例"],
+  brokenCount: ["{count} broken", "{count} 条损坏"],
+  someRecords: [
+    "Records that match the filter: {count} of {all}",
+    "符合过滤条件的记录：{count} / {all}",
+  ],
+  noInstances: ["This service has no instances now.", "此服务当前没有实例。"],
+  badServiceName: [
+    "Resolvers may be unable to ask for this name. Between its slashes, a key should have up to 63 small letters, digits, - and _.",
+    "解析器可能无法查询此名称。键中斜杠之间的部分应为不超过 63 个字符的小写字母、数字、- 和 _。",
+  ],
+  instanceId: ["ID", "ID"],
+  address: ["Address", "地址"],
+  priority: ["Priority", "优先级"],
+  weight: ["Weight", "权重"],
+  tags: ["Tags", "标签"],
+  withoutId: ["(no ID)", "（无 ID）"],
+  withoutLease: ["none", "无"],
+  textRecord: ["A text for TXT answers, not an instance", "用于 TXT 应答的文本，不是实例"],
+  brokenRecord: ["Broken: {reason}", "已损坏：{reason}"],
+  notAnObject: ["the value is not a JSON object", "值不是 JSON 对象"],
+  noHost: ['it has neither "host" nor "text"', '既没有 "host" 也没有 "text"'],
+  largeRecord: ["the value has more than 32 KiB", "值超过 32 KiB"],
+  badHost: [
+    '"host" is neither an IP address nor a DNS name; a port belongs in "port"',
+    '"host" 既不是 IP 地址也不是 DNS 名称；端口应写在 "port" 中',
+  ],
+  badInstanceKey: [
+    "the key makes no DNS name; use 1 to 63 characters between slashes",
+    "此键无法构成 DNS 名称；斜杠之间应为 1 到 63 个字符",
+  ],
+  outOfRange: ['"{field}" must be from 0 to {most}', '"{field}" 必须在 0 到 {most} 之间'],
+  needsText: ['"{field}" must be a text in quotes', '"{field}" 必须是带引号的文本'],
+  needsInteger: [
+    '"{field}" must be a whole number, without quotes',
+    '"{field}" 必须是不带引号的整数',
+  ],
+  needsSeconds: [
+    '"{field}" must be a whole number from 0 to 4294967295',
+    '"{field}" 必须是 0 到 4294967295 之间的整数',
+  ],
+  needsBoolean: ['"{field}" must be true or false', '"{field}" 必须是 true 或 false'],
+  dnsOn: ["This member answers DNS at {addresses}.", "本成员在 {addresses} 上应答 DNS 查询。"],
+  dnsOff: [
+    "This member does not answer DNS. For that, start it with --listen-dns=127.0.0.1:8053.",
+    "本成员不应答 DNS 查询。如需启用，请使用 --listen-dns=127.0.0.1:8053 启动成员。",
+  ],
+  noServices: ["No services yet", "还没有服务"],
+  servicesAre: [
+    "This view shows the records below {prefix} that you may read, for {zones}.",
+    "此视图显示 {prefix} 下你有权读取的、属于 {zones} 的记录。",
+  ],
+  registerProcess: [
+    "Start a program, and register it while it is healthy:",
+    "启动一个程序，并在其健康期间注册它：",
+  ],
+  registerRunning: ["Or register one that already runs:", "或注册一个已在运行的程序："],
+  copied: ["Copied", "已复制"],
+} as const;

@@ -1,0 +1,80 @@
+/** The view Services. */
+
+import { expect } from "@playwright/test";
+import { base64 } from "../harness/cluster";
+import { below, test } from "../harness/fixtures";
+
+const ZONE = "/skydns/internal/service/";
+
+const record = (host: string, more = {}) => JSON.stringify({ host, port: 80, ...more });
+
+test("a user sees the instances that it may read come and go", async ({ ui, cluster, home }) => {
+  const team = home.slice(1, -1);
+  const folder = `${ZONE}${team}/`;
+  await cluster.addUser(team, below(folder, { "db/": "READ", "web/": "READ" } as const));
+  const [lease, markup] = [await cluster.grantLease(600), "<img src=x onerror=alert(1)>"];
+  await cluster.put(below(folder, { "db/a": record("10.0.0.9"), "secret/a": record("10.0.0.8") }));
+  await cluster.put(
+    below(folder, { "web/a": record("fd00::1", { weight: 5, tags: [markup] }), "web/z": "oops" }),
+  );
+  await ui.open(cluster, "leases", team);
+  await ui.page.keyboard.press("8");
+  const services = ui.page.getByRole("listitem");
+  const instances = (count: number) => ui.t("instanceCount", { count });
+  const [db, web] = [`db.${team}.service.internal`, `web.${team}.service.internal`];
+  await expect(services).toHaveText([
+    db + instances(1),
+    web + ui.t("brokenCount", { count: 1 }) + instances(1),
+  ]);
+  await services.getByRole("link", { name: web }).press("Enter");
+  await expect(ui.details).toBeFocused();
+  await ui.sees("dnsOff");
+
+  await cluster.put({ [`${folder}web/b`]: record("10.0.0.2", { priority: 20 }) }, "v3", lease);
+  const rows = ui.page.locator("tbody tr");
+  const cells = (row: number) => rows.nth(row).locator("th, td");
+  await expect(cells(0)).toHaveText(["z", ui.t("brokenRecord", { reason: ui.t("notAnObject") })]);
+  const none = ui.t("withoutLease");
+  await expect(cells(1)).toHaveText(["a", "[fd00::1]:80", "10", "5", none, "", markup]);
+  const hex = BigInt(lease).toString(16);
+  await expect(cells(2)).toHaveText(["b", "10.0.0.2:80", "20", "100", hex, /^[89]:\d\d$/, ""]);
+  await ui.audit();
+  await cluster.call("lease/revoke", { ID: lease });
+  await expect(rows).toHaveCount(2);
+  await rows.getByRole("link", { name: "z" }).click();
+  await expect(ui.editor()).toHaveText("oops");
+});
+
+test("10,000 instances are followed on a phone, also through a restart", async ({
+  ui,
+  startCluster,
+}) => {
+  const cluster = await startCluster(1, ["--max-txn-ops=1000"]);
+  await ui.page.setViewportSize({ width: 360, height: 740 });
+  await ui.open(cluster, "services", "");
+  await expect(ui.page.locator("code").first()).toHaveText(
+    "etcdctl service run web --port 8000 -- python3 -m http.server 8000",
+  );
+  const pairAt = (at: number): [string, string] => [
+    `${ZONE}${at < 5000 ? "big" : `small-${at}`}/${String(at).padStart(4, "0")}`,
+    record(`10.0.${at >> 8}.${at & 255}`),
+  ];
+  await cluster.putMany(10_000, pairAt, 1000);
+  await ui.sees("serviceTotals", { services: 5001, instances: 10_000 });
+  await ui.page.getByRole("link", { name: "big.service.internal" }).click();
+  const ids = ui.page.getByRole("rowheader");
+  await ui.page.locator(".instances").evaluate((it) => it.scrollTo(0, it.scrollHeight));
+  await expect(ids.last()).toHaveText("4999");
+  expect(await ui.page.locator("tr, li").count()).toBeLessThan(100);
+  expect(await ui.page.locator("main").evaluate((it) => it.scrollWidth)).toBe(360);
+
+  await ui.link("backToList").click();
+  await ui.enter("serviceFilter", "10.0.7.77:");
+  await expect(ids).toHaveText(["1869"]);
+  // So far a watch has brought them. After a restart they are read in pages.
+  await cluster.members[0].kill();
+  await cluster.members[0].start();
+  await cluster.call("kv/deleterange", { key: base64(pairAt(1869)[0]) });
+  await ui.sees("serviceTotals", { services: 5001, instances: 9999 });
+  await ui.sees("noServiceMatches");
+});
