@@ -3,9 +3,9 @@
 //! Owns:       the servers that it starts, with their directories and addresses; `compare.json`.
 //! Uses:       `bench load` in a child process for everything measured per request; /proc and
 //!             `/metrics`; a gRPC client for actions that disturb or end a measurement, such as a
-//!             compaction.
-//! Never:      runs a server without fsync; sets a flag for only one of the compared servers;
-//!             judges a result without a server to compare with.
+//!             compaction. DNS questions and the puts that they wait for come from this process.
+//! Never:      runs a server without fsync; sets a flag for only one of the compared servers, except
+//!             `--listen-dns`; judges a ratio without a server to compare with.
 //! Invariants: the load generator has a CPU core of its own, and all servers share another one.
 //!             This is the same for all compared servers. (Start-up and failover may use all
 //!             cores.) At the end of a run, also after a signal, all processes are stopped and
@@ -18,16 +18,19 @@ mod bursts;
 mod child;
 mod cleanup;
 mod client;
+mod dns;
 mod failover;
 mod figures;
 mod generator;
 mod history;
+mod latencies;
 mod loads;
 mod machine;
 mod metrics;
 mod options;
 mod pin;
 mod procfs;
+mod questions;
 mod results;
 mod rows;
 mod run;
@@ -36,6 +39,7 @@ mod stalls;
 mod stats;
 mod stored;
 mod table;
+mod templates;
 mod verdict;
 
 use std::path::{Path, PathBuf};
@@ -47,7 +51,7 @@ use anyhow::{Context as _, Result, bail};
 use options::{Command, Options};
 use results::{Contender, Results, RowResult};
 use rows::{Amount, Content, Load, Row, Work};
-use run::{Measured, Run};
+use run::{Measured, Run, Tools};
 
 /// Runs `bench compare` with these arguments.
 ///
@@ -58,7 +62,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
     match options::parse(arguments)? {
         Command::Help => println!("{}", options::USAGE),
         Command::List => list(),
-        Command::Run(options) => compare(options)?,
+        Command::Run(options) => compare(*options)?,
     }
     Ok(())
 }
@@ -85,8 +89,12 @@ fn compare(options: Options) -> Result<()> {
     if cores.count == 1 {
         eprintln!("one core only: generator and servers share it");
     }
-    let run =
-        Run::new(options.scale.clone(), contenders.clone(), cores, directory.path().to_owned())?;
+    let tools = Tools {
+        etcdctl: options.etcdctl.clone().unwrap_or(contenders[0].path.with_file_name("etcdctl")),
+        coredns: options.coredns.clone().or(std::env::var_os("CLIENTS_COREDNS").map(PathBuf::from)),
+    };
+    let (scale, path) = (options.scale.clone(), directory.path().to_owned());
+    let run = Run::new(scale, contenders.clone(), tools, cores, path)?;
     let machine = machine::Machine::read(directory.path(), &cores);
     let mut report = Report {
         results: Results {
@@ -134,6 +142,10 @@ enum Stage {
     Expiry,
     /// Writes after the leader was killed. This is repeated several times.
     Failover,
+    /// DNS answers, or the time until they have a put.
+    Dns(Work),
+    /// The time until the destination of a template has a put.
+    Templates,
 }
 
 impl Stage {
@@ -149,6 +161,8 @@ impl Stage {
             Self::Delete => "delete of many keys".to_owned(),
             Self::Expiry => "expiry of leases".to_owned(),
             Self::Failover => "failover".to_owned(),
+            Self::Dns(_) => "DNS".to_owned(),
+            Self::Templates => "templates".to_owned(),
         }
     }
 
@@ -171,6 +185,8 @@ impl Stage {
             Self::Delete => done(bursts::delete(run)),
             Self::Expiry => done(bursts::expiry(run)),
             Self::Failover => done(failover::measure(run)),
+            Self::Dns(work) => done(dns::measure(run, *work)),
+            Self::Templates => done(templates::measure(run)),
         }
         outcome
     }
@@ -219,6 +235,8 @@ fn add(stages: &mut Vec<Stage>, work: Work) {
         Work::Delete => Stage::Delete,
         Work::Expiry => Stage::Expiry,
         Work::Failover => Stage::Failover,
+        Work::DnsAnswers | Work::DnsDelay => Stage::Dns(work),
+        Work::TemplateDelay => Stage::Templates,
     };
     for stage in stages.iter_mut() {
         match (stage, &wanted) {

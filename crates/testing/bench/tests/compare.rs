@@ -58,6 +58,24 @@ fn a_load_is_measured_and_written() {
 }
 
 #[test]
+fn the_rows_of_service_discovery_are_measured() {
+    let out = TempDir::new("compare-discovery");
+    let mut command = compare(&["--only", "discovery", "--rounds", "1", "--keys", "5"]);
+    command.args(["--window", "0.05", "--warm-up", "0", "--etch"]).arg(Program::Ours.path());
+    command.arg("--etcdctl").arg(Program::OurEtcdctl.path()).arg("--out").arg(out.path());
+    let output = command.output().expect("run bench");
+    assert!(output.status.success(), "{}", text(&output));
+    let json = std::fs::read_to_string(out.join("compare.json")).expect("results");
+    let json: serde_json::Value = serde_json::from_str(&json).expect("JSON");
+    for (at, name) in ["dns", "dns-rate", "dns-delay", "template-delay"].into_iter().enumerate() {
+        let row = &json["rows"][at];
+        assert_eq!((&row["name"], &row["failed"]), (&name.into(), &0.into()), "{json}");
+        let latency = row["contenders"][0]["p99_ms"]["median"].as_f64();
+        assert!(latency.is_some_and(|ms| ms > 0.0), "{row}");
+    }
+}
+
+#[test]
 fn a_signal_cleans_up_processes_and_files() {
     let out = TempDir::new("compare-signal");
     let mut command = compare(&["--only", "failover", "--kills", "99", "--etch"]);

@@ -1,5 +1,5 @@
-//! A gRPC client for the requests that `bench compare` itself sends. The speed of these requests is
-//! not measured.
+//! A gRPC client for the requests that `bench compare` itself sends. The CPU time of these
+//! requests is not measured.
 //!
 //! Owns:       one connection per [`Client`]. It is opened at the first request, and reopened after
 //!             it breaks.
@@ -55,7 +55,17 @@ impl Client {
 
     /// Puts a key.
     pub(super) async fn put(&self, key: String, value: Bytes) -> Result<(), Status> {
-        let request = PutRequest { key: key.into(), value, ..PutRequest::default() };
+        self.put_with(key, value, 0).await
+    }
+
+    /// Puts a key with a lease.
+    pub(super) async fn put_with(
+        &self,
+        key: String,
+        value: Bytes,
+        lease: i64,
+    ) -> Result<(), Status> {
+        let request = PutRequest { key: key.into(), value, lease, ..PutRequest::default() };
         within(PATIENCE, self.kv().put(request)).await.map(drop)
     }
 
@@ -72,12 +82,14 @@ impl Client {
 
     /// Grants a lease for the whole seconds of `ttl`, and puts a key with it.
     pub(super) async fn put_leased(&self, number: u32, ttl: Duration) -> Result<(), Status> {
+        self.put_with(format!("leased/{number}"), Bytes::new(), self.grant(ttl).await?).await
+    }
+
+    /// Grants a lease for the whole seconds of `ttl`, and returns its ID.
+    pub(super) async fn grant(&self, ttl: Duration) -> Result<i64, Status> {
         let request = LeaseGrantRequest { ttl: ttl.as_secs().cast_signed(), id: 0 };
         let mut leases = LeaseClient::new(self.channel.clone());
-        let lease = within(PATIENCE, leases.lease_grant(request)).await?.into_inner().id;
-        let key = format!("leased/{number}").into();
-        within(PATIENCE, self.kv().put(PutRequest { key, lease, ..PutRequest::default() })).await?;
-        Ok(())
+        Ok(within(PATIENCE, leases.lease_grant(request)).await?.into_inner().id)
     }
 
     /// Returns the number of keys that [`Client::put_leased`] has put and that still exist.

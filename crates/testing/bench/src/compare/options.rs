@@ -10,7 +10,7 @@ use super::rows::{self, Row};
 
 /// Help text.
 pub(super) const USAGE: &str = "\
-usage: cargo xtask bench [OPTION]...     (builds etcd and bench in release mode)
+usage: cargo xtask bench [OPTION]...     (builds the programs in release mode)
        bench compare [OPTION]...
 
 Starts etch and each baseline with the same flags and with fsync, runs the same loads on them in
@@ -20,7 +20,10 @@ have a CPU core each. Exits with an error if a request failed.
   --baseline PATH    a Go etcd server to compare with, such as /usr/bin/etcd. May be repeated;
                      the better one counts. Without it, only etch is measured
   --etch PATH        our server (default: etcd beside this program)
-  --only NAME,...    rows or groups of rows: bars (default), loads, services, v2, large, all
+  --etcdctl PATH     our client, for the row template-delay (default: beside our server)
+  --coredns PATH     CoreDNS, which answers DNS for the baselines (default: $CLIENTS_COREDNS)
+  --only NAME,...    rows or groups of rows: bars (default), loads, services, v2, discovery,
+                     large, all
   --members 1|3      members per cluster (default: depends on the row); rows with many keys
                      always use one
   --rounds N         rounds per load (default 3)
@@ -28,7 +31,8 @@ have a CPU core each. Exits with an error if a request failed.
   --window SECONDS   measured time per load (default 5, quick 2)
   --warm-up SECONDS  time before the measurement (default 1, quick 0.5)
   --idle SECONDS     idle time before memory is read (default 60, quick 10)
-  --keys N           keys in the rows with many keys (default 1000000, quick 100000)
+  --keys N           keys in the rows with many keys (default 1000000, quick 100000); below
+                     1000, also the number of services and templates
   --kills N          leaders killed per server (default 10, quick 3)
   --out DIR          directory for the results (default target/bench/<time>)
   --list             print the rows and exit";
@@ -39,6 +43,8 @@ const KEYS: u64 = 1_000_000;
 const KEYS_QUICK: u64 = 100_000;
 /// Measurements with "very many" keys use this many times as many keys as those with "many" keys.
 const LARGE_FACTOR: u64 = 5;
+/// Number of services in DNS, and of templates beside the one that changes.
+const SERVICES: u16 = 1000;
 /// Upper limits of the options, so that every run ends in a reasonable time.
 const ROUNDS_MAX: u64 = 99;
 const SECONDS_MAX: f64 = 3600.0;
@@ -73,6 +79,10 @@ pub(super) struct Options {
     /// The path of the etch server. By default, the server program beside the `bench` program is
     /// used.
     pub(super) etch: Option<PathBuf>,
+    /// The path of our `etcdctl`. By default, the one beside our server is used.
+    pub(super) etcdctl: Option<PathBuf>,
+    /// The path of CoreDNS.
+    pub(super) coredns: Option<PathBuf>,
     /// The servers to compare with.
     pub(super) baselines: Vec<PathBuf>,
     /// The number of members per cluster, for loads on newly started servers. By default, each load
@@ -90,7 +100,7 @@ pub(super) struct Options {
 #[derive(Clone, Debug)]
 pub(super) enum Command {
     /// Measure the servers.
-    Run(Options),
+    Run(Box<Options>),
     /// Print the help text.
     Help,
     /// Print the names of all rows of the results table.
@@ -101,6 +111,8 @@ pub(super) enum Command {
 #[derive(Default)]
 struct Given {
     etch: Option<PathBuf>,
+    etcdctl: Option<PathBuf>,
+    coredns: Option<PathBuf>,
     baselines: Vec<PathBuf>,
     members: Option<usize>,
     only: Vec<String>,
@@ -139,7 +151,7 @@ pub(super) fn parse(arguments: &[String]) -> Result<Command> {
             }
         }
     }
-    given.finish().map(Command::Run)
+    given.finish().map(Box::new).map(Command::Run)
 }
 
 impl Given {
@@ -147,6 +159,8 @@ impl Given {
         match name {
             "--baseline" => self.baselines.push(value()?.into()),
             "--etch" => self.etch = Some(value()?.into()),
+            "--etcdctl" => self.etcdctl = Some(value()?.into()),
+            "--coredns" => self.coredns = Some(value()?.into()),
             "--out" => self.out = Some(value()?.into()),
             "--only" => self.only.extend(value()?.split(',').map(|word| word.trim().to_owned())),
             "--members" => {
@@ -182,6 +196,8 @@ impl Given {
         };
         Ok(Options {
             etch: self.etch,
+            etcdctl: self.etcdctl,
+            coredns: self.coredns,
             baselines: self.baselines,
             members: self.members,
             rows: rows::select(&self.only)?,
@@ -192,6 +208,11 @@ impl Given {
 }
 
 impl Scale {
+    /// Returns the number of services in DNS, and of templates beside the one that changes.
+    pub(super) fn services(&self) -> u16 {
+        u16::try_from(self.keys).map_or(SERVICES, |keys| keys.min(SERVICES))
+    }
+
     /// Returns the length of the measured window of each load.
     pub(super) fn window(&self) -> Duration {
         Duration::from_secs_f64(self.window_s)
@@ -232,7 +253,7 @@ mod tests {
 
     fn options(text: &str) -> Options {
         match parse(&words(text)).unwrap() {
-            Command::Run(options) => options,
+            Command::Run(options) => *options,
             other => panic!("{other:?}"),
         }
     }

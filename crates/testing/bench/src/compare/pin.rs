@@ -1,8 +1,8 @@
 //! Assigns processes to CPU cores.
 //!
 //! Owns:       nothing. A child process inherits the allowed cores of the thread that starts it.
-//! Never:      changes the allowed cores of other processes, or of the threads in this process that
-//!             measure.
+//! Never:      changes the allowed cores of other processes, or of a thread that it has not
+//!             started.
 
 use std::io;
 use std::process::{Child, Command};
@@ -54,17 +54,24 @@ impl Cores {
 /// # Errors
 /// If the child cannot be started.
 pub(super) fn spawn(place: Affinity, command: &mut Command) -> io::Result<Child> {
-    let Affinity::Core(core) = place else { return command.spawn() };
+    on(place, || command.spawn())?
+}
+
+/// Does some work on the given cores, and waits for its result.
+///
+/// # Errors
+/// If the cores may not be used.
+pub(super) fn on<T: Send>(place: Affinity, work: impl FnOnce() -> T + Send) -> io::Result<T> {
+    let Affinity::Core(core) = place else { return Ok(work()) };
     let mut set = CpuSet::new();
     set.set(core)?;
-    // Uses a separate thread: the child inherits the allowed cores of the thread that starts it,
-    // and the other threads of this process must keep all cores.
+    // Uses a separate thread, because the other threads of this process must keep all cores.
     std::thread::scope(|scope| {
-        let starter = scope.spawn(|| {
+        let pinned = scope.spawn(|| {
             sched_setaffinity(Pid::from_raw(0), &set)?;
-            command.spawn()
+            Ok(work())
         });
-        starter.join().unwrap_or_else(|_| Err(io::Error::other("the starting thread panicked")))
+        pinned.join().unwrap_or_else(|_| Err(io::Error::other("the pinned thread panicked")))
     })
 }
 

@@ -52,9 +52,9 @@ pub(super) struct RowResult {
     pub(super) bar: Option<String>,
     /// The long-term goal as text.
     pub(super) goal: &'static str,
-    /// The median of our server divided by the smallest median of the other servers.
+    /// The median of our server divided by the best median of the other servers.
     pub(super) ratio: Option<f64>,
-    /// The position in [`Results::contenders`] of the other server with the smallest median.
+    /// The position in [`Results::contenders`] of the other server with the best median.
     pub(super) better_baseline: Option<usize>,
     /// Whether the required result was reached.
     pub(super) verdict: Verdict,
@@ -99,7 +99,7 @@ impl RowResult {
         // `theirs` leaves out servers that have no value for the compared figure. If there is such
         // a server, a position in `theirs` does not identify a server.
         let complete = theirs.len() + 1 == contenders.len();
-        let better = stats::best(&theirs).filter(|_| complete);
+        let better = stats::best(&theirs, row.measure).filter(|_| complete);
         let ratio = ours.zip(better).and_then(|(ours, (_, best))| stats::ratio(ours, best));
         let verdict = match (row.bar, ours) {
             (Some(bar), Some(ours)) => bar.judge(ours, ratio),

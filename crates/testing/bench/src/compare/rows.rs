@@ -16,7 +16,7 @@ use super::verdict::Bar;
 pub(super) struct Row {
     /// The name of the row for the option `--only`.
     pub(super) name: &'static str,
-    /// The description; `{keys}` and `{large}` are replaced by numbers of keys.
+    /// The description; `{keys}`, `{large}` and `{services}` are replaced by their numbers.
     pub(super) title: &'static str,
     /// The figure that is compared.
     pub(super) measure: Figure,
@@ -59,6 +59,12 @@ pub(super) enum Work {
     Expiry,
     /// Writes after the leader was killed.
     Failover,
+    /// DNS questions, as fast as they are answered.
+    DnsAnswers,
+    /// The time from a put until the DNS answer has it.
+    DnsDelay,
+    /// The time from a put until the destination of a template has it.
+    TemplateDelay,
 }
 
 /// How many keys a measurement needs.
@@ -321,6 +327,42 @@ static V2: &[Row] = &[
     },
 ];
 
+/// Rows for service discovery.
+static DISCOVERY: &[Row] = &[
+    Row {
+        name: "dns",
+        title: "DNS answer, A and SRV of {services} services x 3 instances, 64 at a time",
+        measure: Figure::ServerCpuUs,
+        bar: Some(Bar::Ratio(0.1)),
+        goal: "1/10",
+        work: Work::DnsAnswers,
+    },
+    Row {
+        name: "dns-rate",
+        title: "DNS answers a second from one core, with the load of the row dns",
+        measure: Figure::RequestsPerSecond,
+        bar: Some(Bar::AtLeast(50_000.0)),
+        goal: "50,000",
+        work: Work::DnsAnswers,
+    },
+    Row {
+        name: "dns-delay",
+        title: "from sending a put until the DNS answer has it, {services} services x 3 instances",
+        measure: Figure::P99Ms,
+        bar: Some(Bar::Own(10.0)),
+        goal: "10 ms",
+        work: Work::DnsDelay,
+    },
+    Row {
+        name: "template-delay",
+        title: "from sending a put until the file of a template has it, beside {services} others",
+        measure: Figure::P99Ms,
+        bar: Some(Bar::Own(100.0)),
+        goal: "100 ms",
+        work: Work::TemplateDelay,
+    },
+];
+
 /// Rows for servers with very many keys.
 static LARGE: &[Row] = &[
     Row {
@@ -396,7 +438,7 @@ const fn plain(name: &'static str, title: &'static str, load: Load) -> Row {
 
 /// Returns all rows of the results table.
 pub(super) fn all() -> Vec<&'static Row> {
-    [BARS, LOADS, SERVICES, V2, LARGE].into_iter().flatten().collect()
+    [BARS, LOADS, SERVICES, V2, DISCOVERY, LARGE].into_iter().flatten().collect()
 }
 
 /// Returns the rows with these names or in these groups, each once and in the order of the table.
@@ -416,7 +458,8 @@ pub(super) fn select(names: &[String]) -> Result<Vec<&'static Row>> {
             "large" => &[LARGE],
             "services" => &[SERVICES],
             "v2" => &[V2],
-            "all" => &[BARS, LOADS, SERVICES, V2, LARGE],
+            "discovery" => &[DISCOVERY],
+            "all" => &[BARS, LOADS, SERVICES, V2, DISCOVERY, LARGE],
             name => {
                 let Some(row) = all().into_iter().find(|row| row.name == name) else {
                     bail!("no row is named {name:?} (--list prints them)");
@@ -436,6 +479,7 @@ impl Row {
         self.title
             .replace("{keys}", &thousands(scale.keys))
             .replace("{large}", &thousands(scale.large_keys))
+            .replace("{services}", &thousands(scale.services().into()))
             .replace("{idle}", &scale.idle_s.to_string())
     }
 }
@@ -459,7 +503,8 @@ mod tests {
     fn names_are_unique_and_differ_from_groups() {
         let names: BTreeSet<&str> = all().iter().map(|row| row.name).collect();
         assert_eq!(names.len(), all().len());
-        assert!(["bars", "loads", "v2", "large", "all"].iter().all(|group| !names.contains(group)));
+        let groups = ["bars", "loads", "services", "v2", "discovery", "large", "all"];
+        assert!(groups.iter().all(|group| !names.contains(group)));
     }
 
     #[test]

@@ -23,6 +23,8 @@ pub(super) struct Run {
     pub(super) scale: Scale,
     /// The compared servers; the first one is ours.
     pub(super) contenders: Vec<Contender>,
+    /// The programs that some rows run beside the servers.
+    pub(super) tools: Tools,
     /// The CPU cores for the servers and the load generator.
     pub(super) cores: Cores,
     /// The runtime for the requests that `bench compare` itself sends.
@@ -33,6 +35,15 @@ pub(super) struct Run {
     pub(super) directory: PathBuf,
     addresses: e2e::Addresses,
     began: Instant,
+}
+
+/// The paths of the programs that some rows run beside the servers.
+#[derive(Debug)]
+pub(super) struct Tools {
+    /// Our `etcdctl`.
+    pub(super) etcdctl: PathBuf,
+    /// CoreDNS, which answers DNS for the servers that cannot.
+    pub(super) coredns: Option<PathBuf>,
 }
 
 /// The results of one measurement.
@@ -54,6 +65,7 @@ impl Run {
     pub(super) fn new(
         scale: Scale,
         contenders: Vec<Contender>,
+        tools: Tools,
         cores: Cores,
         directory: PathBuf,
     ) -> Result<Self> {
@@ -61,6 +73,7 @@ impl Run {
         Ok(Self {
             scale,
             contenders,
+            tools,
             cores,
             runtime: runtime.context("start a runtime")?,
             generator: std::env::current_exe().context("find this program")?,
@@ -101,6 +114,7 @@ impl Run {
         let found = |(number, contender): (usize, &Contender)| {
             let hosts = self.addresses.claim_many(members);
             let directory = self.directory.join(format!("{label}-{number}"));
+            let settings = Settings { dns: settings.dns && number == 0, ..settings };
             Cluster::found(contender, &hosts, directory, settings, place)
         };
         self.contenders.iter().enumerate().map(found).collect()

@@ -2,8 +2,8 @@
 //!
 //! Owns:       the processes, data directories and logs of these servers, below the directory of
 //!             the run.
-//! Never:      sets a flag or variable for only one of the compared servers; uses
-//!             `--unsafe-no-fsync`.
+//! Never:      sets a flag or variable for only one of the compared servers, except
+//!             `--listen-dns`; uses `--unsafe-no-fsync`.
 //! Invariants: when a cluster is dropped, its servers are killed and its directory is removed.
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -33,12 +33,16 @@ const QUOTA_BYTES: u64 = 8 << 30;
 const VARIABLES: [&str; 5] = ["GOGC", "GOMAXPROCS", "GODEBUG", "GOMEMLIMIT", "MALLOC_CONF"];
 /// The flag that disables fsync. No server may have it.
 const FORBIDDEN: &str = "unsafe-no-fsync";
+/// The port on which DNS is answered, at the address of the member.
+pub(super) const DNS_PORT: u16 = 8053;
 
 /// The settings of a server, except for its addresses.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Settings {
     /// Whether the v2 API must be enabled.
     pub(super) v2: bool,
+    /// Whether the server answers DNS, which only ours can.
+    pub(super) dns: bool,
     /// The number of entries between two raft snapshots, or `None` for the default of the server.
     pub(super) snapshot_count: Option<u64>,
 }
@@ -112,8 +116,8 @@ impl Cluster {
     /// # Errors
     /// If the process cannot be started.
     pub(super) fn spawn(&mut self, number: usize, place: Affinity) -> Result<()> {
-        let flags = flags(self.settings);
         let member = self.members.get_mut(number).context("no such member")?;
+        let flags = flags(self.settings, member.host);
         let arguments = member.arguments.iter().chain(&flags);
         let command = command(&self.program, arguments)?;
         let running = Running::start(&member.label, place, command, &member.log, None)?;
@@ -250,10 +254,13 @@ fn arguments(number: usize, host: Ipv4Addr, directory: &Path, peers: &str) -> Ve
     ]
 }
 
-fn flags(settings: Settings) -> Vec<String> {
+fn flags(settings: Settings, host: Ipv4Addr) -> Vec<String> {
     let mut flags = Vec::new();
     if settings.v2 {
         flags.push("--enable-v2=true".to_owned());
+    }
+    if settings.dns {
+        flags.push(format!("--listen-dns={host}:{DNS_PORT}"));
     }
     if let Some(count) = settings.snapshot_count {
         flags.push(format!("--snapshot-count={count}"));
@@ -261,7 +268,14 @@ fn flags(settings: Settings) -> Vec<String> {
     flags
 }
 
-fn command<'a>(program: &Path, arguments: impl Iterator<Item = &'a String>) -> Result<Command> {
+/// Returns the command for a server, without the variables that would change its behaviour.
+///
+/// # Errors
+/// If an argument disables fsync.
+pub(super) fn command<'a>(
+    program: &Path,
+    arguments: impl Iterator<Item = &'a String>,
+) -> Result<Command> {
     let arguments: Vec<&String> = arguments.collect();
     if arguments.iter().any(|argument| argument.contains(FORBIDDEN)) {
         bail!("no server is measured with --{FORBIDDEN}");

@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use super::figures::Figure;
+
 /// The values of one figure in all rounds, for one server.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct Summary {
@@ -38,10 +40,10 @@ pub(super) fn ratio(ours: f64, theirs: f64) -> Option<f64> {
     (theirs > 0.0 && ratio.is_finite()).then_some(ratio)
 }
 
-/// Returns the position of the smallest value, and the value itself. The smallest value is the best
-/// one for all figures that are compared.
-pub(super) fn best(values: &[f64]) -> Option<(usize, f64)> {
-    values.iter().copied().enumerate().min_by(|(_, one), (_, other)| one.total_cmp(other))
+/// Returns the position of the best value of a figure, and the value itself.
+pub(super) fn best(values: &[f64], figure: Figure) -> Option<(usize, f64)> {
+    let cost = |value: f64| if figure == Figure::RequestsPerSecond { -value } else { value };
+    values.iter().copied().enumerate().min_by(|one, other| cost(one.1).total_cmp(&cost(other.1)))
 }
 
 /// Converts a count to a floating-point number for display.
@@ -72,9 +74,10 @@ mod tests {
     }
 
     #[test]
-    fn the_better_baseline_is_the_smaller() {
-        assert_eq!(best(&[5.0, 4.0, 6.0]), Some((1, 4.0)));
-        assert_eq!(best(&[]), None);
+    fn the_better_baseline_is_the_cheaper_or_faster() {
+        assert_eq!(best(&[5.0, 4.0, 6.0], Figure::ServerCpuUs), Some((1, 4.0)));
+        assert_eq!(best(&[5.0, 4.0, 6.0], Figure::RequestsPerSecond), Some((2, 6.0)));
+        assert_eq!(best(&[], Figure::ServerCpuUs), None);
         assert_eq!(ratio(1.0, 4.0), Some(0.25));
         assert_eq!(ratio(1.0, 0.0), None);
         assert_eq!(ratio(0.0, 2.0), Some(0.0));

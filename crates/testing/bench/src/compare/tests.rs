@@ -3,7 +3,7 @@ use super::*;
 fn options(text: &str) -> Options {
     let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
     match options::parse(&words).unwrap() {
-        Command::Run(options) => options,
+        Command::Run(options) => *options,
         other => panic!("{other:?}"),
     }
 }
@@ -36,6 +36,7 @@ fn samples_are_added_only_to_rows_with_the_same_work() {
         let takers: Vec<&str> = takers.map(|row| row.name).collect();
         let expected: &[&str] = match row.name {
             "put-latency" | "put-tail" => &["put-latency", "put-tail"],
+            "dns" | "dns-rate" => &["dns", "dns-rate"],
             name => &[name],
         };
         assert_eq!(takers, expected);

@@ -10,6 +10,8 @@ pub(super) enum Bar {
     Ratio(f64),
     /// The median of our server is at most this value, whatever the other servers reach.
     Own(f64),
+    /// The median of our server is at least this value, whatever the other servers reach.
+    AtLeast(f64),
 }
 
 /// Whether a row of the results table reached its required result.
@@ -28,13 +30,14 @@ impl Bar {
     /// Decides whether the required result was reached. `ours` is the median of our server, and
     /// `ratio` is this median divided by the smallest median of the other servers.
     pub(super) fn judge(self, ours: f64, ratio: Option<f64>) -> Verdict {
-        let (seen, bar) = match self {
-            Self::Ratio(bar) => (ratio, bar),
-            Self::Own(bar) => (Some(ours), bar),
+        let holds = match self {
+            Self::Ratio(bar) => ratio.map(|ratio| ratio <= bar),
+            Self::Own(bar) => Some(ours <= bar),
+            Self::AtLeast(bar) => Some(ours >= bar),
         };
-        match seen {
-            Some(seen) if seen <= bar => Verdict::Holds,
-            Some(_) => Verdict::Missed,
+        match holds {
+            Some(true) => Verdict::Holds,
+            Some(false) => Verdict::Missed,
             None => Verdict::Unjudged,
         }
     }
@@ -44,6 +47,7 @@ impl Bar {
         match self {
             Self::Ratio(bar) => format!("<= {}", ratio_text(bar)),
             Self::Own(bar) => format!("own <= {bar}"),
+            Self::AtLeast(bar) => format!("own >= {bar}"),
         }
     }
 }
@@ -81,6 +85,8 @@ mod tests {
             (Bar::Ratio(0.4), 0.1, None, Verdict::Unjudged),
             (Bar::Own(4.0), 4.0, None, Verdict::Holds),
             (Bar::Own(4.0), 4.1, Some(0.1), Verdict::Missed),
+            (Bar::AtLeast(4.0), 4.0, None, Verdict::Holds),
+            (Bar::AtLeast(4.0), 3.9, Some(9.0), Verdict::Missed),
         ];
         for (bar, ours, ratio, verdict) in cases {
             assert_eq!(bar.judge(ours, ratio), verdict, "{bar:?} {ours} {ratio:?}");
