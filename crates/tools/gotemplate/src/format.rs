@@ -153,7 +153,9 @@ impl Printer<'_> {
             Value::Coded(it, Code::Byte) if self.spec.is_source => self.source_byte(*it),
             Value::Int(it) | Value::Coded(it, _) => self.integer(*it, verb),
             Value::Time(it) if wants_text => self.text(&time::default_text(it), verb),
-            Value::Time(_) => return Err("a time is printed by %v, %s, %q or .Format".to_owned()),
+            Value::Time(_) => {
+                return Err(format!("%{verb} of a time is not supported; use .Format"));
+            }
             Value::Absent | Value::Nil => {
                 self.put(if self.spec.is_source { "interface {}(nil)" } else { "<nil>" });
                 true

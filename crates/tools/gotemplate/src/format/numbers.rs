@@ -64,7 +64,7 @@ impl Printer<'_> {
     /// Returns `false` if floats do not have this verb.
     pub(super) fn float(&mut self, number: f64, verb: char) -> Result<bool, String> {
         let Spec { sharp, precision, .. } = self.spec;
-        if !"veEfFgGbxX".contains(verb) {
+        if !sharp && !"veEfFgGbxX".contains(verb) {
             return Ok(false);
         }
         if sharp || "bxX".contains(verb) {

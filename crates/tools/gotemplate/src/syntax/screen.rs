@@ -215,9 +215,11 @@ impl Screened {
     /// Checks the parentheses and the declarations of an action.
     fn check_signs(&mut self, tokens: &[Token]) -> Result<(), Refusal> {
         let word = |index: usize| tokens.get(index).map_or(&[][..], |token| token.1);
-        let first = match (word(0), word(1)) {
-            (b"else" | b"template" | b"block", _) => 2,
-            (b"if" | b"with" | b"range", _) => 1,
+        // The index of the token with which the pipeline begins.
+        let first = match word(0) {
+            b"end" | b"break" | b"continue" | b"define" => tokens.len(),
+            b"else" | b"template" | b"block" => 2,
+            b"if" | b"with" | b"range" => 1,
             _ => 0,
         };
         let is_variable = |index| word(index).starts_with(b"$");
