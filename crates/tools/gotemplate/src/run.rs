@@ -12,7 +12,7 @@ use crate::Error;
 use crate::error::cut;
 use crate::format;
 use crate::functions::Context;
-use crate::limits::{DEPTH_MAX, append};
+use crate::limits::{DEPTH_MAX, VARIABLES_MAX, append};
 use crate::syntax::Tree;
 use crate::syntax::show::Place;
 use crate::value::{Value, shown};
@@ -199,6 +199,10 @@ impl<'t> Run<'t, '_, '_> {
     }
 
     fn variable(&mut self, name: &str) -> Step<&mut Value> {
+        // One name may be declared any number of times, and then searching takes long.
+        if self.variables.len() > VARIABLES_MAX {
+            self.placed(self.context.budget.check())?;
+        }
         match self.variables.iter().rposition(|(known, _)| *known == name) {
             Some(index) => Ok(&mut self.variables[index].1),
             None => Err(self.error(&format!("undefined variable: {name}"))),

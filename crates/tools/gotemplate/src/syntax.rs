@@ -1,7 +1,7 @@
 //! From the text of a template to a checked tree.
 //!
-//! `gotmpl` makes the tree. Before it, `screen` and `nesting` refuse what it would take wrongly, and
-//! put aside the texts, which it can hold only as UTF-8. After it, `resolve` checks the names.
+//! `gotmpl` makes the tree. Before it, `screen` and `nesting` refuse what it would take wrongly,
+//! and put aside the texts, which it can hold only as UTF-8. After it, `resolve` checks the names.
 
 mod nesting;
 mod resolve;

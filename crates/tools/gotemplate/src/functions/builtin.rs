@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use super::{Args, Function, function, variadic};
 use crate::format::{self, NO_VALUE};
 use crate::value::Type::{self, Any, Text};
-use crate::value::{Code, Outcome, Value, shown};
+use crate::value::{Code, Outcome, Value};
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function { stops_at: Some(false), ..variadic("and", &[Any], Any, |_, a| Ok(last(a))) },
@@ -163,7 +163,7 @@ fn slice(whole: &Value, indexes: &[Value]) -> Outcome {
 /// Prints the arguments, and escapes what is UTF-8 in one way and the other bytes in another.
 fn escaped(args: Args, valid: fn(&str) -> String, invalid: fn(&[u8]) -> Vec<u8>) -> Outcome {
     let printable =
-        |it: &Value| if it.is_nil() { Value::copy(&shown(NO_VALUE)) } else { it.clone() };
+        |it: &Value| if it.is_nil() { Value::Text(NO_VALUE.into()) } else { it.clone() };
     let text = format::print(&args.0.iter().map(printable).collect::<Vec<_>>())?;
     let mut out = Vec::new();
     for chunk in text.utf8_chunks() {

@@ -2,6 +2,8 @@
 
 mod store;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use super::builtin::is_equal;
@@ -54,8 +56,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("split", &[Text, Text], |_, a| split(a.text(1), a.text(0))),
     function("splitToMap", &[Text, Text, Text], |_, a| split_to_map(a)),
     function("trim", &[Text, Text], |_, a| {
-        let set = shown(a.text(0));
-        Ok(Value::Text(text::trim(a.text(1), &|c| set.contains(c))))
+        let set: BTreeSet<char> = shown(a.text(0)).chars().collect();
+        Ok(Value::Text(text::trim(a.text(1), &|c| set.contains(&c))))
     }),
     function("trimSpace", &[Text], |_, a| {
         Ok(Value::Text(text::trim(a.text(0), &char::is_whitespace)))

@@ -69,7 +69,10 @@ fn ours(text: &[u8], dialect: Dialect, data: &Data) -> Verdict {
 
 fn gos(cases: &[(Vec<u8>, Dialect)]) -> Vec<Verdict> {
     let keys: BTreeMap<_, _> = KEYS.iter().map(|(key, it)| (key, STANDARD.encode(it))).collect();
-    let case = |(text, it): &(_, _)| json!({"Text": STANDARD.encode(text), "Confd": *it == Dialect::Confd});
+    let case = |(text, dialect): &(_, _)| {
+        let has_confd = *dialect == Dialect::Confd;
+        json!({"Text": STANDARD.encode(text), "Confd": has_confd})
+    };
     let input =
         json!({"Keys": keys, "Dot": DOT, "Cases": cases.iter().map(case).collect::<Vec<_>>()});
     let folder = TempDir::new("templates");
