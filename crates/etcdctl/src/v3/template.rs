@@ -40,9 +40,12 @@ fn run(call: &Call) -> Result<(), Stop> {
     if call.flags.is("version") {
         return print(&super::version_text());
     }
-    let settings = Settings::read(&call.flags, Caller::Etcdctl)?;
+    let mut settings = Settings::read(&call.flags, Caller::Etcdctl)?;
     let mut call = session::with_environment(call)?;
     call.share("password");
+    if call.globals.is_given("command-timeout") && !call.flags.is_given("backend-timeout") {
+        settings.limit_requests(call.globals.time("command-timeout").unwrap_or_default());
+    }
     session::note_flags(&call);
     crate::runtime::run(async { templates::run(settings, session::config(&call).await?).await })
 }

@@ -45,7 +45,15 @@ pub(crate) struct Fields<'a> {
 impl<'a> Fields<'a> {
     pub(crate) fn parse(text: &'a str) -> Result<Self, String> {
         let table = DeTable::parse(text).map_err(|error| {
-            located(text, error.span().map_or(0, |span| span.start), error.message())
+            let offset = error.span().map_or(0, |span| span.start);
+            // Text that was copied from a web page has characters that look like the right ones.
+            let line = text.get(offset..).and_then(|rest| rest.lines().next()).unwrap_or_default();
+            let is_odd = |it: &char| "“”‘’".contains(*it) || (it.is_whitespace() && !it.is_ascii());
+            let cure = line
+                .chars()
+                .find(is_odd)
+                .map(|it| format!("; replace {it:?} by a plain quote or space"));
+            located(text, offset, &format!("{}{}", error.message(), cure.unwrap_or_default()))
         })?;
         Ok(Self { text, table: table.into_inner() })
     }

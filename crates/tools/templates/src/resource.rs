@@ -212,6 +212,16 @@ mod tests {
     }
 
     #[test]
+    fn characters_from_web_pages_are_named() {
+        for (lines, expected) in
+            [("uid\u{a0}= 1", r"replace '\u{a0}'"), ("mode = “0644”", "replace '“'")]
+        {
+            let error = read(lines, "", false).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
     fn the_prefix_of_the_settings_replaces_or_joins() {
         for (own, outer, joins, expected) in [
             ("app/", "", false, "/app"),

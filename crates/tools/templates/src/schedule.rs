@@ -4,17 +4,17 @@
 //! Invariants: a file has at most one job, and a command at most one run, at a time. Each change
 //!             is followed by a job that starts after it, and each written file by its reload.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod reloads;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+use reloads::Reloading;
 
 /// The wait without `-wait`. It joins the events of one transaction.
 const NO_WAIT: Wait = Wait { min: Duration::from_millis(2), max: Duration::from_millis(10) };
 /// A job or reload that runs for longer than this no longer holds others back.
 const SLOW: Duration = Duration::from_secs(1);
-/// Longest time for which a reload waits for another file that has the same reload.
-const GATHER_MAX: Duration = Duration::from_secs(5);
-/// Shortest time between two runs of a reload.
-const RELOAD_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// The pause after a first failure. It doubles with each further one.
 const RETRY_MIN: Duration = Duration::from_millis(500);
 /// The longest pause after a failure.
@@ -105,7 +105,8 @@ struct File {
     /// The job that has yet to start.
     next: Option<Next>,
     running: Option<Running>,
-    /// A file that changes all the time rests for as long as it has worked.
+    /// Changes since the last job began. After a burst the file rests for as long as it has worked.
+    changes: u32,
     rests_until: Duration,
     failures: u32,
     has_succeeded: bool,
@@ -124,19 +125,6 @@ struct Next {
 struct Running {
     since: Option<Duration>,
     started: Duration,
-}
-
-/// The state of one reload.
-struct Reloading {
-    reload: Reload,
-    /// The files for which it has yet to start, and when the first of them was written.
-    waiting: BTreeSet<FileId>,
-    since: Duration,
-    running: Option<(Duration, BTreeSet<FileId>)>,
-    /// The end of the pause after a run, and of the longer one after a failure.
-    rests_until: Duration,
-    retries_at: Duration,
-    failures: u32,
 }
 
 /// The state of all files and reloads.
@@ -185,6 +173,7 @@ impl Schedule {
     /// A key of the file has changed. The file is rendered after its wait.
     pub(crate) fn changed(&mut self, id: FileId, now: Duration) {
         let Some(file) = self.files.get_mut(&id) else { return };
+        file.changes = file.changes.saturating_add(1);
         if !file.has_succeeded || file.next.is_some_and(|next| next.due <= now) {
             return self.refresh(id, now);
         }
@@ -208,7 +197,9 @@ impl Schedule {
             file.next = Some(Next { since, due: Duration::ZERO });
             return;
         }
-        file.rests_until = now + (now - started).min(SLOW);
+        if file.changes > 1 {
+            file.rests_until = now + (now - started).min(SLOW);
+        }
         if outcome == Outcome::Failed {
             let retry = Next { since: None, due: now + retry_pause(&mut file.failures) };
             file.next = file.next.or((!self.rules.is_once).then_some(retry));
@@ -219,24 +210,6 @@ impl Schedule {
             file.is_reloaded = false;
             self.child_stale_since.get_or_insert(now);
             self.request_reload(id, now);
-        }
-    }
-
-    pub(crate) fn reloaded(&mut self, line: &str, has_succeeded: bool, now: Duration) {
-        let Some(it) = self.reloads.iter_mut().find(|it| it.reload.line == line) else { return };
-        let Some((_, served)) = it.running.take() else { return };
-        it.rests_until = now + it.reload.pause.max(RELOAD_PAUSE_MIN);
-        if has_succeeded {
-            it.failures = 0;
-            for id in served.difference(&it.waiting) {
-                self.files.entry(*id).and_modify(|file| file.is_reloaded = true);
-            }
-        } else if !self.rules.is_once {
-            let pause = retry_pause(&mut it.failures);
-            if it.waiting.is_empty() {
-                it.retries_at = now + pause;
-            }
-            it.waiting.extend(served);
         }
     }
 
@@ -276,117 +249,16 @@ impl Schedule {
         for (next, id, file) in ready.into_iter().take(free) {
             (file.next, file.running) =
                 (None, Some(Running { since: next.since, started: turn.now }));
-            turn.is_before(turn.now + SLOW);
+            file.changes = 0;
+            turn.wake_at(turn.now + SLOW);
             turn.effects.push(Effect::Render(id));
         }
-    }
-
-    fn start_reloads(&mut self, turn: &mut Turn) {
-        self.reloads.retain(|it| !it.is_idle() || turn.now < it.rests_until);
-        let started = self.reloads.iter().filter_map(|it| Some(it.running.as_ref()?.0));
-        let quick = started.filter(|started| turn.is_before(*started + SLOW)).count();
-        let mut free = self.rules.width.saturating_sub(quick);
-        let busy: Vec<&File> = self.files.values().filter(|file| !file.is_idle()).collect();
-        let patience = if self.rules.is_once { Duration::MAX } else { GATHER_MAX };
-        for it in self.reloads.iter_mut().filter(|it| it.running.is_none() && !it.is_idle()) {
-            let is_held = |file: &&File| {
-                let is_same = file.reload.as_ref().is_some_and(|own| own.line == it.reload.line);
-                file.holds_until(it.since, is_same.then_some(patience), turn.now)
-            };
-            let held = busy.iter().map(is_held).find(|until| *until > turn.now).unwrap_or_default();
-            if turn.is_before(held.max(it.rests_until).max(it.retries_at)) || free == 0 {
-                continue;
-            }
-            free -= 1;
-            it.running = Some((turn.now, std::mem::take(&mut it.waiting)));
-            turn.is_before(turn.now + SLOW);
-            turn.effects.push(Effect::Reload(it.reload.clone()));
-        }
-    }
-
-    fn wake_child(&mut self, turn: &mut Turn) {
-        let is_reloading = self.reloads.iter().any(|it| !it.is_idle() && it.failures == 0);
-        let is_due = if !self.has_started_child {
-            !self.lacks_files && !is_reloading && self.files.values().all(|it| it.has_succeeded)
-        } else if let Some(since) = self.child_stale_since {
-            let files = self.files.values();
-            let held = files.map(|file| file.holds_until(since, Some(GATHER_MAX), turn.now)).max();
-            let reloads = if is_reloading { since + GATHER_MAX } else { Duration::ZERO };
-            !turn.is_before(held.unwrap_or_default().max(reloads))
-        } else {
-            false
-        };
-        if is_due {
-            (self.has_started_child, self.child_stale_since) = (true, None);
-            turn.effects.push(Effect::WakeChild);
-        }
-    }
-
-    fn request_reload(&mut self, id: FileId, now: Duration) {
-        let Some(file) = self.files.get_mut(&id) else { return };
-        let Some(reload) = file.reload.clone() else { return };
-        let known = self.reloads.iter().position(|it| it.reload.line == reload.line);
-        let position = known.unwrap_or(self.reloads.len());
-        if known.is_none() {
-            self.reloads.push(Reloading::new(reload));
-        }
-        let it = &mut self.reloads[position];
-        // The new text may be the cure for a reload that fails.
-        if it.waiting.is_empty() || it.retries_at > now {
-            (it.since, it.retries_at) = (now, Duration::ZERO);
-        }
-        it.waiting.insert(id);
-    }
-
-    /// Takes a file out of all reloads. Returns whether it was in one.
-    fn withdraw(&mut self, id: FileId) -> bool {
-        let mut was_in = false;
-        for it in &mut self.reloads {
-            was_in |= it.waiting.remove(&id);
-            was_in |= it.running.as_mut().is_some_and(|(_, served)| served.remove(&id));
-        }
-        was_in
     }
 }
 
 impl File {
     fn is_idle(&self) -> bool {
         self.next.is_none() && self.running.is_none()
-    }
-
-    /// Until when a reload that was asked for at `asked` waits for this file, which may be part of
-    /// the same change. `patience` is given if the reload is that of this file, too.
-    fn holds_until(&self, asked: Duration, patience: Option<Duration>, now: Duration) -> Duration {
-        let is_earlier = |since: Option<Duration>| since.is_some_and(|since| since <= asked);
-        match (self.running, self.next, patience) {
-            (Some(job), _, _) if !is_earlier(job.since) => Duration::ZERO,
-            (Some(job), _, Some(patience)) => job.started.max(asked).saturating_add(patience),
-            (Some(job), _, None) => job.started + SLOW,
-            (None, Some(next), _) if !is_earlier(next.since) => Duration::ZERO,
-            (None, Some(next), _) if next.due.max(self.rests_until) <= now => Duration::MAX,
-            (None, Some(_), Some(patience)) => asked.saturating_add(patience),
-            (None, Some(_), None) | (None, None, _) => Duration::ZERO,
-        }
-    }
-}
-
-impl Reloading {
-    fn new(reload: Reload) -> Self {
-        let zero = Duration::ZERO;
-        let waiting = BTreeSet::new();
-        Self {
-            reload,
-            waiting,
-            since: zero,
-            running: None,
-            rests_until: zero,
-            retries_at: zero,
-            failures: 0,
-        }
-    }
-
-    fn is_idle(&self) -> bool {
-        self.waiting.is_empty() && self.running.is_none()
     }
 }
 
@@ -401,9 +273,13 @@ impl Turn {
     /// Whether this time is yet to come. If so, the schedule is asked again then.
     fn is_before(&mut self, time: Duration) -> bool {
         if self.now < time {
-            self.wake = self.wake.min(time);
+            self.wake_at(time);
         }
         self.now < time
+    }
+
+    fn wake_at(&mut self, time: Duration) {
+        self.wake = self.wake.min(time);
     }
 }
 

@@ -45,6 +45,7 @@ pub(crate) enum Output {
 
 /// What is to be rendered, when, and from which cluster.
 pub struct Settings {
+    pub(crate) program: &'static str,
     pub(crate) log: Log,
     pub(crate) mode: Mode,
     pub(crate) output: Output,
@@ -58,7 +59,8 @@ pub struct Settings {
     pub(crate) exec: Option<Exec>,
     pub(crate) signals: OwnSignals,
     pub(crate) backend: Backend,
-    pub(crate) request_timeout: Option<Duration>,
+    /// Zero for no limit.
+    pub(crate) request_timeout: Duration,
     pub(crate) zone: Zone,
     connection: Connection,
 }
@@ -95,11 +97,26 @@ impl Settings {
                     cause(&error)
                 )));
             }
+            Some(Err(error))
+                if flags.is_given("config-file") && error.kind() == ErrorKind::NotFound =>
+            {
+                log.warning(format_args!(
+                    "Skipping config file {}: {}",
+                    path.display(),
+                    cause(&error)
+                ));
+                String::new()
+            }
             Some(Err(_)) | None => String::new(),
         };
         let file = Fields::parse(&text).map_err(|error| log.fatal(in_file(&path, &error)))?;
         let variable = &|name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
         Sources { flags, variable, file, path }.settings(caller).map_err(|error| log.fatal(error))
+    }
+
+    /// Sets the time limit of each request, in place of `-backend-timeout`. Zero means none.
+    pub fn limit_requests(&mut self, limit: Duration) {
+        self.request_timeout = limit;
     }
 
     /// Replaces those settings of a client for which confd's name others.
@@ -163,6 +180,7 @@ impl Sources<'_> {
         let zone = self.text("zone")?;
         skydns::check_name(&zone).map_err(|error| format!("-zone {zone:?}: {error}"))?;
         Ok(Settings {
+            program: caller.program(),
             mode: self.mode()?,
             output,
             keeps_stage_file: self.is("keep-stage-file")?,
@@ -176,7 +194,7 @@ impl Sources<'_> {
                 kill: self.parsed("kill-signal", signals::parse_caught)?,
             },
             backend: self.parsed("backend", Backend::parse)?,
-            request_timeout: Some(self.time("backend-timeout")?).filter(|it| !it.is_zero()),
+            request_timeout: self.time("backend-timeout")?,
             zone: Zone::new(&self.text("dns-prefix")?, &zone),
             connection: self.connection(caller, &log)?,
             log,

@@ -80,7 +80,8 @@ impl Host {
     /// Starts `etcdctl template` with the resources in `etc`.
     fn start(&self, flags: &str) -> Running {
         Running(
-            self.shell.start(&format!("etcdctl template -config-file none -confdir etc {flags}")),
+            self.shell
+                .start(&format!("etcdctl template -config-file /dev/null -confdir etc {flags}")),
         )
     }
 

@@ -47,9 +47,11 @@ pub async fn run(settings: Settings, mut config: Config) -> Result<(), Stop> {
         return Ok(());
     }
     log.info(format_args!("Backend set to {}", settings.backend.name()));
+    log.info(format_args!("Starting {}", settings.program));
     settings.connect(&mut config).await.map_err(|error| log.fatal(error))?;
     log.info(format_args!("Backend source(s) set to {}", config.endpoints.join(", ")));
-    let store = Store::new(config, settings.backend, settings.request_timeout, log);
+    let limit = Some(settings.request_timeout).filter(|it| !it.is_zero());
+    let store = Store::new(config, settings.backend, limit, log);
     let store = Arc::new(store.map_err(|error| log.fatal(error))?);
     let caught = settings.signals.catch(settings.exec.is_some(), &sender);
     caught.map_err(|error| log.fatal(format!("Cannot wait for signals: {}", cause(&error))))?;

@@ -158,6 +158,15 @@ fn checklist_36_a_flood_of_changes_is_merged() {
 }
 
 #[test]
+fn a_single_change_during_a_job_is_rendered_right_after_it() {
+    let mut world = World::settled(WATCH, "", &[""]);
+    world.change(&[0]);
+    assert_eq!(world.until(1005), "1002:0");
+    world.change(&[0]);
+    assert_eq!(world.until(2000), "1012:0");
+}
+
+#[test]
 fn what_hangs_holds_no_file_back_and_a_reload_only_for_a_while() {
     let mut world = World::new(Rules { width: 1, ..WATCH }, "", &["r", "r", "s"]);
     (world.jobs[0].0, world.reload.0) = (30_000, 20_000);

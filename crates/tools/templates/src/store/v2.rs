@@ -139,11 +139,13 @@ impl V2 {
     /// v2 has no reads at a past index. Two rounds with equal answers show that nothing has
     /// changed between them.
     async fn read_at_one_index(&self, spans: &[Span]) -> Result<Vec<Answer>, Error> {
-        let mut answers: Vec<Answer> = Vec::new();
+        let (mut answers, mut least) = (Vec::<Answer>::new(), self.index.load(Relaxed));
         for _ in 0..ATTEMPTS_MAX {
             let before = std::mem::take(&mut answers);
             for span in spans {
-                answers.push(self.read_span(span).await?);
+                let answer = self.read_span(span, least).await?;
+                least = answer.index;
+                answers.push(answer);
             }
             let is_equal = |(one, other): (&Answer, &Answer)| {
                 one.node.as_ref().ok() == other.node.as_ref().ok()
@@ -157,10 +159,10 @@ impl V2 {
         Ok(answers)
     }
 
-    /// A quorum read of v2 is a write to the log. It is saved if the member has come as far as the watches.
-    async fn read_span(&self, span: &Span) -> Result<Answer, Error> {
+    /// A quorum read of v2 is a write to the log. It is saved if the member has reached the index
+    /// `least`, which a watch or the read before has seen; 0 for none.
+    async fn read_span(&self, span: &Span, least: u64) -> Result<Answer, Error> {
         let how = Get { recursive: span.is_tree, sorted: true, quorum: false };
-        let least = self.index.load(Relaxed);
         if least > 0 {
             let answer = self.get(&span.key, how).await?;
             if answer.index >= least {
