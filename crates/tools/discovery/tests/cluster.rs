@@ -59,29 +59,27 @@ impl Site {
     }
 
     /// Waits until both stores have this value, or none.
-    async fn both_have(&self, key: &'static str, value: Option<&str>) {
+    fn both_have(&self, key: &'static str, value: Option<&str>) {
         eventually(&format!("{key} = {value:?}"), async || {
             self.v3(key).await.as_ref().map(|it| &it.value[..]) == value.map(str::as_bytes)
                 && self.v2(key).await.as_ref().map(|it| it.value.as_str()) == value
-        })
-        .await;
+        });
     }
 
     /// Waits until the v2 key has been refreshed several times.
     async fn renewals_pass(&self, key: &str) {
         let index = async || self.v2(key).await.expect("the key exists").modified_index;
         let first = index().await;
-        eventually("renewals", async || index().await > first + 5).await;
+        eventually("renewals", async || index().await > first + 5);
     }
 }
 
-async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
-    let wait = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    assert!(tokio::time::timeout(PATIENCE, wait).await.is_ok(), "still waiting for {what}");
+/// Needs a runtime with a second thread, on which the registrars go on meanwhile.
+fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
+    let runtime = tokio::runtime::Handle::current();
+    tokio::task::block_in_place(|| {
+        e2e::eventually(what, PATIENCE, || runtime.block_on(holds()).then_some(()));
+    });
 }
 
 fn entry(key: &str, value: &str, store: Store) -> Vec<Entry> {
@@ -93,7 +91,7 @@ async fn register(registrar: &Registrar, key: &str, value: &str) {
     registrar.settled().await.expect("no refusal");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn renewals_wake_no_watcher_and_entries_come_back() {
     let site = Site::start(&[]);
     let registrar = site.registrar(QUICK);
@@ -109,11 +107,11 @@ async fn renewals_wake_no_watcher_and_entries_come_back() {
 
     let put = PutRequest { key: "/k".into(), value: "by hand".into(), ..PutRequest::default() };
     site.client.put(put.clone()).await.unwrap();
-    site.both_have("/k", Some("v")).await;
+    site.both_have("/k", Some("v"));
     let delete = DeleteRangeRequest { key: "/k".into(), ..DeleteRangeRequest::default() };
     site.client.delete_range(delete).await.unwrap();
     site.keys().delete("/k", client::Delete::default()).await.unwrap();
-    site.both_have("/k", Some("v")).await;
+    site.both_have("/k", Some("v"));
     site.client.put(PutRequest { ignore_lease: true, ..put }).await.unwrap();
     registrar.resync();
     registrar.settled().await.unwrap();
@@ -121,13 +119,13 @@ async fn renewals_wake_no_watcher_and_entries_come_back() {
     assert_eq!(site.reports(), [""; 0]);
 
     site.client.lease_revoke(LeaseRevokeRequest { id: first.lease }).await.unwrap();
-    site.both_have("/k", Some("v")).await;
+    site.both_have("/k", Some("v"));
     assert!(registrar.close(PATIENCE).await);
     assert_eq!((site.v3("/k").await, site.v2("/k").await), (None, None));
     assert_eq!(site.client.lease_leases(LeaseLeasesRequest {}).await.unwrap().leases, []);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_successor_keeps_the_key_until_it_leaves() {
     let site = Site::start(&[]);
     let (old, new) = (site.registrar(QUICK), site.registrar(QUICK));
@@ -145,15 +143,15 @@ async fn a_successor_keeps_the_key_until_it_leaves() {
     assert!(reports.len() == 2 && reports[0].contains("another process"), "{reports:?}");
 
     new.remove("/kept");
-    site.both_have("/kept", Some("old")).await;
+    site.both_have("/kept", Some("old"));
     assert!(old.close(PATIENCE).await);
     for key in ["/removed", "/closed"] {
         assert_eq!(site.v3(key).await.unwrap().version, 2);
-        site.both_have(key, Some("new")).await;
+        site.both_have(key, Some("new"));
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn an_abandoned_entry_ends_after_one_ttl_and_alone() {
     let site = Site::start(&[]);
     let registrar = site.registrar(Timing::of_ttl(1));
@@ -161,9 +159,9 @@ async fn an_abandoned_entry_ends_after_one_ttl_and_alone() {
     register(&registrar, "/alive", "v").await;
     let abandoned = std::time::Instant::now();
     registrar.abandon("/failed");
-    site.both_have("/failed", None).await;
+    site.both_have("/failed", None);
     assert!(abandoned.elapsed() >= Duration::from_secs(1));
-    site.both_have("/alive", Some("v")).await;
+    site.both_have("/alive", Some("v"));
 }
 
 #[tokio::test]
@@ -233,7 +231,7 @@ async fn ten_thousand_instances_flap_at_once_under_one_lease() {
     assert_eq!(follow(&mut follower, &mut known, 1).await, 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn everything_resumes_after_a_compaction_and_a_restore() {
     let mut site = Site::start(&[]);
     let registrar = site.registrar(QUICK);
@@ -261,8 +259,8 @@ async fn everything_resumes_after_a_compaction_and_a_restore() {
     std::fs::remove_dir_all(&data).unwrap();
     std::fs::rename(&backup, &data).unwrap();
     site.cluster.member_mut(0).restart();
-    site.both_have("/new", Some("v")).await;
-    site.both_have("/changed", Some("after")).await;
+    site.both_have("/new", Some("v"));
+    site.both_have("/changed", Some("after"));
     registrar.set("more", [4, 5].map(|id| instance("web", id)).concat()).unwrap();
     follow(&mut follower, &mut known, 4).await;
     assert_eq!(Vec::from_iter(known), ["2", "3", "4", "5"]);

@@ -1,6 +1,7 @@
 //! A real HAProxy under load, whose configuration follows instances that stop and die.
 //!
-//! HAProxy neither checks nor retries here, so each request to a dead instance shows.
+//! HAProxy neither checks nor retries here, so each request to a dead instance shows. Its rate limit
+//! keeps the clients from using up the machine.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Mutex;
@@ -21,6 +22,7 @@ listen web
     mode http
     balance roundrobin
     retries 0
+    rate-limit sessions 300
     timeout connect 30s
     timeout client 30s
     timeout server 30s
@@ -51,8 +53,6 @@ const TTL: Duration = Duration::from_secs(3);
 const ELECTION: Duration = Duration::from_millis(1500);
 /// For the leader to notice the end of a lease, for the template and the reload, on a busy machine.
 const SLACK: Duration = Duration::from_secs(5);
-/// Pause between the requests of one client.
-const PACE: Duration = Duration::from_millis(5);
 
 /// The ID of each instance, and its TTL. With a long one, only `service run` can end the entry.
 const INSTANCES: [(&str, u64); 7] = [
@@ -107,7 +107,7 @@ fn a_stop_loses_no_request_and_the_dead_get_none_after_the_bound() {
     let (requests, is_over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
     let deadlines = std::thread::scope(|scope| {
         let _end = SetAtEnd(&is_over);
-        for _ in 0..2 {
+        for _ in 0..4 {
             scope.spawn(|| load((host, 8000).into(), &requests, &is_over));
         }
         let more_requests = || {
@@ -200,6 +200,5 @@ fn load(balancer: SocketAddr, requests: &Mutex<Vec<Request>>, is_over: &AtomicBo
             Err(error) => (error.to_string(), false),
         };
         requests.lock().expect("no panic").push(Request { sent, server, is_served });
-        std::thread::sleep(PACE);
     }
 }
