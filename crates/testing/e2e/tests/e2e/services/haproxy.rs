@@ -153,7 +153,6 @@ fn cause_trouble(
     let first = Instant::now() + SLACK;
     let restarted = start(site, host, 4);
     wait_for(&restarted, ": registered", 1);
-    assert_eq!(stopped.wait(PATIENCE), Exit::Code(143));
     wait_loaded(site, 4);
 
     let leader = site.cluster.wait_leader(PATIENCE);
@@ -162,6 +161,7 @@ fn cause_trouble(
     with_leader.signal(Signal::SIGKILL);
     let second = Instant::now() + SLACK + ELECTION;
     wait_loaded(site, 2);
+    assert_eq!(stopped.wait(PATIENCE), Exit::Code(143));
     let deadlines = [
         ("crashed", first),
         ("restarted", first),
@@ -176,7 +176,8 @@ fn start(site: &Site, host: Ipv4Addr, number: usize) -> Process {
     let ((id, ttl), port) = (INSTANCES[number], 8001 + number);
     let server = format!("BIND={host}:{port} exec /usr/sbin/haproxy -db -f instance.cfg");
     let flags = format!("--id {id} --address {host} --port {port} --ttl {ttl} --rise 1");
-    let flags = format!("{flags} --command-timeout 30s");
+    // The default drain time is too short for two reloads in a row on a machine that is starved.
+    let flags = format!("{flags} --command-timeout 30s --drain 7s");
     site.shell
         .start(&format!("etcdctl service run web {flags} -- sh -c 'echo $$ > {id}.pid; {server}'"))
 }
