@@ -57,11 +57,12 @@ web/a
 
     // A refresh sends no value, and must not lose it.
     let v2_key = || e2e::http::get(site.cluster.member(0).client(), "/v2/keys/services/web/a");
-    let first = v2_key().unwrap().body;
+    let first = v2_key().expect("an answer").body;
     let expiration =
         |body: &str| body.split('"').skip_while(|it| *it != "expiration").nth(2).map(str::to_owned);
     let renewed = e2e::eventually("a refresh", PATIENCE, || {
-        Some(v2_key().unwrap().body).filter(|body| expiration(body) != expiration(&first))
+        Some(v2_key().expect("an answer").body)
+            .filter(|body| expiration(body) != expiration(&first))
     });
     assert!(renewed.contains(r#""value":"[fd00::5]:80""#), "{renewed}");
 
