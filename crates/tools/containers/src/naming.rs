@@ -192,7 +192,8 @@ impl<'a> Naming<'a> {
             )),
             (None, None, Some(address)) => Ok(address.to_string()),
             (None, None, None) => {
-                Err("this host has no address that others can reach; give one with -ip".to_owned())
+                Err("found no address at which others reach this host; give one with -ip"
+                    .to_owned())
             }
         }
     }

@@ -42,10 +42,18 @@ impl Socket {
         SYSTEM_SOCKETS.iter().map(PathBuf::from).chain(of_user).collect()
     }
 
-    /// The first of the usual sockets that exists.
+    /// The first of the usual sockets that exists. `owner` tells the user ID that owns a path.
+    /// Anybody can make one in `/tmp`, so that counts only if it is root's or this user's.
     #[must_use]
-    pub fn find(runtime_dir: Option<&Path>, exists: impl Fn(&Path) -> bool) -> Option<Self> {
-        Self::usual(runtime_dir).into_iter().find(|path| exists(path)).map(Self::Unix)
+    pub fn find(
+        runtime_dir: Option<&Path>,
+        user: u32,
+        owner: impl Fn(&Path) -> Option<u32>,
+    ) -> Option<Self> {
+        let is_usable = |path: &PathBuf| {
+            owner(path).is_some_and(|it| it == 0 || it == user || !path.starts_with("/tmp"))
+        };
+        Self::usual(runtime_dir).into_iter().find(is_usable).map(Self::Unix)
     }
 }
 
@@ -87,9 +95,12 @@ mod tests {
             "/run/user/7/podman/podman.sock",
         ];
         for first in 0..=order.len() {
-            let exists = |path: &Path| order[first..].iter().any(|known| path == Path::new(known));
+            let owner = |path: &Path| order[first..].contains(&path.to_str()?).then_some(0);
             let expected = order.get(first).map(|path| Socket::Unix(path.into()));
-            assert_eq!(Socket::find(Some(Path::new("/run/user/7")), exists), expected);
+            assert_eq!(Socket::find(Some(Path::new("/run/user/7")), 7, owner), expected);
+        }
+        for (owner, expected) in [(7, order[0]), (8, order[1])] {
+            assert_eq!(Socket::find(None, 7, |_| Some(owner)), Some(Socket::Unix(expected.into())));
         }
     }
 }

@@ -4,22 +4,23 @@
 
 mod options;
 
-use std::cell::Cell;
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use cli::{Call, Command, Stop};
+use cli::{Call, Command, Stop, TlsFlags};
+use client::v3::Client;
 use client::v3::etcdserverpb::RangeRequest;
 use containers::{Backend, Engine, EngineError, Settings};
 use discovery::{Registrar, Store};
 
-use crate::v3::session::{self, BAD_CONNECTION, FAILED, Session};
+use crate::v3::advice;
+use crate::v3::session::{self, FAILED};
 use options::Options;
 
 /// Time for taking the entries out at the end. Those that are left end with their TTL.
 const CLOSE_TIME: Duration = Duration::from_secs(5);
-/// Time limit of the first request to a cluster that is used through v2 alone.
-const V2_TIME: Duration = Duration::from_secs(5);
+/// Time limit of the first request through v2, and of the search for the cause of a failure.
+const PROBE_TIME: Duration = Duration::from_secs(5);
 
 pub(super) const COMMAND: Command = Command::new(
     "containers",
@@ -45,44 +46,54 @@ pub(super) const COMMAND: Command = Command::new(
 
 fn run(call: &Call) -> Result<(), Stop> {
     let options = Options::of(call, say)?;
-    let call = with_endpoint(call, &options.settings.backend)?;
+    let call = session::with_environment(call)?;
+    session::note_flags(&call);
+    crate::runtime::run(async {
+        let mut config = session::config(&call).await?;
+        if let Some(endpoint) = &options.settings.backend.endpoint {
+            config.endpoints = vec![endpoint.clone()];
+        }
+        let client =
+            Client::new(config).map_err(|error| session::unusable(FAILED, &error, TlsFlags::V3))?;
+        let client = client.with_time_limit(call.globals.time("command-timeout"));
+        connect(&client, &options).await?;
+        register(&client, &options).await
+    })
+}
+
+/// Waits until the engine and the cluster answer, as long as `-retry-attempts` allows.
+async fn connect(client: &Client, options: &Options) -> Result<(), Stop> {
+    let Settings { engine, backend, .. } = &options.settings;
     let mut retries = options.retries;
     loop {
-        let is_connected = Cell::new(false);
-        let outcome = session::run(&call, async |session: Session| {
-            check_engine(&options.settings.engine).await?;
-            check_cluster(&session, &options.settings.backend).await?;
-            is_connected.set(true);
-            register(&session, &options).await
-        });
-        match outcome {
-            Err(stop) if !is_connected.get() && retries != Some(0) && is_passing(&stop) => {
-                let text = stop.text().lines().next().unwrap_or_default();
-                let text = text.trim_start_matches("Error: ");
-                say(&format!("{text}; trying again in {:?}", options.retry_pause));
-                retries = retries.map(|left| left - 1);
-                std::thread::sleep(options.retry_pause);
-            }
-            outcome => return outcome,
+        let checked = async {
+            check_engine(engine).await?;
+            check_cluster(client, backend).await
+        };
+        let Err(stop) = checked.await else { return Ok(()) };
+        if retries == Some(0) && stop.has_hint() {
+            return Err(stop);
+        } else if retries == Some(0) {
+            let hints = advice::explain(client, PROBE_TIME, stop.text()).await;
+            return Err(stop.with_hints(hints));
         }
+        let text = stop.text().lines().next().unwrap_or_default().trim_start_matches("Error: ");
+        say(&format!("{text}; trying again in {:?}", options.retry_pause));
+        retries = retries.map(|left| left - 1);
+        tokio::time::sleep(options.retry_pause).await;
     }
 }
 
-/// Other exit codes stand for wrong flags.
-fn is_passing(stop: &Stop) -> bool {
-    matches!(stop.code(), FAILED | BAD_CONNECTION)
-}
-
-async fn register(session: &Session, options: &Options) -> Result<(), Stop> {
+async fn register(client: &Client, options: &Options) -> Result<(), Stop> {
     let mut ended = session::interrupted()?;
     let Settings { engine, backend, .. } = &options.settings;
     say(&format!(
         "following the containers at {}; entries go below {}/",
         engine.socket, backend.root
     ));
-    let registrar = Registrar::start(&session.client, options.timing, say);
+    let registrar = Registrar::start(client, options.timing, say);
     tokio::select! {
-        never = containers::follow(&options.settings, &session.client, &registrar) => match never {},
+        never = containers::follow(&options.settings, client, &registrar) => match never {},
         _ = ended.wait() => {}
     }
     if !registrar.close(CLOSE_TIME).await {
@@ -93,21 +104,6 @@ async fn register(session: &Session, options: &Options) -> Result<(), Stop> {
 
 fn say(line: &str) {
     cli::note(&cli::escape(line.as_bytes()));
-}
-
-/// Makes the host of the URI the value of `--endpoints`.
-fn with_endpoint(call: &Call, backend: &Backend) -> Result<Call, Stop> {
-    const VARIABLE: &str = "ETCDCTL_ENDPOINTS";
-    let mut call = call.clone();
-    let Some(endpoint) = &backend.endpoint else { return Ok(call) };
-    let has_variable = std::env::var_os(VARIABLE).is_some_and(|value| !value.is_empty());
-    if has_variable || call.globals.is_given("endpoints") {
-        let other = if has_variable { VARIABLE } else { "--endpoints" };
-        let stop = Stop::error(FAILED, format!("both the URI and {other} name the cluster"));
-        return Err(stop.with_hint("leave the host out of the URI, as in etcd:///services"));
-    }
-    call.read_environment("ETCDCTL_", [(VARIABLE.into(), endpoint.into())]);
-    Ok(call)
 }
 
 async fn check_engine(engine: &Engine) -> Result<(), Stop> {
@@ -123,18 +119,17 @@ async fn check_engine(engine: &Engine) -> Result<(), Stop> {
     })
 }
 
-async fn check_cluster(session: &Session, backend: &Backend) -> Result<(), Stop> {
+async fn check_cluster(client: &Client, backend: &Backend) -> Result<(), Stop> {
     let key = format!("{}/", backend.root);
     if backend.store == Store::V2 {
-        let read =
-            async { session.client.v2_as_user()?.keys().get(&key, Default::default()).await };
-        return match client::within(V2_TIME, read).await {
+        let read = async { client.v2_as_user()?.keys().get(&key, Default::default()).await };
+        return match client::within(PROBE_TIME, read).await {
             Ok(_) | Err(client::Error::Key(_)) => Ok(()),
             Err(error) => Err(Stop::error(FAILED, format!("cannot use the v2 API: {error}"))
                 .with_hint("etcd-legacy:// needs members with --enable-v2; etcd:// does not")),
         };
     }
-    match session.client.range(RangeRequest { key: key.into(), ..Default::default() }).await {
+    match client.range(RangeRequest { key: key.into(), ..Default::default() }).await {
         // The user may be limited to some services.
         Err(error) if !error.is_text("etcdserver: permission denied") => {
             Err(session::failed(error))

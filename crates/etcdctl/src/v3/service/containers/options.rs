@@ -1,6 +1,7 @@
 //! The flags and variables of `service containers`, and their checks.
 
 use std::net::IpAddr;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -158,7 +159,13 @@ fn backend(call: &Call) -> Result<Backend, Stop> {
     if let Some(name) = ["zone", "prefix", "dns-ttl"].into_iter().find(|it| flags.is_given(it)) {
         return Err(wrong(format!("--{name} cannot be used with a URI, which sets the layout")));
     }
-    Backend::parse(&call.word(0)).map_err(|error| wrong(format!("bad URI: {error}")))
+    let backend =
+        Backend::parse(&call.word(0)).map_err(|error| wrong(format!("bad URI: {error}")))?;
+    if backend.endpoint.is_some() && call.globals.is_given("endpoints") {
+        return Err(wrong("both the URI and --endpoints name the cluster")
+            .with_hint("leave the host out of the URI, as in etcd:///services"));
+    }
+    Ok(backend)
 }
 
 fn timing(flags: &Flags) -> Result<Timing, Stop> {
@@ -206,15 +213,17 @@ fn rules(flags: &Flags) -> Result<Rules, Stop> {
 fn engine(flags: &Flags, timeout: Duration) -> Result<Engine, Stop> {
     let named = flags.text("engine").map(PathBuf::from).or_else(|| variable("DOCKER_HOST"));
     let runtime_dir = variable("XDG_RUNTIME_DIR");
+    let user = nix::unistd::geteuid().as_raw();
+    let owner = |path: &Path| Some(path.symlink_metadata().ok().filter(|_| path.exists())?.uid());
     let socket = match named {
         Some(named) => Socket::parse(&named.to_string_lossy()).ok_or_else(|| {
             wrong(format!(
                 "bad address of the engine {named:?}: write unix://PATH or tcp://HOST:PORT"
             ))
         })?,
-        None => Socket::find(runtime_dir.as_deref(), Path::exists).ok_or_else(|| {
+        None => Socket::find(runtime_dir.as_deref(), user, owner).ok_or_else(|| {
             let usual = Socket::usual(runtime_dir.as_deref());
-            wrong(format!("found no engine: none of {usual:?} exists")).with_hint(ENGINE_HINT)
+            wrong(format!("found no engine: looked for {usual:?}")).with_hint(ENGINE_HINT)
         })?,
     };
     let has_tls = matches!(socket, Socket::Tcp(_)) && variable("DOCKER_TLS_VERIFY").is_some();

@@ -127,6 +127,10 @@ impl Mock {
         streams.iter().for_each(|stream| send_chunk(stream, &event));
     }
 
+    pub(super) fn change_silently(&self, name: &str, description: Value) {
+        self.state().containers.insert(name.to_owned(), description);
+    }
+
     pub(super) fn set_mode(&self, mode: Mode) {
         let mut state = self.state();
         state.mode = mode;

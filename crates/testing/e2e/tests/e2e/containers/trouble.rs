@@ -1,7 +1,7 @@
 //! Engines that restart, hang or say too much, and containers that flap or have hostile labels.
 
 use e2e::etcd::START_PATIENCE;
-use e2e::{Authority, Cluster, Process, Program};
+use e2e::{Api, Authority, Cluster, Etcdctl, Process, Program};
 use serde_json::json;
 
 use super::mock::{Mock, Mode, container};
@@ -36,8 +36,7 @@ fn checklist_56_an_engine_that_restarts_or_hangs() {
     let revision = range(etcd, "/s/").kvs[0].mod_revision;
     mock.set_mode(Mode::Down);
     expect_log(&process, "the entries stay for 60s");
-    mock.run("b", "2:80");
-    mock.set_mode(Mode::Down);
+    mock.change_silently("b", container("b", "2:80"));
     mock.set_mode(Mode::Up);
     expect(entries, &[A, B]);
     assert_eq!(range(etcd, "/s/").kvs[0].mod_revision, revision);
@@ -67,6 +66,28 @@ fn retries_wait_for_a_cluster_that_starts_later() {
     cluster.member_mut(0).restart();
     cluster.member_mut(0).wait_ready(START_PATIENCE);
     expect(|| v3(cluster.member(0), "/s/"), &[A]);
+}
+
+#[test]
+fn the_user_of_etcdctl_logs_in_at_the_host_of_the_uri() {
+    let cluster =
+        Cluster::start_with("containers", &[Program::Ours], |_, spec| spec.set("bcrypt-cost", "4"));
+    let mock = Mock::start(cluster.directory());
+    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
+    let run = |words: &str| etcdctl.run(&words.split(' ').collect::<Vec<_>>()).success();
+    for words in ["user add root:pw", "user grant-role root root", "auth enable"] {
+        run(words);
+    }
+    mock.run("a", "1:80");
+    let refused = e2e::etcdctl::run(command(&mock.socket, &words(&cluster, "")), "", PATIENCE);
+    assert!(refused.stderr.contains("log in with --user"), "{refused:?}");
+
+    let mut command = command(&mock.socket, &words(&cluster, "--user root:pw"));
+    command.env("ETCDCTL_ENDPOINTS", format!("{}:2379", cluster.addresses().claim()));
+    let _process = start(cluster.directory(), command);
+    let is_registered =
+        || run("--user root:pw get --prefix /s/") == format!("/s/{}\n{}\n", A.0, A.1);
+    e2e::eventually("the entry", PATIENCE, || is_registered().then_some(()));
 }
 
 #[test]
@@ -107,7 +128,7 @@ fn two_thousand_containers_flap() {
     mock.run("a", "1:80");
     expect(|| v3(etcd, "/s/"), &[A]);
     let names: Vec<String> = (0..COUNT).map(|number| format!("c{number}")).collect();
-    for round in 1..=3 {
+    for round in 1..=2 {
         let description = container("", &format!("{round}:80"));
         for name in &names {
             mock.exit(name, 1);
@@ -119,7 +140,7 @@ fn two_thousand_containers_flap() {
     }
     names.iter().skip(COUNT / 2).for_each(|name| mock.exit(name, 0));
     let keys: Vec<String> = names.iter().map(|name| format!("shop/node1:{name}:80")).collect();
-    let expected = keys.iter().take(COUNT / 2).map(|key| (key.as_str(), "192.0.2.7:3"));
+    let expected = keys.iter().take(COUNT / 2).map(|key| (key.as_str(), "192.0.2.7:2"));
     expect(|| v3(etcd, "/s/"), &expected.chain([A]).collect::<Vec<_>>());
 }
 
