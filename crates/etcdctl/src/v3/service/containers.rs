@@ -125,8 +125,11 @@ async fn check_cluster(client: &Client, backend: &Backend) -> Result<(), Stop> {
         let read = async { client.v2_as_user()?.keys().get(&key, Default::default()).await };
         return match client::within(PROBE_TIME, read).await {
             Ok(_) | Err(client::Error::Key(_)) => Ok(()),
-            Err(error) => Err(Stop::error(FAILED, format!("cannot use the v2 API: {error}"))
-                .with_hint("etcd-legacy:// needs members with --enable-v2; etcd:// does not")),
+            Err(
+                client::Error::InvalidJson | client::Error::EmptyBody | client::Error::Status(_),
+            ) => Err(Stop::error(FAILED, "the cluster does not serve the v2 API")
+                .with_hint("start its members with --enable-v2, or use etcd://")),
+            Err(error) => Err(Stop::error(FAILED, error)),
         };
     }
     match client.range(RangeRequest { key: key.into(), ..Default::default() }).await {

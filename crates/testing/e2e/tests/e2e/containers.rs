@@ -36,13 +36,17 @@ fn command(engine: &Path, words: &str) -> Command {
 /// Starts the command, with a log of its own.
 fn start(directory: &TempDir, command: Command) -> Process {
     let mut logs = (0..).map(|number| directory.join(format!("containers-{number}.log")));
-    Process::spawn("service containers", command, &logs.find(|log| !log.exists()).unwrap())
+    Process::spawn(
+        "service containers",
+        command,
+        &logs.find(|log| !log.exists()).expect("a free name"),
+    )
 }
 
 fn range(etcd: &Etcd, prefix: &str) -> RangeResponse {
     let range_end = client::v3::prefix_end(prefix.as_bytes()).into();
     let request = RangeRequest { key: prefix.to_owned().into(), range_end, ..Default::default() };
-    e2e::v3::Client::new(etcd.client()).unary("/etcdserverpb.KV/Range", &request).unwrap()
+    e2e::v3::Client::new(etcd.client()).unary("/etcdserverpb.KV/Range", &request).expect("read v3")
 }
 
 fn v3(etcd: &Etcd, prefix: &str) -> Entries {
@@ -53,7 +57,7 @@ fn v3(etcd: &Etcd, prefix: &str) -> Entries {
 
 fn v2(etcd: &Etcd, prefix: &str) -> Entries {
     let response = e2e::http::get(etcd.client(), &format!("/v2/keys{prefix}?recursive=true"));
-    let json: Value = serde_json::from_str(&response.unwrap().body).unwrap_or_default();
+    let json: Value = serde_json::from_str(&response.expect("read v2").body).unwrap_or_default();
     let (mut nodes, mut entries) = (vec![&json["node"]], Entries::new());
     while let Some(node) = nodes.pop() {
         nodes.extend(node["nodes"].as_array().into_iter().flatten());

@@ -25,7 +25,14 @@ fn checklist_39_to_51_and_55() {
 fn the_same_keys_are_written_to_gos_etcd_with_and_without_v2() {
     let with_v2 = |_, spec: e2e::Spec| spec.set("enable-v2", "true");
     names_and_addresses(&Cluster::start_with("containers", &[Program::GoEtcd34], with_v2), true);
-    names_and_addresses(&Cluster::start("containers", Program::GoEtcd351, 1), false);
+    let without_v2 = Cluster::start("containers", Program::GoEtcd351, 1);
+    names_and_addresses(&without_v2, false);
+
+    let directory = TempDir::new("containers");
+    let mock = Mock::start(&directory);
+    let mut legacy = follow(&without_v2, &mock, "etcd-legacy://HOST/services");
+    assert_eq!(legacy.wait(PATIENCE), Exit::Code(1));
+    expect_log(&legacy, "the cluster does not serve the v2 API");
 }
 
 fn names_and_addresses(cluster: &Cluster, has_v2: bool) {

@@ -71,7 +71,7 @@ pub(super) fn container(name: &str, words: &str) -> Value {
 impl Mock {
     pub(super) fn start(directory: &TempDir) -> Self {
         let socket = directory.join("engine.sock");
-        let listener = UnixListener::bind(&socket).unwrap();
+        let listener = UnixListener::bind(&socket).expect("listen");
         let state = Arc::<Mutex<State>>::default();
         let weak = Arc::downgrade(&state);
         std::thread::spawn(move || {
@@ -80,7 +80,7 @@ impl Mock {
                 let head: Vec<String> = head.take_while(|line| !line.is_empty()).collect();
                 let Some(state) = weak.upgrade() else { return };
                 if let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) {
-                    state.lock().unwrap().answer(path, stream);
+                    state.lock().expect("no holder panics").answer(path, stream);
                 }
             }
         });
@@ -121,7 +121,7 @@ impl Mock {
             let mut state = self.state();
             edit(state.containers.entry(name.to_owned()).or_default());
             state.history.push_str(&event);
-            state.streams.iter().map(|stream| stream.try_clone().unwrap()).collect()
+            state.streams.iter().map(|stream| stream.try_clone().expect("copy a stream")).collect()
         };
         // Requests are answered while a stream is full.
         streams.iter().for_each(|stream| send_chunk(stream, &event));
@@ -143,7 +143,7 @@ impl Mock {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
+        self.state.lock().expect("no holder panics")
     }
 }
 

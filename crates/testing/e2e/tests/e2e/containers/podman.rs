@@ -128,8 +128,8 @@ fn render_pools(etcd: &Etcd, directory: &TempDir) -> (Process, PathBuf) {
     for (folder, name, text) in
         [("conf.d", "pools.toml", &*resource), ("templates", "pools", POOLS)]
     {
-        std::fs::create_dir(directory.join(folder)).unwrap();
-        std::fs::write(directory.join(folder).join(name), text).unwrap();
+        std::fs::create_dir(directory.join(folder)).expect("create a folder");
+        std::fs::write(directory.join(folder).join(name), text).expect("write a file");
     }
     let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, Vec::new());
     let mut command = etcdctl.command(&["template", "-watch", "-node", &etcd.client_url()]);
@@ -166,7 +166,7 @@ fn with_podman() {
     expect(entries, &[web1]);
     /* 83 */
     expect_pools("pool shop\n  server 192.0.2.7:8080 # node1:web1:80\n");
-    let page = || e2e::http::get(web1.1.parse().unwrap(), "/").ok();
+    let page = || e2e::http::get(web1.1.parse().expect("an address"), "/").ok();
     assert_eq!(e2e::eventually("the page of web1", PATIENCE, page).body, "hello\n");
     let revision = range(&etcd, "/services/").kvs[0].mod_revision;
     podman.run("kill --signal HUP web1", &[]);
@@ -184,7 +184,7 @@ fn with_podman() {
     podman.run("healthcheck run web2", &[]);
     /* 56 */
     expect(entries, &[web1, ("shop/node1:web2:80", "192.0.2.7:8081")]);
-    std::fs::write(directory.join("sick"), "").unwrap();
+    std::fs::write(directory.join("sick"), "").expect("write a file");
     assert_eq!(
         e2e::etcdctl::run(podman.command("healthcheck run web2"), "", PATIENCE).stdout,
         "unhealthy\n"
