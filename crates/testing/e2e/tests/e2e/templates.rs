@@ -59,9 +59,10 @@ impl Host {
     fn at(endpoints: &str) -> Self {
         let directory = TempDir::new("templates");
         for name in ["etc/conf.d", "etc/templates", "out"] {
-            std::fs::create_dir_all(directory.join(name)).unwrap();
+            std::fs::create_dir_all(directory.join(name)).expect("a directory");
         }
-        std::os::unix::fs::symlink(Program::OurEtcdctl.path(), directory.join("confd")).unwrap();
+        std::os::unix::fs::symlink(Program::OurEtcdctl.path(), directory.join("confd"))
+            .expect("a link");
         Self {
             shell: Shell::new(directory.path().to_owned(), Program::OurEtcdctl, endpoints),
             directory,

@@ -27,7 +27,7 @@ fn line(host: &Host, number: usize) -> String {
 }
 
 fn is_running(line: &str) -> bool {
-    std::path::Path::new("/proc").join(line.split(' ').next().unwrap()).exists()
+    std::path::Path::new("/proc").join(line.split(' ').next().unwrap_or_default()).exists()
 }
 
 #[test]

@@ -56,7 +56,7 @@ pub(super) fn files_stay_and_everything_resumes(program: Program, has_v2: bool) 
             for _ in 0..20 {
                 scope.spawn(move || {
                     (0..51).for_each(|_| {
-                        drop(e2e::http::form(address, "PUT", "/v2/keys/x", body).unwrap())
+                        drop(e2e::http::form(address, "PUT", "/v2/keys/x", body).expect("a put"))
                     })
                 });
             }

@@ -18,7 +18,7 @@ fn put_all(cluster: &Cluster, pairs: impl IntoIterator<Item = (String, String)>)
     let client = e2e::v3::Client::new(cluster.member(0).client());
     for puts in pairs.into_iter().map(put).collect::<Vec<_>>().chunks(100) {
         let request = TxnRequest { success: puts.to_vec(), ..TxnRequest::default() };
-        client.unary::<()>("/etcdserverpb.KV/Txn", &request).unwrap();
+        client.unary::<()>("/etcdserverpb.KV/Txn", &request).expect("a transaction");
     }
 }
 
