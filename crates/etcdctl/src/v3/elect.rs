@@ -1,35 +1,50 @@
-//! `elect`: campaigns in an election, or observes who is the leader.
+//! `elect`: campaigns in an election, or observes who is the leader. The leader may run a command.
 //!
 //! Source:     etcdctl-v3.md 8.
+
+use std::ffi::OsString;
 
 use cli::{Call, Command, Flag, Kind, Stop};
 use client::v3::etcdserverpb::RangeRequest;
 use client::v3::{Election, Error, RangeResponse, Session as Lease};
 
+use super::lock::Turn;
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
 
-/// TTL of the session, in seconds. If this program cannot renew its lease for this time, another
-/// candidate becomes the leader.
+/// TTL of a session without a command, in seconds, as in Go's etcdctl. If this program cannot renew
+/// its lease for this time, another candidate becomes the leader.
 const TTL_SECONDS: i64 = 60;
+const EXPIRED: &str = "elect: session expired";
 
-const FLAGS: &[Flag] =
-    &[Flag::new(&["listen", "l"], Kind::Switch, "observe the leader instead of campaigning")];
+const FLAGS: &[Flag] = &[
+    Flag::new(&["listen", "l"], Kind::Switch, "observe the leader instead of campaigning"),
+    Flag::number(
+        &["ttl"],
+        "with a command: seconds after which a leader that has died is replaced",
+    )
+    .or("10"),
+];
 
 pub(crate) const COMMAND: Command = Command::new(
     "elect",
-    "<election> [proposal]",
+    "<election> [proposal [-- command [args...]]]",
     "campaign to be the leader of an election, or observe its leader",
     FLAGS,
     run,
 )
 .with_details(
-    "Waits until it is the leader, prints its key and proposal, and leads until interrupted.",
+    "Waits until it is the leader, prints its key and proposal, and leads until interrupted. With a\n\
+     command, runs it instead, resigns when it ends, and exits with its exit code. The command gets the\n\
+     variables ETCD_LOCK_KEY and ETCD_LOCK_REV, and SIGTERM if the lease is lost.",
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
     let fail = |text: &str| Err(Stop::error(BAD_ARGUMENTS, text));
     let is_listener = call.flags.is("listen");
-    match (call.arguments.len(), is_listener) {
+    // With fewer words before it, `--` only ends the flags.
+    let words = if call.separator == Some(2) { 2 } else { call.arguments.len() };
+    let command = &call.arguments[words..];
+    match (words, is_listener) {
         (1, false) => return fail("no proposal argument but -l not set"),
         (2, true) => return fail("proposal given but -l is set"),
         (1 | 2, _) => {}
@@ -39,6 +54,10 @@ fn run(call: &Call) -> Result<(), Stop> {
             );
         }
     }
+    if command.is_empty() && call.flags.is_given("ttl") {
+        return fail("--ttl needs a command: write elect NAME PROPOSAL -- COMMAND");
+    }
+    let ttl = if command.is_empty() { TTL_SECONDS } else { call.flags.number("ttl") };
     session::run(call, async |session: Session| {
         let mut ended = session::interrupted()?;
         if is_listener {
@@ -47,8 +66,8 @@ fn run(call: &Call) -> Result<(), Stop> {
                 _ = ended.wait() => Ok(()),
             };
         }
-        let lease = Lease::new(&session.client, TTL_SECONDS).await.map_err(failed)?;
-        let led = lead(&session, &lease, &mut ended).await;
+        let lease = Lease::new(&session.client, ttl).await.map_err(failed)?;
+        let led = lead(&session, &lease, command, &mut ended).await;
         let closed = lease.close().await;
         led?;
         closed.map_err(failed)
@@ -76,6 +95,7 @@ async fn listen(session: &Session) -> Result<(), Stop> {
 async fn lead(
     session: &Session,
     lease: &Lease,
+    command: &[OsString],
     ended: &mut session::Interrupted,
 ) -> Result<(), Stop> {
     let name = session.call.word(0);
@@ -86,9 +106,17 @@ async fn lead(
         _ = ended.wait() => return Err(Stop::error(FAILED, "context canceled")),
     };
     let request = RangeRequest { key: election.key().to_vec().into(), ..RangeRequest::default() };
-    session.show(&session.client.range(request).await.map_err(failed)?)?;
+    let answer = session.client.range(request).await.map_err(failed)?;
+    if !command.is_empty() {
+        // The key may have been deleted while it waited for its turn.
+        let own = answer.kvs.first().ok_or_else(|| Stop::error(FAILED, EXPIRED))?;
+        let turn = Turn { name: "leadership", lease, key: &own.key, revision: own.create_revision };
+        // The caller revokes the lease, which ends the leadership.
+        return turn.run(command, ended).await;
+    }
+    session.show(&answer)?;
     tokio::select! {
         _ = ended.wait() => election.resign().await.map_err(failed),
-        () = lease.expired() => Err(Stop::error(FAILED, "elect: session expired")),
+        () = lease.expired() => Err(Stop::error(FAILED, EXPIRED)),
     }
 }

@@ -1,11 +1,23 @@
 //! Tests locks with many waiters on several members, and the calls of the services Lock, Election,
-//! Auth and Maintenance while the leader is lost.
+//! Auth and Maintenance while the leader is lost. Also the commands that `etcdctl` runs under a lock.
 
-use e2e::{Program, eventually};
+use e2e::{Addresses, Etcd, Program, Shell, TempDir, eventually};
 use nix::sys::signal::Signal;
 use serde_json::json;
 
 use crate::calls::{self, Caller, PATIENCE, UNAVAILABLE, number};
+use crate::transcripts::{Side, Step, Terminal, Transcript, is_equal};
+
+#[test]
+fn a_command_runs_only_during_its_turn() {
+    let (addresses, directory) = (Addresses::new(), TempDir::new("locks-commands"));
+    let etcd =
+        Etcd::builder(Program::Ours).member("m", addresses.claim(), directory.path()).start();
+    let shell = Shell::new(directory.join("shell"), Program::OurEtcdctl, &etcd.client_url());
+    let mut terminal = Terminal::open(&shell);
+    let run = |step: &Step| Some(terminal.type_in(&step.command, ""));
+    Transcript::read("locks/commands.txt").check(Side::Ours, run, is_equal);
+}
 
 #[test]
 fn a_hundred_waiters_get_the_lock_in_order_although_the_leader_is_killed() {

@@ -1,0 +1,112 @@
+//! The command that `lock` and `elect` run while they have their turn.
+
+use std::ffi::{OsStr, OsString};
+use std::io::Write as _;
+use std::os::unix::ffi::OsStrExt as _;
+use std::process::{Child, Command, Stdio};
+
+use cli::Stop;
+use client::v3::Session as Lease;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use signal_hook::consts::SIGTERM;
+
+use crate::io_text::{start_text, status_text};
+use crate::v3::session::{FAILED, Interrupted};
+
+/// Exit code if a signal ended the command, as in Go's etcdctl.
+const ENDED_BY_SIGNAL: i32 = 255;
+
+/// A lock that is held, or a leadership.
+pub(in crate::v3) struct Turn<'a> {
+    /// What a message calls it.
+    pub(in crate::v3) name: &'static str,
+    pub(in crate::v3) lease: &'a Lease,
+    pub(in crate::v3) key: &'a [u8],
+    /// Greater than that of each earlier turn.
+    pub(in crate::v3) revision: i64,
+}
+
+impl Turn<'_> {
+    /// Runs a command to its end, and fails with its exit code. The command gets SIGTERM if this
+    /// program gets one, is killed, or loses its lease.
+    pub(in crate::v3) async fn run(
+        &self,
+        words: &[OsString],
+        ended: &mut Interrupted,
+    ) -> Result<(), Stop> {
+        let mut command = Command::new(&words[0]);
+        command
+            .args(&words[1..])
+            // The command must not read the input of a script in which `etcdctl lock` runs in a
+            // loop. Go's etcdctl does the same.
+            .stdin(Stdio::null())
+            .env("ETCD_LOCK_KEY", OsStr::from_bytes(self.key))
+            .env("ETCD_LOCK_REV", self.revision.to_string());
+        let mut guard = Guard::start();
+        let mut child =
+            command.spawn().map_err(|error| Stop::error(FAILED, start_text(&words[0], &error)))?;
+        let process = Pid::from_raw(child.id().cast_signed());
+        guard.watch(process);
+        let mut done = tokio::task::spawn_blocking(move || child.wait());
+        let mut is_lost = false;
+        let status = loop {
+            tokio::select! {
+                status = &mut done => break status,
+                signal = ended.wait(), if !is_lost => {
+                    // Ctrl-C does not have to be forwarded: the terminal sends it to all processes
+                    // of the group, and the command is one of them.
+                    if signal == SIGTERM {
+                        let _ = kill(process, Signal::SIGTERM);
+                    }
+                }
+                () = self.lease.expired(), if !is_lost => {
+                    is_lost = true;
+                    let name = self.name;
+                    cli::note(&format!("the {name} is lost: its lease could not be renewed in time"));
+                    let _ = kill(process, Signal::SIGTERM);
+                }
+            }
+        };
+        let status = match status {
+            Ok(Ok(status)) => status,
+            Ok(Err(error)) => return Err(Stop::error(FAILED, error)),
+            Err(error) => return Err(Stop::error(FAILED, error)),
+        };
+        match status.code() {
+            Some(0) if is_lost => Err(Stop::error(FAILED, "session expired")),
+            Some(0) => Ok(()),
+            code => Err(Stop::error(code.unwrap_or(ENDED_BY_SIGNAL), status_text(status))),
+        }
+    }
+}
+
+/// A shell that stops the command if this program is killed. Otherwise the command would run on
+/// beside that of the next holder. An image without `/bin/sh` has no guard.
+struct Guard(Option<Child>);
+
+impl Guard {
+    /// Reads a process ID, and waits for the end of its input, which comes when this program dies.
+    const SCRIPT: &str = "trap '' HUP INT QUIT TERM; read -r id || exit; read -r end; kill $id";
+
+    fn start() -> Self {
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", Self::SCRIPT]).stdin(Stdio::piped());
+        Self(shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok())
+    }
+
+    fn watch(&mut self, process: Pid) {
+        if let Some(input) = self.0.as_mut().and_then(|shell| shell.stdin.as_mut()) {
+            // The command has started, and goes on without a guard that has died.
+            let _ = input.write_all(format!("{process}\n").as_bytes());
+        }
+    }
+}
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        if let Some(shell) = &mut self.0 {
+            let _ = shell.kill().and_then(|()| shell.wait());
+        }
+    }
+}
