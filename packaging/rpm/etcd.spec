@@ -30,6 +30,9 @@ getent passwd etcd >/dev/null ||
 
 %preun
 if [ "$1" -eq 0 ] && [ -d /run/systemd/system ]; then
+  systemctl stop 'etcdctl-register@*.service' || true
+  systemctl disable etcdctl-register@.service || true
+  systemctl disable --now etcdctl-containers.service etcdctl-template.service || true
   systemctl disable --now etcd.service || true
 fi
 
@@ -51,7 +54,7 @@ fi
 %config(noreplace) /etc/default/etcd
 %dir %attr(0700,etcd,etcd) /var/lib/etcd
 /usr/bin/*
-/usr/lib/systemd/system/etcd.service
+/usr/lib/systemd/system/*.service
 /usr/share/bash-completion/completions/*
 /usr/share/fish/vendor_completions.d/*
 /usr/share/zsh/site-functions/*

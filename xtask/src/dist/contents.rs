@@ -13,8 +13,10 @@ const COPIED: &[(&str, &str)] = &[
     ("CHANGELOG.md", "share/doc/etch/CHANGELOG.md"),
     ("crates/server/frontend/generated/licenses.txt", "share/doc/etch/CONSOLE-LICENSES"),
     ("docs/guides/install.md", "share/doc/etch/install.md"),
+    ("examples/load-balancing", "share/etch/load-balancing"),
     ("packaging/etcd.conf", "share/etch/etcd.conf"),
     ("packaging/etcd.default", "share/etch/etcd.default"),
+    ("packaging/etcdctl", "share/etch/etcdctl"),
     ("packaging/monitoring", "share/etch/monitoring"),
 ];
 

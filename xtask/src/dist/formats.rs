@@ -11,6 +11,14 @@ use anyhow::{Context, Result};
 
 use super::{PROGRAMS, VERSION, copy, output, source, write};
 
+/// The units for systemd, in the directory `packaging`.
+const UNITS: [&str; 4] = [
+    "etcd.service",
+    "etcdctl-containers.service",
+    "etcdctl-register@.service",
+    "etcdctl-template.service",
+];
+
 /// A kind of package.
 #[derive(Clone, Copy)]
 pub(super) enum Format {
@@ -45,8 +53,7 @@ fn tar(prefix: &Path, staging: &Path) -> Result<String> {
     let directory = format!("etch-{VERSION}-linux-{ARCH}");
     let root = staging.join(&directory);
     copy(prefix, &root)?;
-    let unit = source("etcd.service")?.replace("/usr/bin/", "/usr/local/bin/");
-    write(&root.join("lib/systemd/system/etcd.service"), unit)?;
+    write_units(&root, "/usr/local/bin/")?;
     set_modes(&root)?;
     let name = format!("{directory}.tar.gz");
     let arguments = ["--owner=0", "--group=0", "--sort=name", "-czf", &name, &directory];
@@ -59,6 +66,7 @@ fn deb(prefix: &Path, staging: &Path) -> Result<String> {
     copy(prefix, &root.join("usr"))?;
     let zsh = root.join("usr/share/zsh");
     fs::rename(zsh.join("site-functions"), zsh.join("vendor-completions"))?;
+    write_units(&root, "/usr/bin/")?;
     // A drop-in file would also change a unit that the operator has put in place of ours.
     let unit = source("etcd.service")? + &source("deb/etcd.service.tail")?;
     write(&root.join("lib/systemd/system/etcd.service"), unit)?;
@@ -99,7 +107,7 @@ fn debian_libraries(root: &Path, staging: &Path) -> Result<String> {
 fn rpm(prefix: &Path, staging: &Path) -> Result<String> {
     let root = staging.join("SOURCES");
     copy(prefix, &root.join("usr"))?;
-    write(&root.join("usr/lib/systemd/system/etcd.service"), source("etcd.service")?)?;
+    write_units(&root.join("usr"), "/usr/bin/")?;
     write(&root.join("etc/etcd/etcd.conf"), source("etcd.conf")?)?;
     write(&root.join("etc/default/etcd"), source("etcd.default")?)?;
     set_modes(&root)?;
@@ -114,6 +122,14 @@ fn rpm(prefix: &Path, staging: &Path) -> Result<String> {
     let spec = crate::workspace().join("packaging/rpm/etcd.spec");
     output(Command::new("rpmbuild").args(["-bb", "--quiet"]).args(macros).arg(spec))?;
     Ok(name)
+}
+
+/// Writes the units below `prefix`, for programs that are installed in the directory `programs`.
+fn write_units(prefix: &Path, programs: &str) -> Result<()> {
+    UNITS.iter().try_for_each(|name| {
+        let unit = source(name)?.replace("/usr/bin/", programs);
+        write(&prefix.join("lib/systemd/system").join(name), unit)
+    })
 }
 
 /// Spells the version so that dpkg and rpm sort a pre-release before its release.
