@@ -4,6 +4,8 @@
 //! Source:     the guides in `docs/guides`, which describe these scripts.
 
 #[cfg(feature = "real")]
+mod guides;
+#[cfg(feature = "real")]
 mod services;
 
 use std::path::Path;

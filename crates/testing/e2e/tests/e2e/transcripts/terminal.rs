@@ -31,12 +31,26 @@ pub(crate) struct Terminal {
 
 impl Terminal {
     pub(crate) fn open(shell: &Shell) -> Self {
+        Self::start(shell, "exec sh -s")
+    }
+
+    /// Opens a terminal whose ports, mounts and processes are its own, so that commands can name
+    /// fixed ports and paths. Needs root.
+    #[cfg(feature = "real")]
+    pub(crate) fn isolated(shell: &Shell) -> Self {
+        let line = "exec unshare --net --pid --fork --kill-child --mount-proc sh -s";
+        let mut terminal = Self::start(shell, line);
+        assert_eq!(terminal.type_in("ip link set lo up", ""), Output::default());
+        terminal
+    }
+
+    fn start(shell: &Shell, line: &str) -> Self {
         let files = shell.home().join(".terminal");
         std::fs::create_dir(&files).expect("create a directory");
         for (program, name) in [(Program::Ours, "etcd"), (Program::OurEtcdutl, "etcdutl")] {
             std::os::unix::fs::symlink(program.path(), files.join(name)).expect("link a program");
         }
-        let mut command = shell.command("exec sh -s");
+        let mut command = shell.command(line);
         for (name, _) in std::env::vars_os() {
             let is_set = command.get_envs().any(|(set, _)| set == name);
             if name.to_string_lossy().starts_with("ETCD") && !is_set {
