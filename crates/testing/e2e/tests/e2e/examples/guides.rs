@@ -1,15 +1,12 @@
 //! Follows the guides to service discovery, which are [transcripts](crate::transcripts), with
 //! their ports and paths. Needs root, dig, curl, Python, and Debian's HAProxy and nginx.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use e2e::{Program, Shell, TempDir};
+use e2e::{Program, Shell, TempDir, eventually};
 
 use super::PATIENCE;
 use crate::transcripts::{Action, Output, Side, Step, Terminal, Transcript, is_equal};
-
-/// Pause before a question is asked again.
-const PAUSE: Duration = Duration::from_millis(100);
 
 #[test]
 fn services() {
@@ -60,12 +57,9 @@ fn follow(path: &str) {
 /// Repeats a command until it prints what is expected, as a reader does who has typed it too
 /// early. In these pages, each command that has an output only reads.
 fn ask(terminal: &mut Terminal, command: &str, expected: &Output) -> Output {
+    // After the deadline the last output is returned, so that the report shows the difference.
     let deadline = Instant::now() + PATIENCE;
-    loop {
-        let found = terminal.type_in(command, "");
-        if found == *expected || Instant::now() > deadline {
-            return found;
-        }
-        std::thread::sleep(PAUSE);
-    }
+    eventually(command, PATIENCE * 2, || {
+        Some(terminal.type_in(command, "")).filter(|it| it == expected || Instant::now() > deadline)
+    })
 }
