@@ -170,6 +170,9 @@ fn number_end(source: &[u8], start: usize) -> Result<usize, Refusal> {
     let text = source[start..end].to_ascii_lowercase();
     let digits = if b"+-".contains(&text[0]) { &text[1..] } else { &text };
     let has = |bytes: &[u8]| digits.iter().any(|byte| bytes.contains(byte));
+    if digits.ends_with(b"i") {
+        return Err((start, "a complex number is not supported".to_owned()));
+    }
     let is_hex = digits.starts_with(b"0x");
     let is_digit =
         |byte: &u8| if is_hex { byte.is_ascii_hexdigit() } else { byte.is_ascii_digit() };
@@ -180,7 +183,6 @@ fn number_end(source: &[u8], start: usize) -> Result<usize, Refusal> {
     };
     let is_bad = (0..digits.len()).any(is_misplaced)
         || digits.is_empty()
-        || has(b"i")
         || is_hex
             && (has(b".") && !has(b"p") || has(b"p") && !digits[digits.len() - 1].is_ascii_digit())
         || digits.starts_with(b"0") && has(b"89") && !has(b"x.e");

@@ -112,7 +112,7 @@ fn is_same_error(ours: &str, go: &str) -> bool {
 fn agreement(ours: &Verdict, go: &Verdict) -> Option<&'static str> {
     match (ours, go) {
         (_, Verdict::Failed(go)) if go.ends_with("etch differs on purpose") => Some("not compared"),
-        (Verdict::Failed(ours), Verdict::Output(_) | Verdict::Failed(_))
+        (Verdict::Failed(ours) | Verdict::Refused(ours), _)
             if ours.contains(" is not supported") =>
         {
             Some("not compared")

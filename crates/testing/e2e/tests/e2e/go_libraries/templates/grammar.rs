@@ -10,7 +10,8 @@ use rand::seq::IndexedRandom;
 /// for the symbol `X`, and `⏎` and `␍` for a line feed and a carriage return.
 ///
 /// Operands are capitals: Text, Int, Bool, Float, List of texts, Map, Range's subject, Any. N is a
-/// node, and P a pipeline. Small letters are pieces of tokens.
+/// node, and P a pipeline. Small letters are pieces of tokens. No operand is a large integer,
+/// because Go would `range` over it without end.
 const LANGUAGE: &str = r#"
 N:a¦ b ¦⏎¦␍⏎ c	¦é ¦}} { ¦§<§A§>¦§<§P§>¦§<§P§>¦§<§P§>¦§<§P§>¦§N§N¦§N§N§N¦§N§N§N
 N:§<if §A§>§N§e¦§<if §B§>§N§<else§>§N§e¦§<if §B§>§N§<else if §A§>§N§<else§>§N§e
@@ -48,7 +49,8 @@ R:§L¦§L¦§M¦0¦3¦$.no¦(len §L)¦"a"
 /// For the templates that have only Go's own functions and a dot.
 const WITH_DOT: &str = r#"
 T:$.s¦$.e¦$.o.k¦($.deep.o).k¦(index $ "o" "j")
-I:$.n¦$.deep.n¦9223372036854775807¦18446744073709551615
+I:$.n¦$.deep.n
+N:§<printf "%§f§v" 9223372036854775807§>¦§<18446744073709551615§>
 F:$.f
 B:$.t
 L:$.l¦$.l¦$.l¦$.none
@@ -64,7 +66,7 @@ T:(base "§d§d§d")¦(dir "§d§d§d§d")¦(join §L §T)¦(replace §T §T §T
 T:(base64Encode §T)¦(base64Decode (base64Encode §T))¦(toJson §A)¦(§D.Format "§l§l§l§l")¦§D.Month.String
 K:"/app/name"¦"/app/num"¦"/app/empty"¦"/app/raw"¦"/app/up/é"¦`/app/j`¦(print "/app/up/" "a")
 d:/¦/¦a¦.¦..¦/b/¦//¦
-I:(add §I §I)¦(sub §I §I)¦(mul §I 1e18)¦(div §I §I)¦(mod §I -3)¦(atoi (getv "/app/num"))¦§D.Year¦§D.YearDay
+I:(add §I §I)¦(sub §I §I)¦(mul §I 2.0)¦(div §I §I)¦(mod §I -3)¦(atoi (getv "/app/num"))¦§D.Year¦§D.YearDay
 F:$j.n¦$j.f
 B:(exists §T)¦(exists §K)¦(contains §T §T)¦(parseBool (print §B))
 L:(split "a,b,,c" ",")¦(split "é日" "")¦(getvs "/app/up/*")¦(split §T §T)¦(getvs §G)
@@ -76,7 +78,7 @@ A:(gets §G)¦(get §K)¦(seq 1 3)¦$j.z¦$j.l¦$j.z.x¦(jsonArray "[1.5e-9,{},\
 P:§T | toUpper¦"," | split §T¦§I | add 1¦atoi §T¦parseBool §T¦json §T¦jsonArray §T¦getv §T¦map §A §A
 P:base64Decode "§b§b§b"¦"§l§l" | §D.Format¦§D¦§D.Weekday¦printf "%§f§v" §D.Month¦print (§D.AddDate 1 -14 40).Unix
 P:regexReplaceAll "§r§r§r" §T "<$1${0}$$>"¦(get §K).Key §A¦(get §K).No¦add §I¦getv
-N:§<range gets §G§>§<.Key§>=§<.Value§>§e
+N:§<range gets §G§>§<.Key§>=§<.Value§>§e¦§<mul §I 1e18§>
 b:YQ¦YWI¦YWJj¦=¦==¦\n¦-¦Y¦
 r:\\w¦\\d+¦(a|b)¦\\s*¦[^,]¦.¦^¦$¦\\b¦[[:alpha:]]¦(?i)A¦{¦\\Q.\\E¦[\\w&&]¦[[]¦\\<¦é?¦\\pL{2}
 D:((datetime.UTC.Truncate 9000000000000000000).Add §u)
