@@ -13,8 +13,12 @@ const MANY: u16 = 3000;
 
 #[test]
 fn writes_of_every_kind_are_in_the_next_answer_with_values_on_disk() {
-    let settings =
-        [("value-memory-bytes", "1"), ("heartbeat-interval", "20"), ("election-timeout", "200")];
+    let settings = [
+        ("value-memory-bytes", "1"),
+        ("max-request-bytes", "10000000"),
+        ("heartbeat-interval", "20"),
+        ("election-timeout", "200"),
+    ];
     let mut cluster = start("dns-current", 1, &settings);
     let (writer, resolver) = (Writer::new(cluster.member(0)), resolver(cluster.member(0)));
     let is_gone = |name: &str| resolver.ask(&format!("{name} A")).starts_with("NXDomain");
@@ -46,8 +50,9 @@ fn writes_of_every_kind_are_in_the_next_answer_with_values_on_disk() {
 
     // More than the queue of changes holds.
     let padded = |(key, value): (String, String)| (key, value + &" ".repeat(30_000));
-    (0..8).for_each(|_| writer.put_all(instances("large", 40).map(padded), 0));
-    assert_eq!(resolver.udp("large A", Some(4096)).answers.len(), 40);
+    writer.put_all(instances("large", 290).map(padded), 0);
+    assert_eq!(resolver.udp("large A", Some(8192)).answers.len(), 290);
+    assert_eq!(metric(cluster.member(0), "etcd_dns_loads_total"), loads + 1);
 
     eventually("the lease ends", PATIENCE, || is_gone("brief").then_some(()));
     cluster.member_mut(0).kill9();

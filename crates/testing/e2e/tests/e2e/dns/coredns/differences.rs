@@ -69,6 +69,14 @@ pub(super) fn reason(
             "we let a text beside a name matter only to TXT",
             !is_exact && touched.any(|it| is_named(it) && !it["text"].is_null()),
         ),
+    ];
+    first_that_applies(&reasons).or_else(|| reason_in_names(&touched, has_targets))
+}
+
+/// Returns the reasons that depend on how the records of the touched names lie.
+fn reason_in_names(touched: &Touched<'_>, has_targets: bool) -> Option<&'static str> {
+    let world = touched.world;
+    let reasons = [
         (
             "we keep a name's own record beside those below",
             touched.names.iter().any(|name| {
@@ -102,7 +110,11 @@ pub(super) fn reason(
                 .any(|it| !it.1.is_object()),
         ),
     ];
-    reasons.into_iter().find(|(_, applies)| *applies).map(|(reason, _)| reason)
+    first_that_applies(&reasons)
+}
+
+fn first_that_applies(reasons: &[(&'static str, bool)]) -> Option<&'static str> {
+    reasons.iter().find(|(_, applies)| *applies).map(|(reason, _)| *reason)
 }
 
 /// The names that a question leads to, the asked one first.
