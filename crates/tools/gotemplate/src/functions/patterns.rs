@@ -55,7 +55,7 @@ fn translate(pattern: &str) -> String {
             [b'\\', b'p' | b'P' | b'x', b'{', ..] => through("}"),
             [b'\\', b'Q', ..] => through("\\E"),
             [b'\\', ..] => 1 + rest[1..].chars().next().map_or(0, char::len_utf8),
-            [b'[', b':', ..] if is_in_class => through(":]"),
+            [b'[', b':', ..] if is_in_class && rest[2..].contains(":]") => through(":]"),
             [b'[', b'^', ..] if !is_in_class => 2,
             _ => c.len_utf8(),
         };

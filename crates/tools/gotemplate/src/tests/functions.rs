@@ -52,6 +52,7 @@ fn confd_computes() {
         {{indent 2 "a\n\nb"}}|{{nindent 1 "c"}} {{squote "it's"}} →   a⏎  ⏎  b|⏎ c 'it''s'
         {{trimPrefix "/a/b" "/a"}} {{regexMatch "^\\w+$" "é"}} {{regexFind "\\d+" "a12"}} → /b false 12
         {{coalesce "" 0 "c"}} {{empty ""}} {{dict "a" (list 1 nil) | toJson}} → c true {"a":[1,null]}
+        {{regexFind "[[:a]+" "b[:a"}} {{regexFind "[[:digit:]]{" "a1{"}} → [:a 1{
         {{regexMatch "(" ""}} ✗ error parsing regexp: unclosed group: `(`
         "#,
     );
