@@ -9,7 +9,7 @@
 //!
 //! Reading order: `grammar` (the types of the tables), `program` (finds the command), `parse`, `call` (the parsed flags
 //! and arguments), `environment`, `stop` (errors and exit codes), `output`; then `help`, `completion`, `man`, `table`,
-//! `progress`; `suggest` and `advice` (hints after an error), `escape`.
+//! `progress`; `suggest` and `advice` (hints after an error), `escape`, `guard`.
 
 mod advice;
 mod call;
@@ -17,6 +17,7 @@ mod completion;
 mod environment;
 mod escape;
 mod grammar;
+mod guard;
 mod help;
 mod man;
 mod output;
@@ -35,6 +36,7 @@ pub use completion::{SHELLS, script};
 pub use environment::Leftovers;
 pub use escape::{escape, escape_lines};
 pub use grammar::{Action, Command, Flag, Kind};
+pub use guard::Guard;
 pub use man::pages;
 pub use output::{hint, note, print, print_bytes};
 pub use password::{ask as ask_password, leave_signals};

@@ -5,6 +5,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use cli::Guard;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
@@ -53,6 +54,7 @@ pub(crate) async fn supervise(
         let order = tokio::select! {
             biased;
             status = &mut child.end => {
+                child.guard.dismiss();
                 let code = status.map_or(1, exit_code);
                 log.info(format_args!("Child process has ended with exit code {code}"));
                 return Ok(code);
@@ -98,6 +100,7 @@ fn exit_code(status: ExitStatus) -> i32 {
 struct Child {
     pid: Pid,
     end: oneshot::Receiver<ExitStatus>,
+    guard: Guard,
 }
 
 impl Child {
@@ -107,9 +110,11 @@ impl Child {
         if io::stdin().is_terminal() {
             command.stdin(Stdio::null());
         }
+        let mut guard = Guard::start();
         let (pid, end) = command::watch(command.spawn()?)?;
+        guard.watch_group(pid);
         log.info(format_args!("Started child process {pid}: {}", exec.line));
-        Ok(Self { pid, end })
+        Ok(Self { pid, end, guard })
     }
 
     /// Signals the child alone, because a server's workers must not get their master's signal.
@@ -139,6 +144,7 @@ impl Child {
             ));
             let _ = killpg(group, Signal::SIGKILL);
         }
+        self.guard.dismiss();
         match status {
             Some(status) => status,
             None => self.end.await.ok(),

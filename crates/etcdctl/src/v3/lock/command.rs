@@ -1,11 +1,10 @@
 //! The command that `lock` and `elect` run while they have their turn.
 
 use std::ffi::{OsStr, OsString};
-use std::io::Write as _;
 use std::os::unix::ffi::OsStrExt as _;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-use cli::Stop;
+use cli::{Guard, Stop};
 use client::v3::Session as Lease;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -43,11 +42,12 @@ impl Turn<'_> {
             .stdin(Stdio::null())
             .env("ETCD_LOCK_KEY", OsStr::from_bytes(self.key))
             .env("ETCD_LOCK_REV", self.revision.to_string());
+        // Without it, the command would run on beside that of the next holder.
         let mut guard = Guard::start();
         let mut child =
             command.spawn().map_err(|error| Stop::error(FAILED, start_text(&words[0], &error)))?;
         let process = Pid::from_raw(child.id().cast_signed());
-        guard.watch(process);
+        guard.watch_process(process);
         let mut done = tokio::task::spawn_blocking(move || child.wait());
         let mut is_lost = false;
         let status = loop {
@@ -68,6 +68,7 @@ impl Turn<'_> {
                 }
             }
         };
+        guard.dismiss();
         let status = match status {
             Ok(Ok(status)) => status,
             Ok(Err(error)) => return Err(Stop::error(FAILED, error)),
@@ -77,36 +78,6 @@ impl Turn<'_> {
             Some(0) if is_lost => Err(Stop::error(FAILED, "session expired")),
             Some(0) => Ok(()),
             code => Err(Stop::error(code.unwrap_or(ENDED_BY_SIGNAL), status_text(status))),
-        }
-    }
-}
-
-/// A shell that stops the command if this program is killed. Otherwise the command would run on
-/// beside that of the next holder. An image without `/bin/sh` has no guard.
-struct Guard(Option<Child>);
-
-impl Guard {
-    /// Reads a process ID, and waits for the end of its input, which comes when this program dies.
-    const SCRIPT: &str = "trap '' HUP INT QUIT TERM; read -r id || exit; read -r end; kill $id";
-
-    fn start() -> Self {
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", Self::SCRIPT]).stdin(Stdio::piped());
-        Self(shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok())
-    }
-
-    fn watch(&mut self, process: Pid) {
-        if let Some(input) = self.0.as_mut().and_then(|shell| shell.stdin.as_mut()) {
-            // The command has started, and goes on without a guard that has died.
-            let _ = input.write_all(format!("{process}\n").as_bytes());
-        }
-    }
-}
-
-impl Drop for Guard {
-    fn drop(&mut self) {
-        if let Some(shell) = &mut self.0 {
-            let _ = shell.kill().and_then(|()| shell.wait());
         }
     }
 }

@@ -65,6 +65,17 @@ fn checklist_81_a_child_that_ignores_the_signal_is_killed() {
 }
 
 #[test]
+fn the_child_is_stopped_if_etcdctl_is_killed() {
+    let cluster = member();
+    let host = Host::new(&cluster);
+    let traps = r#"trap "echo TERM >> log; exit" TERM; trap "echo HUP >> log" HUP"#;
+    let mut running = start(&host, "/orphan", traps, "-exec-reload-signal SIGHUP");
+    assert_eq!(line(&host, 1), "HUP");
+    running.0.signal(Signal::SIGKILL);
+    assert_eq!(line(&host, 2), "TERM");
+}
+
+#[test]
 fn checklist_82_the_exit_code_is_that_of_the_child() {
     #[rustfmt::skip]
     check(&member(), &[
