@@ -1,5 +1,7 @@
 //! The instances of services, as they are stored below the key of a zone.
 
+use std::net::IpAddr;
+
 use skydns::Record;
 
 /// Where the services are: `web` in the zone `service.internal` is below `/skydns/internal/service/web`.
@@ -34,15 +36,34 @@ impl Zone {
     }
 
     /// Reads a key as an instance. Returns `None` for a key outside the zone, and for a value that
-    /// is no record with a host.
+    /// is no record with an address and a port that can be dialled.
+    ///
+    /// Instances are written into configuration files, where one odd record must not add a line or
+    /// spoil the file for its neighbours. So a part of the key that is no plain word becomes a
+    /// DNS label, and tags with control characters are dropped.
     #[must_use]
     pub fn instance(&self, key: &[u8], value: &[u8]) -> Option<Instance> {
         let path = std::str::from_utf8(key).ok()?.strip_prefix(&self.key)?.strip_prefix('/')?;
-        let record = Record::parse(value).ok().filter(|record| !record.host.is_empty())?;
+        let mut record = Record::parse(value).ok().filter(is_dialable)?;
+        record.tags.retain(|tag| !tag.contains(char::is_control));
         let (service, id) = path.rsplit_once('/').unwrap_or((path, ""));
-        let service = service.rsplit('/').collect::<Vec<_>>().join(".");
-        Some(Instance { service, id: id.to_owned(), record })
+        let service = service.rsplit('/').map(plain).collect::<Vec<_>>().join(".");
+        Some(Instance { service, id: plain(id), record })
     }
+}
+
+fn is_dialable(record: &Record) -> bool {
+    let Record { host, port, priority, weight, .. } = record;
+    let last_label = host.trim_end_matches('.').rsplit('.').next().unwrap_or_default();
+    let is_name = skydns::check_name(host).is_ok() && last_label.parse::<u64>().is_err();
+    (is_name || host.parse::<IpAddr>().is_ok())
+        && u16::try_from(*port).and(u16::try_from(*priority)).is_ok()
+        && u32::try_from(*weight).is_ok()
+}
+
+fn plain(word: &str) -> String {
+    let is_plain = word.chars().all(|it| it.is_ascii_alphanumeric() || "-_.:".contains(it));
+    if is_plain { word.to_owned() } else { skydns::label(word) }
 }
 
 impl Default for Zone {
@@ -52,6 +73,18 @@ impl Default for Zone {
 }
 
 impl Instance {
+    /// A name that is never empty, and that no other instance of `service` has: `a.eu` for the
+    /// instance `a` of `eu.web` among those of `web`.
+    #[must_use]
+    pub fn id_among(&self, service: &str) -> String {
+        let length = self.service.len().saturating_sub(service.trim_end_matches('.').len());
+        match (self.id.as_str(), self.service[..length].trim_end_matches('.')) {
+            ("", "") => skydns::label(&self.endpoint()),
+            (id, "") => id.to_owned(),
+            (id, part) => format!("{id}.{part}"),
+        }
+    }
+
     /// `address:port`, with an IPv6 address in brackets.
     #[must_use]
     pub fn endpoint(&self) -> String {
@@ -74,10 +107,25 @@ mod tests {
             ("/skydns/internal/service2/web/a", record, None),
             ("/skydns/internal/service/web/a", "oops", None),
             ("/skydns/internal/service/web/a", r#"{"text":"t"}"#, None),
+            ("/skydns/internal/service/web/a", r#"{"host":"10.0.0.1\n  bogus"}"#, None),
+            ("/skydns/internal/service/web/a", r#"{"host":"10.0.0.256"}"#, None),
+            ("/skydns/internal/service/web/a", r#"{"host":"db.lan","port":70000}"#, None),
+            ("/skydns/internal/service/web/a", r#"{"host":"db.lan."}"#, Some("web a db.lan.:0")),
+            ("/skydns/internal/service/w b/a\n#b", record, Some("w-b a--b [fd00::1]:80")),
         ] {
             let found = Zone::default().instance(key.as_bytes(), value.as_bytes());
             let found = found.map(|it| format!("{} {} {}", it.service, it.id, it.endpoint()));
             assert_eq!(found.as_deref(), expected, "{key}");
         }
+    }
+
+    #[test]
+    fn instances_of_one_service_have_different_names() {
+        let names = ["web", "web/a", "web/eu/a", "web/us/a"].map(|path| {
+            let key = format!("/skydns/internal/service/{path}");
+            let instance = Zone::default().instance(key.as_bytes(), br#"{"host":"h","port":1}"#);
+            instance.unwrap().id_among("web")
+        });
+        assert_eq!(names, ["h-1", "a", "a.eu", "a.us"]);
     }
 }

@@ -189,21 +189,25 @@ impl Job {
         let (zone, mut services) = (&self.settings.zone, Services::new());
         let instances = |name: &str| {
             let span = Span::tree(&zone.key_of(name));
-            let found = inside(found, &span).filter_map(|(key, value)| zone.instance(key, value));
-            found
-                .map(|it| (it.service, Instance { id: it.id, record: it.record }))
+            inside(found, &span)
+                .filter_map(|(key, value)| zone.instance(key, value))
                 .collect::<Vec<_>>()
         };
+        let among = |name: &str, it: discovery::Instance| Instance {
+            id: it.id_among(name),
+            record: it.record,
+        };
         if self.wanted.contains(&Wanted::AllServices) {
-            for (name, instance) in instances("") {
-                services.entry(name).or_default().push(instance);
+            for instance in instances("") {
+                let name = instance.service.clone();
+                services.entry(name.clone()).or_default().push(among(&name, instance));
             }
         }
         for wanted in &self.wanted {
             // As in DNS, `db` also has the instances of `eu.db`.
             if let Wanted::Service(name) = wanted {
-                services
-                    .insert(name.clone(), instances(name).into_iter().map(|(_, it)| it).collect());
+                let instances = instances(name).into_iter().map(|it| among(name, it));
+                services.insert(name.clone(), instances.collect());
             }
         }
         services.retain(|_, instances| !instances.is_empty());
