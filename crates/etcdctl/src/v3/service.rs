@@ -19,4 +19,5 @@ pub(crate) const COMMAND: Command = Command::group(
     "service",
     "register and find the instances of services",
     &[run::COMMAND, register::COMMAND, containers::COMMAND, list::LIST, list::WATCH],
-);
+)
+.with_full_name();

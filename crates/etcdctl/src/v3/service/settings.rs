@@ -21,7 +21,8 @@ const TEXT_MAX_BYTES: usize = 4096;
 pub(super) const ZONE: Flag =
     Flag::new(&["zone"], Kind::Text, "DNS zone of the services").or(skydns::ZONE);
 pub(super) const PREFIX: Flag =
-    Flag::new(&["prefix"], Kind::Text, "key below which the records are stored").or(skydns::PREFIX);
+    Flag::new(&["dns-prefix"], Kind::Text, "key below which the records are stored")
+        .or(skydns::PREFIX);
 
 pub(super) const FLAGS: &[Flag] = &[
     Flag::new(&["port"], Kind::Number, "port on which the instance listens; required"),
@@ -125,12 +126,12 @@ impl Settings {
     }
 }
 
-/// Reads `--zone` and `--prefix`.
+/// Reads `--zone` and `--dns-prefix`.
 pub(super) fn zone(call: &Call) -> Result<Zone, Stop> {
     let name = call.flags.string("zone");
     skydns::check_name(&name)
         .map_err(|why| bad(&format!("--zone {name:?} is no DNS name: {why}")))?;
-    Ok(Zone::new(&plain("prefix", call.flags.string("prefix"))?, &name))
+    Ok(Zone::new(&plain("dns-prefix", call.flags.string("dns-prefix"))?, &name))
 }
 
 /// Reads the first argument as the name of a service, with or without the zone.
@@ -263,7 +264,7 @@ mod tests {
                 r#"/skydns/internal/service/web/fd00--1-80 {"host":"fd00::1","port":80,"ttl":2}"#
             }),
             (
-                "Web --port 1 --id A --zone lan --prefix /d --weight 5 --priority 7 --tag a,b --tag c",
+                "Web --port 1 --id A --zone lan --dns-prefix /d --weight 5 --priority 7 --tag a,b --tag c",
                 {
                     r#"/d/lan/web/a {"host":"10.0.0.1","port":1,"priority":7,"weight":5,"ttl":2,"tags":["a","b","c"]}"#
                 },

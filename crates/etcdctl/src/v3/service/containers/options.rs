@@ -156,7 +156,8 @@ fn backend(call: &Call) -> Result<Backend, Stop> {
             dns_ttl => Ok(Backend::services(zone, &name, dns_ttl)),
         };
     }
-    if let Some(name) = ["zone", "prefix", "dns-ttl"].into_iter().find(|it| flags.is_given(it)) {
+    if let Some(name) = ["zone", "dns-prefix", "dns-ttl"].into_iter().find(|it| flags.is_given(it))
+    {
         return Err(wrong(format!("--{name} cannot be used with a URI, which sets the layout")));
     }
     let backend =
