@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode::{self, FormErr, NoError, NotImp, Refused, ServFail};
@@ -148,9 +148,13 @@ fn a_text_is_cut_into_pieces() {
 }
 
 fn start(limits: TcpLimits) -> (Server, SocketAddr) {
+    start_on("127.97.53.1:0", limits)
+}
+
+fn start_on(address: &str, limits: TcpLimits) -> (Server, SocketAddr) {
     // The system chooses a port that is free for TCP, and it need not be for UDP.
     let bind = |_| {
-        let listener = TcpListener::bind("127.97.53.1:0").unwrap();
+        let listener = TcpListener::bind(address).unwrap();
         listener.set_nonblocking(true).unwrap();
         Some((listener.local_addr().unwrap(), Port::beside(listener).ok()?))
     };
@@ -213,4 +217,14 @@ fn what_is_no_question_ends_a_connection() {
         assert!(is_closed(&mut stream), "{sent:?}");
     }
     assert_eq!(server.stats().dropped.value(), 2);
+}
+
+#[test]
+fn a_response_leaves_from_the_address_that_was_asked() {
+    let (_server, all) = start_on("0.0.0.0:0", TcpLimits::new(1));
+    let asked = SocketAddr::from(([127, 97, 53, 2], all.port()));
+    let client = UdpSocket::bind("127.97.53.3:0").unwrap();
+    client.set_read_timeout(Some(PATIENCE)).unwrap();
+    client.send_to(&question(A, None), asked).unwrap();
+    assert_eq!(client.recv_from(&mut [0; 512]).unwrap().1, asked);
 }

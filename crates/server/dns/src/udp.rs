@@ -1,5 +1,7 @@
 //! Questions over UDP.
 
+mod route;
+
 use std::cell::RefCell;
 use std::io;
 use std::net::TcpListener;
@@ -7,8 +9,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use socket2::{Domain, SockRef, Socket, Type};
+use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
+use self::route::Route;
 use crate::request::{Protocol, REQUEST_MAX_BYTES};
 use crate::server::Service;
 use crate::stats::Stats;
@@ -25,6 +29,9 @@ pub(crate) fn bind_beside(listener: &TcpListener) -> io::Result<std::net::UdpSoc
     }
     socket.set_reuse_port(model.reuse_port()?)?;
     socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
+    if address.ip().is_unspecified() {
+        Route::prepare(&socket, address.is_ipv6())?;
+    }
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     Ok(socket.into())
@@ -33,12 +40,13 @@ pub(crate) fn bind_beside(listener: &TcpListener) -> io::Result<std::net::UdpSoc
 pub(crate) async fn serve(socket: UdpSocket, service: Rc<RefCell<Service>>, stats: Arc<Stats>) {
     let mut packet = vec![0; REQUEST_MAX_BYTES];
     loop {
+        let received = socket.async_io(Interest::READABLE, || Route::receive(&socket, &mut packet));
         // An error concerns one packet.
-        let Ok((len, client)) = socket.recv_from(&mut packet).await else { continue };
+        let Ok((len, route)) = received.await else { continue };
         let mut service = service.borrow_mut();
         let Some(response) = service.respond(&packet[..len], Protocol::Udp) else { continue };
         // To wait for room would hold up all others, and the client asks again.
-        if SockRef::from(&socket).send_to(response, &client.into()).is_err() {
+        if route.send(&socket, response).is_err() {
             stats.dropped.add(1);
         }
     }

@@ -1,0 +1,58 @@
+//! Sends a response from the address to which its question went. On a socket for all addresses, the
+//! system would choose one, and the client would drop a response from another than it has asked.
+
+use std::io::{self, IoSlice, IoSliceMut};
+use std::os::fd::AsRawFd as _;
+
+use nix::libc::{in_pktinfo, in6_pktinfo};
+use nix::sys::socket::{
+    ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt,
+    sockopt,
+};
+use socket2::Socket;
+use tokio::net::UdpSocket;
+
+/// Room for the control message with the local address.
+#[repr(align(8))]
+struct Control([u8; 64]);
+
+/// The way back to a client.
+pub(super) struct Route {
+    client: Option<SockaddrStorage>,
+    local: Option<ControlMessageOwned>,
+}
+
+impl Route {
+    /// Makes a socket report the local address of each packet. One of IPv6 reports IPv4 too.
+    pub(super) fn prepare(socket: &Socket, is_ipv6: bool) -> io::Result<()> {
+        Ok(match is_ipv6 {
+            true => setsockopt(socket, sockopt::Ipv6RecvPacketInfo, &true),
+            false => setsockopt(socket, sockopt::Ipv4PacketInfo, &true),
+        }?)
+    }
+
+    /// Reads a packet without waiting, and returns its length.
+    pub(super) fn receive(socket: &UdpSocket, packet: &mut [u8]) -> io::Result<(usize, Self)> {
+        let (mut buffers, mut control) = ([IoSliceMut::new(packet)], Control([0; 64]));
+        let control = Some(&mut control.0[..]);
+        let message = recvmsg(socket.as_raw_fd(), &mut buffers, control, MsgFlags::empty())?;
+        Ok((message.bytes, Self { client: message.address, local: message.cmsgs()?.next() }))
+    }
+
+    /// Sends a response without waiting. The routing table chooses the interface.
+    pub(super) fn send(&self, socket: &UdpSocket, response: &[u8]) -> io::Result<usize> {
+        let send = |control: &[ControlMessage<'_>]| {
+            let buffers = [IoSlice::new(response)];
+            sendmsg(socket.as_raw_fd(), &buffers, control, MsgFlags::empty(), self.client.as_ref())
+        };
+        Ok(match self.local {
+            Some(ControlMessageOwned::Ipv4PacketInfo(info)) => {
+                send(&[ControlMessage::Ipv4PacketInfo(&in_pktinfo { ipi_ifindex: 0, ..info })])
+            }
+            Some(ControlMessageOwned::Ipv6PacketInfo(info)) => {
+                send(&[ControlMessage::Ipv6PacketInfo(&in6_pktinfo { ipi6_ifindex: 0, ..info })])
+            }
+            _ => send(&[]),
+        }?)
+    }
+}
