@@ -1,4 +1,4 @@
-//! Builds the server and `bench` with profile `dist`, like released programs, and compares servers.
+//! Builds the programs and `bench` with profile `dist`, as for a release, and compares servers.
 
 use std::process::Command;
 
@@ -8,12 +8,13 @@ use anyhow::{Context, Result, bail};
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let build = Command::new(&cargo)
-        .args(["build", "--quiet", "--profile", "dist", "--bin", "etcd", "--bin", "bench"])
+        .args(["build", "--quiet", "--profile", "dist"])
+        .args(["--bin", "etcd", "--bin", "etcdctl", "--bin", "bench"])
         .current_dir(crate::workspace())
         .status()
         .context("run cargo")?;
     if !build.success() {
-        bail!("building etcd and bench failed: {build}");
+        bail!("building the programs failed: {build}");
     }
     // The command runs in the current directory of the user, because relative paths among the
     // arguments refer to it.

@@ -1,7 +1,8 @@
 /** The view Services. */
 
+import { Resolver } from "node:dns/promises";
 import { expect } from "@playwright/test";
-import { base64 } from "../harness/cluster";
+import { base64, freePorts, ownAddress } from "../harness/cluster";
 import { below, test } from "../harness/fixtures";
 
 const ZONE = "/skydns/internal/service/";
@@ -77,4 +78,35 @@ test("10,000 instances are followed on a phone, also through a restart", async (
   await cluster.call("kv/deleterange", { key: base64(pairAt(1869)[0]) });
   await ui.sees("serviceTotals", { services: 5001, instances: 9999 });
   await ui.sees("noServiceMatches");
+});
+
+test("the commands follow the member's flags, and DNS agrees with the view", async ({
+  ui,
+  startCluster,
+}) => {
+  const host = ownAddress();
+  const [port] = await freePorts(host, 1);
+  const flags = [`--listen-dns=${host}:${port}`, "--dns-prefix=/dns", "--dns-zones=shop.lan"];
+  const cluster = await startCluster(1, flags);
+  await cluster.put({ [`${ZONE}other/a`]: record("10.0.0.9") });
+  await ui.open(cluster, "services", "");
+  await expect(ui.page.locator("code").first()).toContainText("--dns-prefix /dns --zone shop.lan --");
+  const values = [
+    record("10.0.0.1:80"),
+    record("10.0.0.2", { port: 65_536 }),
+    record("10.0.0.3", { port: "80" }),
+    record("10.0.0.4", { port: 8080 }),
+  ];
+  await cluster.putMany(values.length, (at) => [`/dns/lan/shop/web/${at}`, values[at] ?? ""]);
+  await ui.sees("brokenCount", { count: 3 });
+  await expect(ui.page.locator("td.name")).toHaveText(["10.0.0.4:8080"]);
+  await ui.sees("dnsOn", { addresses: `${host}:${port}` });
+  await ui.click("copy");
+  await ui.field("serviceFilter").press("Control+v");
+  await expect(ui.field("serviceFilter")).toHaveValue(`dig @${host} -p ${port} web.shop.lan SRV`);
+  const resolver = new Resolver();
+  resolver.setServers([`${host}:${port}`]);
+  expect(await resolver.resolveSrv("web.shop.lan")).toMatchObject([
+    { name: "3.web.shop.lan", port: 8080 },
+  ]);
 });

@@ -20,7 +20,7 @@ export function FirstService({ dns, zones }: { dns: Dns; zones: Zones }) {
   const zone = zones.names.find((it) => NO_DNS.zones.includes(it)) ?? zones.names[0] ?? "";
   const prefix = dns.prefix.replace(/(?<=.)\/+$/, "");
   const flags = [
-    prefix === NO_DNS.prefix ? "" : ` --prefix ${quoted(prefix)}`,
+    prefix === NO_DNS.prefix ? "" : ` --dns-prefix ${quoted(prefix)}`,
     NO_DNS.zones.includes(zone) ? "" : ` --zone ${quoted(zone || ".")}`,
   ].join("");
   return (

@@ -18,8 +18,8 @@ use ::http::{HeaderMap, HeaderName, Method, StatusCode, Uri, header};
 use crate::http::path;
 use crate::http::reply::{self, CORS, Reply};
 
-pub use guard::ConsoleOptions;
 pub(crate) use guard::Visitor;
+pub use guard::{ConsoleDns, ConsoleOptions};
 pub(crate) use sampler::sample;
 
 const API: &str = "/console/api";
@@ -56,7 +56,7 @@ pub(crate) fn has_path(path: &str) -> bool {
 }
 
 /// Answers a request for a file, or checks one for an API and takes the prefix off its path.
-pub(crate) fn route(visitor: &Visitor, parts: &mut Parts) -> Route {
+pub(crate) fn route(options: &ConsoleOptions, visitor: &Visitor, parts: &mut Parts) -> Route {
     let path = parts.uri.path();
     let Some(inner) = path.strip_prefix(API).filter(|inner| inner.starts_with('/')) else {
         return Route::Done(reply::finish(&parts.method, files::answer(parts)));
@@ -79,7 +79,11 @@ pub(crate) fn route(visitor: &Visitor, parts: &mut Parts) -> Route {
         (Route::V2, parts.method == Method::GET || visitor.writes_v2)
     } else if inner == "/access" {
         let Visitor { writes_v3, writes_v2, .. } = visitor;
-        let json = serde_json::json!({ "writes_v3": writes_v3, "writes_v2": writes_v2 });
+        let mut json = serde_json::json!({ "writes_v3": writes_v3, "writes_v2": writes_v2 });
+        if let Some(ConsoleDns { addresses, prefix, zones }) = &options.dns {
+            json["dns"] =
+                serde_json::json!({ "addresses": addresses, "prefix": prefix, "zones": zones });
+        }
         return Route::Done(reply::json(StatusCode::OK, json.to_string()));
     } else {
         return Route::Done(reply::not_found());

@@ -19,7 +19,7 @@ mod json_gateway;
 mod router;
 mod slow_request;
 
-pub use self::console::ConsoleOptions;
+pub use self::console::{ConsoleDns, ConsoleOptions};
 pub use client_names::ClientNames;
 pub use httpserver::{Limits, RequestBody, serve_connection};
 pub use router::{Router, Scope, Security};

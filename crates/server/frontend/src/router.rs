@@ -295,7 +295,7 @@ impl Router {
     ) -> Response<ReplyBody> {
         let connection = (self.scope, &self.security, self.remote);
         let visitor = Visitor::of(&self.handle, (&self.context, options), connection, &parts);
-        match console::route(&visitor, &mut parts) {
+        match console::route(options, &visitor, &mut parts) {
             Route::Done(reply) => reply.map(ReplyBody::from),
             Route::V2 => self.answer_http(parts, body).await,
             Route::V3 => {

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use config::{Config, EndpointUrl};
 use disk::Disk;
 use frontend::grpc::GrpcOptions;
-use frontend::{ConsoleOptions, Limits};
+use frontend::{ConsoleDns, ConsoleOptions, Limits};
 use osdisk::OsDisk;
 use runtime::{
     CompactionBudget, HistoryLimits, Options, Paths, Policies, StoreLimits, Timing, Tuning,
@@ -118,5 +118,8 @@ pub(crate) fn console_options(config: &Config) -> ConsoleOptions {
     let urls = config.advertise_client_urls.iter().chain(&config.console.listen_urls);
     let listed = config.serving.hosts.iter().flatten().map(String::as_str);
     let names = urls.map(EndpointUrl::host).chain(listed).map(str::to_ascii_lowercase);
-    ConsoleOptions { writes: config.console.writes, host_names: names.collect() }
+    let dns = config.dns.clone();
+    let dns =
+        dns.map(|it| ConsoleDns { addresses: it.addresses, prefix: it.prefix, zones: it.zones });
+    ConsoleOptions { writes: config.console.writes, host_names: names.collect(), dns }
 }

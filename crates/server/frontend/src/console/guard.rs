@@ -18,6 +18,19 @@ pub struct ConsoleOptions {
     pub writes: Option<bool>,
     /// The names, in lower case, that the operator has given this member.
     pub host_names: BTreeSet<String>,
+    /// The settings of DNS, if this member answers it.
+    pub dns: Option<ConsoleDns>,
+}
+
+/// Where this member answers DNS, and from which keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsoleDns {
+    /// `--listen-dns`.
+    pub addresses: Vec<SocketAddr>,
+    /// `--dns-prefix`.
+    pub prefix: String,
+    /// `--dns-zones`.
+    pub zones: Vec<String>,
 }
 
 /// What one request may do through the console, besides what its user may do.

@@ -79,7 +79,8 @@ impl<'a> Client<'a> {
 }
 
 async fn start(writes: Option<bool>) -> Member {
-    let console = ConsoleOptions { writes, host_names: ["etcd.example".to_owned()].into() };
+    let console =
+        ConsoleOptions { writes, host_names: ["etcd.example".to_owned()].into(), dns: None };
     let member = Setup { console, ..Setup::new() }.start().await;
     crate::v2::put(&member, "k", "v").await;
     member
