@@ -26,7 +26,11 @@ fn dashboard_queries() -> Vec<String> {
 
 #[test]
 fn every_metric_in_use_exists() {
-    let cluster = Cluster::start("monitored", Program::Ours, 2);
+    let cluster = Cluster::start_with("monitored", &[Program::Ours; 2], |_, spec| {
+        let url = spec.setting("listen-client-urls").expect("a URL");
+        let dns = url.replace("http://", "").replace(":2379", ":8053");
+        spec.set("listen-dns", dns)
+    });
     call(cluster.member(0), "put", &[]);
     // An alarm has a row only while it is raised.
     let alarm = r#"{"action":"ACTIVATE","memberID":"5","alarm":"NOSPACE"}"#;
