@@ -135,6 +135,13 @@ impl Client {
         Ok(())
     }
 
+    /// Makes requests begin with the next endpoint. A caller that has given up waiting calls this,
+    /// because an endpoint that hangs never fails.
+    pub fn move_on(&self) {
+        let mut chosen = self.chosen.lock().unwrap_or_else(PoisonError::into_inner);
+        chosen.first = (chosen.first + 1) % chosen.endpoints.len();
+    }
+
     /// Asks the members for their client URLs, and uses these as endpoints.
     ///
     /// # Errors

@@ -202,9 +202,18 @@ impl Client {
     ) -> BoxFuture<'_, Result<Answer, Error>> {
         Box::pin(async move {
             let deadline = self.time_limit.map(|limit| Instant::now() + limit);
-            let mut last = None;
-            let work = self.call_until_answered(method, repeat, request, deadline, &mut last);
-            match self.in_time(work).await {
+            let (mut last, mut asked) = (None, None);
+            let work =
+                self.call_until_answered(method, repeat, request, deadline, &mut last, &mut asked);
+            let outcome = self.in_time(work).await;
+            // A member that hangs keeps its connection, and would use up the time of each turn.
+            if let Some(member) = asked
+                && !matches!(outcome, Some(Ok(_)))
+                && deadline.is_some_and(|deadline| Instant::now() >= deadline)
+            {
+                member.set_healthy(false);
+            }
+            match outcome {
                 Some(answer) => answer,
                 None => Err(Error::DeadlineExceeded { last: last.map(Box::new) }),
             }
@@ -218,6 +227,7 @@ impl Client {
         request: Bytes,
         deadline: Option<Instant>,
         last: &mut Option<Error>,
+        asked: &mut Option<Arc<Member>>,
     ) -> Result<Answer, Error> {
         let mut outage = Outage::default();
         loop {
@@ -226,6 +236,7 @@ impl Client {
                 return Err(Error::NoEndpoints);
             }
             for member in &members {
+                *asked = Some(Arc::clone(member));
                 match self.call_member(member, method, &request, deadline).await {
                     Ok(answer) => {
                         member.set_healthy(true);

@@ -1,6 +1,7 @@
 //! Reads the instances of a service, and follows them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use client::v3::etcdserverpb::RangeRequest;
 use client::v3::{Client, Error};
@@ -18,6 +19,8 @@ const PAGE_MAX_BYTES: usize = 16 << 20;
 const LISTING_MAX_BYTES: usize = 128 << 20;
 /// How often a listing begins again because its revision was compacted between two pages.
 const RESTARTS_MAX: usize = 5;
+/// How long a follower waits for a page before it asks another member.
+const ANSWER_TIME: Duration = Duration::from_secs(5);
 
 /// The instances of a service at one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -140,7 +143,9 @@ impl Follower {
         loop {
             tokio::time::sleep_until(self.read_at).await;
             let began = Instant::now();
-            let listing = Listing::read(&self.client, &self.zone, &self.service).await;
+            // Without a limit, the client reports a cluster that is away from the start.
+            let client = self.client.with_time_limit(self.changes.as_ref().map(|_| ANSWER_TIME));
+            let listing = Listing::read(&client, &self.zone, &self.service).await;
             match listing {
                 Err(error) if is_outage(&error) => self.read_at = Instant::now() + PAUSE,
                 // While many instances flap, the cluster gets as much rest as it has work.

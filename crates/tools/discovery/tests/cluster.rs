@@ -265,3 +265,23 @@ async fn everything_resumes_after_a_compaction_and_a_restore() {
     follow(&mut follower, &mut known, 4).await;
     assert_eq!(Vec::from_iter(known), ["2", "3", "4", "5"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_that_hang_are_passed_over() {
+    let site = Site::start(&[]);
+    let silent = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let urls = silent.iter().map(|it| format!("http://{}", it.local_addr().unwrap()));
+    let client = Client::new(Config::new(urls.chain(site.cluster.endpoints()).collect())).unwrap();
+
+    let (hasty, mut failures) = (client.with_time_limit(Some(Duration::from_secs(2))), 0);
+    for _ in 0..6 {
+        let request = RangeRequest { key: "/a".into(), ..RangeRequest::default() };
+        failures += usize::from(hasty.range(request).await.is_err());
+    }
+    assert!(failures <= silent.len(), "{failures}");
+
+    let registrar = Registrar::start(&client, QUICK, |_| {});
+    let entry = Entry { key: "/a".into(), value: "1".into(), store: Store::Both };
+    registrar.set("a", vec![entry]).unwrap();
+    site.both_have("/a", Some("1"));
+}

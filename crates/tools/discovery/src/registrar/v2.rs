@@ -44,7 +44,7 @@ enum Outcome {
 
 /// Runs until it is aborted.
 pub(super) async fn keep(mut keeper: Keeper, client: client::v3::Client) {
-    let (mut written, mut keys) = (BTreeMap::new(), None);
+    let (mut written, mut v2) = (BTreeMap::new(), None);
     let mut refresh_at = Instant::now();
     loop {
         keeper.follow();
@@ -53,9 +53,8 @@ pub(super) async fn keep(mut keeper: Keeper, client: client::v3::Client) {
             keeper.rest(refresh_at).await;
         } else {
             // Most registrars have no v2 entry, and need no second client.
-            let keys = keys.get_or_insert_with(|| client.v2_as_user().map(|it| it.keys()));
-            let outcome = match keys {
-                Ok(keys) => carry_out(&mut keeper, keys, &mut written, &batch).await,
+            let outcome = match v2.get_or_insert_with(|| client.v2_as_user()) {
+                Ok(v2) => carry_out(&mut keeper, v2, &mut written, &batch).await,
                 Err(error) => Err(Failure::Refused(error.to_string())),
             };
             match outcome {
@@ -74,16 +73,20 @@ pub(super) async fn keep(mut keeper: Keeper, client: client::v3::Client) {
 
 async fn carry_out(
     keeper: &mut Keeper,
-    keys: &Keys,
+    client: &client::Client,
     written: &mut BTreeMap<String, Written>,
     batch: &[String],
 ) -> Result<(), Failure> {
+    let keys = &client.keys();
     let visits = batch.iter().map(|key| {
         let (plan, timing) = (&keeper.plan, keeper.timing);
         let visit = Visit { keys, plan, timing, key, written: written.get(key) };
         client::within(keeper.answer_time(), visit.run())
     });
     let outcomes = join_all(visits).await;
+    if outcomes.iter().any(|outcome| matches!(outcome, Err(Error::DeadlineExceeded))) {
+        client.move_on();
+    }
     let mut result = Ok(());
     for (key, outcome) in batch.iter().zip(outcomes) {
         match outcome {
