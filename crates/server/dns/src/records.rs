@@ -45,9 +45,8 @@ impl Records {
         }
     }
 
-    /// Returns `None` while the records cannot be read.
+    /// Answers as of the last [`Records::catch_up`]. Returns `None` while the records cannot be read.
     pub(crate) fn answer(&mut self, name: &Name, kind: Kind) -> Option<Arc<Answer>> {
-        self.catch_up();
         if self.failed_at.is_some() {
             return None;
         }
@@ -83,7 +82,7 @@ impl Records {
         self.stats.incomplete.set(counts.is_incomplete.into());
     }
 
-    fn catch_up(&mut self) {
+    pub(crate) fn catch_up(&mut self) {
         if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_PAUSE) {
             return;
         }

@@ -135,10 +135,17 @@ pub(crate) struct Service {
 }
 
 impl Service {
+    /// Takes in the changed keys. Must be called between the arrival of a question and its response.
+    pub(crate) fn catch_up(&mut self) {
+        if let Some(records) = self.source.records() {
+            records.catch_up();
+        }
+    }
+
     pub(crate) fn respond(&mut self, packet: &[u8], protocol: Protocol) -> Option<&[u8]> {
-        let source = &mut self.source;
+        let records = &mut self.source.records;
         self.responder
-            .respond(packet, protocol, &mut |name, kind| source.records()?.answer(name, kind))
+            .respond(packet, protocol, &mut |name, kind| records.as_mut()?.answer(name, kind))
     }
 }
 

@@ -120,6 +120,7 @@ async fn exchange(
     stream.read_exact(&mut packet).await.ok()?;
     let framed = {
         let mut service = service.borrow_mut();
+        service.catch_up();
         let response = service.respond(&packet, Protocol::Tcp)?;
         [&u16::try_from(response.len()).ok()?.to_be_bytes(), response].concat()
     };

@@ -20,6 +20,9 @@ use crate::stats::Stats;
 /// Room for the questions that wait, some thousands. The system drops further ones, and lowers
 /// this to `net.core.rmem_max`.
 const RECEIVE_BUFFER_BYTES: usize = 2 << 20;
+/// So many waiting questions share one look at the changed keys. The answer about a large service
+/// that keeps changing is then made once for all of them.
+const BATCH_MAX_PACKETS: usize = 128;
 
 pub(crate) fn bind_beside(listener: &TcpListener) -> io::Result<std::net::UdpSocket> {
     let (address, model) = (listener.local_addr()?, SockRef::from(listener));
@@ -39,15 +42,30 @@ pub(crate) fn bind_beside(listener: &TcpListener) -> io::Result<std::net::UdpSoc
 
 pub(crate) async fn serve(socket: UdpSocket, service: Rc<RefCell<Service>>, stats: Arc<Stats>) {
     let mut packet = vec![0; REQUEST_MAX_BYTES];
+    let (mut packets, mut batch) = (Vec::new(), Vec::new());
     loop {
         let received = socket.async_io(Interest::READABLE, || Route::receive(&socket, &mut packet));
-        // An error concerns one packet.
-        let Ok((len, route)) = received.await else { continue };
-        let mut service = service.borrow_mut();
-        let Some(response) = service.respond(&packet[..len], Protocol::Udp) else { continue };
-        // To wait for room would hold up all others, and the client asks again.
-        if route.send(&socket, response).is_err() {
-            stats.dropped.add(1);
+        let mut next = received.await;
+        // An error concerns one packet, or says that no more are waiting.
+        while let Ok((len, route)) = next {
+            batch.push((packets.len()..packets.len() + len, route));
+            packets.extend_from_slice(&packet[..len]);
+            if batch.len() == BATCH_MAX_PACKETS {
+                break;
+            }
+            next = socket.try_io(Interest::READABLE, || Route::receive(&socket, &mut packet));
         }
+        service.borrow_mut().catch_up();
+        for (place, route) in batch.drain(..) {
+            // Lets the other sockets have their turn.
+            tokio::task::coop::consume_budget().await;
+            let mut service = service.borrow_mut();
+            let Some(response) = service.respond(&packets[place], Protocol::Udp) else { continue };
+            // To wait for room would hold up all others, and the client asks again.
+            if route.send(&socket, response).is_err() {
+                stats.dropped.add(1);
+            }
+        }
+        packets.clear();
     }
 }

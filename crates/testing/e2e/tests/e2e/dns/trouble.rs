@@ -44,6 +44,24 @@ fn five_thousand_behind_one_name_and_ten_thousand_that_flap() {
 }
 
 #[test]
+fn each_question_of_a_burst_sees_the_write_before_it() {
+    // More than the member takes from its socket at once.
+    const BURST: usize = 140;
+    let cluster = start("dns-burst", 1, &[]);
+    let (writer, resolver) = (Writer::new(cluster.member(0)), resolver(cluster.member(0)));
+    for count in 1..=3 {
+        writer.put_all(instances("web", count), 0);
+        for _ in 0..BURST {
+            resolver.socket.send(&packet("web A", None)).expect("send");
+        }
+        for _ in 0..BURST {
+            let response = resolver.receive(PATIENCE).expect("a response");
+            assert_eq!(response.answers.len(), usize::from(count));
+        }
+    }
+}
+
+#[test]
 fn a_flood_delays_no_heartbeat() {
     // Followers wait for up to two election timeouts.
     const FLOOD: Duration = Duration::from_millis(2100);
