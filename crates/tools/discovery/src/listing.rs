@@ -38,10 +38,35 @@ impl Listing {
     /// # Errors
     /// The cluster refuses or does not answer, or the instances have more than 128 MiB.
     pub async fn read(client: &Client, zone: &Zone, service: &str) -> Result<Self, Error> {
+        Ok(Self::read_permitted(client, zone, service).await?.0)
+    }
+
+    /// Also returns the first key of the range that was read. A role for the prefix `web/` does
+    /// not cover the service's own key, which is then left out.
+    async fn read_permitted(
+        client: &Client,
+        zone: &Zone,
+        service: &str,
+    ) -> Result<(Self, Vec<u8>), Error> {
+        let (mut first, _) = range(zone, service);
+        let mut listing = Self::read_from(client, zone, service, &first).await;
+        if listing.as_ref().is_err_and(|error| error.code() == Some(Code::PermissionDenied)) {
+            first.push(b'/');
+            listing = Self::read_from(client, zone, service, &first).await;
+        }
+        Ok((listing?, first))
+    }
+
+    async fn read_from(
+        client: &Client,
+        zone: &Zone,
+        service: &str,
+        first: &[u8],
+    ) -> Result<Self, Error> {
         let client = client.with_response_limit(PAGE_MAX_BYTES);
-        let (first, end) = range(zone, service);
-        let below = [first.as_slice(), b"/"].concat();
-        let (mut listing, mut from) = (Self::default(), first.clone());
+        let (own, end) = range(zone, service);
+        let below = [own.as_slice(), b"/"].concat();
+        let (mut listing, mut from) = (Self::default(), first.to_vec());
         let (mut limit, mut bytes, mut restarts) = (PAGE_MAX_KEYS, 0, 0);
         loop {
             let (key, range_end) = (from.clone().into(), end.clone().into());
@@ -53,7 +78,7 @@ impl Listing {
                     continue;
                 }
                 Err(error) if error.code() == Some(Code::OutOfRange) && restarts < RESTARTS_MAX => {
-                    (listing, from, bytes) = (Self::default(), first.clone(), 0);
+                    (listing, from, bytes) = (Self::default(), first.to_vec(), 0);
                     restarts += 1;
                     continue;
                 }
@@ -63,7 +88,7 @@ impl Listing {
                 listing.revision = page.header.map_or(0, |header| header.revision);
             }
             // The range of `web` also has the keys of `web-2`.
-            for pair in page.kvs.iter().filter(|it| it.key == first || it.key.starts_with(&below)) {
+            for pair in page.kvs.iter().filter(|it| it.key == own || it.key.starts_with(&below)) {
                 bytes += pair.key.len() + pair.value.len();
                 listing.instances.extend(zone.instance(&pair.key, &pair.value));
             }
@@ -126,10 +151,10 @@ impl Follower {
             if let Some(changes) = &mut self.changes {
                 while changes.next().await?.is_some_and(|seen| seen <= self.known.revision) {}
             }
-            let listing = self.read().await?;
+            let (listing, first) = self.read().await?;
             self.changes.get_or_insert_with(|| {
-                let (key, end) = range(&self.zone, &self.service);
-                Changes::after(&self.client, key, end, listing.revision)
+                let (_, end) = range(&self.zone, &self.service);
+                Changes::after(&self.client, first, end, listing.revision)
             });
             let old = std::mem::replace(&mut self.known, listing);
             let changes = differences(&old.instances, &self.known.instances);
@@ -139,13 +164,13 @@ impl Follower {
         }
     }
 
-    async fn read(&mut self) -> Result<Listing, Error> {
+    async fn read(&mut self) -> Result<(Listing, Vec<u8>), Error> {
         loop {
             tokio::time::sleep_until(self.read_at).await;
             let began = Instant::now();
             // Without a limit, the client reports a cluster that is away from the start.
             let client = self.client.with_time_limit(self.changes.as_ref().map(|_| ANSWER_TIME));
-            let listing = Listing::read(&client, &self.zone, &self.service).await;
+            let listing = Listing::read_permitted(&client, &self.zone, &self.service).await;
             match listing {
                 Err(error) if is_outage(&error) => self.read_at = Instant::now() + PAUSE,
                 // While many instances flap, the cluster gets as much rest as it has work.

@@ -96,7 +96,7 @@ fn a_refusal_is_explained_once_and_outlasted() {
         let refused = site.run(&format!("etcdctl --user web:w service {command}"));
         assert!(refused.exit == Exit::Code(1) && refused.stderr.contains("permission denied"));
     }
-    let key = "/skydns/internal/service/web";
+    let key = "/skydns/internal/service/web/";
     site.output(&format!(
         "etcdctl --user root:r role grant-permission web readwrite {key} --prefix"
     ));
