@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use gotemplate::Dialect;
-use nix::unistd::{Group, User};
+use nix::unistd::{Gid, Group, User, getegid, geteuid, getgroups};
 
 use crate::destination::Attributes;
 use crate::fields::{self, Fields};
@@ -41,6 +41,8 @@ pub(crate) struct Resource {
     pub(crate) reload_timeout: Duration,
     /// Shortest time between two runs of `reload`.
     pub(crate) reload_pause: Duration,
+    /// Why an owner or a group that it names has no effect.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Resource {
@@ -66,10 +68,17 @@ impl Resource {
         let either = |one, other, parse| {
             Ok::<_, String>(fields.parsed(one, parse)?.or(fields.parsed(other, parse)?))
         };
-        let id = |number, name, parse| match fields.parsed(number, parse)? {
-            None => fields.parsed(name, parse),
-            id => Ok(id),
+        // confd writes the file even if it cannot give it away, so resources in use name such owners.
+        let mut warnings = Vec::new();
+        let mut id = |number: &str, name: &str, find: fn(&str) -> Result<u32, String>| {
+            let text = fields.text(number)?.or(fields.text(name)?).filter(|it| it != "-1");
+            let found = text.map(|it| find(&it)).transpose();
+            Ok::<_, String>(found.unwrap_or_else(|reason| {
+                warnings.push(format!("The {name} of {dest} is ignored: {reason}"));
+                None
+            }))
         };
+        let (uid, gid) = (id("uid", "owner", user)?, id("gid", "group", group)?);
         let time = |name, default| {
             Ok::<_, String>(fields.parsed(name, fields::duration)?.unwrap_or(default))
         };
@@ -82,8 +91,8 @@ impl Resource {
             keys: fields.texts("keys")?.iter().map(|key| clean(key)).collect(),
             attributes: Attributes {
                 mode: fields.parsed("mode", mode)?,
-                uid: id("uid", "owner", user)?,
-                gid: id("gid", "group", group)?,
+                uid,
+                gid,
                 keeps_owner: false,
                 is_in_place: fields
                     .parsed("in_place", fields::switch)?
@@ -95,6 +104,7 @@ impl Resource {
             check_timeout: time("check_cmd_timeout", defaults.check_timeout)?,
             reload_timeout: time("reload_cmd_timeout", defaults.reload_timeout)?,
             reload_pause: time("min_reload_interval", Duration::ZERO)?,
+            warnings,
         })
     }
 
@@ -122,6 +132,7 @@ impl Resource {
             check_timeout: defaults.check_timeout,
             reload_timeout: defaults.reload_timeout,
             reload_pause: Duration::ZERO,
+            warnings: Vec::new(),
         })
     }
 
@@ -153,14 +164,24 @@ fn mode(text: &str) -> Result<u32, String> {
     mode.ok_or_else(|| format!("{text:?} is no octal mode such as \"0644\""))
 }
 
+/// Finds a user to whom this process may give a file.
 fn user(text: &str) -> Result<u32, String> {
     let named = || Some(User::from_name(text).ok()??.uid.as_raw());
-    text.parse().ok().or_else(named).ok_or_else(|| format!("there is no user {text:?}"))
+    let id: u32 =
+        text.parse().ok().or_else(named).ok_or_else(|| format!("there is no user {text:?}"))?;
+    let is_allowed = geteuid().is_root() || id == geteuid().as_raw();
+    is_allowed.then_some(id).ok_or_else(|| format!("only root can give a file to user {id}"))
 }
 
+/// Finds a group to which this process may give a file.
 fn group(text: &str) -> Result<u32, String> {
     let named = || Some(Group::from_name(text).ok()??.gid.as_raw());
-    text.parse().ok().or_else(named).ok_or_else(|| format!("there is no group {text:?}"))
+    let id: u32 =
+        text.parse().ok().or_else(named).ok_or_else(|| format!("there is no group {text:?}"))?;
+    let gid = Gid::from_raw(id);
+    let is_allowed =
+        geteuid().is_root() || gid == getegid() || getgroups().is_ok_and(|own| own.contains(&gid));
+    is_allowed.then_some(id).ok_or_else(|| format!("this user is no member of group {id}"))
 }
 
 #[cfg(test)]
@@ -200,7 +221,6 @@ mod tests {
             ("mode = \"rw\"", "line 4, column 8: mode: \"rw\" is no octal mode"),
             ("mode = \"17777\"", "line 4, column 8: mode: "),
             ("keys = [\"é\", []]", "line 4, column 14: keys: it must be a text"),
-            ("owner = \"no such\"", "line 4, column 9: owner: there is no user \"no such\""),
             ("wait = \"2s:1s\"", "line 4, column 8: wait: "),
             ("prefix = \"\u{fffd}\"", "line 4, column 10: prefix: it is not UTF-8"),
             ("src = \"again\"", "line 4, column 1: duplicate key"),

@@ -97,6 +97,7 @@ impl Engine {
                 continue;
             }
             let resource = &plan.resource;
+            resource.warnings.iter().for_each(|warning| self.settings.log.warning(warning));
             let dest = resource.dest.to_string_lossy();
             let reload = resource.reload.as_ref().map(|line| Reload {
                 line: shell::fill(line, &dest, &dest),
