@@ -178,7 +178,13 @@ impl Job {
         let mut keys = Keys::new();
         for (name, span) in named_spans(&self.plan.resource, &self.wanted) {
             keys.extend(inside(found, &span).map(|(key, value)| {
-                let name = [name.as_bytes(), &key[span.key.len()..]].concat();
+                let mut name = [name.as_bytes(), &key[span.key.len()..]].concat();
+                // Editors of v3 mark a directory with the key `/app/`. To confd that is `/app`, and so
+                // not one of `/app/*`.
+                if !self.plan.resource.is_from_flag() {
+                    name.dedup_by(|one, other| *one == b'/' && *other == b'/');
+                    name.pop_if(|last| *last == b'/');
+                }
                 (if name.is_empty() { Bytes::from("/") } else { name.into() }, value.clone())
             }));
         }
