@@ -204,9 +204,13 @@ fn field(value: &Value, name: &str, has_arguments: bool) -> Result<Value, String
         (Value::Map(_), _) if has_arguments => {
             Err(format!("{name} is not a method but has arguments"))
         }
-        (Value::Map(map), _) => {
-            Ok(map.items.get(name.as_bytes()).cloned().unwrap_or(Value::Absent))
-        }
+        // Only consul-template has maps of texts or lists, and it sets Go's option `missingkey=zero`.
+        (Value::Map(map), _) => match (map.items.get(name.as_bytes()), map.of) {
+            (Some(item), _) => Ok(item.clone()),
+            (None, Type::Text) => Value::text(""),
+            (None, Type::List(of)) => Value::list(*of, []),
+            (None, _) => Ok(Value::Absent),
+        },
         (_, Some(_)) if has_arguments => {
             Err(format!("{name} has arguments but cannot be invoked as function"))
         }

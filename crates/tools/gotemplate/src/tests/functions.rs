@@ -88,6 +88,7 @@ fn both_dialects_have_services() {
         {{range service "no"}}x{{else}}none{{end}} {{service ""}} → none []
         {{range services}}{{.Name}}{{.Tags}} {{end}}. → eu.db[] web[eu v1.2] .
         {{range $tag, $all := service "web" | byTag}}{{$tag}}={{len $all}};{{end}} → eu=2;v1.2=1;
+        {{range service "web"}}[{{.ServiceMeta.no | toUpper}}]{{end}} {{len (service "web" | byTag).no}} → [][] 0
         {{service "web@dc1"}} ✗ web@dc1: there are no datacenters; remove all from the @, ? or ~ on
         {{range service "web"}}{{.Adress}}{{end}} ✗ can't evaluate field Adress in type Instance
         "#;
