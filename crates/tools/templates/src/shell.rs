@@ -96,8 +96,10 @@ fn action(text: &str) -> Option<(&str, &str)> {
 pub(crate) fn with_exec(line: &str) -> String {
     const BUILT_IN: &[&str] = &["exec", "exit", "eval", "."];
     let (line, mut scanner) = (line.trim(), Scanner::default());
-    let is_single = line.chars().all(|letter| {
+    let mut word_starts = vec![0];
+    let is_single = line.char_indices().all(|(at, letter)| {
         let is_plain = scanner.open.is_empty() && !scanner.is_escaped;
+        word_starts.extend((is_plain && matches!(letter, ' ' | '\t')).then_some(at + 1));
         let is_operator = match letter {
             '&' => !matches!(scanner.last, '>' | '<'),
             '(' => scanner.last != '$',
@@ -106,11 +108,24 @@ pub(crate) fn with_exec(line: &str) -> String {
         scanner.read(letter);
         !(is_plain && is_operator)
     });
-    match line.split_whitespace().next() {
-        Some(first) if is_single && first.contains('=') => format!("exec env {line}"),
-        Some(first) if is_single && !BUILT_IN.contains(&first) => format!("exec {line}"),
+    // Variables stay in front, where the shell does not split their values into words.
+    let is_command = |(variables, rest): &(&str, &str)| {
+        let is_in_braces = variables.matches("${").count() > variables.matches('}').count();
+        !is_in_braces && !rest.starts_with([' ', '\t']) && !is_assignment(rest)
+    };
+    let mut splits = word_starts.into_iter().map(|at| line.split_at(at));
+    let Some((variables, command)) = splits.find(is_command) else { return line.to_owned() };
+    match command.split_whitespace().next() {
+        Some(first) if is_single && !BUILT_IN.contains(&first) => {
+            format!("{variables}exec {command}")
+        }
         _ => line.to_owned(),
     }
+}
+
+/// Whether the text begins with `NAME=`.
+fn is_assignment(text: &str) -> bool {
+    text.trim_start_matches(|it: char| it.is_ascii_alphanumeric() || it == '_').starts_with('=')
 }
 
 #[cfg(test)]
@@ -146,12 +161,13 @@ mod tests {
         for (line, before) in [
             ("nginx -g 'daemon off;' 2>&1", "exec "),
             ("app $(hostname)", "exec "),
-            ("PORT=1 app", "exec env "),
+            ("PORT=1 exec app", ""),
             ("exit 7", ""),
             ("cd /a && app", ""),
             ("(app)", ""),
         ] {
             assert_eq!(with_exec(line), format!("{before}{line}"));
         }
+        assert_eq!(with_exec("A=$B  C=${D:-e f} app g=h"), "A=$B  C=${D:-e f} exec app g=h");
     }
 }
