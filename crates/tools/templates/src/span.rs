@@ -30,6 +30,13 @@ impl Span {
             .is_some_and(|rest| rest.is_empty() || (self.is_tree && rest[0] == b'/'))
     }
 
+    /// The same span without its first slash, or with one if it has none.
+    pub(crate) fn other_spelling(&self) -> Self {
+        let key =
+            self.key.strip_prefix('/').map_or_else(|| format!("/{}", self.key), str::to_owned);
+        Self { key, is_tree: self.is_tree }
+    }
+
     /// Whether v2 can have such a key.
     pub(crate) fn fits_v2(&self) -> bool {
         self.key.is_empty() || self.key.starts_with('/')

@@ -161,8 +161,22 @@ impl Store {
         }
         for_v3.extend(needs.services.iter().cloned());
         let mut revision = 0;
+        let mut denied = BTreeMap::new();
         for span in outermost(&for_v3) {
-            self.read_v3(&span, &mut revision, &mut found).await?;
+            match self.read_v3(&span, &mut revision, &mut found).await {
+                Err(Failure::Refused(error)) if is_denial(&error) => {
+                    drop(denied.insert(span, error))
+                }
+                read => read?,
+            }
+        }
+        // `-template` asks for a key with and without its first slash. To be allowed one is enough.
+        for (span, error) in &denied {
+            let other = span.other_spelling();
+            if !needs.keys.contains(&other) || denied.keys().any(|it| it.has(other.key.as_bytes()))
+            {
+                return Err(Failure::Refused(error.clone()));
+            }
         }
         // Where nobody has ever written to v3, confd's rule for v2 holds.
         if let Some(error) =

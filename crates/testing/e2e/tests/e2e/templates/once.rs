@@ -1,5 +1,7 @@
 //! Single runs: the checklist, destinations, commands, and files as people save them.
 
+use e2e::{Cluster, Program};
+
 use super::{Row, check, member};
 
 #[rustfmt::skip]
@@ -120,4 +122,16 @@ fn command_lines_and_backends() {
 #[test]
 fn trouble_with_files_and_commands() {
     check(&member(), TROUBLE);
+}
+
+#[test]
+fn a_user_needs_the_right_to_one_spelling_of_a_key() {
+    let script = r#"put /app/name shop
+        { etcdctl user add root:r; etcdctl user grant-role root root; etcdctl user add u:p; etcdctl role add r
+          etcdctl role grant-permission r read /app/ --prefix; etcdctl user grant-role u r; etcdctl auth enable; } >&2
+        echo '{{key "app/name"}} {{key "/app/name"}} {{keyOrDefault "/app/no" "d"}} {{len (ls "app")}}' > t
+        echo '{{keyOrDefault "/other" "d"}}' > u
+        etcdctl --user u:p template -once -backend etcdv3 -template t:out/t -template u:out/u; echo $?; cat out/*"#;
+    let cluster = Cluster::start("templates", Program::Ours, 1);
+    check(&cluster, &[("one spelling", script, "1|shop shop d 1", "permission denied")]);
 }
