@@ -164,7 +164,7 @@ impl Engine {
         let log = &self.settings.log;
         if let Some(error) = ended.error() {
             log.error(format_args!("Reload failed, and will be tried again: `{line}`: {error}"));
-            self.has_failed = true;
+            self.has_failed |= !self.is_old_failure(line);
         } else if !ended.output.is_empty() {
             // consul-template shows what a command prints, and confd does not.
             let level = if self.settings.resources.is_empty() { Level::Debug } else { Level::Info };

@@ -249,6 +249,7 @@ impl Job {
                 && mark.is_set()
             {
                 log.info(format_args!("Target config {name} still needs its reload"));
+                mark.set_repeats(mark.repeats() + 1);
                 return Ok(Step::Done(Done::Written(Some(mark))));
             }
             return Ok(Step::Done(Done::Unchanged));

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use nix::unistd::geteuid;
 
-/// An empty file. Its name begins with `.` and ends with `~`, which programs that include a whole
-/// directory skip.
+/// A file whose length says how many runs have repeated the reload. Its name begins with `.` and ends
+/// with `~`, which programs that include a whole directory skip.
 #[derive(Clone, Debug)]
 pub(crate) struct Mark(PathBuf);
 
@@ -27,8 +27,22 @@ impl Mark {
     /// Returns whether it was not set before.
     pub(crate) fn set(&self) -> io::Result<bool> {
         match File::create_new(&self.0) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                self.set_repeats(0);
+                Ok(false)
+            }
             created => created.map(|_| true),
+        }
+    }
+
+    pub(crate) fn repeats(&self) -> u64 {
+        self.0.symlink_metadata().map_or(0, |file| file.len())
+    }
+
+    pub(crate) fn set_repeats(&self, count: u64) {
+        if self.is_set() {
+            // A wrong count changes only the exit code.
+            let _ = File::options().write(true).open(&self.0).and_then(|file| file.set_len(count));
         }
     }
 

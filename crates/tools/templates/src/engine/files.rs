@@ -194,6 +194,18 @@ impl Engine {
         Continue(())
     }
 
+    /// Whether two earlier runs have failed at this reload, for the same files. Start scripts repeat
+    /// `confd -onetime` until it succeeds, and only then start the program that the reload needs.
+    pub(super) fn is_old_failure(&self, line: &str) -> bool {
+        let has_line = |file: &&File| {
+            let resource = &file.plan.resource;
+            let dest = resource.dest.to_string_lossy();
+            resource.reload.as_ref().is_some_and(|own| shell::fill(own, &dest, &dest) == line)
+        };
+        let marks = self.files.values().filter(has_line).filter_map(|file| file.mark.as_ref());
+        marks.map(Mark::repeats).min().is_some_and(|repeats| repeats > 1)
+    }
+
     pub(super) fn unmark(&mut self, id: FileId) {
         if let Some(mark) = self.files.get_mut(&id).and_then(|file| file.mark.take()) {
             mark.clear();

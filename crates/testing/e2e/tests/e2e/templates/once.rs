@@ -26,6 +26,8 @@ const CHECKLIST: &[Row] = &[
     ("25", r#"resource a "$NAME" 'reload_cmd = "echo r >> log; [ -e mended ] || exit 4"'
         once; cat out/*; echo out/*; touch mended; once; once; cat log; ls -A out"#,
         "exit 1|shop|out/a|exit 0|exit 0|r|r|a", "exit status 4"),
+    ("25, before the program runs", r#"resource a x 'reload_cmd = "echo r >> log; exit 4"'
+        once; once; once; cat log; printf y > etc/templates/a; once"#, "exit 1|exit 1|exit 0|r|r|r|exit 1", "exit status 4"),
     ("26", r#"resource a "$NAME" 'check_cmd = "touch out/c"' 'reload_cmd = "touch out/r"'; once -noop; ls -A out"#,
         "--- /dev/null|+++ out/a|@@ -0,0 +1 @@|+shop|exit 0", "WARNING Noop mode enabled. out/a will not be modified"),
     ("27", r#"resource a "$NAME" 'check_cmd = "touch out/c"' 'reload_cmd = "touch out/r"'; once -sync-only; ls -A out"#,
