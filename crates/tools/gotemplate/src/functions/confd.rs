@@ -94,6 +94,12 @@ pub(super) const OF_THE_FORK: &[Function] = &[
     variadic("list", &[], Any, |_, a| Value::list(Any, a.0.iter().map(Value::stored))),
     function("sha256sum", &[Text], |_, a| text::sha256(a.text(0))),
     function("hostname", &[], |_, _| host::name()),
+    function("lookupIfaceIPV4", &[Text], |_, a| {
+        host::interface_address(a.text(0), IpAddr::is_ipv4)
+    }),
+    function("lookupIfaceIPV6", &[Text], |_, a| {
+        host::interface_address(a.text(0), IpAddr::is_ipv6)
+    }),
 ];
 
 fn map(values: &[Value]) -> Outcome {

@@ -58,6 +58,17 @@ pub(super) fn addresses(host: &[u8], is_wanted: fn(&IpAddr) -> bool) -> Outcome 
     Value::list(Type::Text, found.iter().map(|it| Value::copy(it)))
 }
 
+/// The first address of a network interface. It is empty if there is none.
+pub(super) fn interface_address(name: &[u8], is_wanted: fn(&IpAddr) -> bool) -> Outcome {
+    let all = nix::ifaddrs::getifaddrs().map_err(|error| error.to_string())?;
+    let mut own = all.filter(|it| it.interface_name.as_bytes() == name).filter_map(|it| {
+        let address = it.address?;
+        let v4 = address.as_sockaddr_in().map(|it| IpAddr::V4(it.ip()));
+        v4.or_else(|| address.as_sockaddr_in6().map(|it| IpAddr::V6(it.ip())))
+    });
+    Value::text(own.find(is_wanted).map(|it| it.to_string()).unwrap_or_default())
+}
+
 /// The SRV records of `_service._protocol.name`, or of `name` if the others are empty.
 pub(super) fn targets(service: &[u8], protocol: &[u8], name: &[u8]) -> Outcome {
     let name = match (service, protocol) {

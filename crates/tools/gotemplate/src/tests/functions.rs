@@ -65,6 +65,7 @@ fn templates_read_the_machine() {
         {{getenv "CARGO_PKG_NAME" "x"}} {{getenv "NO_SUCH" "x"}} [{{getenv "a=\x00"}}] → gotemplate x []
         {{fileExists "FOLDER"}} {{fileExists "FOLDER/no"}} {{hostname}} → true false HOST
         {{lookupIP "127.0.0.1"}} {{lookupIPV6 "127.0.0.1"}} {{lookupIPV6 "::1"}} {{lookupIP ""}} → [127.0.0.1] [] [::1] []
+        {{lookupIfaceIPV4 "lo"}} [{{lookupIfaceIPV6 "no such"}}] → 127.0.0.1 []
         {{lookupIPV4 "localhost"}} {{lookupSRV "a" "tcp" "no..name"}} → [127.0.0.1] []
         "#;
     check(Confd, &table.replace("FOLDER", folder).replace("HOST", &host.to_string_lossy()));
