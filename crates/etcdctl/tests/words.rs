@@ -160,7 +160,6 @@ fn a_reader_that_has_gone_is_no_error() {
 
 #[test]
 fn bash_completes() {
-    let script = texts(&etcdctl("2", &["completion", "bash"]).output().unwrap()).0;
     for (line, expected) in [
         ("etcdctl exec", "exec-watch"),
         ("etcdctl --output js", "json"),
@@ -170,8 +169,10 @@ fn bash_completes() {
         ("etcdctl -o set ls --rec", "--recursive"),
     ] {
         let words = format!("COMP_WORDS=({line}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); ");
-        let command = format!("{script}\n{words} _etcdctl; echo \"${{COMPREPLY[*]}}\"");
-        let output = Command::new("bash").args(["-c", &command]).output().unwrap();
+        let load = "source <(ETCDCTL_API=2 \"$0\" completion bash)";
+        let command = format!("{load}; {words} _etcdctl; echo \"${{COMPREPLY[*]}}\"");
+        let program = env!("CARGO_BIN_EXE_etcdctl");
+        let output = Command::new("bash").args(["-c", &command, program]).output().unwrap();
         assert_eq!(texts(&output), (format!("{expected}\n"), String::new()), "{line}");
     }
 }

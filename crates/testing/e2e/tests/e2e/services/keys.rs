@@ -41,19 +41,20 @@ web/a
     wait_for(&json, &format!("{{\"event\":\"add\",{fields}}}\n"), 1);
     wait_for(&watch, "+ [fd00::5]:80\n", 1);
 
-    // A neighbour, a broken record, and one that would write to the terminal.
+    // A neighbour, a broken record, one that would write to the terminal, and a part of `web`.
     site.output(
         r#"zone=/skydns/internal/service
         etcdctl put $zone/web-2/a '{"host":"10.0.0.2","port":2}'
         etcdctl put $zone/web/broken oops
-        etcdctl put $zone/web/eu/c '{"host":"a\u001b\nb","port":3}'"#,
+        etcdctl put $zone/web/odd '{"host":"a\u001b\nb","port":3}'
+        etcdctl put $zone/web/eu/c '{"host":"c.lan","port":3}'"#,
     );
-    let odd = r"a\u{1b}\nb:3";
-    assert_eq!(site.output("etcdctl service list web"), format!("[fd00::5]:80\n{odd}\n"));
-    let all = format!("web-2 10.0.0.2:2\nweb [fd00::5]:80\neu.web {odd}\n");
+    let part = "c.lan:3";
+    assert_eq!(site.output("etcdctl service list web"), format!("[fd00::5]:80\n{part}\n"));
+    let all = format!("web-2 10.0.0.2:2\nweb [fd00::5]:80\neu.web {part}\n");
     assert_eq!(site.output("etcdctl service list"), all);
     assert_eq!(site.output("etcdctl service list web --zone other.lan -w json"), "[]\n");
-    wait_for(&watch, odd, 1);
+    wait_for(&watch, part, 1);
 
     // A refresh sends no value, and must not lose it.
     let v2_key = || e2e::http::get(site.cluster.member(0).client(), "/v2/keys/services/web/a");
@@ -70,7 +71,7 @@ web/a
     assert_eq!(register.wait(PATIENCE), Exit::Code(0));
     wait_for(&watch, "- [fd00::5]:80\n", 1);
     wait_for(&json, &format!("{{\"event\":\"remove\",{fields}}}\n"), 1);
-    assert_eq!(watch.log(), format!("+ [fd00::5]:80\n+ {odd}\n- [fd00::5]:80\n"));
+    assert_eq!(watch.log(), format!("+ [fd00::5]:80\n+ {part}\n- [fd00::5]:80\n"));
     assert_eq!(site.output("etcdctl ls /services/web; etcdctl lease list"), "found 0 leases\n");
 }
 
