@@ -233,6 +233,18 @@ async fn a_watch_without_changes_goes_on_behind_its_beginning() {
     assert_eq!(second.calls().iter().map(start_revision).collect::<Vec<_>>(), [5]);
 }
 
+/// If that member hangs, each attempt at it lasts until a ping has timed out.
+#[tokio::test]
+async fn the_member_whose_watch_broke_is_asked_last() {
+    let first = Member::start(|_| Reply::Send(vec![created()])).await;
+    let second = Member::start(|_| Reply::SendAndHold(vec![created(), changes(&[5])])).await;
+    let client = client(&[&first.url, &second.url]);
+    for _ in 0..3 {
+        assert_eq!(next_revisions(&mut client.watch(WatchCreateRequest::default())).await, [5]);
+    }
+    assert_eq!(first.calls().len(), 1);
+}
+
 #[tokio::test]
 async fn a_watch_that_is_refused_ends() {
     let member = Member::start(|_| Reply::Refuse(Code::PermissionDenied, "no")).await;

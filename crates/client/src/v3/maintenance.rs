@@ -80,7 +80,8 @@ impl Client {
             let header = crate::exchange::basic_auth(name, password);
             opening.metadata.extend(header.to_str().map(|text| ("authorization", text.to_owned())));
         }
-        let (endpoint, stream) = self.open(&opening).await?;
+        let (member, stream) = self.open(&opening).await?;
+        let endpoint = member.name.clone();
         Ok(Snapshot { endpoint, stream })
     }
 }

@@ -3,6 +3,8 @@
 //! Invariants: a stream counts as open only when its first response has arrived. A refusal may
 //!             follow the headers: Go's servers always send it that way if they use TLS.
 
+use std::sync::Arc;
+
 use http::uri::PathAndQuery;
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
@@ -66,11 +68,11 @@ pub(super) fn ended() -> Error {
 }
 
 impl Client {
-    /// Opens a stream at the first member that answers. Returns the member's endpoint, too.
+    /// Opens a stream at the first member that answers. Returns that member, too.
     pub(super) async fn open<Q, A>(
         &self,
         opening: &Opening<Q, A>,
-    ) -> Result<(String, Stream<Q, A>), Error>
+    ) -> Result<(Arc<Member>, Stream<Q, A>), Error>
     where
         Q: prost::Message + Clone + 'static,
         A: prost::Message + Default + 'static,
@@ -78,7 +80,7 @@ impl Client {
         let mut last = Error::NoEndpoints;
         for member in self.reachable_first().await {
             match self.open_at(&member, opening).await {
-                Ok(stream) => return Ok((member.name.clone(), stream)),
+                Ok(stream) => return Ok((member, stream)),
                 Err(error) if error.is_passing() => {
                     member.set_healthy(false);
                     last = error;

@@ -3,11 +3,13 @@
 //! Invariants: every event is returned exactly once, in the order of revisions, even if members fail.
 //! Source:     api-v3.md 3.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
 use tonic::Status;
 
+use super::balance::Member;
 use super::client::Client;
 use super::error::{Error, NO_LEADER, TOKEN_TEXTS};
 use super::etcdserverpb::watch_request::RequestUnion;
@@ -27,7 +29,7 @@ pub struct Watcher {
     client: Client,
     /// The request with which the watch continues on another member.
     request: WatchCreateRequest,
-    stream: Option<Stream<WatchRequest, WatchResponse>>,
+    stream: Option<(Arc<Member>, Stream<WatchRequest, WatchResponse>)>,
     /// Events received so far of a response that arrives in several messages.
     received: Vec<Event>,
     received_bytes: usize,
@@ -67,9 +69,13 @@ impl Watcher {
                 },
                 Err(error) => error,
             };
-            (self.stream, self.received, self.received_bytes) = (None, Vec::new(), 0);
+            let broken = self.stream.take();
+            (self.received, self.received_bytes) = (Vec::new(), 0);
             if !error.is_passing_for_stream() {
                 return Err(error);
+            }
+            if let Some((member, _)) = broken {
+                member.set_healthy(false);
             }
             self.outage.record(&self.client, &error);
             tokio::time::sleep(PAUSE).await;
@@ -83,7 +89,7 @@ impl Watcher {
     pub fn request_progress(&self) -> Result<(), Error> {
         let request = RequestUnion::ProgressRequest(WatchProgressRequest {});
         let request = WatchRequest { request_union: Some(request) };
-        if self.stream.as_ref().is_some_and(|stream| stream.send(request)) {
+        if self.stream.as_ref().is_some_and(|(_, stream)| stream.send(request)) {
             return Ok(());
         }
         Err(Status::unavailable("the watch has no connection").into())
@@ -131,8 +137,8 @@ impl Watcher {
 
     /// Returns the next message. Opens a stream first if there is none.
     async fn receive(&mut self) -> Result<WatchResponse, Error> {
-        let stream = match &mut self.stream {
-            Some(stream) => stream,
+        let (_, stream) = match &mut self.stream {
+            Some(open) => open,
             None => {
                 let create = RequestUnion::CreateRequest(self.request.clone());
                 let opening = Opening {
@@ -144,7 +150,7 @@ impl Watcher {
                     has_more_requests: true,
                     is_refusal: may_ask_for_token,
                 };
-                self.stream.insert(self.client.open(&opening).await?.1)
+                self.stream.insert(self.client.open(&opening).await?)
             }
         };
         stream.next().await?.ok_or_else(ended)

@@ -165,7 +165,7 @@ impl Store {
         for span in outermost(&for_v3) {
             match self.read_v3(&span, &mut revision, &mut found).await {
                 Err(Failure::Refused(error)) if is_denial(&error) => {
-                    drop(denied.insert(span, error))
+                    denied.insert(span, error);
                 }
                 read => read?,
             }

@@ -12,7 +12,7 @@ use client::v3::etcdserverpb::WatchCreateRequest;
 use client::{Error, Watch};
 use tokio::sync::mpsc::Sender;
 use tokio::task::AbortHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::engine::Message;
 use crate::log::Log;
@@ -25,6 +25,8 @@ const OUTAGE_PAUSE: Duration = Duration::from_millis(500);
 /// After this long without an event, a watch of v2 checks that its member is still part of the
 /// cluster. A cluster without v2 is asked again as often.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The same once files depend on v2. Each check is a write to the log, so it is no shorter.
+const SILENCE_IN_USE_MAX: Duration = Duration::from_secs(15);
 /// The error code of v2 for a watch that has fallen behind the history.
 const HISTORY_CLEARED: u16 = 401;
 
@@ -176,7 +178,11 @@ impl Reporter {
             }
             let key = if span.key.is_empty() { "/" } else { &span.key };
             let mut watcher = v2.keys.watch(key, Watch { after_index, recursive: span.is_tree });
-            while let Ok(event) = timeout(SILENCE_MAX, watcher.next()).await {
+            loop {
+                let event = tokio::select! {
+                    event = watcher.next() => event,
+                    () = long_silence(v2) => break,
+                };
                 let node = match event {
                     Ok(event) => event.node,
                     Err(error) => return error,
@@ -211,5 +217,13 @@ impl Reporter {
     async fn report(&self, news: News) {
         // The engine outlives its watches.
         let _ = self.inbox.send(Message::Watch(news)).await;
+    }
+}
+
+/// Waits until a watch of v2 without events has to check its member.
+async fn long_silence(v2: &V2) {
+    sleep(SILENCE_IN_USE_MAX).await;
+    if !v2.is_used() {
+        sleep(SILENCE_MAX - SILENCE_IN_USE_MAX).await;
     }
 }

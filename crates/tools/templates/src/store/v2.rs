@@ -69,7 +69,7 @@ impl V2 {
         backend: Backend,
         found: &mut Found,
     ) -> Result<Option<BTreeMap<Span, Option<String>>>, Failure> {
-        let may_close = backend == Backend::Either && !self.is_used.load(Relaxed);
+        let may_close = backend == Backend::Either && !self.is_used();
         let closed_at = || self.closed_at.lock().unwrap_or_else(PoisonError::into_inner);
         if may_close && closed_at().is_some_and(|at| at.elapsed() < CLOSED_MEMORY) {
             return Ok(None);
@@ -95,6 +95,11 @@ impl V2 {
             }
         }
         Ok(Some(absent))
+    }
+
+    /// Whether v2 has ever had a key that a template needs.
+    pub(crate) fn is_used(&self) -> bool {
+        self.is_used.load(Relaxed)
     }
 
     /// Whether v2 has any key.
