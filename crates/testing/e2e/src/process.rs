@@ -13,6 +13,8 @@ use crate::wait;
 
 /// Number of lines that a failed test prints from the end of a process's log.
 const LOG_TAIL_LINES: usize = 120;
+/// A thread that waits for the disk stops only afterwards.
+const STOP_PATIENCE: Duration = Duration::from_secs(2);
 
 /// How a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,13 +85,25 @@ impl Process {
     }
 
     /// Sends a signal to the process, but not to its group. Nothing happens if the process has
-    /// ended.
+    /// ended. For SIGSTOP, waits until it has taken effect: on a busy machine, the other threads
+    /// would still answer requests after `kill` has returned.
     pub fn signal(&mut self, signal: Signal) {
         if self.exit().is_none() {
             // Sending fails if the process has ended in the meantime. The caller notices the end
             // later.
             let _ = kill(self.pid(), signal);
+            if signal == Signal::SIGSTOP {
+                wait::until(STOP_PATIENCE, || (!self.has_running_threads()).then_some(()));
+            }
         }
+    }
+
+    fn has_running_threads(&self) -> bool {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid()));
+        threads.into_iter().flatten().flatten().any(|thread| {
+            let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+            stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'S', 'D']))
+        })
     }
 
     /// Sends a signal to the whole process group, as a terminal does for ctrl-c.
