@@ -110,15 +110,12 @@ fn a_stop_loses_no_request_and_the_dead_get_none_after_the_bound() {
         for _ in 0..4 {
             scope.spawn(|| load((host, 8000).into(), &requests, &is_over));
         }
-        let more_requests = || {
-            let enough = requests.lock().unwrap().len() + 50;
-            eventually("requests", PATIENCE, || {
-                (requests.lock().unwrap().len() > enough).then_some(())
-            });
-        };
-        more_requests();
+        wait_all_serve(&requests);
         let (deadlines, _living) = cause_trouble(&mut site, host, runs);
-        more_requests();
+        let enough = requests.lock().unwrap().len() + 50;
+        eventually("requests", PATIENCE, || {
+            (requests.lock().unwrap().len() > enough).then_some(())
+        });
         is_over.store(true, Ordering::Relaxed);
         let living = format!("{host}:8005\n{host}:8001\n");
         assert_eq!(site.output("etcdctl service list web"), living);
@@ -127,15 +124,24 @@ fn a_stop_loses_no_request_and_the_dead_get_none_after_the_bound() {
     });
 
     let requests = requests.into_inner().unwrap();
-    for (id, _) in INSTANCES {
-        assert!(requests.iter().any(|it| it.server == id && it.is_served), "{id} got nothing");
-    }
     for lost in requests.iter().filter(|request| !request.is_served) {
         let Some((_, deadline)) = deadlines.iter().find(|(id, _)| *id == lost.server) else {
             panic!("a request was lost: {}", lost.server);
         };
         assert!(lost.sent <= *deadline, "{} {:?} too late", lost.server, lost.sent - *deadline);
     }
+}
+
+/// Waits until all instances serve, and forgets the requests so far. For a moment after a reload,
+/// the former HAProxy still accepts connections, and it knows fewer instances.
+fn wait_all_serve(requests: &Mutex<Vec<Request>>) {
+    eventually("requests to all instances", PATIENCE, || {
+        let mut requests = requests.lock().expect("no panic");
+        let latest = &requests[requests.len().checked_sub(100)?..];
+        let is_settled = latest.iter().all(|it| it.is_served)
+            && INSTANCES.iter().all(|(id, _)| latest.iter().any(|it| it.server == *id));
+        is_settled.then(|| requests.clear())
+    });
 }
 
 /// Returns until when each instance may lose requests, and the processes that live on.
