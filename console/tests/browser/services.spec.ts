@@ -90,7 +90,9 @@ test("the commands follow the member's flags, and DNS agrees with the view", asy
   const cluster = await startCluster(1, flags);
   await cluster.put({ [`${ZONE}other/a`]: record("10.0.0.9") });
   await ui.open(cluster, "services", "");
-  await expect(ui.page.locator("code").first()).toContainText("--dns-prefix /dns --zone shop.lan --");
+  await expect(ui.page.locator("code").first()).toContainText(
+    "--dns-prefix /dns --zone shop.lan --",
+  );
   const values = [
     record("10.0.0.1:80"),
     record("10.0.0.2", { port: 65_536 }),
