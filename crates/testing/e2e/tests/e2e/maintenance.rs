@@ -242,15 +242,16 @@ pub(crate) fn add_and_promote(cluster: &mut Cluster, follower: &Caller) {
     let added = eventually("the learner", PATIENCE, || {
         follower.call("cluster/member/add", &add).get("member").cloned()
     });
-    let promote = || follower.call("cluster/member/promote", json!({"ID": added["ID"]}));
-    let lagging = "etcdserver: can only promote a learner member which is in sync with leader";
-    eventually("the refusal", PATIENCE, || (promote()["message"] == lagging).then_some(()));
-    // A joining member asks any other member for the list of members.
+    // A joining member asks any other member for the list of members. And a leader of 3.4 that has
+    // not applied the addition yet would promote the learner without looking at its progress.
     for member in cluster.members() {
         eventually("all to know the learner", PATIENCE, || {
             http::get(member.peer(), "/members").ok()?.body.contains(&peer).then_some(())
         });
     }
+    let promote = || follower.call("cluster/member/promote", json!({"ID": added["ID"]}));
+    let lagging = "etcdserver: can only promote a learner member which is in sync with leader";
+    eventually("the refusal", PATIENCE, || (promote()["message"] == lagging).then_some(()));
     cluster.join(&spec);
     let members = eventually("the promotion", PATIENCE, || promote().get("members").cloned());
     assert!(!members.to_string().contains("isLearner"), "{members}");
