@@ -10,7 +10,6 @@
 
 mod choose;
 mod completion;
-mod io_text;
 mod lone_member;
 mod man;
 mod other_api;

@@ -8,7 +8,7 @@ mod interactive;
 use std::ffi::OsString;
 use std::process;
 
-use cli::{Call, Command, Flag, Kind, Stop, hint, note, print};
+use cli::{Call, Command, Flag, Kind, Stop, hint, note, print, start_text, status_text};
 use client::v3::etcdserverpb::WatchCreateRequest;
 use client::v3::{Event, WatchResponse, Watcher};
 use gojson::quote;
@@ -18,7 +18,6 @@ use super::advice;
 use super::range::PREFIX;
 use super::session::{self, FAILED, INTERRUPTED, Session, failed};
 use super::show::{Format, kind};
-use crate::io_text::{start_text, status_text};
 
 const FLAGS: &[Flag] = &[
     Flag::new(

@@ -9,7 +9,7 @@
 //!
 //! Reading order: `grammar` (the types of the tables), `program` (finds the command), `parse`, `call` (the parsed flags
 //! and arguments), `environment`, `stop` (errors and exit codes), `output`; then `help`, `completion`, `man`, `table`,
-//! `progress`; `suggest` and `advice` (hints after an error), `escape`, `guard`.
+//! `progress`; `suggest` and `advice` (hints after an error), `escape`, `io_text`, `guard`.
 
 mod advice;
 mod call;
@@ -19,6 +19,7 @@ mod escape;
 mod grammar;
 mod guard;
 mod help;
+mod io_text;
 mod man;
 mod output;
 mod parse;
@@ -37,6 +38,7 @@ pub use environment::Leftovers;
 pub use escape::{escape, escape_lines};
 pub use grammar::{Action, Command, Flag, Kind};
 pub use guard::Guard;
+pub use io_text::{io_text, start_text, status_text};
 pub use man::pages;
 pub use output::{hint, note, print, print_bytes};
 pub use password::{ask as ask_password, leave_signals};

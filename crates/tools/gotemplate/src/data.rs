@@ -24,7 +24,7 @@ pub struct Data {
 /// One instance of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
-    /// The last part of its key.
+    /// A name that no other instance of the service has; not empty.
     pub id: String,
     /// The address, port, tags and so on.
     pub record: Record,

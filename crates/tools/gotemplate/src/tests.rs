@@ -35,7 +35,7 @@ fn data() -> Data {
         ),
         instance("a", r#"{"host":"10.0.0.1","port":80,"tags":["eu"]}"#),
     ];
-    let db = vec![instance("", r#"{"host":"db.example","port":5432}"#)];
+    let db = vec![instance("main", r#"{"host":"db.example","port":5432}"#)];
     let services = [("web", web), ("eu.db", db), ("gone", Vec::new())];
     Data {
         keys: Arc::new(KEYS.iter().map(|&(key, value)| (key.into(), value.into())).collect()),

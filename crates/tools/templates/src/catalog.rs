@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use cli::io_text;
 use gotemplate::Template;
 
 use crate::destination;
 use crate::fields::{TOML_MAX_BYTES, read_text};
-use crate::log::cause;
 use crate::resource::Resource;
 use crate::schedule::FileId;
 use crate::settings::{Output, Settings};
@@ -172,7 +172,7 @@ impl Catalog {
     }
 
     fn read_resource(&self, path: &Path) -> Result<Resource, String> {
-        let bytes = read_text(path, TOML_MAX_BYTES).map_err(|error| cause(&error))?;
+        let bytes = read_text(path, TOML_MAX_BYTES).map_err(|error| io_text(&error))?;
         let templates = self.settings.confdir.clone().unwrap_or_default().join("templates");
         Resource::of_toml(&bytes, &templates, &self.settings.defaults)
     }
@@ -183,7 +183,7 @@ fn plan(resource: Resource) -> Result<Arc<Plan>, String> {
     let text =
         read_text(&resource.src, TEMPLATE_MAX_BYTES).map_err(|error| match error.kind() {
             ErrorKind::NotFound => format!("Missing template: {path}"),
-            _ => format!("Unable to process template {path}, {}", cause(&error)),
+            _ => format!("Unable to process template {path}, {}", io_text(&error)),
         })?;
     let name = resource.src.file_name().unwrap_or_default().to_string_lossy();
     let template = Template::parse(&name, &text, resource.dialect)
@@ -197,7 +197,7 @@ fn resource_files(root: &Path) -> Result<Vec<(Origin, Stamp)>, String> {
     let mut directories = vec![root.to_owned()];
     while let Some(directory) = directories.pop() {
         let failed =
-            |error: io::Error| format!("Cannot read {}: {}", directory.display(), cause(&error));
+            |error: io::Error| format!("Cannot read {}: {}", directory.display(), io_text(&error));
         let names = directory.read_dir().map_err(failed)?.map(|entry| Ok(entry?.file_name()));
         let names = names.take(left + 1).collect::<io::Result<BTreeSet<_>>>().map_err(failed)?;
         left = left.checked_sub(names.len()).ok_or_else(|| {

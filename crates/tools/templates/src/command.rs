@@ -4,17 +4,16 @@
 //!             on, and can still write to its output after this program has ended.
 
 use std::io;
-use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
+use cli::{io_text, status_text};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe::Receiver;
 use tokio::sync::oneshot;
-
-use crate::log::cause;
 
 /// This much of the end of a command's output is kept for the log.
 const OUTPUT_MAX_BYTES: usize = 4 << 10;
@@ -71,7 +70,7 @@ pub(crate) async fn run(line: &str, limit: Duration, if_abandoned: IfAbandoned) 
     let (mut running, mut end) = match start(line, if_abandoned) {
         Ok(started) => started,
         Err(error) => {
-            let result = Err(format!("cannot start /bin/sh: {}", cause(&error)));
+            let result = Err(format!("cannot start /bin/sh: {}", io_text(&error)));
             return Ended { result, output: String::new() };
         }
     };
@@ -108,12 +107,7 @@ fn start(
 }
 
 fn success(status: ExitStatus) -> Result<(), String> {
-    match (status.code(), status.signal().map(Signal::try_from)) {
-        (Some(0), _) => Ok(()),
-        (Some(code), _) => Err(format!("exit status {code}")),
-        (None, Some(Ok(signal))) => Err(format!("signal: {signal}")),
-        (None, _) => Err(status.to_string()),
-    }
+    if status.success() { Ok(()) } else { Err(status_text(status)) }
 }
 
 struct Running {

@@ -13,13 +13,13 @@ use std::os::unix::fs::{
 };
 use std::path::{Path, PathBuf};
 
+use cli::io_text;
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, AtFlags, FallocateFlags, fallocate};
 use nix::unistd::{AccessFlags, faccessat, getegid, geteuid};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use crate::log::cause;
 use crate::mark::Mark;
 
 /// The mode of a new file whose resource names none.
@@ -173,7 +173,7 @@ impl Destination {
             io::Error::other(format!(
                 "cannot make a file in {}: {}",
                 self.workplace.display(),
-                cause(&error)
+                io_text(&error)
             ))
         })?;
         let staged = Staged { path, is_kept: false };
@@ -232,7 +232,7 @@ impl Destination {
             (self.uid.filter(|it| *it != is.uid()), self.gid.filter(|it| *it != is.gid()));
         if uid.or(gid).is_some() {
             let refused =
-                |error| io::Error::other(format!("cannot change its owner: {}", cause(&error)));
+                |error| io::Error::other(format!("cannot change its owner: {}", io_text(&error)));
             fchown(file, uid, gid).map_err(refused)?;
         }
         if let Some((old, _)) = &self.old {

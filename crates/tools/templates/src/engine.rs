@@ -10,7 +10,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cli::Stop;
+use cli::{Stop, io_text};
 use nix::sys::signal::Signal;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
@@ -20,7 +20,7 @@ use crate::catalog::Listing;
 use crate::child::{self, Order};
 use crate::command::{self, Ended, IfAbandoned};
 use crate::job::Report;
-use crate::log::{Level, cause};
+use crate::log::Level;
 use crate::schedule::{Effect, FileId, Reload, Schedule};
 use crate::settings::{Mode, Settings};
 use crate::span::Routes;
@@ -220,7 +220,7 @@ impl Engine {
             Ok(0) => Ok(()),
             Ok(code) => Err(Stop::silent(code)),
             Err(error) => {
-                Err(self.settings.log.fatal(format!("Cannot start /bin/sh: {}", cause(&error))))
+                Err(self.settings.log.fatal(format!("Cannot start /bin/sh: {}", io_text(&error))))
             }
         }
     }

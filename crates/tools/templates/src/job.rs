@@ -6,12 +6,12 @@ use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cli::io_text;
 use gotemplate::{Data, Instance, Keys, Services, Wanted};
 
 use crate::catalog::Plan;
 use crate::command::{self, IfAbandoned};
 use crate::destination::{Destination, Staged};
-use crate::log::cause;
 use crate::mark::Mark;
 use crate::resource::Resource;
 use crate::settings::{Output, Settings};
@@ -278,7 +278,7 @@ impl Job {
         let mark = resource.reload.is_some().then(|| destination.mark());
         let is_new = mark.as_ref().map_or(Ok(false), Mark::set).unwrap_or_else(|error| {
             // A container may have no other file that can be written.
-            let (dest, cause) = (resource.dest.display(), cause(&error));
+            let (dest, cause) = (resource.dest.display(), io_text(&error));
             self.settings
                 .log
                 .warning(format_args!("A later run cannot repeat the reload of {dest}: {cause}"));
@@ -297,7 +297,7 @@ impl Job {
         Failure::File(format!(
             "Cannot write {}: {}",
             self.plan.resource.dest.display(),
-            cause(error)
+            io_text(error)
         ))
     }
 }

@@ -88,12 +88,6 @@ impl Log {
     }
 }
 
-/// The text of an error of the operating system, without its number.
-pub(crate) fn cause(error: &std::io::Error) -> String {
-    let text = error.to_string();
-    text.split_once(" (os error").map_or_else(|| text.clone(), |(text, _)| text.to_lowercase())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,13 +4,13 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cli::{Flags, Stop};
+use cli::{Flags, Stop, io_text};
 use client::v3::{Config, User};
 use discovery::Zone;
 
 use crate::child::Exec;
 use crate::fields::{self, Fields, TOML_MAX_BYTES};
-use crate::log::{Level, Log, cause};
+use crate::log::{Level, Log};
 use crate::resource::{Defaults, Resource};
 use crate::schedule::Wait;
 use crate::signals::{self, OwnSignals};
@@ -94,7 +94,7 @@ impl Settings {
                 return Err(log.fatal(format!(
                     "Cannot read {}: {}",
                     path.display(),
-                    cause(&error)
+                    io_text(&error)
                 )));
             }
             Some(Err(error))
@@ -103,7 +103,7 @@ impl Settings {
                 log.warning(format_args!(
                     "Skipping config file {}: {}",
                     path.display(),
-                    cause(&error)
+                    io_text(&error)
                 ));
                 String::new()
             }

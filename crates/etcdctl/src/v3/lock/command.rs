@@ -4,13 +4,12 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::process::{Command, Stdio};
 
-use cli::{Guard, Stop};
+use cli::{Guard, Stop, start_text, status_text};
 use client::v3::Session as Lease;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use signal_hook::consts::SIGTERM;
 
-use crate::io_text::{start_text, status_text};
 use crate::v3::session::{FAILED, Interrupted};
 
 /// Exit code if a signal ended the command, as in Go's etcdctl.

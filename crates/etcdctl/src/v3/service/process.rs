@@ -8,12 +8,11 @@ use std::io::{ErrorKind, IsTerminal as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-use cli::{Guard, Stop};
+use cli::{Guard, Stop, start_text};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::io_text::start_text;
 use crate::v3::session::FAILED;
 
 /// The exit codes of shells for a command that does not exist, and for one that cannot be run.

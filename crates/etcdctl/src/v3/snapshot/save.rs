@@ -7,11 +7,10 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use cli::{Call, Command, ProgressBar, Stop, note, print};
+use cli::{Call, Command, ProgressBar, Stop, io_text, note, print};
 use client::v3::{Client, Snapshot};
 use sha2::{Digest as _, Sha256};
 
-use crate::io_text::io_text;
 use crate::v3::session::{self, BAD_ARGUMENTS, INTERRUPTED, Session};
 
 pub(super) const COMMAND: Command =

@@ -85,8 +85,7 @@ fn find<'d>(
 
 fn instance(service: &str, Instance { id, record }: &Instance) -> Outcome {
     let or = |number, default| Value::Int(if number == 0 { default } else { number });
-    // A record at the name of the service has no ID, and a balancer needs a name for it.
-    let id = Value::copy(if id.is_empty() { service } else { id });
+    let id = Value::copy(id);
     let address = Value::copy(&record.host);
     let fields = vec![
         Value::copy(service),

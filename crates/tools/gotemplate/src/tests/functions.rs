@@ -84,7 +84,7 @@ fn both_dialects_have_services() {
     let table = r#"
         {{range service "web"}}{{.Name}} {{.ID}} {{.Address}}:{{.Port}} {{.Tags}} {{.Weight}} {{.Priority}};{{end}} → web a 10.0.0.1:80 [eu] 100 10;web b 10.0.0.2:81 [eu v1.2] 5 1;
         {{range service "v1.2.web"}}{{.ID}}{{end}} {{len (service "eu.web")}} {{service "us.web"}} → b 2 []
-        {{range service "eu.db"}}{{.Node}} {{.NodeAddress}} {{.Status}}{{end}} → eu.db db.example passing
+        {{range service "eu.db"}}{{.Node}} {{.NodeAddress}} {{.Status}}{{end}} → main db.example passing
         {{len (service "web" "any")}} {{len (service "web|passing,warning")}} {{service "web|critical"}} → 2 2 []
         {{range service "no"}}x{{else}}none{{end}} {{service ""}} → none []
         {{range services}}{{.Name}}{{.Tags}} {{end}}. → eu.db[] web[eu v1.2] .

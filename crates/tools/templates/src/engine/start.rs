@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cli::Stop;
+use cli::{Stop, io_text};
 use client::v3::Config;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::{JoinSet, spawn_blocking};
@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{Engine, INBOX_MAX, Message};
 use crate::catalog::Catalog;
-use crate::log::{Log, cause};
+use crate::log::Log;
 use crate::schedule::{Rules, Schedule};
 use crate::settings::{Mode, Settings};
 use crate::span::Routes;
@@ -54,7 +54,7 @@ pub async fn run(settings: Settings, mut config: Config) -> Result<(), Stop> {
     let store = Store::new(config, settings.backend, limit, log);
     let store = Arc::new(store.map_err(|error| log.fatal(error))?);
     let caught = settings.signals.catch(settings.exec.is_some(), &sender);
-    caught.map_err(|error| log.fatal(format!("Cannot wait for signals: {}", cause(&error))))?;
+    caught.map_err(|error| log.fatal(format!("Cannot wait for signals: {}", io_text(&error))))?;
 
     let mut catalog = Catalog::new(Arc::clone(&settings));
     catalog.scan().map_err(|error| log.fatal(error))?;

@@ -89,6 +89,7 @@ const TROUBLE: &[Row] = &[
         "exit 1|old|z", "destination of both etc/conf.d/a.toml and etc/conf.d/b.toml"),
     ("in place", r#"echo a longer text > out/a; ln out/a link; resource a "$NAME" 'in_place = true' 'check_cmd = "grep shop {{.src}}"'
         once; cat link; ls -A out"#, "exit 0|shop|a", ""),
+    ("killed check", r#"resource a x 'check_cmd = "kill -9 $$"'; once"#, "exit 1", "Config check failed: signal: killed"),
     ("no such owner", r#"resource a x 'owner = "no such"' 'gid = -1'; once; cat out/a"#,
         "exit 0|x", "WARNING The owner of out/a is ignored: there is no user \"no such\""),
     ("secret", r#"umask 0; resource a x 'mode = "0400"' 'check_cmd = "stat -c %a {{.src}} > log"'; once; cat log"#,

@@ -6,13 +6,16 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 
 /// Returns `no such file or directory` for `No such file or directory (os error 2)`, for example.
-pub(crate) fn io_text(error: &Error) -> String {
+/// Other errors keep their capitals, because they may name a path.
+#[must_use]
+pub fn io_text(error: &Error) -> String {
     let text = error.to_string();
-    text.split(" (os error").next().unwrap_or_default().to_lowercase()
+    text.split_once(" (os error").map_or_else(|| text.clone(), |(text, _)| text.to_lowercase())
 }
 
 /// The reason why a program could not be started.
-pub(crate) fn start_text(program: &OsStr, error: &Error) -> String {
+#[must_use]
+pub fn start_text(program: &OsStr, error: &Error) -> String {
     let program = program.to_string_lossy();
     match error.kind() {
         ErrorKind::NotFound | ErrorKind::PermissionDenied if !program.contains('/') => {
@@ -26,7 +29,8 @@ pub(crate) fn start_text(program: &OsStr, error: &Error) -> String {
 }
 
 /// How a program ended, for example `exit status 3` or `signal: killed`.
-pub(crate) fn status_text(status: ExitStatus) -> String {
+#[must_use]
+pub fn status_text(status: ExitStatus) -> String {
     let Some(signal) = status.signal() else {
         return format!("exit status {}", status.code().unwrap_or(0));
     };
