@@ -206,7 +206,8 @@ impl Client {
             let work =
                 self.call_until_answered(method, repeat, request, deadline, &mut last, &mut asked);
             let outcome = self.in_time(work).await;
-            // A member that hangs keeps its connection, and would use up the time of each turn.
+            // A member that hangs keeps its connection. Unless it is asked last, every call that
+            // begins with it times out.
             if let Some(member) = asked
                 && !matches!(outcome, Some(Ok(_)))
                 && deadline.is_some_and(|deadline| Instant::now() >= deadline)

@@ -8,7 +8,7 @@ use crate::answer::{Answer, Kind};
 use crate::name::Name;
 use crate::select::VISITS_MAX;
 
-/// An answer for which fewer keys were looked at is quickly found again.
+/// An answer made of fewer keys than this is cheap to rebuild, and is not kept.
 const VISITS_MIN: usize = 32;
 /// Each change of a key is compared with all kept answers. If there are more, all are forgotten.
 const ANSWERS_MAX: usize = 256;
@@ -17,7 +17,7 @@ const VISITS_KEPT_MAX: usize = 2 * VISITS_MAX;
 
 #[derive(Default)]
 pub(crate) struct Cache {
-    /// Each answer with the beginning of all paths on which it depends.
+    /// Each answer, with the common prefix of the paths that it depends on.
     answers: BTreeMap<(Name, Kind), (Arc<Answer>, Vec<u8>)>,
     visits: usize,
     /// The second in which the answers were made. Their TTLs and serial numbers depend on it.

@@ -53,7 +53,8 @@ impl<'a> Lookup<'a> {
             _ if self.is_incomplete || self.selector.visits >= VISITS_MAX => {
                 return Answer { code: Code::Failure, ..Answer::default() };
             }
-            // If the zone itself were denied, resolvers would deny all names in it (RFC 8020).
+            // After NXDOMAIN for the zone itself, resolvers would assume it for all names in it
+            // (RFC 8020).
             None if *name != zone.name => Code::NoSuchName,
             _ => Code::NoError,
         };

@@ -11,7 +11,7 @@ use crate::name::Name;
 const VALUE_MAX_BYTES: usize = 32 << 10;
 const PRIORITY_DEFAULT: u16 = 10;
 const WEIGHT_DEFAULT: u32 = 100;
-/// Resolvers take a higher TTL for 0 (RFC 2181, section 8).
+/// Resolvers treat a higher TTL as 0 (RFC 2181, section 8).
 const TTL_MAX_SECONDS: u32 = i32::MAX.cast_unsigned();
 
 /// Why a key is missing from answers.
@@ -32,7 +32,7 @@ pub enum Flaw {
          0 to 4294967295"
     )]
     Number,
-    /// The key makes no name.
+    /// The key cannot be turned into a DNS name.
     #[error(
         "no SRV, MX or NS: the key makes no DNS name; use 1 to 63 characters between slashes and \
          253 in all, or \"targetstrip\""
@@ -43,7 +43,7 @@ pub enum Flaw {
     Memory,
 }
 
-/// What answers need of a key. Of a broken record, all fields are empty.
+/// The parts of a record that answers are made of. Parts that could not be read are empty.
 #[derive(Debug, Default)]
 pub(crate) struct Parsed {
     pub(crate) host: Option<Host>,

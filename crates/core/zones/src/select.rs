@@ -16,7 +16,7 @@ pub(crate) struct Selector<'a> {
     index: &'a Index,
     /// The number of keys and paths that were looked at.
     pub(crate) visits: usize,
-    /// The beginning that all paths have in common that were looked at.
+    /// The common prefix of all paths that were looked at.
     pub(crate) scope: Option<Vec<u8>>,
 }
 
@@ -119,7 +119,7 @@ pub(crate) fn keep_one_group(found: &mut Vec<Found<'_>>) {
     }
 }
 
-/// No key stands for a label with a slash.
+/// A label with a slash cannot be part of a key.
 fn path_of(name: &Name) -> Option<Vec<u8>> {
     name.labels().all(|label| !label.contains(&b'/')).then(|| name.path())
 }

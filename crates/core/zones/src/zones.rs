@@ -44,7 +44,7 @@ pub(crate) struct Zone {
 /// The records of all zones.
 pub struct Zones {
     settings: Settings,
-    /// A zone comes before those that it is within.
+    /// A subzone comes before its parent.
     zones: Vec<Zone>,
     index: Index,
     cache: Cache,

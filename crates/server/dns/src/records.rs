@@ -1,4 +1,4 @@
-//! Keeps the zones as new as the member's keys.
+//! Keeps the parsed records up to date with the member's keys.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -25,7 +25,7 @@ pub(crate) struct Records {
     warnings: Warnings,
     /// When the database last failed, if the zones lack records since.
     failed_at: Option<Instant>,
-    /// As of the last [`Records::check`], which spares each question a lock of the member.
+    /// Cached by [`Records::check`], so that a question need not take a lock of the member.
     has_leader: bool,
     has_warned_about_auth: bool,
 }

@@ -9,7 +9,7 @@ use zones::{Kind, Name};
 
 /// Greatest size of a question. Real ones have less than 500 bytes.
 pub(crate) const REQUEST_MAX_BYTES: usize = 4096;
-/// What every client takes over UDP.
+/// The size of a UDP response that every client accepts.
 const UDP_MIN_BYTES: u16 = 512;
 /// Greatest size of a response over UDP, whatever the client offers. HAProxy, which does not ask
 /// again over TCP, takes this much at most.

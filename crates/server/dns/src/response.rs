@@ -15,7 +15,7 @@ use crate::request::Request;
 const HEADER_BYTES: usize = 12;
 /// Size of an OPT record without options.
 const EDNS_BYTES: usize = 11;
-/// The size of questions that EDNS offers to take: what passes any network in one piece.
+/// The UDP size that our EDNS record advertises. Networks carry it without fragmentation.
 const OFFERED_BYTES: u16 = 1232;
 /// Marks two bytes as the position of a name that stands earlier in the packet.
 const POINTER: u16 = 0xc000;
@@ -95,7 +95,8 @@ impl Writer<'_> {
         let is_whole = answer.answers.iter().all(|set| self.set(set, &mut counts.answers))
             && answer.authority.iter().all(|set| self.set(set, &mut counts.authorities));
         if is_whole {
-            // Clients can ask for what is missing here, but would take a part of a set for all of it.
+            // Additional sets are written whole or not at all: a client can ask for a missing one,
+            // but would mistake a partial one for complete.
             for set in rotated(&answer.additionals, self.turn) {
                 let (len, count) = (self.out.len(), counts.additionals);
                 if !self.set(set, &mut counts.additionals) {

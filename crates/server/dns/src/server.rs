@@ -30,10 +30,10 @@ pub struct Port {
 }
 
 impl Port {
-    /// Binds UDP to the address of a listener that does not block, with the same options.
+    /// Binds a UDP socket to the address of a non-blocking TCP listener, with the same options.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The socket cannot be created or bound.
     pub fn beside(tcp: TcpListener) -> io::Result<Self> {
         Ok(Self { udp: udp::bind_beside(&tcp)?, tcp })
     }

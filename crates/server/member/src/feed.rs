@@ -51,7 +51,8 @@ impl Feed {
     /// # Errors
     /// A value could not be read from the database. The next call begins again with all keys.
     pub fn catch_up(&mut self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryFault> {
-        // Keys change while all are read, and the second round makes them those of one revision.
+        // Keys may change during a full read. The second round applies those changes, so that the
+        // copy shows one revision.
         for _ in 0..2 {
             let Some(news) = self.changed.take() else { break };
             if news.is_everything {

@@ -81,7 +81,8 @@ pub struct Command {
     pub flags: &'static [Flag],
     /// Whether one dash before a long name is the same as two, as in programs that use Go's package `flag`.
     pub has_go_flags: bool,
-    /// Whether a prefix of the name is not enough. So a new command leaves the prefixes of older ones as they are.
+    /// Whether the name must be typed in full. A new command sets this so that abbreviations of
+    /// older commands do not become ambiguous.
     pub needs_full_name: bool,
     /// What happens when the command is called.
     pub action: Action,

@@ -161,7 +161,8 @@ impl Backend {
     }
 }
 
-/// Whether v2, which resolves `..`, stores a path as it is, and a file can have it in one line.
+/// Whether a path is safe in a key: v2 would resolve `..`, and a control character would break a
+/// line of a file.
 fn is_path(path: &str) -> bool {
     path.split('/').all(|part| !matches!(part, "" | "." | "..")) && !path.contains(char::is_control)
 }

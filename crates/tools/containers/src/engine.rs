@@ -1,6 +1,7 @@
 //! The client of Docker's HTTP API, which Podman serves too.
 //!
-//! Invariants: only GET is sent. Paths have no version, because each engine refuses some.
+//! Invariants: only GET is sent, so no container is changed. Paths carry no API version, because
+//!             each engine refuses some versions.
 
 use std::io;
 use std::time::{Duration, SystemTime};
@@ -76,7 +77,7 @@ impl Engine {
     /// Checks that the engine is there, and lists its containers for this user.
     ///
     /// # Errors
-    /// It does not.
+    /// The engine cannot be reached, or refuses this user.
     pub async fn check(&self) -> Result<(), EngineError> {
         self.list().await.map(drop)
     }

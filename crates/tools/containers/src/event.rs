@@ -25,7 +25,7 @@ pub(crate) enum Change {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
     Of(Id, Change),
-    /// Anything may have happened.
+    /// An event could not be read, so any container may have changed.
     Unreadable,
 }
 

@@ -36,13 +36,13 @@ const INPUTS_MAX: usize = 256;
 /// What to register, and how.
 #[derive(Debug)]
 pub struct Settings {
-    /// Whose containers.
+    /// The engine whose containers are registered.
     pub engine: Engine,
     /// How long entries stay while the engine is away; `None` for ever.
     pub engine_patience: Option<Duration>,
     /// The layout of the entries.
     pub backend: Backend,
-    /// Their names and addresses.
+    /// The rules for names and addresses.
     pub rules: Rules,
     /// Tags for all instances.
     pub tags: Option<Tags>,

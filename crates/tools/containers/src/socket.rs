@@ -42,7 +42,7 @@ impl Socket {
         SYSTEM_SOCKETS.iter().map(PathBuf::from).chain(of_user).collect()
     }
 
-    /// The first of the usual sockets that exists. `owner` tells the user ID that owns a path.
+    /// Returns the first default socket that exists. `owner` returns the user ID of a path's owner.
     /// Anybody can make one in `/tmp`, so that counts only if it is root's or this user's.
     #[must_use]
     pub fn find(

@@ -332,7 +332,7 @@ impl Tracker {
         self.say(id, &text);
     }
 
-    /// Says what has not been said about the container the last time.
+    /// Logs the remarks about a container that are new since its last inspection.
     fn note(&mut self, id: &Id, mut notes: Vec<String>) {
         let Some(container) = self.containers.get_mut(id) else { return };
         notes.truncate(NOTES_MAX);

@@ -32,8 +32,8 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// Reads the instances of a service; for the empty name, those of all services. As in DNS, `web`
-    /// includes `eu.web`. Values that are no records with a host are left out.
+    /// Reads the instances of a service; for the empty name, those of all services. As in DNS,
+    /// `web` includes `eu.web`. Values that [`Zone::instance`] rejects are left out.
     ///
     /// # Errors
     /// The cluster refuses or does not answer, or the instances have more than 128 MiB.
@@ -173,7 +173,8 @@ impl Follower {
             let listing = Listing::read_permitted(&client, &self.zone, &self.service).await;
             match listing {
                 Err(error) if is_outage(&error) => self.read_at = Instant::now() + PAUSE,
-                // While many instances flap, the cluster gets as much rest as it has work.
+                // Pauses for as long as the read took, which limits the load while many instances
+                // flap.
                 _ => {
                     self.read_at = Instant::now() + began.elapsed().min(PAUSE * 5);
                     return listing;

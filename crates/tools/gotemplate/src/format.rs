@@ -170,7 +170,7 @@ impl Printer<'_> {
         Ok(())
     }
 
-    /// Returns `false` if texts do not have this verb.
+    /// Returns `false` if the `printf` verb does not apply to strings.
     fn text(&mut self, text: &[u8], verb: char) -> bool {
         let Spec { precision, is_source, sharp, zero, .. } = self.spec;
         let cut = |count| characters(text).take(count).map(|(bytes, _)| bytes.len()).sum();

@@ -30,8 +30,8 @@ pub(crate) struct Function {
     pub(crate) parameters: &'static [Type],
     /// The type of further arguments, if it takes any number.
     pub(crate) rest: Option<Type>,
-    /// For `and` and `or`: the first argument of this truth is the result, and is the last
-    /// that is evaluated.
+    /// For `and` and `or`: evaluation stops at the first argument with this truth value, which is
+    /// the result.
     pub(crate) stops_at: Option<bool>,
     pub(crate) run: Body,
 }

@@ -1,6 +1,6 @@
 //! From the text of a template to a checked tree.
 //!
-//! `gotmpl` makes the tree. Before it, `screen` and `nesting` refuse what it would take wrongly,
+//! `gotmpl` makes the tree. Before it, `screen` and `nesting` refuse what it would wrongly accept,
 //! and put aside the texts, which it can hold only as UTF-8. After it, `resolve` checks the names.
 
 mod nesting;

@@ -236,7 +236,8 @@ impl Destination {
             fchown(file, uid, gid).map_err(refused)?;
         }
         if let Some((old, _)) = &self.old {
-            // Only root may keep the owner. What was meant for the old group is not for another.
+            // Only root can keep the old owner. If the old group cannot be kept, the new group gets
+            // no more rights than others have.
             if self.uid.is_none() && old.uid() != is.uid() {
                 let _ = fchown(file, Some(old.uid()), None);
             }

@@ -236,7 +236,7 @@ impl Engine {
             watches.follow(Needs::default());
         }
         self.watches = None;
-        // A child whose orders end stops.
+        // Dropping the sender of its orders stops the child.
         let mut has_child = self.child.take().is_some();
         while has_child && let Some(message) = inbox.recv().await {
             if let Message::ChildEnded(code) = message {

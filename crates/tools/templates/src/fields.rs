@@ -46,7 +46,7 @@ impl<'a> Fields<'a> {
     pub(crate) fn parse(text: &'a str) -> Result<Self, String> {
         let table = DeTable::parse(text).map_err(|error| {
             let offset = error.span().map_or(0, |span| span.start);
-            // Text that was copied from a web page has characters that look like the right ones.
+            // Text that was copied from a web page may have no-break spaces or curly quotes.
             let line = text.get(offset..).and_then(|rest| rest.lines().next()).unwrap_or_default();
             let is_odd = |it: &char| "“”‘’".contains(*it) || (it.is_whitespace() && !it.is_ascii());
             let cure = line

@@ -26,7 +26,7 @@ pub(crate) struct Job {
     pub(crate) plan: Arc<Plan>,
     /// What the template has asked for so far. The watches cover it before the job reads it.
     pub(crate) wanted: BTreeSet<Wanted>,
-    /// Of the keys from which the destination was rendered last, unless it is to be rendered anyway.
+    /// The digest of the keys at the last render; `None` forces a render.
     pub(crate) digest: Option<u64>,
     /// Whether no job has yet looked for a mark of an earlier run.
     pub(crate) is_first: bool,

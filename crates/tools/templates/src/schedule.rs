@@ -25,7 +25,7 @@ const RETRY_MAX: Duration = Duration::from_secs(30);
 pub(crate) struct FileId(u64);
 
 impl FileId {
-    /// Returns this ID, and becomes the next.
+    /// Returns this ID, and increments it.
     pub(crate) fn advance(&mut self) -> Self {
         std::mem::replace(self, Self(self.0 + 1))
     }

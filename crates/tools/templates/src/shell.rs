@@ -92,7 +92,7 @@ fn action(text: &str) -> Option<(&str, &str)> {
     Some((inside.trim_matches([' ', '-']), after))
 }
 
-/// Makes the shell give way to a single command, so that signals reach the command itself.
+/// Puts `exec` in front of a single command, so that signals reach the command itself.
 pub(crate) fn with_exec(line: &str) -> String {
     const BUILT_IN: &[&str] = &["exec", "exit", "eval", "."];
     let (line, mut scanner) = (line.trim(), Scanner::default());

@@ -25,7 +25,8 @@ const OUTAGE_PAUSE: Duration = Duration::from_millis(500);
 /// After this long without an event, a watch of v2 checks that its member is still part of the
 /// cluster. A cluster without v2 is asked again as often.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
-/// The same once files depend on v2. Each check is a write to the log, so it is no shorter.
+/// Replaces [`SILENCE_MAX`] once a file depends on v2. It is not shorter, because each check writes
+/// to the log.
 const SILENCE_IN_USE_MAX: Duration = Duration::from_secs(15);
 /// The error code of v2 for a watch that has fallen behind the history.
 const HISTORY_CLEARED: u16 = 401;

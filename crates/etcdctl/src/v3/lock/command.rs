@@ -41,7 +41,7 @@ impl Turn<'_> {
             .stdin(Stdio::null())
             .env("ETCD_LOCK_KEY", OsStr::from_bytes(self.key))
             .env("ETCD_LOCK_REV", self.revision.to_string());
-        // Without it, the command would run on beside that of the next holder.
+        // If this program is killed, the command must not keep running beside the next holder's.
         let mut guard = Guard::start();
         let mut child =
             command.spawn().map_err(|error| Stop::error(FAILED, start_text(&words[0], &error)))?;

@@ -1,5 +1,6 @@
 //! Sends a response from the address to which its question went. On a socket for all addresses, the
-//! system would choose one, and the client would drop a response from another than it has asked.
+//! system would choose one, and the client would drop a response that comes from a different
+//! address than it has asked.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::os::fd::AsRawFd as _;
@@ -23,7 +24,8 @@ pub(super) struct Route {
 }
 
 impl Route {
-    /// Makes a socket report the local address of each packet. One of IPv6 reports IPv4 too.
+    /// Makes a socket report the local address of each packet. An IPv6 socket does so for IPv4
+    /// packets too.
     pub(super) fn prepare(socket: &Socket, is_ipv6: bool) -> io::Result<()> {
         Ok(match is_ipv6 {
             true => setsockopt(socket, sockopt::Ipv6RecvPacketInfo, &true),

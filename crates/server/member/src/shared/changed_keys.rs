@@ -13,10 +13,10 @@ use types::Revision;
 
 /// If more changes wait, they are dropped, and the feed reads all its keys again.
 const QUEUED_MAX_BYTES: usize = 8 << 20;
-/// What a change takes beside its pair.
+/// Memory that a queued change takes in addition to its key and value.
 const CHANGE_BYTES: usize = 64;
 
-/// The keys from a prefix to before the first key without it, if there is one.
+/// A prefix, and the exclusive end of its key range; `None` if the range has no end.
 pub(crate) type Prefix = (Vec<u8>, Option<Vec<u8>>);
 
 pub(crate) struct ChangedKeys {

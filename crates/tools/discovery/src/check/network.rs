@@ -56,7 +56,7 @@ impl Target {
 
     async fn ask(&self, address: &Address) -> Result<(), Failure> {
         let plain = Dialer::default().connect(address).await?;
-        // Linux may give a connection to a free local port that very port as its own.
+        // Linux may connect a socket to itself if nothing listens on a local port.
         if plain.local_addr().is_ok_and(|local| plain.peer_addr().ok() == Some(local)) {
             return Err(format!("nothing listens on {address}").into());
         }

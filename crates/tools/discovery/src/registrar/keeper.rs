@@ -54,7 +54,7 @@ pub(super) struct Keeper {
     next_end: Option<Instant>,
     progress: watch::Sender<Progress>,
     report: Report,
-    /// Requests that have failed in a row, and when the first of them was sent.
+    /// The number of requests that have failed in a row.
     failures: u32,
     answered_at: Instant,
     is_trouble_reported: bool,

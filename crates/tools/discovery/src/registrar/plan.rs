@@ -57,12 +57,12 @@ impl Plan {
         }
     }
 
-    /// Has all wanted keys compared with the store.
+    /// Marks all wanted keys to be compared with the store.
     pub(super) fn doubt_all(&mut self) {
         self.doubts.extend(self.wanted.keys().cloned());
     }
 
-    /// Has all wanted keys written, as if they were new.
+    /// Marks all wanted keys to be written, as if they were new.
     pub(super) fn claim_all(&mut self) {
         self.doubt_all();
         self.claims.clone_from(&self.doubts);

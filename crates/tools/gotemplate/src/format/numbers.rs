@@ -6,7 +6,7 @@ use super::{Printer, Spec, is_printable};
 const PRECISION_MAX: usize = 1100;
 
 impl Printer<'_> {
-    /// Returns `false` if integers do not have this verb.
+    /// Returns `false` if the `printf` verb does not apply to integers.
     pub(super) fn integer(&mut self, number: i64, verb: char) -> bool {
         let c = u32::try_from(number).ok().and_then(char::from_u32);
         let (size, shown) = (number.unsigned_abs(), c.unwrap_or(char::REPLACEMENT_CHARACTER));
@@ -61,7 +61,7 @@ impl Printer<'_> {
         }
     }
 
-    /// Returns `false` if floats do not have this verb.
+    /// Returns `false` if the `printf` verb does not apply to floats.
     pub(super) fn float(&mut self, number: f64, verb: char) -> Result<bool, String> {
         let Spec { sharp, precision, .. } = self.spec;
         if !sharp && !"veEfFgGbxX".contains(verb) {

@@ -61,7 +61,7 @@ pub(super) fn is_equal(a: &Value, b: &Value) -> Result<bool, String> {
         (Value::Time(a), Value::Time(b)) => Ok(a == b),
         (Value::Struct(a), Value::Struct(b)) => {
             let mut fields = a.fields.iter().zip(&b.fields);
-            // Lists and maps in a struct belong to the fields that name it.
+            // Lists and maps in a struct are not compared; the other fields identify it.
             Ok(a.shape == b.shape && fields.all(|(a, b)| is_equal(a, b).unwrap_or(true)))
         }
         _ => Err(format!("non-comparable types {} and {}", a.type_name(), b.type_name())),

@@ -32,7 +32,7 @@ fn compile(context: &mut Context, pattern: &Bytes, subject: &[u8]) -> Result<Rc<
     let built =
         RegexBuilder::new(&translate(text)).size_limit(COMPILED_MAX_BYTES).nest_limit(50).build();
     let regex = Rc::new(built.map_err(|error| {
-        // The lines before the last one draw the pattern.
+        // Only the last line of the error has the reason; the others repeat the pattern.
         let error = error.to_string();
         let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
         format!("error parsing regexp: {reason}: `{text}`")

@@ -1,6 +1,7 @@
 //! Checks that `else` and `end` fit the actions before them.
 //!
-//! `gotmpl` takes a missing `end`, and drops the rest of the file after a stray one.
+//! The parser of `gotmpl` accepts a block without its `end`, and silently drops the rest of the
+//! file after a stray `end`.
 
 use super::Refusal;
 use super::screen::Token;

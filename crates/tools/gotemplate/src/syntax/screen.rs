@@ -160,7 +160,7 @@ fn name_end(source: &[u8], start: usize, mut end: usize) -> Result<usize, Refusa
     Ok(end)
 }
 
-/// Also refuses the spellings that `gotmpl` takes and Go does not.
+/// Also refuses the spellings that `gotmpl` accepts and Go does not.
 fn number_end(source: &[u8], start: usize) -> Result<usize, Refusal> {
     let goes_on = |pair: &&[u8]| match pair {
         [before, b'+' | b'-'] => b"eEpP".contains(before),
@@ -242,7 +242,7 @@ impl Screened {
                 b")" if open.pop().is_none() => {
                     return Err((at, "unexpected right paren".to_owned()));
                 }
-                // Go takes a pipeline that ends with a bar.
+                // Go accepts a pipeline that ends with `|`.
                 b"|" if index > first && matches!(word(index + 1), b"" | b")") => {
                     self.masked[at] = b' '
                 }

@@ -26,7 +26,7 @@ pub(super) struct File {
     plan: Arc<Plan>,
     wanted: BTreeSet<Wanted>,
     rounds: u32,
-    /// Of the keys at the last success.
+    /// The digest of the keys at the last successful job.
     digest: Option<u64>,
     /// Whether the next job renders even if the keys are the same.
     is_forced: bool,

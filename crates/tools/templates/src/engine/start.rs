@@ -28,11 +28,11 @@ const SCAN_PAUSE: Duration = Duration::from_millis(500);
 const SCAN_PAUSE_EACH: Duration = Duration::from_millis(4);
 
 /// Renders the files of `settings`: once, or until a signal comes or the child ends. `config` has
-/// the settings of the client that hold unless `settings` names others.
+/// the defaults for the connection, which `settings` may override.
 ///
 /// # Errors
 /// With exit code 1 if the run cannot begin, if a single run has not written and reloaded every
-/// file, or after a fatal error of a template. With the child's exit code, unless that is 0.
+/// file, or after a fatal error of a template. If the child of `-exec` fails, with its exit code.
 pub async fn run(settings: Settings, mut config: Config) -> Result<(), Stop> {
     let (settings, (sender, mut inbox)) = (Arc::new(settings), mpsc::channel(INBOX_MAX));
     let log = &settings.log;

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use super::{Effect, File, FileId, Reload, SLOW, Schedule, Turn, retry_pause};
 
-/// Longest time for which a reload waits for another file that has the same reload.
+/// How long a reload waits for other files with the same reload command, so that it runs once for
+/// all.
 const GATHER_MAX: Duration = Duration::from_secs(5);
 /// Shortest time between two runs of a reload.
 const RELOAD_PAUSE_MIN: Duration = Duration::from_millis(100);

@@ -164,7 +164,7 @@ impl V2 {
         Ok(answers)
     }
 
-    /// A quorum read of v2 is a write to the log. It is saved if the member has reached the index
+    /// A quorum read of v2 is a write to the log. It is skipped if the member has reached the index
     /// `least`, which a watch or the read before has seen; 0 for none.
     async fn read_span(&self, span: &Span, least: u64) -> Result<Answer, Error> {
         let how = Get { recursive: span.is_tree, sorted: true, quorum: false };
