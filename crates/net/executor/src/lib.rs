@@ -1,1 +1,138 @@
-//! Runs tasks.
+//! Runs tasks on one thread for as long as one thread is enough.
+//!
+//! Waking a thread costs more than most of what a member does for a request. So the thread that a
+//! socket or a timer wakes also runs all tasks that follow from it. Further threads start when a
+//! task holds that one up, or when it never gets to sleep.
+//!
+//! Owns:       the worker threads and their watchdog; a `tokio` runtime, for its sockets, timers and
+//!             blocking threads.
+//! Uses:       `async_task`, `tokio`, timers of the kernel.
+//! Never:      spins; wakes a thread while nothing is to be done; knows what its tasks do.
+//! Invariants: a task holds up the others for at most two [`CHECK_INTERVAL`]s, unless all threads
+//!             for their [`Priority`] are held up.
+//! Source:     docs/decisions/0064-run-to-completion.md.
+
+mod pool;
+mod scheduler;
+mod timer;
+
+use std::future::poll_fn;
+use std::io;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+pub use async_task::Task;
+use pool::Pool;
+pub use timer::Timer;
+use timer::Timers;
+
+/// How often the watchdog looks at the threads while any of them runs tasks.
+pub const CHECK_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Which tasks run first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Priority {
+    /// Runs before normal tasks. Only if a normal task has woken it, or if it has yielded, it lets
+    /// them go on for up to one [`CHECK_INTERVAL`], and then finds their work in one batch. Threads
+    /// are reserved for urgent tasks, of which at most [`URGENT_THREADS`] may ever block.
+    Urgent,
+    /// Runs in the order in which tasks were woken.
+    Normal,
+}
+
+/// Number of threads that normal tasks can never occupy.
+pub const URGENT_THREADS: usize = 6;
+
+/// A handle to the threads. They end when the last handle is dropped.
+#[derive(Clone)]
+pub struct Executor(Arc<Owner>);
+
+struct Owner {
+    pool: Arc<Pool>,
+    timers: Arc<Timers>,
+    _firing: Task<()>,
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        self.pool.stop();
+    }
+}
+
+impl Executor {
+    /// Starts an executor that may use all cores of this process.
+    ///
+    /// # Errors
+    /// The system cannot start a thread or open a file descriptor.
+    pub fn start() -> io::Result<Self> {
+        Self::with_cores(std::thread::available_parallelism().map_or(1, usize::from))
+    }
+
+    /// Starts an executor that keeps at most `cores` threads busy, but at least one.
+    ///
+    /// # Errors
+    /// As [`Executor::start`].
+    pub fn with_cores(cores: usize) -> io::Result<Self> {
+        let pool = Pool::start(cores.max(1))?;
+        let timers = Arc::new(Timers::new(pool.runtime()).inspect_err(|_| pool.stop())?);
+        let firing = pool.spawn(Priority::Urgent, Arc::clone(&timers).fire_when_due());
+        Ok(Self(Arc::new(Owner { pool, timers, _firing: firing })))
+    }
+
+    /// Starts a task. It is cancelled when the result is dropped without [`Task::detach`]. A panic
+    /// ends only the task, and continues in whoever awaits it.
+    pub fn spawn<F>(&self, priority: Priority, future: F) -> Task<F::Output>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        self.0.pool.spawn(priority, future)
+    }
+
+    /// Returns a timer that is not set.
+    #[must_use]
+    pub fn timer(&self) -> Timer {
+        Timer::new(&self.0.timers)
+    }
+}
+
+impl std::fmt::Debug for Executor {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Executor")
+    }
+}
+
+/// Starts a normal task beside the caller: on its executor, or else on its `tokio` runtime. Without
+/// either, the future is dropped.
+pub fn spawn(future: impl Future<Output = ()> + Send + 'static) {
+    if let Some(pool) = Pool::current() {
+        pool.spawn(Priority::Normal, future).detach();
+    } else if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+        runtime.spawn(future);
+    }
+}
+
+/// Lets other tasks run before the caller continues.
+pub async fn yield_now() {
+    let mut has_yielded = false;
+    let yielding = poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    });
+    yielding.await;
+}
+
+/// Runs `work`, which blocks its thread. If it `is_brief` as a rule and nothing else is to be done,
+/// no other thread wakes unless the watchdog finds it late. Otherwise another one takes over the
+/// remaining tasks at once.
+pub async fn block<R>(is_brief: bool, work: impl FnOnce() -> R) -> R {
+    let Some(pool) = Pool::current() else { return work() };
+    if is_brief && pool.is_finishing_tasks() {
+        yield_now().await;
+    }
+    let _away = pool.step_away(is_brief);
+    work()
+}

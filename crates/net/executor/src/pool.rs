@@ -1,0 +1,259 @@
+//! The threads that carry out the orders of the scheduler, and the watchdog.
+//!
+//! Invariants: the watchdog's timer runs exactly while the scheduler needs checks, so an idle
+//!             executor has no timer. Tasks run outside of the `tokio` scheduler, so that another
+//!             thread can take the reactor while one of them blocks.
+
+use std::cell::{Cell, OnceCell};
+use std::future::poll_fn;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use async_task::{Builder, Runnable, ScheduleInfo, Task, WithInfo};
+use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
+use tokio::runtime::{Handle, Runtime};
+
+use crate::scheduler::{Call, Cause, Order, Scheduler};
+use crate::{CHECK_INTERVAL, Priority};
+
+/// A worker that nobody has called for this long ends, which frees its stack and its heap.
+const PARKED_MAX: Duration = Duration::from_secs(10);
+
+thread_local! {
+    /// The pool of this thread, and its number as a worker.
+    static WORKER: OnceCell<(Arc<Pool>, usize)> = const { OnceCell::new() };
+    /// How a wake-up counts that this thread causes now.
+    static CAUSE: Cell<Cause> = const { Cell::new(Cause::Other) };
+}
+
+pub(crate) struct Pool {
+    state: Mutex<State>,
+    /// Where each worker parks.
+    unparked: Vec<Condvar>,
+    /// The threads own the runtime, because its wakers own tasks, and those own the pool.
+    runtime: Weak<Runtime>,
+    handle: Handle,
+    /// Ends the sleep in the reactor, once `is_roused` is set.
+    reactor: OnceLock<Waker>,
+    is_roused: AtomicBool,
+    watchdog: TimerFd,
+}
+
+struct State {
+    scheduler: Scheduler<Runnable>,
+    is_watched: bool,
+    is_stopped: bool,
+}
+
+/// Makes a worker active again when it is dropped.
+pub(crate) struct Away<'a>(&'a Pool, usize);
+
+impl Drop for Away<'_> {
+    fn drop(&mut self) {
+        let mut state = self.0.lock();
+        state.scheduler.resume(self.1);
+        self.0.unlock(state);
+    }
+}
+
+impl Pool {
+    pub(crate) fn start(cores: usize) -> io::Result<Arc<Self>> {
+        let watchdog = TimerFd::new(ClockId::CLOCK_MONOTONIC, TimerFlags::TFD_CLOEXEC)?;
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = Arc::new(builder.enable_all().thread_name("blocking").build()?);
+        let scheduler = Scheduler::new(cores);
+        let pool = Arc::new(Self {
+            unparked: (0..scheduler.workers_max()).map(|_| Condvar::new()).collect(),
+            state: Mutex::new(State { scheduler, is_watched: false, is_stopped: false }),
+            runtime: Arc::downgrade(&runtime),
+            handle: runtime.handle().clone(),
+            reactor: OnceLock::new(),
+            is_roused: AtomicBool::new(false),
+            watchdog,
+        });
+        let watched = Arc::clone(&pool);
+        std::thread::Builder::new()
+            .name("watchdog".into())
+            .spawn(move || watched.watch(runtime))?;
+        Ok(pool)
+    }
+
+    /// Returns the pool for which this thread works.
+    pub(crate) fn current() -> Option<Arc<Self>> {
+        WORKER.try_with(|worker| worker.get().map(|(pool, _)| Arc::clone(pool))).ok()?
+    }
+
+    pub(crate) fn runtime(&self) -> &Handle {
+        &self.handle
+    }
+
+    pub(crate) fn spawn<F>(self: &Arc<Self>, priority: Priority, future: F) -> Task<F::Output>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        let pool = Arc::clone(self);
+        let schedule = WithInfo(move |task, info: ScheduleInfo| {
+            pool.push(
+                task,
+                priority,
+                if info.woken_while_running { Cause::Batch } else { CAUSE.get() },
+            );
+        });
+        let (task, result) = Builder::new().propagate_panic(true).spawn(|()| future, schedule);
+        task.schedule();
+        result
+    }
+
+    pub(crate) fn is_finishing_tasks(&self) -> bool {
+        self.lock().scheduler.is_finishing_tasks()
+    }
+
+    /// Announces that the calling worker blocks until the result is dropped.
+    pub(crate) fn step_away(self: &Arc<Self>, is_brief: bool) -> Option<Away<'_>> {
+        let worker = WORKER.with(|worker| worker.get().map(|(_, number)| *number))?;
+        self.change(|scheduler| scheduler.step_away(worker, is_brief));
+        Some(Away(self, worker))
+    }
+
+    /// Ends the threads, without waiting for them.
+    pub(crate) fn stop(&self) {
+        let mut state = self.lock();
+        state.is_stopped = true;
+        self.set_watchdog(true);
+        drop(state);
+        self.unparked.iter().for_each(Condvar::notify_one);
+        self.rouse();
+    }
+
+    fn push(self: &Arc<Self>, task: Runnable, priority: Priority, mut cause: Cause) {
+        let is_ours = |(pool, _): &(Arc<Self>, usize)| Arc::ptr_eq(pool, self);
+        if cause == Cause::Event && !WORKER.with(|worker| worker.get().is_some_and(is_ours)) {
+            cause = Cause::Other;
+        }
+        self.change(|scheduler| scheduler.push(task, priority, cause));
+    }
+
+    fn change(self: &Arc<Self>, change: impl FnOnce(&mut Scheduler<Runnable>) -> Option<Call>) {
+        let mut state = self.lock();
+        let call = change(&mut state.scheduler).filter(|_| !state.is_stopped);
+        self.unlock(state);
+        self.call(call);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Starts or stops the watchdog's timer first, so that two threads cannot do it out of order.
+    fn unlock(&self, mut state: MutexGuard<'_, State>) {
+        if state.is_watched != state.scheduler.needs_checks() && !state.is_stopped {
+            state.is_watched = !state.is_watched;
+            self.set_watchdog(state.is_watched);
+        }
+    }
+
+    fn set_watchdog(&self, is_on: bool) {
+        let interval = Expiration::Interval(CHECK_INTERVAL.into());
+        let (timer, flags) = (&self.watchdog, TimerSetTimeFlags::empty());
+        let result = if is_on { timer.set(interval, flags) } else { timer.unset() };
+        result.expect("an open timer accepts a valid time");
+    }
+
+    fn call(self: &Arc<Self>, call: Option<Call>) {
+        match call {
+            None => {}
+            Some(Call::Rouse) => self.rouse(),
+            Some(Call::Unpark(worker)) => self.unparked[worker].notify_one(),
+            Some(Call::Start(worker)) => self.start_worker(worker),
+        }
+    }
+
+    fn rouse(&self) {
+        self.is_roused.store(true, Ordering::Release);
+        if let Some(reactor) = self.reactor.get() {
+            reactor.wake_by_ref();
+        }
+    }
+
+    #[cold]
+    fn start_worker(self: &Arc<Self>, worker: usize) {
+        let (pool, Some(runtime)) = (Arc::clone(self), self.runtime.upgrade()) else { return };
+        let thread = std::thread::Builder::new().name(format!("worker-{worker}"));
+        if let Err(error) = thread.spawn(move || pool.work(worker, &runtime)) {
+            // The next task that is woken tries again.
+            tracing::warn!(%error, "failed to start a thread, requests may wait for each other");
+            let mut state = self.lock();
+            state.scheduler.remove(worker);
+            self.unlock(state);
+        }
+    }
+
+    fn work(self: Arc<Self>, worker: usize, runtime: &Runtime) {
+        WORKER.with(|own| drop(own.set((Arc::clone(&self), worker))));
+        self.reactor
+            .get_or_init(|| runtime.block_on(poll_fn(|it| Poll::Ready(it.waker().clone()))));
+        loop {
+            let mut state = self.lock();
+            if state.is_stopped {
+                return;
+            }
+            let (order, call) = state.scheduler.next(worker);
+            self.unlock(state);
+            self.call(call);
+            match order {
+                Order::Run(task, priority) => {
+                    CAUSE.set(if priority == Priority::Normal {
+                        Cause::Batch
+                    } else {
+                        Cause::Other
+                    });
+                    // This gives the task tokio's sockets and timers, and its budget for one turn.
+                    self.handle.block_on(async { task.run() });
+                }
+                Order::Peek => {
+                    CAUSE.set(Cause::Other);
+                    runtime.block_on(tokio::task::yield_now());
+                }
+                Order::Poll => {
+                    CAUSE.set(Cause::Event);
+                    runtime.block_on(poll_fn(|_| self.poll_roused()));
+                }
+                Order::Park if self.park(worker) => {}
+                Order::Park => return,
+            }
+        }
+    }
+
+    fn poll_roused(&self) -> Poll<()> {
+        if self.is_roused.swap(false, Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Returns whether the worker is needed again.
+    fn park(&self, worker: usize) -> bool {
+        let is_parked = |state: &mut State| state.scheduler.is_parked(worker) && !state.is_stopped;
+        let waited = self.unparked[worker].wait_timeout_while(self.lock(), PARKED_MAX, is_parked);
+        let (mut state, waited) = waited.unwrap_or_else(PoisonError::into_inner);
+        if waited.timed_out() {
+            state.scheduler.remove(worker);
+        }
+        !waited.timed_out()
+    }
+
+    fn watch(self: Arc<Self>, runtime: Arc<Runtime>) {
+        while self.watchdog.wait().is_ok() && !self.lock().is_stopped {
+            self.change(Scheduler::check);
+        }
+        while Arc::strong_count(&runtime) > 1 && self.watchdog.wait().is_ok() {}
+        // This wakes the tasks that wait for sockets or timers. Dropping those may wake others.
+        drop(runtime);
+        loop {
+            let tasks = self.lock().scheduler.take_tasks();
+            if tasks.is_empty() {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Decides which task runs next, and on how many threads.
+//!
+//! A worker is *active* if it will soon ask for its next task. One worker at most has the *reactor*,
+//! where it sleeps until a socket or a timer wakes a task.
+//!
+//! Never:      reads a clock or touches a thread; time passes as calls of [`Scheduler::check`].
+//! Invariants: while a task waits and may run, a worker is active. While none is active, one has
+//!             the reactor. Both fail only when all threads are held up.
+
+use std::collections::VecDeque;
+
+use crate::{Priority, URGENT_THREADS};
+
+/// Number of threads beyond the cores that normal tasks may occupy, by being held up.
+const NORMAL_SPARE_THREADS: usize = 2;
+/// Number of tasks after which a worker looks for new events, even if more tasks wait.
+const TASKS_PER_PEEK: u32 = 32;
+/// Number of urgent tasks in a row that may overtake a normal one.
+const OVERTAKING_MAX: u32 = 8;
+
+/// Who has woken a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// The worker that sleeps in the reactor, for a socket or a timer.
+    Event,
+    /// A normal task, or the task itself.
+    Batch,
+    /// An urgent task or another thread.
+    Other,
+}
+
+/// What a worker does next.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Order<T> {
+    Run(T, Priority),
+    /// Collect the events of the reactor without waiting.
+    Peek,
+    /// Sleep in the reactor until [`Call::Rouse`].
+    Poll,
+    /// Sleep until [`Call::Unpark`].
+    Park,
+}
+
+/// How to reach a worker that has been made active.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use]
+pub(crate) enum Call {
+    Rouse,
+    Unpark(usize),
+    Start(usize),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// Has no thread.
+    Absent,
+    Parked,
+    Polling,
+    /// Active: on its way to ask for an order.
+    Called,
+    /// Active, and did the same at the last check if `is_seen`.
+    Working {
+        is_seen: bool,
+    },
+    /// Works, but nobody waits for it.
+    Held,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Worker {
+    state: State,
+    runs_normal_task: bool,
+}
+
+/// The tasks that wait, and the states of the workers.
+pub(crate) struct Scheduler<T> {
+    cores: usize,
+    /// Urgent tasks that run before the normal ones.
+    ahead: VecDeque<T>,
+    normal: VecDeque<T>,
+    /// Urgent tasks that run after the normal ones, or after the next check.
+    behind: VecDeque<T>,
+    workers: Vec<Worker>,
+    active: usize,
+    normal_running: usize,
+    /// The worker that has the reactor.
+    reactor: Option<usize>,
+    tasks_until_peek: u32,
+    overtaken: u32,
+    /// Whether a check has happened since the last time at which no worker was active.
+    is_busy: bool,
+}
+
+impl<T> Scheduler<T> {
+    /// Creates a scheduler without tasks and threads.
+    pub(crate) fn new(cores: usize) -> Self {
+        let absent = Worker { state: State::Absent, runs_normal_task: false };
+        Self {
+            cores,
+            ahead: VecDeque::new(),
+            normal: VecDeque::new(),
+            behind: VecDeque::new(),
+            workers: vec![absent; cores + NORMAL_SPARE_THREADS + URGENT_THREADS],
+            active: 0,
+            normal_running: 0,
+            reactor: None,
+            tasks_until_peek: TASKS_PER_PEEK,
+            overtaken: 0,
+            is_busy: false,
+        }
+    }
+
+    /// Returns the largest number of workers.
+    pub(crate) fn workers_max(&self) -> usize {
+        self.workers.len()
+    }
+
+    /// Whether [`Scheduler::check`] must be called at regular intervals.
+    pub(crate) fn needs_checks(&self) -> bool {
+        self.active > 0
+    }
+
+    /// Whether a few tasks wait that the active worker will probably be done with soon.
+    pub(crate) fn is_finishing_tasks(&self) -> bool {
+        !self.is_busy && self.has_task()
+    }
+
+    /// Whether the worker must go on sleeping after [`Order::Park`].
+    pub(crate) fn is_parked(&self, worker: usize) -> bool {
+        self.workers[worker].state == State::Parked
+    }
+
+    /// Adds a task that was woken.
+    pub(crate) fn push(&mut self, task: T, priority: Priority, cause: Cause) -> Option<Call> {
+        match (priority, cause) {
+            (Priority::Normal, _) => self.normal.push_back(task),
+            (Priority::Urgent, Cause::Batch) => self.behind.push_back(task),
+            (Priority::Urgent, Cause::Event | Cause::Other) => self.ahead.push_back(task),
+        }
+        if cause == Cause::Event { self.rouse() } else { self.replace_held() }
+    }
+
+    /// Gives an order to a worker that was called or has carried out its last order. If tasks pile
+    /// up, it also calls one more.
+    pub(crate) fn next(&mut self, worker: usize) -> (Order<T>, Option<Call>) {
+        self.resume(worker);
+        self.normal_running -= usize::from(self.workers[worker].runs_normal_task);
+        self.workers[worker].runs_normal_task = false;
+        self.reactor.take_if(|owner| *owner == worker);
+        if self.active > self.cores {
+            return (self.rest(worker, State::Parked, Order::Park), None);
+        }
+        if self.tasks_until_peek == 0 && self.reactor.is_none() && self.has_task() {
+            (self.reactor, self.tasks_until_peek) = (Some(worker), TASKS_PER_PEEK);
+            return (Order::Peek, None);
+        }
+        if let Some((task, priority)) = self.pop() {
+            self.tasks_until_peek = self.tasks_until_peek.saturating_sub(1);
+            self.workers[worker].runs_normal_task = priority == Priority::Normal;
+            self.normal_running += usize::from(priority == Priority::Normal);
+            return (Order::Run(task, priority), self.share_load());
+        }
+        if self.reactor.is_some() {
+            return (self.rest(worker, State::Parked, Order::Park), None);
+        }
+        (self.reactor, self.tasks_until_peek) = (Some(worker), TASKS_PER_PEEK);
+        (self.rest(worker, State::Polling, Order::Poll), None)
+    }
+
+    /// Replaces the workers that have done one thing since the last check, and lets urgent tasks
+    /// and new events have their turn.
+    pub(crate) fn check(&mut self) -> Option<Call> {
+        for worker in &mut self.workers {
+            match worker.state {
+                State::Working { is_seen: false } => {
+                    worker.state = State::Working { is_seen: true }
+                }
+                State::Working { is_seen: true } => {
+                    worker.state = State::Held;
+                    self.active -= 1;
+                }
+                State::Absent | State::Parked | State::Polling | State::Called | State::Held => {}
+            }
+        }
+        self.ahead.append(&mut self.behind);
+        (self.is_busy, self.tasks_until_peek) = (self.active > 0, 0);
+        self.replace_held().or_else(|| self.share_load())
+    }
+
+    /// Replaces a worker that is about to block, unless that `is_brief` and delays nothing.
+    pub(crate) fn step_away(&mut self, worker: usize, is_brief: bool) -> Option<Call> {
+        let is_missed = !is_brief || self.is_busy || self.has_task();
+        if is_missed && matches!(self.workers[worker].state, State::Working { .. }) {
+            self.workers[worker].state = State::Held;
+            self.active -= 1;
+        }
+        self.replace_held()
+    }
+
+    /// Counts a worker as active from now on.
+    pub(crate) fn resume(&mut self, worker: usize) {
+        let state = &mut self.workers[worker].state;
+        self.active += usize::from(!matches!(state, State::Called | State::Working { .. }));
+        *state = State::Working { is_seen: false };
+    }
+
+    /// Records that a parked worker has ended, or that a called one could not be started.
+    pub(crate) fn remove(&mut self, worker: usize) {
+        self.active -= usize::from(self.workers[worker].state == State::Called);
+        self.workers[worker].state = State::Absent;
+    }
+
+    /// Calls a worker if none is active although there is something to do.
+    pub(crate) fn replace_held(&mut self) -> Option<Call> {
+        if self.active == 0 && (self.reactor.is_none() || self.has_task()) {
+            self.call()
+        } else {
+            None
+        }
+    }
+
+    /// Removes and returns all tasks.
+    pub(crate) fn take_tasks(&mut self) -> Vec<T> {
+        self.ahead.drain(..).chain(self.normal.drain(..)).chain(self.behind.drain(..)).collect()
+    }
+
+    fn share_load(&mut self) -> Option<Call> {
+        if self.is_busy && self.active < self.cores && self.has_task() { self.call() } else { None }
+    }
+
+    fn has_task(&self) -> bool {
+        !self.ahead.is_empty() || !self.behind.is_empty() || self.has_normal_task()
+    }
+
+    fn has_normal_task(&self) -> bool {
+        !self.normal.is_empty() && self.normal_running < self.cores + NORMAL_SPARE_THREADS
+    }
+
+    fn pop(&mut self) -> Option<(T, Priority)> {
+        let has_normal = self.has_normal_task();
+        if has_normal && (self.ahead.is_empty() || self.overtaken >= OVERTAKING_MAX) {
+            self.overtaken = 0;
+            return Some((self.normal.pop_front()?, Priority::Normal));
+        }
+        self.overtaken += u32::from(has_normal);
+        Some((self.ahead.pop_front().or_else(|| self.behind.pop_front())?, Priority::Urgent))
+    }
+
+    fn rest(&mut self, worker: usize, state: State, order: Order<T>) -> Order<T> {
+        self.workers[worker].state = state;
+        self.active -= 1;
+        self.is_busy &= self.active > 0;
+        order
+    }
+
+    fn rouse(&mut self) -> Option<Call> {
+        let worker = self.reactor.filter(|owner| self.workers[*owner].state == State::Polling)?;
+        self.workers[worker].state = State::Called;
+        self.active += 1;
+        Some(Call::Rouse)
+    }
+
+    fn call(&mut self) -> Option<Call> {
+        if let Some(call) = self.rouse() {
+            return Some(call);
+        }
+        let find = |state| self.workers.iter().position(|worker| worker.state == state);
+        let call = find(State::Parked).map(Call::Unpark).or(find(State::Absent).map(Call::Start))?;
+        if let Call::Unpark(worker) | Call::Start(worker) = call {
+            self.workers[worker].state = State::Called;
+            self.active += 1;
+        }
+        Some(call)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,168 @@
+//! Precise timers that can be moved again and again without waking a thread.
+//!
+//! `tokio`'s timers count in milliseconds, wake their thread at each level of their wheel, and wake
+//! it at their old time after they were moved. These share one timer of the kernel instead.
+//!
+//! Invariants: the kernel's timer fires no later than the earliest timer is due.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::io;
+use std::os::fd::AsFd as _;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
+
+use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
+use tokio::net::unix::pipe::Receiver;
+
+/// Longest time to which the kernel's timer is set; its range is smaller than that of an `Instant`.
+const WAIT_MAX: Duration = Duration::from_secs(86_400);
+
+/// A timer of an executor. Setting one takes a time that grows with their number, so they suit the
+/// steps and peers of a member, not its requests.
+pub struct Timer {
+    timers: Arc<Timers>,
+    id: u64,
+    due: Option<Instant>,
+}
+
+impl Timer {
+    pub(crate) fn new(timers: &Arc<Timers>) -> Self {
+        let mut table = timers.lock();
+        table.last_id += 1;
+        Self { timers: Arc::clone(timers), id: table.last_id, due: None }
+    }
+
+    /// Makes the timer fire at `due`, in place of any time that was set before.
+    pub fn set(&mut self, due: Instant) {
+        if self.due.replace(due) != Some(due) {
+            let mut table = self.timers.lock();
+            let waker = table.set.remove(&self.id).and_then(|(_, waker)| waker);
+            table.set.insert(self.id, (due, waker));
+            self.timers.arm(&mut table);
+        }
+    }
+
+    /// Makes the timer not fire.
+    pub fn clear(&mut self) {
+        if self.due.take().is_some() {
+            let mut table = self.timers.lock();
+            let _removed = table.set.remove(&self.id);
+            self.timers.arm(&mut table);
+            drop(table);
+        }
+    }
+
+    /// Ready once when the time has come; the timer is then no longer set. A timer that is not set
+    /// does not remember the waker, so poll it again after [`Timer::set`].
+    pub fn poll_fired(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.due.is_none() {
+            return Poll::Pending;
+        }
+        match self.timers.lock().set.get_mut(&self.id) {
+            Some((_, Some(waker))) => waker.clone_from(context.waker()),
+            Some((_, waker)) => *waker = Some(context.waker().clone()),
+            None => self.due = None,
+        }
+        if self.due.is_none() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Waits as [`Timer::poll_fired`] does.
+    pub async fn fired(&mut self) {
+        poll_fn(|context| self.poll_fired(context)).await;
+    }
+}
+
+impl Drop for Timer {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}
+
+/// All timers of an executor.
+pub(crate) struct Timers {
+    kernel: TimerFd,
+    /// The same timer in the reactor, where it becomes readable as a pipe does.
+    fired: Receiver,
+    table: Mutex<Table>,
+}
+
+#[derive(Default)]
+struct Table {
+    set: BTreeMap<u64, (Instant, Option<Waker>)>,
+    last_id: u64,
+    /// When the kernel's timer fires.
+    armed: Option<Instant>,
+}
+
+impl Timers {
+    pub(crate) fn new(runtime: &tokio::runtime::Handle) -> io::Result<Self> {
+        let flags = TimerFlags::TFD_CLOEXEC | TimerFlags::TFD_NONBLOCK;
+        let kernel = TimerFd::new(ClockId::CLOCK_MONOTONIC, flags)?;
+        let _in_runtime = runtime.enter();
+        let fired = Receiver::from_owned_fd_unchecked(kernel.as_fd().try_clone_to_owned()?)?;
+        Ok(Self { kernel, fired, table: Mutex::default() })
+    }
+
+    /// Wakes the tasks whose timers are due, until the runtime ends.
+    pub(crate) async fn fire_when_due(self: Arc<Self>) {
+        let mut wakers = Vec::new();
+        while self.fired.readable().await.is_ok() {
+            // Setting the kernel's timer also resets its count, so that need not be read.
+            drop(self.fired.try_io(|| Err::<(), _>(io::ErrorKind::WouldBlock.into())));
+            let (mut table, now) = (self.lock(), Instant::now());
+            table.set.retain(|_, (due, waker)| {
+                wakers.extend(waker.take_if(|_| *due <= now));
+                *due > now
+            });
+            table.armed = None;
+            self.arm(&mut table);
+            drop(table);
+            wakers.drain(..).for_each(Waker::wake);
+        }
+    }
+
+    fn arm(&self, table: &mut Table) {
+        let wanted = table.set.values().map(|(due, _)| *due).min();
+        if wanted == table.armed {
+            return;
+        }
+        let (timer, now) = (&self.kernel, Instant::now());
+        let result = match (table.armed, wanted) {
+            (Some(armed), Some(wanted)) if may_stay(armed, wanted, now) => return,
+            (_, Some(wanted)) => {
+                // The kernel takes zero for "never".
+                let wait = (wanted - now).clamp(Duration::from_nanos(1), WAIT_MAX);
+                timer.set(Expiration::OneShot(wait.into()), TimerSetTimeFlags::empty())
+            }
+            (_, None) => timer.unset(),
+        };
+        result.expect("an open timer accepts a valid time");
+        table.armed = wanted;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether the kernel's timer may stay a little early. A timer that each message moves on then costs
+/// few system calls, and is still moved before it fires.
+fn may_stay(armed: Instant, wanted: Instant, now: Instant) -> bool {
+    armed <= wanted && wanted - armed <= (wanted - now) / 4
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kernels_timer_is_never_late_and_never_far_too_early() {
+        let now = Instant::now();
+        let at = |ms| now + Duration::from_millis(ms);
+        for (armed, wanted, stays) in [(197, 200, true), (100, 200, false), (201, 200, false)] {
+            assert_eq!(may_stay(at(armed), at(wanted), now), stays, "{armed} for {wanted}");
+        }
+    }
+}
