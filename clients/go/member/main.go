@@ -2,16 +2,19 @@
 // the machine has these servers. It is built twice: from go.mod, and from v3.6.mod.
 //
 //	member [FLAGS]               serve, with etcd's flags and variables
+//	member --version             print the version of the library, in etcd's form
 //	member restore FILE [FLAGS]  write the data directory of that member from a saved snapshot
 package main
 
 import (
 	"flag"
+	"fmt"
 	"log"
 	"os"
 	"os/signal"
 	"syscall"
 
+	"go.etcd.io/etcd/api/v3/version"
 	"go.etcd.io/etcd/etcdutl/v3/snapshot"
 	"go.etcd.io/etcd/pkg/v3/flags"
 	"go.etcd.io/etcd/server/v3/embed"
@@ -20,7 +23,9 @@ import (
 
 func main() {
 	var err error
-	if len(os.Args) > 2 && os.Args[1] == "restore" {
+	if len(os.Args) == 2 && os.Args[1] == "--version" {
+		fmt.Println("etcd Version:", version.Version)
+	} else if len(os.Args) > 2 && os.Args[1] == "restore" {
 		err = restore(os.Args[2], settings(os.Args[3:]))
 	} else {
 		err = serve(settings(os.Args[1:]))

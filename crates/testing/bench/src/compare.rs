@@ -15,9 +15,11 @@
 mod auth;
 mod both_apis;
 mod bursts;
+mod certificates;
 mod child;
 mod cleanup;
 mod client;
+mod device;
 mod dns;
 mod failover;
 mod figures;
@@ -26,11 +28,13 @@ mod history;
 mod latencies;
 mod loads;
 mod machine;
+mod meter;
 mod metrics;
 mod options;
 mod pin;
 mod procfs;
 mod questions;
+mod real;
 mod results;
 mod rows;
 mod run;
@@ -40,6 +44,7 @@ mod stats;
 mod stored;
 mod table;
 mod templates;
+mod updates;
 mod verdict;
 
 use std::path::{Path, PathBuf};
@@ -121,6 +126,8 @@ fn compare(options: Options) -> Result<()> {
 /// Measurements that are made on the same servers.
 #[derive(Clone, Debug, PartialEq)]
 enum Stage {
+    /// Updates at this rate per second, on one newly started cluster at a time.
+    Updates(u32),
     /// One load on newly started servers. Its results therefore do not depend on which other loads
     /// the run includes.
     Fresh(Load),
@@ -151,6 +158,7 @@ enum Stage {
 impl Stage {
     fn name(&self) -> String {
         match self {
+            Self::Updates(rate) => format!("{rate} updates a second"),
             Self::Fresh(load) => format!("load {} of {} members", load.load, load.members),
             Self::Stored { .. } => "servers with many keys".to_owned(),
             Self::History => "a key with a long history".to_owned(),
@@ -175,6 +183,7 @@ impl Stage {
             }
         };
         match self {
+            Self::Updates(rate) => done(real::measure(run, *rate)),
             Self::Fresh(load) => done(loads::fresh(run, *load)),
             Self::Stored { amount, works } => stored::measure(run, *amount, works, &mut done)?,
             Self::History => done(history::measure(run)),
@@ -220,6 +229,7 @@ fn with_members(work: Work, members: Option<usize>) -> Work {
 
 fn add(stages: &mut Vec<Stage>, work: Work) {
     let wanted = match work {
+        Work::Updates(rate) => Stage::Updates(rate),
         Work::Load(load) if load.content == Content::Own => Stage::Fresh(load),
         Work::Load(_) => Stage::Stored { amount: Amount::Many, works: vec![work] },
         Work::Start(amount) | Work::Loaded(amount) | Work::Restarted(amount) => {
@@ -265,6 +275,7 @@ impl Report {
     /// to, and writes all results so far to `compare.json`.
     fn add(&mut self, run: &Run, measured: &Measured) -> Result<()> {
         let labels = self.labels();
+        let mut show: fn(&RowResult, &[String]) -> String = table::row;
         for row in &self.rows {
             if with_members(row.work, self.members) != measured.work {
                 continue;
@@ -276,7 +287,8 @@ impl Report {
                 title = format!("{title} ({} members asked for)", had.members);
             }
             let row = RowResult::of(row, title, measured.note.clone(), &measured.samples);
-            println!("{}", table::row(&row, &labels));
+            println!("{}", show(&row, &labels));
+            show = table::short_row;
             self.results.rows.push(row);
         }
         self.write()

@@ -10,12 +10,12 @@
 pub mod kind;
 pub mod options;
 
-mod channel;
+pub(crate) mod channel;
 mod engine;
 mod fanout;
 mod keys;
 mod lease;
-mod message;
+pub(crate) mod message;
 mod prepare;
 mod process;
 mod processes;

@@ -1,30 +1,27 @@
 //! Reads the resource usage of a process from /proc.
 //!
 //! Never:      estimates values that the system does not report.
-//! Invariants: CPU time is accurate to the ns as long as no thread of the process ends, and
-//!             otherwise to one clock tick (10 ms).
+//! Invariants: CPU time is accurate to the ns, and includes threads that have ended. The context
+//!             switches of a thread are lost when it ends.
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use nix::time::ClockId;
+use nix::unistd::Pid;
 
-use crate::numbers::float;
 use crate::report::ServerUsage;
-
-/// USER_HZ, the unit of times in /proc. It is 100 on all relevant architectures.
-const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The resource usage of a process at one time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Snapshot {
-    /// For each thread of the process, its run time in ns.
-    threads: BTreeMap<u32, u64>,
-    /// User and system time of the process in clock ticks, including threads that have ended.
-    ticks: u64,
+    /// For each thread of the process, its voluntary and involuntary context switches.
+    switches: BTreeMap<u32, [u64; 2]>,
+    /// User and system time of the process.
+    cpu: Duration,
     write_bytes: u64,
-    voluntary: u64,
-    involuntary: u64,
     anon_kib: u64,
     file_kib: u64,
 }
@@ -40,8 +37,9 @@ impl Snapshot {
             fs::read_to_string(&path).with_context(|| format!("read {path}"))
         };
         let (status, io) = (read("status")?, read("io")?);
+        let cpu = ClockId::pid_cpu_clock_id(Pid::from_raw(pid.try_into()?)).and_then(ClockId::now);
         let mut snapshot = Self {
-            ticks: ticks(&read("stat")?).with_context(|| format!("read /proc/{pid}/stat"))?,
+            cpu: cpu.with_context(|| format!("read the CPU clock of process {pid}"))?.into(),
             write_bytes: named(&io, "write_bytes:"),
             anon_kib: named(&status, "RssAnon:"),
             file_kib: named(&status, "RssFile:") + named(&status, "RssShmem:"),
@@ -52,34 +50,25 @@ impl Snapshot {
             let id = path.file_name().and_then(|name| name.to_str()).map(str::parse);
             let Some(Ok(id)) = id else { continue };
             // A thread may have ended since the threads of the process were listed.
-            let (Ok(run), Ok(status)) = (
-                fs::read_to_string(path.join("schedstat")),
-                fs::read_to_string(path.join("status")),
-            ) else {
-                continue;
-            };
-            snapshot.voluntary += named(&status, "voluntary_ctxt_switches:");
-            snapshot.involuntary += named(&status, "nonvoluntary_ctxt_switches:");
-            let run = run.split_whitespace().next().and_then(|nanos| nanos.parse().ok());
-            snapshot.threads.insert(id, run.unwrap_or(0));
+            let Ok(status) = fs::read_to_string(path.join("status")) else { continue };
+            let names = ["voluntary_ctxt_switches:", "nonvoluntary_ctxt_switches:"];
+            snapshot.switches.insert(id, names.map(|name| named(&status, name)));
         }
         Ok(snapshot)
     }
 
     /// Returns the CPU time in seconds that the process has used since an earlier snapshot.
     pub(crate) fn cpu_since(&self, earlier: &Self) -> f64 {
-        let ticks = float(self.ticks.saturating_sub(earlier.ticks)) / TICKS_PER_SECOND;
-        if earlier.threads.keys().any(|id| !self.threads.contains_key(id)) {
-            return ticks;
-        }
-        let began = |id| earlier.threads.get(id).copied().unwrap_or(0);
-        let nanos = self.threads.iter().map(|(id, run)| run.saturating_sub(began(id))).sum();
-        float(nanos) / 1e9
+        self.cpu.saturating_sub(earlier.cpu).as_secs_f64()
     }
 
     /// Returns all resources that the process has used since an earlier snapshot.
     pub(crate) fn usage_since(&self, earlier: &Self, pid: u32, units: u64) -> ServerUsage {
         let cpu_seconds = self.cpu_since(earlier);
+        let switches = |kind: usize| {
+            let before = |id| earlier.switches.get(id).map_or(0, |counts| counts[kind]);
+            self.switches.iter().map(|(id, counts)| counts[kind].saturating_sub(before(id))).sum()
+        };
         ServerUsage {
             pid,
             cpu_seconds,
@@ -87,23 +76,14 @@ impl Snapshot {
             rss_anon_kib: self.anon_kib,
             rss_file_kib: self.file_kib,
             write_bytes: self.write_bytes.saturating_sub(earlier.write_bytes),
-            voluntary_switches: self.voluntary.saturating_sub(earlier.voluntary),
-            involuntary_switches: self.involuntary.saturating_sub(earlier.involuntary),
+            voluntary_switches: switches(0),
+            involuntary_switches: switches(1),
         }
     }
 }
 
-/// Returns the sum of the fields `utime` and `stime` in /proc/PID/stat. These are the 12th and 13th
-/// field after the process name. Fields are counted from the end of the name, because the name may
-/// contain any characters.
-fn ticks(stat: &str) -> Option<u64> {
-    let (_, fields) = stat.rsplit_once(')')?;
-    let mut times = fields.split_whitespace().skip(11).map(str::parse::<u64>);
-    Some(times.next()?.ok()? + times.next()?.ok()?)
-}
-
 /// Returns the number that follows `name` at the start of a line, or 0 if there is no such line.
-fn named(text: &str, name: &str) -> u64 {
+pub(crate) fn named(text: &str, name: &str) -> u64 {
     let values = text.lines().filter_map(|line| line.strip_prefix(name));
     let mut numbers = values.filter_map(|value| value.split_whitespace().next()?.parse().ok());
     numbers.next().unwrap_or(0)
@@ -115,9 +95,6 @@ mod tests {
 
     #[test]
     fn fields_of_proc_files() {
-        let stat = "12 (a) b) (c) S 1 2 3 4 5 6 7 8 9 10 700 30 0 0 20";
-        assert_eq!(ticks(stat), Some(730));
-        assert_eq!(ticks("12 (a"), None);
         let status = "Name:\tx\nRssAnon:\t    5120 kB\nnonvoluntary_ctxt_switches:\t9\nvoluntary_ctxt_switches:\t7\n";
         assert_eq!(named(status, "RssAnon:"), 5120);
         assert_eq!(named(status, "voluntary_ctxt_switches:"), 7);
@@ -125,17 +102,13 @@ mod tests {
     }
 
     #[test]
-    fn cpu_time_never_decreases_when_threads_end() {
-        let at = |threads: &[(u32, u64)], ticks| Snapshot {
-            threads: threads.iter().copied().collect(),
-            ticks,
+    fn a_thread_that_ends_hides_no_switches_of_others() {
+        let at = |threads: &[(u32, u64)]| Snapshot {
+            switches: threads.iter().map(|(id, count)| (*id, [*count, 0])).collect(),
             ..Snapshot::default()
         };
-        let before = at(&[(1, 1_000), (2, 5_000_000_000)], 500);
-        let exact = at(&[(1, 2_001_000), (2, 5_001_000_000), (3, 500_000)], 500);
-        assert!((exact.cpu_since(&before) - 0.0035).abs() < 1e-9);
-        let one_less = at(&[(1, 2_001_000)], 530);
-        assert!((one_less.cpu_since(&before) - 0.3).abs() < 1e-9);
+        let usage = at(&[(1, 15), (3, 2)]).usage_since(&at(&[(1, 10), (2, 900)]), 1, 1);
+        assert_eq!(usage.voluntary_switches, 7);
     }
 
     #[test]

@@ -9,6 +9,16 @@ use serde::Serialize;
 pub(super) enum Figure {
     /// CPU time of all members together per request (or delivered event), in µs.
     ServerCpuUs,
+    /// CPU time of all members together in ms per second; 1000 is a whole core.
+    CpuMsPerSecond,
+    /// How often per second a thread of a member went to sleep, and so had to be woken.
+    WakeUpsPerSecond,
+    /// The same per request.
+    WakeUps,
+    /// Bytes that the device of the data directories received per request.
+    DeviceBytes,
+    /// Flushes of that device's cache per request.
+    DeviceSyncs,
     /// Requests (or events) per second.
     RequestsPerSecond,
     /// Median latency in ms.
@@ -57,6 +67,11 @@ impl Figure {
     pub(super) fn heading(self) -> &'static str {
         match self {
             Self::ServerCpuUs => "server µs/req",
+            Self::CpuMsPerSecond => "CPU ms/s",
+            Self::WakeUpsPerSecond => "wake-ups/s",
+            Self::WakeUps => "wake-ups/req",
+            Self::DeviceBytes => "disk B/req",
+            Self::DeviceSyncs => "flushes/req",
             Self::RequestsPerSecond => "req/s",
             Self::P50Ms => "p50 ms",
             Self::P99Ms => "p99 ms",

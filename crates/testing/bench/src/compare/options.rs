@@ -22,13 +22,15 @@ have a CPU core each. Exits with an error if a request failed.
   --etch PATH        our server (default: etcd beside this program)
   --etcdctl PATH     our client, for the row template-delay (default: beside our server)
   --coredns PATH     CoreDNS, which answers DNS for the baselines (default: $CLIENTS_COREDNS)
-  --only NAME,...    rows or groups of rows: bars (default), loads, services, v2, discovery,
-                     large, all
+  --only NAME,...    rows or groups of rows: real and bars (default), loads, services, v2,
+                     discovery, large, all
   --members 1|3      members per cluster (default: depends on the row); rows with many keys
                      always use one
   --rounds N         rounds per load (default 3)
   --quick            100k keys instead of 1M and shorter loads, for quick results
   --window SECONDS   measured time per load (default 5, quick 2)
+  --steady SECONDS   measured time per rate of the group real (default 30, quick 5); a third
+                     of it for the idle cluster
   --warm-up SECONDS  time before the measurement (default 1, quick 0.5)
   --idle SECONDS     idle time before memory is read (default 60, quick 10)
   --keys N           keys in the rows with many keys (default 1000000, quick 100000); below
@@ -65,6 +67,8 @@ pub(super) struct Scale {
     pub(super) large_keys: u64,
     /// Length of the measured window of each load, in s.
     pub(super) window_s: f64,
+    /// Length of the measured window of the loads that people have, in s.
+    pub(super) steady_s: f64,
     /// Length of the warm-up before each measured window, in s.
     pub(super) warm_up_s: f64,
     /// Time for which a server is idle before its memory use is read, in s.
@@ -119,6 +123,7 @@ struct Given {
     rounds: Option<u64>,
     quick: bool,
     window: Option<f64>,
+    steady: Option<f64>,
     warm_up: Option<f64>,
     idle: Option<f64>,
     keys: Option<u64>,
@@ -174,6 +179,7 @@ impl Given {
             "--keys" => self.keys = Some(count(name, &value()?, KEYS_MAX)?),
             "--kills" => self.kills = Some(count(name, &value()?, KILLS_MAX)?),
             "--window" => self.window = Some(seconds(name, &value()?, 0.05)?),
+            "--steady" => self.steady = Some(seconds(name, &value()?, 0.05)?),
             "--warm-up" => self.warm_up = Some(seconds(name, &value()?, 0.0)?),
             "--idle" => self.idle = Some(seconds(name, &value()?, 0.0)?),
             _ => bail!("unknown option {name}\n{USAGE}"),
@@ -190,6 +196,7 @@ impl Given {
             keys,
             large_keys: keys * LARGE_FACTOR,
             window_s: self.window.unwrap_or(if self.quick { 2.0 } else { 5.0 }),
+            steady_s: self.steady.unwrap_or(if self.quick { 5.0 } else { 30.0 }),
             warm_up_s: self.warm_up.unwrap_or(if self.quick { 0.5 } else { 1.0 }),
             idle_s: self.idle.unwrap_or(if self.quick { 10.0 } else { 60.0 }),
             kills: self.kills.unwrap_or(either(10, 3)),
@@ -216,6 +223,11 @@ impl Scale {
     /// Returns the length of the measured window of each load.
     pub(super) fn window(&self) -> Duration {
         Duration::from_secs_f64(self.window_s)
+    }
+
+    /// Returns the length of the measured window of the loads that people have.
+    pub(super) fn steady(&self) -> Duration {
+        Duration::from_secs_f64(self.steady_s)
     }
 
     /// Returns the length of the warm-up before each measured window.

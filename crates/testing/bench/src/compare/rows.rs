@@ -5,6 +5,8 @@
 //! Invariants: names are unique. If several rows need the same measurement, it is made only once.
 //! Source:     docs/performance.md.
 
+mod real;
+
 use anyhow::{Result, bail};
 
 use super::figures::Figure;
@@ -31,6 +33,8 @@ pub(super) struct Row {
 /// What is measured for a row of the results table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Work {
+    /// Three members with TLS and watchers, and this many updates per second, each after a get.
+    Updates(u32),
     /// A load that the load generator runs.
     Load(Load),
     /// Stopping and starting a server that has many keys.
@@ -436,39 +440,41 @@ const fn plain(name: &'static str, title: &'static str, load: Load) -> Row {
     Row { name, title, measure, bar: None, goal: "", work }
 }
 
+/// The groups for the option `--only`, in the order of the table.
+static GROUPS: &[(&str, &[Row])] = &[
+    ("real", real::UPDATES),
+    ("bars", BARS),
+    ("loads", LOADS),
+    ("services", SERVICES),
+    ("v2", V2),
+    ("discovery", DISCOVERY),
+    ("large", LARGE),
+];
+
 /// Returns all rows of the results table.
 pub(super) fn all() -> Vec<&'static Row> {
-    [BARS, LOADS, SERVICES, V2, DISCOVERY, LARGE].into_iter().flatten().collect()
+    GROUPS.iter().flat_map(|(_, rows)| *rows).collect()
 }
 
 /// Returns the rows with these names or in these groups, each once and in the order of the table.
-/// If there are no names, returns the rows with a required result.
+/// If there are no names, returns the groups `real` and `bars`.
 ///
 /// # Errors
 /// If a name is unknown.
 pub(super) fn select(names: &[String]) -> Result<Vec<&'static Row>> {
     if names.is_empty() {
-        return Ok(BARS.iter().collect());
+        return Ok(real::UPDATES.iter().chain(BARS).collect());
     }
     let mut wanted: Vec<&str> = Vec::new();
     for name in names {
-        let rows: &[&[Row]] = match name.as_str() {
-            "bars" => &[BARS],
-            "loads" => &[LOADS],
-            "large" => &[LARGE],
-            "services" => &[SERVICES],
-            "v2" => &[V2],
-            "discovery" => &[DISCOVERY],
-            "all" => &[BARS, LOADS, SERVICES, V2, DISCOVERY, LARGE],
-            name => {
-                let Some(row) = all().into_iter().find(|row| row.name == name) else {
-                    bail!("no row is named {name:?} (--list prints them)");
-                };
-                wanted.push(row.name);
-                &[]
-            }
-        };
-        wanted.extend(rows.iter().copied().flatten().map(|row| row.name));
+        let before = wanted.len();
+        for (group, rows) in GROUPS {
+            let named = rows.iter().filter(|row| ["all", group, row.name].contains(&name.as_str()));
+            wanted.extend(named.map(|row| row.name));
+        }
+        if wanted.len() == before {
+            bail!("no row is named {name:?} (--list prints them)");
+        }
     }
     Ok(all().into_iter().filter(|row| wanted.contains(&row.name)).collect())
 }
@@ -503,8 +509,7 @@ mod tests {
     fn names_are_unique_and_differ_from_groups() {
         let names: BTreeSet<&str> = all().iter().map(|row| row.name).collect();
         assert_eq!(names.len(), all().len());
-        let groups = ["bars", "loads", "services", "v2", "discovery", "large", "all"];
-        assert!(groups.iter().all(|group| !names.contains(group)));
+        assert!(GROUPS.iter().all(|(group, _)| !names.contains(group)) && !names.contains("all"));
     }
 
     #[test]
@@ -520,7 +525,7 @@ mod tests {
             select(&words).unwrap().iter().map(|row| row.name).collect()
         };
         assert_eq!(names(&["get", "put", "get"]), ["put", "get"]);
-        assert_eq!(names(&[]).len(), BARS.len());
+        assert_eq!(names(&[]), names(&["bars", "real"]));
         assert_eq!(names(&["all"]).len(), all().len());
         assert!(select(&["nothing".to_owned()]).is_err());
     }

@@ -11,7 +11,7 @@ use std::time::Instant;
 use anyhow::{Context as _, Result};
 
 use super::options::Scale;
-use super::pin::{Affinity, Cores};
+use super::pin::{self, Affinity, Cores};
 use super::results::{Contender, Sample};
 use super::rows::Work;
 use super::server::{Cluster, Settings};
@@ -33,7 +33,8 @@ pub(super) struct Run {
     pub(super) generator: PathBuf,
     /// The directory for the servers' data and logs. It is removed at the end of the run.
     pub(super) directory: PathBuf,
-    addresses: e2e::Addresses,
+    /// The loopback addresses that the run has reserved.
+    pub(super) addresses: e2e::Addresses,
     began: Instant,
 }
 
@@ -111,13 +112,40 @@ impl Run {
         settings: Settings,
         place: Affinity,
     ) -> Result<Vec<Cluster>> {
-        let found = |(number, contender): (usize, &Contender)| {
-            let hosts = self.addresses.claim_many(members);
-            let directory = self.directory.join(format!("{label}-{number}"));
-            let settings = Settings { dns: settings.dns && number == 0, ..settings };
-            Cluster::found(contender, &hosts, directory, settings, place)
-        };
-        self.contenders.iter().enumerate().map(found).collect()
+        let found = |number| self.found_one(number, label, members, settings, place);
+        (0..self.contenders.len()).map(found).collect()
+    }
+
+    /// Starts a new cluster of the compared server at position `number`.
+    ///
+    /// # Errors
+    /// If the server does not start.
+    pub(super) fn found_one(
+        &self,
+        number: usize,
+        label: &str,
+        members: usize,
+        settings: Settings,
+        place: Affinity,
+    ) -> Result<Cluster> {
+        let hosts = self.addresses.claim_many(members);
+        let directory = self.directory.join(format!("{label}-{number}"));
+        let settings = Settings { dns: settings.dns && number == 0, ..settings };
+        Cluster::found(&self.contenders[number], &hosts, directory, settings, place)
+    }
+
+    /// Runs a client on the core of the load generator, with a runtime of its own.
+    ///
+    /// # Errors
+    /// If the client fails.
+    pub(super) fn generate<T: Send>(
+        &self,
+        client: impl AsyncFnOnce() -> Result<T> + Send,
+    ) -> Result<T> {
+        pin::on(Affinity::Core(self.cores.generator), || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            tokio::task::LocalSet::new().block_on(&runtime, client())
+        })?
     }
 
     /// Returns an empty list of results for each server.

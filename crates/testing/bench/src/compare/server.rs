@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail};
 use nix::sys::signal::Signal;
 
+use super::certificates::Certificates;
 use super::child::Running;
 use super::pin::Affinity;
 use super::results::Contender;
@@ -35,6 +36,8 @@ const VARIABLES: [&str; 5] = ["GOGC", "GOMAXPROCS", "GODEBUG", "GOMEMLIMIT", "MA
 const FORBIDDEN: &str = "unsafe-no-fsync";
 /// The port on which DNS is answered, at the address of the member.
 pub(super) const DNS_PORT: u16 = 8053;
+/// The port for `/health` and `/metrics` of a member with TLS. kubeadm opens the same one.
+const METRICS_PORT: u16 = 2381;
 
 /// The settings of a server, except for its addresses.
 #[derive(Clone, Copy, Debug, Default)]
@@ -43,6 +46,8 @@ pub(super) struct Settings {
     pub(super) v2: bool,
     /// Whether the server answers DNS, which only ours can.
     pub(super) dns: bool,
+    /// Whether clients and peers need mutual TLS. This cannot change after the first start.
+    pub(super) tls: bool,
     /// The number of entries between two raft snapshots, or `None` for the default of the server.
     pub(super) snapshot_count: Option<u64>,
 }
@@ -54,6 +59,7 @@ pub(super) struct Cluster {
     directory: PathBuf,
     settings: Settings,
     program: PathBuf,
+    certificates: Option<Certificates>,
 }
 
 /// A running or stopped member.
@@ -65,6 +71,16 @@ struct Member {
     log: PathBuf,
     arguments: Vec<String>,
     running: Option<Running>,
+}
+
+impl Settings {
+    fn scheme(self) -> &'static str {
+        if self.tls { "https" } else { "http" }
+    }
+
+    fn metrics_port(self) -> u16 {
+        if self.tls { METRICS_PORT } else { 2379 }
+    }
 }
 
 impl Cluster {
@@ -80,22 +96,24 @@ impl Cluster {
         place: Affinity,
     ) -> Result<Self> {
         std::fs::create_dir_all(&directory).context("create a directory for servers")?;
+        let certificates = settings.tls.then(|| Certificates::write(&directory, hosts));
+        let (certificates, scheme) = (certificates.transpose()?, settings.scheme());
         let peers: Vec<String> = hosts
             .iter()
             .enumerate()
-            .map(|(number, host)| format!("m{number}=http://{host}:2380"))
+            .map(|(number, host)| format!("m{number}={scheme}://{host}:2380"))
             .collect();
         let member = |(number, host): (usize, &Ipv4Addr)| Member {
             label: format!("m{number} of {}", contender.label),
             host: *host,
             data_dir: directory.join(format!("m{number}.etcd")),
             log: directory.join(format!("m{number}.log")),
-            arguments: arguments(number, *host, &directory, &peers.join(",")),
+            arguments: arguments(number, (scheme, *host), &directory, &peers.join(",")),
             running: None,
         };
         let members = hosts.iter().enumerate().map(member).collect();
         let program = contender.path.clone();
-        let mut cluster = Self { members, directory, settings, program };
+        let mut cluster = Self { members, directory, settings, program, certificates };
         cluster.start(place)?;
         Ok(cluster)
     }
@@ -117,7 +135,8 @@ impl Cluster {
     /// If the process cannot be started.
     pub(super) fn spawn(&mut self, number: usize, place: Affinity) -> Result<()> {
         let member = self.members.get_mut(number).context("no such member")?;
-        let flags = flags(self.settings, member.host);
+        let mut flags = flags(self.settings, member.host);
+        flags.extend(self.certificates.iter().flat_map(Certificates::flags));
         let arguments = member.arguments.iter().chain(&flags);
         let command = command(&self.program, arguments)?;
         let running = Running::start(&member.label, place, command, &member.log, None)?;
@@ -133,7 +152,7 @@ impl Cluster {
         let deadline = Instant::now() + START_PATIENCE;
         for member in &mut self.members {
             let running = member.running.as_mut().context("a member was not started")?;
-            let address = SocketAddr::from((member.host, 2379));
+            let address = SocketAddr::from((member.host, self.settings.metrics_port()));
             while !is_healthy(address) {
                 if let Some(exit) = running.exit()? {
                     let tail = running.tail();
@@ -148,18 +167,15 @@ impl Cluster {
         Ok(())
     }
 
-    /// Stops all members with SIGTERM and waits for their end.
+    /// Stops the members with SIGTERM, one at a time: Go's leader would wait for seconds to hand
+    /// over to a member that is stopping too.
     ///
     /// # Errors
     /// If a member does not end in time.
     pub(super) fn stop(&mut self) -> Result<()> {
         for member in &mut self.members {
-            if let Some(running) = &member.running {
-                running.signal(Signal::SIGTERM);
-            }
-        }
-        for member in &mut self.members {
             if let Some(mut running) = member.running.take() {
+                running.signal(Signal::SIGTERM);
                 running.wait(STOP_PATIENCE)?;
             }
         }
@@ -185,7 +201,16 @@ impl Cluster {
 
     /// Returns the client URLs of all members.
     pub(super) fn endpoints(&self) -> Vec<String> {
-        self.members.iter().map(|member| format!("http://{}:2379", member.host)).collect()
+        let scheme = self.settings.scheme();
+        self.members.iter().map(|member| format!("{scheme}://{}:2379", member.host)).collect()
+    }
+
+    /// Returns the certificates that clients need.
+    ///
+    /// # Errors
+    /// If the cluster has no TLS.
+    pub(super) fn certificates(&self) -> Result<&Certificates> {
+        self.certificates.as_ref().context("the cluster has no TLS")
     }
 
     /// Returns the client addresses of all members.
@@ -235,8 +260,13 @@ pub(super) fn check_environment() -> Result<()> {
     Ok(())
 }
 
-fn arguments(number: usize, host: Ipv4Addr, directory: &Path, peers: &str) -> Vec<String> {
-    let (client, peer) = (format!("http://{host}:2379"), format!("http://{host}:2380"));
+fn arguments(
+    number: usize,
+    (scheme, host): (&str, Ipv4Addr),
+    directory: &Path,
+    peers: &str,
+) -> Vec<String> {
+    let (client, peer) = (format!("{scheme}://{host}:2379"), format!("{scheme}://{host}:2380"));
     let data_dir = directory.join(format!("m{number}.etcd"));
     vec![
         format!("--name=m{number}"),
@@ -258,6 +288,9 @@ fn flags(settings: Settings, host: Ipv4Addr) -> Vec<String> {
     let mut flags = Vec::new();
     if settings.v2 {
         flags.push("--enable-v2=true".to_owned());
+    }
+    if settings.tls {
+        flags.push(format!("--listen-metrics-urls=http://{host}:{METRICS_PORT}"));
     }
     if settings.dns {
         flags.push(format!("--listen-dns={host}:{DNS_PORT}"));

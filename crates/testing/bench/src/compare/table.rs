@@ -9,8 +9,13 @@ use super::verdict::{Verdict, ratio_text};
 
 /// The figures in the additional columns of the results table, in the order of the columns. A
 /// column without any value is omitted.
-const DETAILS: [Figure; 17] = [
+const DETAILS: &[Figure] = &[
     Figure::ServerCpuUs,
+    Figure::CpuMsPerSecond,
+    Figure::WakeUpsPerSecond,
+    Figure::WakeUps,
+    Figure::DeviceBytes,
+    Figure::DeviceSyncs,
     Figure::RequestsPerSecond,
     Figure::ClientCpuUs,
     Figure::P50Ms,
@@ -37,7 +42,7 @@ pub(super) fn row(row: &RowResult, labels: &[String]) -> String {
         let _ = writeln!(text, "  note: {note}");
     }
     let has = |figure: &Figure| row.contenders.iter().any(|of| of.contains_key(figure));
-    let others = DETAILS.into_iter().filter(|figure| *figure != row.measure && has(figure));
+    let others = DETAILS.iter().copied().filter(|figure| *figure != row.measure && has(figure));
     let details: Vec<Figure> = others.collect();
     let mut lines = vec![heading(row.measure, &details)];
     for (label, figures) in labels.iter().zip(&row.contenders) {
@@ -52,6 +57,11 @@ pub(super) fn row(row: &RowResult, labels: &[String]) -> String {
     text.push_str(&aligned(&lines, "  "));
     text.push_str(&conclusion(row, labels));
     text
+}
+
+/// Formats a row without the figures, which an earlier row of the same measurement has shown.
+pub(super) fn short_row(row: &RowResult, labels: &[String]) -> String {
+    format!("{}: {}\n{}", row.name, row.title, conclusion(row, labels))
 }
 
 /// Formats all rows of the results table, with one line per row.

@@ -36,6 +36,11 @@ fn samples_are_added_only_to_rows_with_the_same_work() {
         let takers: Vec<&str> = takers.map(|row| row.name).collect();
         let expected: &[&str] = match row.name {
             "put-latency" | "put-tail" => &["put-latency", "put-tail"],
+            "cpu-idle" | "memory-idle" => &["cpu-idle", "memory-idle"],
+            "cpu-30" | "latency-30" | "disk-30" => &["cpu-30", "latency-30", "disk-30"],
+            "cpu-300" | "latency-300" | "memory-300" | "disk-300" => {
+                &["cpu-300", "latency-300", "memory-300", "disk-300"]
+            }
             "dns" | "dns-rate" => &["dns", "dns-rate"],
             name => &[name],
         };
@@ -73,8 +78,9 @@ fn results_are_written_after_each_row() {
     assert!(report.finish().is_err(), "an error fails the run");
     let json = std::fs::read_to_string(directory.join("compare.json")).unwrap();
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
-    assert_eq!(json["rows"][0]["name"], "put");
-    assert_eq!(json["rows"][0]["verdict"], "holds");
-    assert_eq!(json["rows"][0]["contenders"][0]["server_cpu_us"]["median"], 3.0);
+    assert_eq!(json["rows"][0]["name"], "cpu-idle");
+    assert_eq!(json["rows"][0]["verdict"], "missed");
+    assert_eq!(json["rows"][1]["verdict"], "holds");
+    assert_eq!(json["rows"][0]["contenders"][0]["cpu_ms_per_second"]["median"], 3.0);
     assert!(directory.join("compare.txt").is_file());
 }

@@ -25,7 +25,7 @@ const CONNECTION_WINDOW: u32 = 64 << 20;
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     /// The server returned an error or a wrong response; the connection can still be used.
     Answer(String),
     /// The connection is broken.
@@ -34,7 +34,7 @@ pub(super) enum Failure {
 
 impl Failure {
     /// Returns the error text for the report.
-    pub(super) fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         match self {
             Self::Answer(text) | Self::Connection(text) => text,
         }
@@ -49,15 +49,15 @@ impl From<h2::Error> for Failure {
 
 /// An HTTP/2 connection. Clones of this value use the same connection.
 #[derive(Clone, Debug)]
-pub(super) struct Channel {
+pub(crate) struct Channel {
     send: SendRequest<Bytes>,
-    authority: String,
+    url: String,
     token: Option<HeaderValue>,
 }
 
 /// The request headers for one method.
 #[derive(Clone, Debug)]
-pub(super) struct Head {
+pub(crate) struct Head {
     uri: Uri,
     headers: HeaderMap,
 }
@@ -67,9 +67,20 @@ impl Channel {
     ///
     /// # Errors
     /// If there is no server or it does not support HTTP/2.
-    pub(super) async fn connect(endpoint: &str, token: Option<&str>) -> anyhow::Result<Self> {
+    pub(crate) async fn connect(endpoint: &str, token: Option<&str>) -> anyhow::Result<Self> {
         let token = token.map(HeaderValue::from_str).transpose().context("--token")?;
-        let stream = connect(endpoint).await?;
+        Ok(Self { token, ..Self::over(connect(endpoint).await?, "http", endpoint).await? })
+    }
+
+    /// Speaks HTTP/2 on a stream to `endpoint`, whose URL begins with `scheme`.
+    ///
+    /// # Errors
+    /// If the server does not support HTTP/2.
+    pub(crate) async fn over(
+        stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
+        scheme: &str,
+        endpoint: &str,
+    ) -> anyhow::Result<Self> {
         let mut builder = Builder::new();
         builder
             .initial_window_size(STREAM_WINDOW)
@@ -83,15 +94,15 @@ impl Channel {
         // The result of the connection task is ignored, because an error of the connection also
         // fails the requests on it.
         tokio::task::spawn_local(async move { drop(connection.await) });
-        Ok(Self { send, authority: endpoint.to_owned(), token })
+        Ok(Self { send, url: format!("{scheme}://{endpoint}"), token: None })
     }
 
     /// The headers for requests of a method, such as `/etcdserverpb.KV/Put`.
     ///
     /// # Errors
     /// If the address of the server is malformed.
-    pub(super) fn head(&self, method: &str) -> anyhow::Result<Head> {
-        let uri = format!("http://{}{method}", self.authority).parse()?;
+    pub(crate) fn head(&self, method: &str) -> anyhow::Result<Head> {
+        let uri = format!("{}{method}", self.url).parse()?;
         let mut headers = HeaderMap::new();
         headers.insert("content-type", HeaderValue::from_static("application/grpc"));
         headers.insert("te", HeaderValue::from_static("trailers"));
@@ -105,7 +116,7 @@ impl Channel {
     ///
     /// # Errors
     /// If the response is not exactly one message with gRPC status 0.
-    pub(super) async fn unary(&mut self, head: &Head, frame: Bytes) -> Result<Bytes, Failure> {
+    pub(crate) async fn unary(&mut self, head: &Head, frame: Bytes) -> Result<Bytes, Failure> {
         let (mut reply, mut stream) = self.begin(head).await?;
         stream.send_data(frame, true)?;
         reply.whole().await
@@ -115,7 +126,7 @@ impl Channel {
     ///
     /// # Errors
     /// If the connection is broken.
-    pub(super) async fn begin(
+    pub(crate) async fn begin(
         &mut self,
         head: &Head,
     ) -> Result<(Reply, SendStream<Bytes>), Failure> {
@@ -135,7 +146,7 @@ impl Channel {
 ///
 /// # Errors
 /// If there is no server.
-pub(super) async fn connect(endpoint: &str) -> anyhow::Result<TcpStream> {
+pub(crate) async fn connect(endpoint: &str) -> anyhow::Result<TcpStream> {
     let stream = TcpStream::connect(endpoint).await;
     let stream = stream.with_context(|| format!("connect to {endpoint}"))?;
     stream.set_nodelay(true)?;
@@ -144,7 +155,7 @@ pub(super) async fn connect(endpoint: &str) -> anyhow::Result<TcpStream> {
 
 /// The response to a request.
 #[derive(Debug)]
-pub(super) struct Reply {
+pub(crate) struct Reply {
     state: State,
     buffer: BytesMut,
 }
@@ -171,7 +182,7 @@ impl Reply {
     ///
     /// # Errors
     /// If the stream ended with an error.
-    pub(super) async fn message(&mut self) -> Result<Option<Bytes>, Failure> {
+    pub(crate) async fn message(&mut self) -> Result<Option<Bytes>, Failure> {
         loop {
             if let Some(message) =
                 message::take_message(&mut self.buffer).map_err(Failure::Answer)?
@@ -226,9 +237,9 @@ fn status(headers: Option<&HeaderMap>, http: http::StatusCode) -> Result<(), Fai
 }
 
 /// A socket that makes `h2` copy small frames into one buffer instead of passing many slices.
-struct Unvectored(TcpStream);
+struct Unvectored<S>(S);
 
-impl AsyncRead for Unvectored {
+impl<S: AsyncRead + Unpin> AsyncRead for Unvectored<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -238,7 +249,7 @@ impl AsyncRead for Unvectored {
     }
 }
 
-impl AsyncWrite for Unvectored {
+impl<S: AsyncWrite + Unpin> AsyncWrite for Unvectored<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -73,7 +73,7 @@ impl Stamp {
 }
 
 /// Encodes a message and puts the gRPC prefix before it.
-pub(super) fn frame(message: &impl Message) -> Vec<u8> {
+pub(crate) fn frame(message: &impl Message) -> Vec<u8> {
     let length = message.encoded_len();
     let mut frame = Vec::with_capacity(FRAME_BYTES + length);
     frame.push(0);

@@ -1,0 +1,151 @@
+//! Measures the load that people have: three members with mutual TLS, and few requests.
+//!
+//! Owns:       one cluster at a time, so that the device has no other writer.
+//! Invariants: each round starts a new cluster, and all servers get the same number of updates. The
+//!             figures of the device include the stop of the cluster, so that a server gains
+//!             nothing by putting off its writes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::figures::Figure;
+use super::latencies::Latencies;
+use super::meter::Meter;
+use super::results::Sample;
+use super::rows::Work;
+use super::run::{self, Measured, Run};
+use super::server::Settings;
+use super::updates::{KEYS, Updates};
+use crate::numbers::{float, whole};
+
+/// Number of members of the cluster.
+pub(super) const MEMBERS: usize = 3;
+/// An idle cluster is steady, so its window is this many times shorter.
+const IDLE_DIVISOR: u32 = 3;
+/// Maximum time for a request, and for the last events.
+pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+
+/// A client of a cluster that makes the requests of this load.
+pub(super) trait Requests: Clone + 'static {
+    /// Makes the get and the update with this number. Returns the latency of the update.
+    async fn make(self, number: u64) -> Result<Duration>;
+    /// Waits until each watcher has the events of all requests, of which there were `count`.
+    async fn finish(self, count: u64) -> Result<()>;
+}
+
+/// The results of a window.
+pub(super) struct Window {
+    meter: Meter,
+    /// The number of requests in the window.
+    pub(super) requests: u64,
+    /// The figures of the processes, and the latencies.
+    pub(super) figures: BTreeMap<Figure, f64>,
+}
+
+/// Measures all servers with `rate` gets and updates per second.
+///
+/// # Errors
+/// If a server does not start, a request fails, or an answer or event is wrong.
+pub(super) fn measure(run: &Run, rate: u32) -> Result<Measured> {
+    let (warm_up, measured) = counts(run, rate);
+    let mut notes =
+        vec![format!("memory after {} updates of {KEYS} keys", KEYS + warm_up + measured)];
+    let mut samples = run.no_samples();
+    for round in 0..run.scale.rounds {
+        for place in run.order(round) {
+            let label = &run.contenders[place].label;
+            let sample = cluster(run, place, rate, &mut notes);
+            samples[place].push(sample.with_context(|| format!("load {label}"))?);
+        }
+    }
+    Ok(Measured { work: Work::Updates(rate), samples, note: Some(notes.join("; ")) })
+}
+
+fn cluster(run: &Run, place: usize, rate: u32, notes: &mut Vec<String>) -> Result<Sample> {
+    let settings = Settings { tls: true, ..Settings::default() };
+    let mut cluster = run.found_one(place, "real", MEMBERS, settings, run.server_affinity())?;
+    let window = run.generate(async || {
+        let updates = Updates::connect(cluster.certificates()?, &cluster.addresses()).await?;
+        Window::measure(run, updates, &cluster.pids(), rate).await
+    })?;
+    cluster.stop()?;
+    Ok(window.sample(run, &run.contenders[place].label, notes))
+}
+
+impl Window {
+    /// Creates the keys, warms up, and measures the processes `pids` at `rate` requests a second.
+    ///
+    /// # Errors
+    /// If a request fails, or an event is missing.
+    pub(super) async fn measure(
+        run: &Run,
+        client: impl Requests,
+        pids: &[u32],
+        rate: u32,
+    ) -> Result<Self> {
+        for number in 0..KEYS {
+            tokio::time::timeout(PATIENCE, client.clone().make(number)).await??;
+        }
+        run::settle();
+        let (warm_up, requests) = counts(run, rate);
+        let (first, end) = (KEYS + warm_up, KEYS + warm_up + requests);
+        pace(&client, KEYS..first, run.scale.warm_up()).await?;
+        let length = run.scale.steady() / if rate == 0 { IDLE_DIVISOR } else { 1 };
+        let list = pids.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
+        run.say(&format!("{rate} a second for {length:.1?}, processes {list}"));
+        let meter = Meter::start(run, pids)?;
+        let latencies = pace(&client, first..end, length).await?;
+        tokio::time::timeout(PATIENCE, client.finish(end))
+            .await
+            .context("events are missing")??;
+        let mut figures = meter.processes(requests)?;
+        if requests > 0 {
+            figures.extend(latencies.figures());
+        }
+        Ok(Self { meter, requests, figures })
+    }
+
+    /// Adds the figures of the device, when the servers have stopped.
+    fn sample(mut self, run: &Run, label: &str, notes: &mut Vec<String>) -> Sample {
+        if self.requests > 0 {
+            let warning = self.meter.device(self.requests, &mut self.figures);
+            notes.extend(warning.map(|warning| format!("{label}: {warning}")));
+        }
+        let sample = Sample { figures: self.figures, failed: 0 };
+        run.say(&format!("{label}: {}", sample.line()));
+        sample
+    }
+}
+
+/// Returns the numbers of requests in the warm-up and in the window.
+fn counts(run: &Run, rate: u32) -> (u64, u64) {
+    let count = |seconds: f64| whole((seconds * f64::from(rate)).ceil());
+    (count(run.scale.warm_up_s), count(run.scale.steady_s))
+}
+
+/// Spreads requests evenly over `length`. Each starts on time, whether or not earlier ones have
+/// been answered.
+pub(super) async fn pace(
+    client: &impl Requests,
+    numbers: std::ops::Range<u64>,
+    length: Duration,
+) -> Result<Latencies> {
+    let (began, count) = (Instant::now(), float(numbers.end - numbers.start));
+    let (mut under_way, mut latencies) = (JoinSet::new(), Latencies::default());
+    for (done, number) in (0..).zip(numbers) {
+        tokio::time::sleep_until(began + length.mul_f64(float(done) / count)).await;
+        under_way.spawn_local(tokio::time::timeout(PATIENCE, client.clone().make(number)));
+        while let Some(ended) = under_way.try_join_next() {
+            latencies.record(ended?.context("no answer")??);
+        }
+    }
+    while let Some(ended) = under_way.join_next().await {
+        latencies.record(ended?.context("no answer")??);
+    }
+    tokio::time::sleep_until(began + length).await;
+    Ok(latencies)
+}
