@@ -28,6 +28,10 @@ pub enum OpenMode {
     CreateNew,
     /// Opens a file for reading and writing; creates an empty one if the file is missing.
     CreateOrOpen,
+    /// Opens an existing file for writes that bypass the page cache (`O_DIRECT`). They still need
+    /// a sync. Offset, length and address must be multiples of the device's block size, or else
+    /// the write fails with `InvalidInput`. Some file systems refuse this mode.
+    Direct,
 }
 
 /// The two kinds of file locks that etcd uses. A lock of one kind does not conflict with a lock of
@@ -172,6 +176,10 @@ pub trait BlockFile: Send + Sync {
     /// # Errors
     /// Errors of the file system.
     fn try_lock(&self, kind: LockKind) -> io::Result<bool>;
+
+    /// Whether the first write to an allocated block makes the next sync wait for the file system's
+    /// journal, while overwriting a block does not.
+    fn journals_first_writes(&self) -> bool;
 
     /// Asks the system to forget its copy of `len` bytes, so that they are next read from the
     /// device. This is only advice, and does not affect unsynced bytes.

@@ -7,6 +7,7 @@
 //!             call. A lock is held exactly as long as the file on which it was taken.
 //! Source:     disk-formats.md 1 (modes 0700 and 0600, OFD locks for WAL, flock for the database).
 
+mod journal;
 mod owner;
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -106,6 +107,9 @@ impl OsFile {
             OpenMode::CreateOrOpen => {
                 options.write(true).create(true).truncate(false);
             }
+            OpenMode::Direct => {
+                options.write(true).custom_flags(nix::libc::O_DIRECT);
+            }
         }
         let file = options.open(path)?;
         Ok(Self { file, path: path.to_path_buf(), flock: Mutex::new(None) })
@@ -158,6 +162,10 @@ impl BlockFile for OsFile {
 
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.file.write_all_at(data, offset)
+    }
+
+    fn journals_first_writes(&self) -> bool {
+        journal::covers_first_writes(&self.file)
     }
 
     fn drop_cache(&self, offset: u64, len: u64) {

@@ -72,7 +72,7 @@ fn succeed(path: &Path, old: &fs::Metadata) -> io::Result<()> {
 
 impl Disk for OwnerDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn BlockFile>> {
-        if matches!(mode, OpenMode::Read | OpenMode::ReadWrite) {
+        if matches!(mode, OpenMode::Read | OpenMode::ReadWrite | OpenMode::Direct) {
             return OsDisk.open(path, mode);
         }
         match OsFile::open(path, OpenMode::CreateNew) {

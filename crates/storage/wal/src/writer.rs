@@ -1,12 +1,13 @@
 //! The log of a running member: appends, group commits, new segments and the release of old ones.
 //!
-//! Owns:       the open segments, their locks, and the bytes not written yet.
-//! Uses:       `disk`, `record`, `replay`.
+//! Owns:       the open segments and their locks.
+//! Uses:       `appender`, `disk`, `record`, `replay`.
 //! Never:      decides when to sync; continues after a failed write or sync.
-//! Invariants: `offset` is the end of the last record in the last segment, and the rest of the file
-//!             is zero (partly because zeros were written there); segments have contiguous sequence
+//! Invariants: behind its last record, the last segment is zero; segments have contiguous sequence
 //!             numbers; the header of a segment is durable before the segment gets its name.
 //! Source:     disk-formats.md 2.1, 2.5, 2.6, 2.9.
+
+mod appender;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,20 +21,11 @@ use crate::reader::Segment;
 use crate::record::{self, Kind, Metadata, WalSnapshot};
 use crate::replay::{self, End, Replay, Tail};
 use crate::{Scrubber, WalError, names};
+use appender::Appender;
 
 /// Size in bytes at which a segment ends and the next one is started. New segments are preallocated
 /// with this size.
 const SEGMENT_BYTES: u64 = 64_000_000;
-
-/// Size in bytes up to which buffers are kept for reuse. Larger ones are shrunk after a large group
-/// commit.
-const BUFFER_KEPT_MAX_BYTES: usize = 4 * 1024 * 1024;
-
-/// How many zeros are written ahead of the records, which makes syncs faster. The first sync after
-/// writing to a preallocated block that was never written waits for the journal of the file system;
-/// a sync after overwriting a block does not. For 100 kB, a sync takes 250 us in the first case and
-/// 90 us in the second, with 110 us and 70 us of CPU time.
-const ZERO_AHEAD_BYTES: u64 = 1024 * 1024;
 
 /// Name under which the next segment is prepared.
 const NEXT_SEGMENT: &str = "0.tmp";
@@ -61,15 +53,10 @@ pub struct Wal {
     options: Options,
     /// The locked segments, oldest first; the last one is being written. Never empty.
     segments: Vec<Segment>,
-    /// End of the written records in the last segment.
-    offset: u64,
-    /// Offset up to which the last segment has been written since it was opened, with records or
-    /// with zeros ahead of them.
-    zeroed: u64,
-    /// Running checksum of all records, including those in `pending`.
+    /// The end of the last segment, with the records that the next flush will write.
+    appender: Appender,
+    /// Running checksum of all records, including the queued ones.
     crc: u32,
-    /// Encoded records that the next flush will write.
-    pending: Vec<u8>,
     /// Buffer for the fields of an entry that come before its data.
     entry_head: Vec<u8>,
     /// Bytes of records written since the log was opened.
@@ -139,7 +126,10 @@ impl Wal {
         let file = create_segment(&*disk, prepared, options)?;
         let path = dir.join(names::segment(0, 0));
         let segment = Segment { file, path, sequence: 0, index: 0 };
-        let mut wal = Self::assemble(disk, dir, options, segment, metadata.encode());
+        let appender = appender_of(&*disk, &segment, prepared, 0, options)?;
+        let metadata = metadata.encode();
+        let end = End { offset: 0, crc: 0, tail: Tail::Clean, metadata, last_index: 0 };
+        let mut wal = Self::resume(disk, dir, options, vec![segment], appender, end);
         wal.put_head();
         wal.put(Kind::Snapshot, &WalSnapshot::default().encode());
         wal.write_pending()?;
@@ -179,8 +169,9 @@ impl Wal {
             replay.repaired = true;
         }
         zero_behind(tail, &end, options)?;
-        let wal = Self::resume(disk, dir, options, segments, end, replay.hard_state);
-        Ok((wal, replay))
+        let appender = appender_of(&*disk, tail, &tail.path, end.offset, options)?;
+        let wal = Self::resume(disk, dir, options, segments, appender, end);
+        Ok((Self { hard_state: replay.hard_state, ..wal }, replay))
     }
 
     /// Reads the content of a log after the snapshot `start`, even while the log's member is
@@ -236,7 +227,7 @@ impl Wal {
             self.entry_head.clear();
             entry.encode_head_into(&mut self.entry_head);
             let parts = [&self.entry_head[..], &entry.data];
-            self.crc = record::put_record(&mut self.pending, self.crc, Kind::Entry, &parts);
+            self.crc = record::put_record(self.appender.queue(), self.crc, Kind::Entry, &parts);
             self.last_index = entry.index;
         }
         if let Some(state) = hard_state.filter(|state| !state.is_empty()) {
@@ -290,7 +281,7 @@ impl Wal {
     /// records.
     #[must_use]
     pub fn tail_bytes(&self) -> u64 {
-        self.offset
+        self.appender.offset()
     }
 
     /// Bytes of records written since the log was opened.
@@ -302,18 +293,7 @@ impl Wal {
     /// Returns a reader that checks the records which a restart would replay.
     #[must_use]
     pub fn scrubber(&self) -> Scrubber {
-        Scrubber::new(self.segments.iter().map(|it| it.path.clone()).collect(), self.offset)
-    }
-
-    fn assemble(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        options: Options,
-        segment: Segment,
-        metadata: Bytes,
-    ) -> Self {
-        let end = End { offset: 0, crc: 0, tail: Tail::Clean, metadata, last_index: 0 };
-        Self::resume(disk, dir, options, vec![segment], end, HardState::default())
+        Scrubber::new(self.segments.iter().map(|it| it.path.clone()).collect(), self.tail_bytes())
     }
 
     fn resume(
@@ -321,23 +301,21 @@ impl Wal {
         dir: &Path,
         options: Options,
         segments: Vec<Segment>,
+        appender: Appender,
         end: End,
-        hard_state: HardState,
     ) -> Self {
         Self {
             disk,
             dir: dir.to_path_buf(),
             options,
             segments,
-            offset: end.offset,
-            zeroed: end.offset,
+            appender,
             crc: end.crc,
-            pending: Vec::new(),
             entry_head: Vec::new(),
             written: 0,
             dirty: false,
             metadata: end.metadata,
-            hard_state,
+            hard_state: HardState::default(),
             last_index: end.last_index,
             failed: false,
         }
@@ -352,19 +330,19 @@ impl Wal {
     }
 
     fn put(&mut self, kind: Kind, data: &[u8]) {
-        self.crc = record::put_record(&mut self.pending, self.crc, kind, &[data]);
+        self.crc = record::put_record(self.appender.queue(), self.crc, kind, &[data]);
     }
 
     /// Queues the records that begin every segment: the checksum and the metadata.
     fn put_head(&mut self) {
-        self.crc = record::put_record(&mut self.pending, self.crc, Kind::Crc, &[]);
+        self.crc = record::put_record(self.appender.queue(), self.crc, Kind::Crc, &[]);
         let metadata = self.metadata.clone();
         self.put(Kind::Metadata, &metadata);
     }
 
     fn try_flush(&mut self, sync: bool) -> Result<(), WalError> {
         self.write_pending()?;
-        if self.offset >= self.options.segment_bytes {
+        if self.tail_bytes() >= self.options.segment_bytes {
             // Starting a new segment syncs the old one.
             return self.cut();
         }
@@ -372,25 +350,11 @@ impl Wal {
     }
 
     fn write_pending(&mut self) -> Result<(), WalError> {
-        if self.pending.is_empty() {
-            return Ok(());
-        }
-        let records = self.pending.len();
-        let end = self.offset + records as u64;
-        if end > self.zeroed && !self.options.no_sync {
-            self.zeroed = (end + ZERO_AHEAD_BYTES).min(self.options.segment_bytes).max(end);
-            let zeros = usize::try_from(self.zeroed - end).unwrap_or(0);
-            self.pending.resize(records + zeros, 0);
-        }
-        let tail = self.tail();
-        tail.file
-            .write_at(self.offset, &self.pending)
-            .map_err(|source| WalError::io("write wal segment", &tail.path, source))?;
-        self.offset = end;
-        self.written += records as u64;
-        self.dirty = true;
-        self.pending.clear();
-        self.pending.shrink_to(BUFFER_KEPT_MAX_BYTES);
+        let written = self.appender.write();
+        let bytes = written
+            .map_err(|source| WalError::io("write wal segment", &self.tail().path, source))?;
+        self.written += bytes as u64;
+        self.dirty |= bytes > 0;
         Ok(())
     }
 
@@ -406,7 +370,7 @@ impl Wal {
     fn cut(&mut self) -> Result<(), WalError> {
         let tail = self.tail();
         tail.file
-            .set_len(self.offset)
+            .set_len(self.tail_bytes())
             .map_err(|source| WalError::io("truncate wal segment", &tail.path, source))?;
         let (sequence, index) = (tail.sequence + 1, self.last_index + 1);
         self.dirty = true;
@@ -415,9 +379,9 @@ impl Wal {
         let prepared = self.dir.join(NEXT_SEGMENT);
         let path = self.dir.join(names::segment(sequence, index));
         let file = create_segment(&*self.disk, &prepared, self.options)?;
-        self.segments.push(Segment { file, path, sequence, index });
-        self.offset = 0;
-        self.zeroed = 0;
+        let segment = Segment { file, path, sequence, index };
+        self.appender = appender_of(&*self.disk, &segment, &prepared, 0, self.options)?;
+        self.segments.push(segment);
         self.put_head();
         if !self.hard_state.is_empty() {
             let state = self.hard_state.encode();
@@ -468,6 +432,18 @@ fn create_segment(
     file.allocate(options.segment_bytes)
         .map_err(|source| WalError::io("preallocate wal segment", path, source))?;
     Ok(file)
+}
+
+/// Prepares to write at `offset` of a segment that has the name `path` now.
+fn appender_of(
+    disk: &dyn Disk,
+    segment: &Segment,
+    path: &Path,
+    offset: u64,
+    options: Options,
+) -> Result<Appender, WalError> {
+    Appender::open(disk, (&segment.file, path), offset, options)
+        .map_err(|source| WalError::io("read end of wal segment", path, source))
 }
 
 fn lock(file: &Arc<dyn BlockFile>, path: &Path) -> Result<(), WalError> {

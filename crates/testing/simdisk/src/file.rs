@@ -9,7 +9,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use disk::{BlockFile, LockKind};
+use disk::{BlockFile, LockKind, OpenMode};
 use rand::Rng as _;
 
 use crate::content::Change;
@@ -21,7 +21,7 @@ pub(crate) struct SimFile {
     pub(crate) inode: Inode,
     pub(crate) handle: u64,
     pub(crate) boot: u64,
-    pub(crate) writable: bool,
+    pub(crate) mode: OpenMode,
     pub(crate) path: PathBuf,
 }
 
@@ -37,7 +37,7 @@ impl SimFile {
 
     fn lock_for_write(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.lock()?;
-        if !self.writable {
+        if self.mode == OpenMode::Read {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         Ok(state)
@@ -79,7 +79,14 @@ impl BlockFile for SimFile {
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let mut state = self.lock_for_write()?;
         let end = offset.checked_add(data.len() as u64).ok_or(io::ErrorKind::FileTooLarge)?;
+        if self.mode == OpenMode::Direct {
+            let block_bytes = state.kind.direct_block_bytes.unwrap_or(1);
+            if !(offset | end | data.as_ptr().addr() as u64).is_multiple_of(block_bytes) {
+                return Err(io::ErrorKind::InvalidInput.into());
+            }
+        }
         let (fate, len_max) = self.begin_write(&mut state)?;
+        state.written_bytes += data.len() as u64;
         let wrong_sector = (state.misdirect_after == Some(0)).then(|| state.rng.random());
         state.misdirect_after = state.misdirect_after.and_then(|left| left.checked_sub(1));
         let file = &mut state.file_mut(self.inode)?.data;
@@ -128,6 +135,10 @@ impl BlockFile for SimFile {
 
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         Ok(self.lock()?.file_mut(self.inode)?.try_lock(kind, self.handle))
+    }
+
+    fn journals_first_writes(&self) -> bool {
+        self.lock().is_ok_and(|state| state.kind.journals_first_writes)
     }
 
     fn path(&self) -> PathBuf {

@@ -31,8 +31,13 @@ impl Disk for SimFs {
         state.check_power()?;
         let inode = match (state.find(path), mode) {
             (Ok(_), OpenMode::CreateNew) => return Err(io::ErrorKind::AlreadyExists.into()),
+            (Ok(_), OpenMode::Direct) if state.kind.direct_block_bytes.is_none() => {
+                return Err(io::ErrorKind::InvalidInput.into());
+            }
             (Ok(inode), _) => inode,
-            (Err(error), OpenMode::Read | OpenMode::ReadWrite) => return Err(error),
+            (Err(error), OpenMode::Read | OpenMode::ReadWrite | OpenMode::Direct) => {
+                return Err(error);
+            }
             (Err(_), OpenMode::CreateNew | OpenMode::CreateOrOpen) => {
                 state.require_parent(path)?;
                 let fate = state.boundary()?;
@@ -43,10 +48,9 @@ impl Disk for SimFs {
         };
         let handle = state.new_handle(inode)?;
         let boot = state.boot;
-        let writable = mode != OpenMode::Read;
         drop(state);
         let state = Arc::clone(&self.state);
-        Ok(Arc::new(SimFile { state, inode, handle, boot, writable, path: path.to_path_buf() }))
+        Ok(Arc::new(SimFile { state, inode, handle, boot, mode, path: path.to_path_buf() }))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {

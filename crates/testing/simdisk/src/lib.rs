@@ -29,6 +29,21 @@ use rand::rngs::StdRng;
 use crate::fs::SimFs;
 use crate::tree::State;
 
+/// The properties in which real file systems differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileSystem {
+    /// The unit of direct writes in bytes, a power of two; `None` if there are no direct writes.
+    pub direct_block_bytes: Option<u64>,
+    /// See [`disk::BlockFile::journals_first_writes`].
+    pub journals_first_writes: bool,
+}
+
+impl Default for FileSystem {
+    fn default() -> Self {
+        Self { direct_block_bytes: Some(512), journals_first_writes: true }
+    }
+}
+
 /// A simulated disk. Clones share the same files; [`SimDisk::fork`] creates an independent copy.
 #[derive(Clone)]
 pub struct SimDisk {
@@ -46,6 +61,17 @@ impl SimDisk {
     #[must_use]
     pub fn disk(&self) -> Arc<dyn Disk> {
         Arc::new(SimFs { state: Arc::clone(&self.state) })
+    }
+
+    /// Changes how the disk behaves from now on.
+    pub fn set_file_system(&self, kind: FileSystem) {
+        self.lock().kind = kind;
+    }
+
+    /// Returns how many bytes were passed to writes so far.
+    #[must_use]
+    pub fn written_bytes(&self) -> u64 {
+        self.lock().written_bytes
     }
 
     /// Simulates a power loss and a restart. Depending on the seed, unsynced changes are kept,

@@ -14,6 +14,7 @@ use disk::LockKind;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use crate::FileSystem;
 use crate::content::FileData;
 
 /// The number of an inode (a file or directory). Numbers are never reused.
@@ -109,6 +110,9 @@ pub(crate) struct State {
     /// Number of syncs that still succeed before one fails. `None` if no such fault was injected.
     pub(crate) fail_sync_after: Option<u64>,
     pub(crate) syncs_lie: bool,
+    pub(crate) kind: FileSystem,
+    /// Bytes that were passed to writes.
+    pub(crate) written_bytes: u64,
     /// Number of writes that still reach their place before one does not.
     pub(crate) misdirect_after: Option<u64>,
 }
@@ -128,6 +132,8 @@ impl State {
             fail_sync: false,
             fail_sync_after: None,
             syncs_lie: false,
+            kind: FileSystem::default(),
+            written_bytes: 0,
             misdirect_after: None,
         }
     }
@@ -145,6 +151,7 @@ impl State {
             rng: self.rng.clone(),
             boundaries: self.boundaries,
             space_limit_bytes: self.space_limit_bytes,
+            kind: self.kind,
             ..State::new(0)
         }
     }

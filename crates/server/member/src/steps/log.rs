@@ -26,7 +26,7 @@ pub struct Log {
     wal: Wal,
     snaps: SnapStore,
     jobs: Vec<ToLog>,
-    /// The group that waits for its sync, and when it was written.
+    /// The group that waits for its sync, and when its write began.
     unsynced: Option<(Group, Instant)>,
 }
 
@@ -77,9 +77,8 @@ impl Log {
         }
         let began = self.shared.clock.now();
         self.wal.flush(false)?;
-        let written = self.shared.clock.now();
-        self.shared.stats.wal_writes.observe(written - began);
-        Ok((group, written))
+        self.shared.stats.wal_writes.observe(self.shared.clock.now() - began);
+        Ok((group, began))
     }
 
     fn append(&mut self, write: LogWrite, group: &mut Group) -> Result<(), WalError> {
@@ -101,13 +100,14 @@ impl Log {
     /// Makes a group durable and sends what has waited for that. Returns the number for raft.
     fn sync(
         &mut self,
-        (group, written): (Group, Instant),
+        (group, began): (Group, Instant),
         host: &dyn Host,
     ) -> Result<Option<u64>, WalError> {
         let stats = &self.shared.stats;
         if group.must_sync {
             self.wal.flush(true)?;
-            stats.wal_syncs.observe(self.shared.clock.now() - written);
+            // In etcd, this time includes the way of the data to the device. Here the write has it.
+            stats.wal_syncs.observe(self.shared.clock.now() - began);
         }
         stats.wal_bytes.set(self.wal.written_bytes());
         if let Some(index) = group.release {
@@ -139,13 +139,13 @@ impl Step for Log {
             }
         } else if !self.jobs.is_empty() {
             let jobs = std::mem::take(&mut self.jobs);
-            let (group, written) = self.write(jobs).map_err(fault)?;
+            let (group, began) = self.write(jobs).map_err(fault)?;
             if Bug::EarlyAck.is_on()
                 && let Some(number) = group.last
             {
                 host.send(Input::Persisted(number).into());
             }
-            self.unsynced = Some((group, written));
+            self.unsynced = Some((group, began));
         }
         Ok(if self.unsynced.is_none() && self.jobs.is_empty() { Next::Idle } else { Next::Again })
     }

@@ -3,7 +3,7 @@
 
 use proptest::prelude::*;
 use proto::raftpb::{Entry, HardState};
-use simdisk::SimDisk;
+use simdisk::{FileSystem, SimDisk};
 use wal::{Options, Replay, Wal, WalError};
 
 use crate::support::*;
@@ -150,6 +150,11 @@ fn any_step() -> impl Strategy<Value = Step> {
 /// remaining steps, so that the second start reads a log repaired by the first one.
 fn check(seed: u64, steps: &[Step], crash_at: u64, options: Options) -> Result<(), String> {
     let sim = fresh(seed);
+    let blocks = [Some(512), Some(512), Some(4096), None];
+    sim.set_file_system(FileSystem {
+        direct_block_bytes: blocks[usize::try_from(seed % 4).unwrap()],
+        journals_first_writes: seed % 8 < 4,
+    });
     let mut wal = create(&sim, options);
     let mut model = Model { term: 1, ..Model::default() };
     sim.crash_at_write(sim.write_count() + crash_at);

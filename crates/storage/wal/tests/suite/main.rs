@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "in tests a failed step may panic")]
 
+mod appends;
 mod crash;
 mod damage;
 mod format;

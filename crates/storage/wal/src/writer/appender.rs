@@ -1,0 +1,157 @@
+//! Writes records to the end of a segment, past the page cache where the file system allows that.
+//!
+//! Owns:       the records not written yet, and a copy of the segment's last, partly filled page.
+//! Never:      syncs; changes a byte of an earlier record; lengthens a file to fill a block.
+//! Invariants: `buffer[start..]` is what the file contains from `page_at` on, followed by the queued
+//!             records. `start` is a multiple of 8, so records are padded as they are in the file.
+//! Source:     docs/decisions/0067-write-less.md.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use disk::{BlockFile, Disk, OpenMode};
+
+use super::Options;
+
+/// The usual size of a device's blocks in bytes, which is tried first.
+const SECTOR_BYTES: usize = 512;
+/// The other size in use. Direct writes come from memory with this alignment.
+const PAGE_BYTES: usize = 4096;
+/// Size in bytes up to which the buffer is kept for reuse after a large group commit.
+const BUFFER_KEPT_MAX_BYTES: usize = 4 << 20;
+/// How many zeros are written ahead of the records, where [`BlockFile::journals_first_writes`].
+/// One sync then waits for the journal in place of all syncs of the next records.
+const ZERO_AHEAD_BYTES: u64 = 512 << 10;
+/// Larger writes get no zeros ahead, because the zeros would serve at most one further sync.
+const ZEROED_WRITE_MAX_BYTES: usize = 256 << 10;
+
+/// The end of the segment that is being written.
+pub(super) struct Appender {
+    file: Arc<dyn BlockFile>,
+    /// A second handle that bypasses the page cache, and the size of its blocks in bytes.
+    direct: Option<(Arc<dyn BlockFile>, usize)>,
+    /// The preallocated length of the file.
+    file_bytes: u64,
+    /// Offset up to which records or zeros were written; `u64::MAX` if zeros gain nothing.
+    zeroed: u64,
+    buffer: Vec<u8>,
+    start: usize,
+    /// Offset in the file of the page in which the written records end.
+    page_at: u64,
+    /// Bytes of written records in that page.
+    in_page: usize,
+}
+
+impl Appender {
+    /// Continues `file`, which has the name `path` now, at `offset`. Only zeros may follow there.
+    pub(super) fn open(
+        disk: &dyn Disk,
+        (file, path): (&Arc<dyn BlockFile>, &Path),
+        offset: u64,
+        options: Options,
+    ) -> io::Result<Self> {
+        let in_page = usize::try_from(offset % PAGE_BYTES as u64).expect("less than a page");
+        let (page_at, mut buffer) = (offset - in_page as u64, vec![0; in_page]);
+        file.read_exact_at(page_at, &mut buffer)?;
+        // Without syncs, the page cache saves the wait for the device.
+        let is_synced = !options.no_sync;
+        let direct = is_synced.then(|| disk.open(path, OpenMode::Direct).ok()).flatten();
+        Ok(Self {
+            file: Arc::clone(file),
+            direct: direct.map(|file| (file, SECTOR_BYTES)),
+            file_bytes: file.len()?,
+            zeroed: if is_synced && file.journals_first_writes() { offset } else { u64::MAX },
+            buffer,
+            start: 0,
+            page_at,
+            in_page,
+        })
+    }
+
+    /// Returns the end of the written records in the file.
+    pub(super) fn offset(&self) -> u64 {
+        self.page_at + self.in_page as u64
+    }
+
+    /// Returns the buffer to whose end records are added.
+    pub(super) fn queue(&mut self) -> &mut Vec<u8> {
+        &mut self.buffer
+    }
+
+    /// Writes the queued records in one write, and returns their size in bytes. After an error,
+    /// the appender must not be used again.
+    pub(super) fn write(&mut self) -> io::Result<usize> {
+        let filled = self.buffer.len() - self.start;
+        let records = filled - self.in_page;
+        if records == 0 {
+            return Ok(0);
+        }
+        let end = self.page_at + filled as u64;
+        let mut len = filled;
+        if end > self.zeroed && records <= ZEROED_WRITE_MAX_BYTES {
+            let ahead = (end + ZERO_AHEAD_BYTES).next_multiple_of(PAGE_BYTES as u64);
+            self.zeroed = ahead.min(self.file_bytes).max(end);
+            len += usize::try_from(self.zeroed - end).unwrap_or(0);
+        }
+        if !self.write_directly(len)? {
+            self.buffer.resize(self.start + len, 0);
+            self.file.write_at(self.offset(), &self.buffer[self.start + self.in_page..])?;
+        }
+        self.keep_last_page(filled);
+        Ok(records)
+    }
+
+    /// Writes the blocks with new bytes among the first `len`. Returns `false` if the page cache
+    /// must be used.
+    fn write_directly(&mut self, len: usize) -> io::Result<bool> {
+        while let Some((_, block_bytes)) = self.direct {
+            let from = self.in_page & !(block_bytes - 1);
+            let to = (len + block_bytes - 1) & !(block_bytes - 1);
+            if self.page_at + to as u64 > self.file_bytes || !self.align(to) {
+                break;
+            }
+            let Some((file, block_bytes)) = &mut self.direct else { break };
+            match file.write_at(self.page_at + from as u64, &self.buffer[self.start + from..]) {
+                // The blocks are larger, or the file system only pretends to know direct writes.
+                Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+                    if std::mem::replace(block_bytes, PAGE_BYTES) == PAGE_BYTES {
+                        self.direct = None;
+                    }
+                }
+                written => return written.map(|()| true),
+            }
+        }
+        Ok(false)
+    }
+
+    /// Fills the content up to `len` bytes with zeros, and moves it to an aligned address if the
+    /// buffer is new. Returns whether that was possible.
+    fn align(&mut self, len: usize) -> bool {
+        self.buffer.resize(self.start + len, 0);
+        if self.buffer.as_ptr().align_offset(PAGE_BYTES) == self.start {
+            return true;
+        }
+        self.buffer.resize(PAGE_BYTES + len, 0);
+        let aligned = self.buffer.as_ptr().align_offset(PAGE_BYTES);
+        let is_possible = aligned < PAGE_BYTES && aligned.is_multiple_of(8);
+        if is_possible {
+            self.buffer.copy_within(self.start..self.start + len, aligned);
+            self.start = aligned;
+        }
+        self.buffer.truncate(self.start + len);
+        is_possible
+    }
+
+    /// Forgets the whole pages among the first `filled` bytes, and all zeros behind these bytes.
+    fn keep_last_page(&mut self, filled: usize) {
+        self.in_page = filled % PAGE_BYTES;
+        let whole = filled - self.in_page;
+        if whole > 0 {
+            self.buffer.copy_within(self.start + whole..self.start + filled, self.start);
+            self.page_at += whole as u64;
+        }
+        self.buffer.truncate(self.start + self.in_page);
+        self.buffer.shrink_to(BUFFER_KEPT_MAX_BYTES);
+    }
+}
