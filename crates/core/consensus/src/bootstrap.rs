@@ -28,7 +28,7 @@ const GAP_ENTRIES_MAX: u64 = 100_000;
 /// The changes that `--force-new-cluster` makes to a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForcedCluster {
-    /// Committed entries, which stay in the log. Uncommitted entries after them are dropped.
+    /// The entries that count as committed, and stay in the log. Later ones are dropped.
     pub kept: Vec<Entry>,
     /// Entries to append after `kept`; they remove every other member from the cluster.
     pub appended: Vec<Entry>,
@@ -42,6 +42,9 @@ pub struct ForcedCluster {
 /// Everything that the backend has applied counts as committed, even if the log ends earlier:
 /// `etcdctl backup` of etcd 3.4 renumbers the entries in the log but not the applied index in the
 /// database. Such a gap is filled with empty entries.
+///
+/// The requests of the current term count as committed too: a member that was killed may have
+/// acknowledged them before it recorded its commit index (decision 0065).
 #[must_use]
 pub fn force_new_cluster(
     id: NodeId,
@@ -51,7 +54,11 @@ pub fn force_new_cluster(
     conf_state: &ConfState,
     consistent_index: LogIndex,
 ) -> ForcedCluster {
-    let commit = hard_state.commit.max(consistent_index.0);
+    let known = hard_state.commit.max(consistent_index.0);
+    let may_be_committed =
+        |entry: &&Entry| entry.term == hard_state.term && entry.entry_type == EntryType::Normal;
+    let unknown = entries.iter().filter(|entry| entry.index > known).take_while(may_be_committed);
+    let commit = unknown.last().map_or(known, |entry| entry.index);
     entries.retain(|entry| entry.index <= commit);
     let last_term = entries.last().map_or(0, |entry| entry.term);
     let term = hard_state.term.max(last_term);
@@ -186,7 +193,7 @@ mod tests {
     fn survivor_removes_the_others_and_drops_what_was_not_committed() {
         let (mut entries, _) = new_cluster(&[member(1, "a"), member(2, "b"), member(3, "c")]);
         let normal = |index, term| Entry { index, term, ..Entry::default() };
-        entries.extend([normal(4, 2), normal(5, 2), normal(6, 3)]);
+        entries.extend([normal(4, 2), normal(5, 2), normal(6, 2), normal(7, 3)]);
         let hard_state = HardState { term: 3, vote: 2, commit: 4 };
         let forced = force_new_cluster(
             NodeId(2),
@@ -200,6 +207,17 @@ mod tests {
         use ConfChangeType::RemoveNode;
         assert_eq!(changes(&forced.appended), [(6, 3, RemoveNode, 1), (7, 3, RemoveNode, 3)]);
         assert_eq!(forced.hard_state, HardState { term: 3, vote: 2, commit: 7 });
+    }
+
+    #[test]
+    fn requests_that_a_killed_member_may_have_acknowledged_are_kept() {
+        let (mut entries, _) = new_cluster(&[member(1, "a"), member(2, "b")]);
+        let normal = |index| Entry { index, term: 2, ..Entry::default() };
+        let change = Entry { index: 5, term: 2, ..entries[0].clone() };
+        entries.extend([normal(3), normal(4), change, normal(6)]);
+        let (state, none) = (HardState { term: 2, vote: 1, commit: 2 }, ConfState::default());
+        let forced = force_new_cluster(NodeId(1), state, LogIndex(0), entries, &none, LogIndex(0));
+        assert_eq!((forced.kept.len(), forced.hard_state.commit), (4, 5));
     }
 
     #[test]

@@ -7,6 +7,8 @@
 //!             `must_sync`).
 //! Source:     raft-library.md 3.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use proto::raftpb::{ConfChange, ConfState, Entry, HardState, Message, Snapshot, SnapshotMetadata};
 use types::{LogIndex, NodeId, RequestId, Term, limits};
@@ -115,6 +117,9 @@ pub enum StartError {
 pub enum Input {
     /// One heartbeat interval has passed.
     Tick,
+    /// This much time has passed since a fixed moment. It is needed only after
+    /// [`crate::Driver::allow_delays`].
+    Time(Duration),
     /// A message from another member has arrived.
     Message(Message),
     /// Append the given client requests to the log. All requests between two calls of
@@ -183,6 +188,11 @@ pub enum Input {
     /// This member is confirmed to belong to the cluster; ends the passive state that
     /// [`crate::Driver::become_passive`] began.
     Admitted,
+    /// Write the commit index to the log, if it is not there. Otherwise a new commit index waits
+    /// for the next write, unless it commits a configuration change.
+    RecordCommit,
+    /// The member is about to stop: send and write all that was held back.
+    Stop,
 }
 
 /// Everything that the driver asks its caller to do.
@@ -199,7 +209,7 @@ pub enum Effect {
         /// Entries to append. They replace all existing entries at or above the index of the first
         /// new entry.
         entries: Vec<Entry>,
-        /// The hard state to write; `None` when it has not changed.
+        /// The hard state to write; `None` when it has not changed since the last write.
         hard_state: Option<HardState>,
         /// The snapshot after which the log now begins. It belongs to the
         /// [`Effect::InstallSnapshot`] right before this effect.

@@ -15,6 +15,7 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
 use proto::raftpb::{self, ConfChange, ConfState, Entry, Message, Snapshot};
@@ -33,6 +34,8 @@ mod client_requests;
 mod flow;
 mod install;
 mod network;
+mod pacing;
+mod read_quorum;
 mod ready;
 mod removed_leader;
 mod start;
@@ -84,7 +87,16 @@ pub struct Driver {
     limits: ByteLimits,
     /// The followers whose limit for appends in flight is lowered.
     far_behind: Vec<u64>,
+    /// The time between two ticks; `None` while no message may be delayed.
+    tick_length: Option<Duration>,
+    now: Duration,
+    is_stopping: bool,
+    pacing: pacing::Pacing,
+    read_quorum: read_quorum::ReadQuorum,
 }
+
+/// Number of ticks after which an idle member without peers gets them, all at once.
+const SOLE_QUIET_TICKS: usize = 100;
 
 /// The values reported by the last [`Effect::Role`].
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -107,6 +119,39 @@ impl Driver {
         start::start(&options, recovered)
     }
 
+    /// Lets a leader hold messages back that a later one may replace. From now on the caller must
+    /// report [`Input::Time`] before other inputs, and drain at each [`Driver::deadline`].
+    pub fn allow_delays(&mut self, tick_length: Duration) {
+        self.tick_length = Some(tick_length);
+    }
+
+    /// Returns the [`Input::Time`] at which a message that is held back must be sent.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Duration> {
+        self.pacing.deadline().into_iter().chain(self.read_quorum.deadline()).min()
+    }
+
+    /// Returns how many of the next ticks need not be on time. The caller must make up for those
+    /// that are due before it passes any other input.
+    #[must_use]
+    pub fn quiet_ticks(&self) -> usize {
+        let raft = &self.node.raft;
+        if raft.leader_id == raft::INVALID_ID || !self.has_complete_log() {
+            0
+        } else if !self.leads() {
+            // What else a tick does, such as repeating a read, is of use only while messages of the
+            // leader arrive.
+            self.timeout_ticks.saturating_sub(raft.election_elapsed + 1)
+        } else if self.has_peers()
+            || self.has_unrecorded_commit()
+            || self.apply.applied() < raft.raft_log.last_index()
+        {
+            0
+        } else {
+            SOLE_QUIET_TICKS
+        }
+    }
+
     /// Processes one input. The resulting effects are returned by the next [`Driver::drain`].
     ///
     /// # Panics
@@ -116,6 +161,7 @@ impl Driver {
     pub fn step(&mut self, input: Input) {
         match input {
             Input::Tick => self.tick(),
+            Input::Time(now) => return self.now = now,
             Input::Message(message) => self.receive(message),
             Input::Propose(requests) => self.queue_proposals(requests),
             Input::ProposeAsLeader { term, requests } => self.queue_as_leader(term, requests),
@@ -136,6 +182,11 @@ impl Driver {
             Input::Campaign => self.campaign(),
             Input::Compact(index) => self.compact(index),
             Input::Admitted => self.become_active(),
+            Input::RecordCommit => self.writes.demand_commit(),
+            Input::Stop => {
+                self.is_stopping = true;
+                self.writes.demand_commit();
+            }
         }
         self.observe();
     }
@@ -150,10 +201,14 @@ impl Driver {
         self.flush_leader_proposals();
         self.flush_reads();
         self.observe();
+        self.widen_rounds();
+        self.release_notices();
         while !self.snapshots.is_persisting() && self.node.has_ready() {
             self.handle_ready();
             self.observe();
+            self.release_notices();
         }
+        self.record_commit();
         self.release_apply();
         self.ask_for_snapshot();
         std::mem::take(&mut self.effects)
@@ -167,6 +222,7 @@ impl Driver {
         if now != self.seen {
             let before = std::mem::replace(&mut self.seen, now);
             self.timeout_ticks = self.jitter.draw();
+            (self.pacing, self.read_quorum) = Default::default();
             self.effects.push(Effect::Role {
                 term: Term(now.term),
                 leader: view::leader(now.leader),

@@ -77,6 +77,9 @@ pub enum ToRaft {
     },
     /// A snapshot for a follower, and the database that belongs to it.
     Snapshot(Snapshot, Arc<dyn View>),
+    /// Pass this on as [`ToLog::SnapshotRecord`], behind the commit index: a start ignores a record
+    /// above the commit index in the log.
+    SnapshotRecord(Box<WalSnapshot>),
 }
 
 /// A message to the step that writes the log.

@@ -7,7 +7,7 @@ use std::task::Wake;
 use std::time::{Duration, Instant};
 
 use consensus::Effect;
-use member::message::Message;
+use member::message::{Message, ToLog};
 use member::{Clock, Host, Observed};
 
 use crate::notes::{AppliedNote, LogNote, Note, StateNote, position};
@@ -55,6 +55,13 @@ impl SimHost {
 
     pub(crate) fn take_output(&self) -> Output {
         std::mem::take(&mut self.record().output)
+    }
+
+    /// Takes the messages to the step `Log` out of the output.
+    pub(crate) fn take_log_jobs(&self) -> Vec<ToLog> {
+        let messages = &mut self.record().output.messages;
+        let jobs = messages.extract_if(.., |message| matches!(message, Message::Log(_)));
+        jobs.filter_map(|it| if let Message::Log(job) = it { Some(job) } else { None }).collect()
     }
 
     fn record(&self) -> MutexGuard<'_, Record> {

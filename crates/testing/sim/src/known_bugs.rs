@@ -47,6 +47,7 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::RetentionIgnored, "made up", "none", "retention"),
     KnownBug(Bug::DisarmedWithoutSpace, "made up", "small quota", "quota alarm"),
     KnownBug(Bug::EarlyPromotion, "made up", "lagging learner", "promotion"),
+    KnownBug(Bug::ReadWithoutQuorum, "made up", "partition", "linearizability"),
 ];
 
 impl KnownBug {

@@ -150,7 +150,11 @@ impl Process {
 
     /// Does what a member does when it is asked to stop.
     pub(crate) fn finish(&mut self) -> Result<(), Fault> {
-        self.steps.flush.finish(self.service.host.as_ref())
+        let (steps, host) = (&mut self.steps, self.service.host.as_ref());
+        steps.raft.finish(host)?;
+        self.service.host.take_log_jobs().into_iter().for_each(|job| steps.log.receive(job));
+        while steps.log.run(host)? == Next::Again {}
+        steps.flush.finish(host)
     }
 
     /// Keeps a database until it is taken with the returned number.

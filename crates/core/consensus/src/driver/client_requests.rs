@@ -164,7 +164,10 @@ impl Driver {
     }
 
     pub(super) fn send_read(&mut self, context: [u8; 8]) {
-        self.node.read_index(context.to_vec());
+        let mut request = eraftpb::Message::default();
+        request.set_msg_type(MessageType::MsgReadIndex);
+        request.entries = vec![translate::normal_entry(context.to_vec().into())].into();
+        self.begin_round(request);
     }
 
     pub(super) fn read_confirmed(&mut self, state: &raft::ReadState) {

@@ -213,6 +213,7 @@ impl Driver {
             // heartbeats.
             self.peer_exited(NodeId(change.node_id));
             self.last_removed = Some(change.node_id);
+            self.pacing.forget(change.node_id);
             // After a start, `sole_voter_change` may be a higher index: that of a change which is
             // already committed and must be applied too.
             self.sole_voter_change = self.sole_voter_change.max(Some(index));

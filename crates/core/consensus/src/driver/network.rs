@@ -13,9 +13,6 @@ use raft::eraftpb::MessageType;
 
 /// Limit for held votes, larger than any real cluster; further votes are dropped.
 const HELD_VOTES_MAX: usize = 64;
-/// Limit for the read rounds of followers that a leader keeps. Further rounds are dropped, and the
-/// followers send them again.
-const PEER_READS_MAX: usize = 4096;
 
 impl Driver {
     pub(super) fn receive(&mut self, message: Message) {
@@ -35,12 +32,6 @@ impl Driver {
         let Some(mut message) = translate::message_in(message) else { return };
         match message.get_msg_type() {
             MessageType::MsgPropose | MessageType::MsgTransferLeader => message.term = 0,
-            MessageType::MsgReadIndex => {
-                if self.node.raft.pending_read_count() >= PEER_READS_MAX {
-                    return;
-                }
-                message.term = 0;
-            }
             // Only one snapshot is installed at a time, so a second one is dropped. If the snapshot
             // being installed turns out to be too old, the leader sends another one.
             MessageType::MsgSnapshot if self.snapshots.is_installing() => return,
@@ -76,7 +67,15 @@ impl Driver {
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
                 self.receive_vote_request(message);
             }
-            MessageType::MsgPropose => self.take_forwarded(message),
+            MessageType::MsgPropose => {
+                let from = message.from;
+                self.take_forwarded(message);
+                self.note_forwarded(from);
+            }
+            MessageType::MsgAppend => self.receive_append(message),
+            MessageType::MsgAppendResponse => self.receive_acknowledgement(message),
+            MessageType::MsgReadIndex => self.receive_read(message),
+            MessageType::MsgHeartbeatResponse => self.receive_heartbeat_response(message),
             MessageType::MsgSnapshot => self.receive_snapshot(message),
             _ => self.deliver(message),
         }

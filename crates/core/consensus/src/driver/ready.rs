@@ -11,16 +11,21 @@
 //! Source:     raft-library.md 3 and 4 (traps 3 and 4), raft thesis 10.2.1.
 
 use super::*;
-use proto::raftpb::MessageType;
+use proto::raftpb::{HardState, MessageType};
 use raft::Ready;
 use types::limits;
 
 /// Writes that were passed to the caller and are not durable yet.
 pub(super) struct Writes {
     outstanding: VecDeque<Write>,
-    /// Number of the last `Ready`; `durable` is the number of the last write known to be durable.
+    /// Numbers of the last `Ready`, the last write, and the last write known to be durable.
+    last_ready: u64,
     last: u64,
     durable: u64,
+    /// The last hard state that was passed to the caller.
+    recorded: HardState,
+    /// Whether the commit index must not wait for the next write.
+    is_commit_demanded: bool,
     /// The latest write that overwrote entries of an earlier write before that one was durable.
     /// Until this latest write is durable, finishing an earlier write does not mark any entry as
     /// durable.
@@ -38,18 +43,23 @@ struct Write {
     number: u64,
     /// Last index of the log after this write, if the write contains entries or a snapshot.
     log_end: Option<u64>,
+    /// Messages that were made after this write began, and depend on it.
+    then: Vec<Message>,
 }
 
 impl Writes {
     /// Starts without pending writes.
-    pub(super) fn new(term: u64, vote: u64) -> Self {
+    pub(super) fn new(recorded: HardState) -> Self {
         Self {
             outstanding: VecDeque::new(),
+            last_ready: 0,
+            recorded,
+            is_commit_demanded: false,
             last: 0,
             durable: 0,
             overwrite: 0,
             ballot_number: 0,
-            ballot: (term, vote),
+            ballot: (recorded.term, recorded.vote),
             removal_number: 0,
         }
     }
@@ -57,6 +67,17 @@ impl Writes {
     /// Whether all entries passed to the caller are durable.
     pub(super) fn is_log_durable(&self) -> bool {
         self.outstanding.iter().all(|write| write.log_end.is_none())
+    }
+
+    /// Makes the next drain write the commit index.
+    pub(super) fn demand_commit(&mut self) {
+        self.is_commit_demanded = true;
+    }
+
+    /// Returns the hard state to write, if `state` adds something to the last one.
+    fn record(&mut self, state: HardState) -> Option<HardState> {
+        let state = HardState { commit: state.commit.max(self.recorded.commit), ..state };
+        (std::mem::replace(&mut self.recorded, state) != state).then_some(state)
     }
 
     fn is_idle(&self) -> bool {
@@ -80,19 +101,21 @@ impl Writes {
         {
             self.overwrite = number;
         }
-        self.outstanding.push_back(Write { number, log_end: log.map(|(_, end)| end) });
+        let log_end = log.map(|(_, end)| end);
+        self.outstanding.push_back(Write { number, log_end, then: Vec::new() });
         self.last = number;
     }
 
     /// Records that all writes up to `number` are durable. Returns whether raft may count their
-    /// entries as durable.
-    fn complete(&mut self, number: u64) -> bool {
+    /// entries as durable, and adds the messages that have waited to `then`.
+    fn complete(&mut self, number: u64, then: &mut Vec<Message>) -> bool {
         assert!(
             number <= self.last,
             "write {number} is durable, but the last one was {}",
             self.last
         );
-        while self.outstanding.front().is_some_and(|write| write.number <= number) {
+        while let Some(write) = self.outstanding.front_mut().filter(|it| it.number <= number) {
+            then.append(&mut write.then);
             self.outstanding.pop_front();
         }
         self.durable = self.durable.max(number);
@@ -179,6 +202,7 @@ impl Driver {
     pub(super) fn handle_ready(&mut self) {
         let mut ready = self.node.ready();
         let number = ready.number();
+        self.writes.last_ready = number;
         for state in ready.take_read_states() {
             self.read_confirmed(&state);
         }
@@ -190,6 +214,9 @@ impl Driver {
         }
         self.node.mut_store().append(&entries);
         if self.leads() {
+            if !entries.is_empty() && self.tick_length.is_some() {
+                self.pacing.note_append(self.now);
+            }
             self.limit_appends_in_flight();
         }
         if let Some(hard_state) = ready.hs() {
@@ -197,8 +224,12 @@ impl Driver {
         }
         let then = self.send_early(&mut ready);
         for entry in ready.take_committed_entries().into_iter().map(translate::entry_out) {
-            if is_removal(&entry) {
-                self.writes.removal_number = number;
+            if entry.entry_type != raftpb::EntryType::Normal {
+                // A restart takes the configuration from the entries that it knows to be committed.
+                self.writes.demand_commit();
+                if is_removal(&entry) {
+                    self.writes.removal_number = number;
+                }
             }
             self.apply.entries.push_back(entry);
         }
@@ -225,13 +256,19 @@ impl Driver {
                 late.push(message);
             }
         }
+        if leads && !early.messages.is_empty() {
+            self.pace(&mut early.messages);
+        }
         self.send(early.messages);
         late
     }
 
-    fn send(&mut self, messages: Vec<Message>) {
-        let (snapshots, messages): (Vec<_>, Vec<_>) =
-            messages.into_iter().partition(|m| m.message_type == MessageType::Snap);
+    fn send(&mut self, mut messages: Vec<Message>) {
+        if messages.is_empty() {
+            return;
+        }
+        let snapshots: Vec<_> =
+            messages.extract_if(.., |m| m.message_type == MessageType::Snap).collect();
         if !messages.is_empty() {
             self.effects.push(Effect::Send(messages));
         }
@@ -243,12 +280,23 @@ impl Driver {
         ready: &Ready,
         entries: Vec<eraftpb::Entry>,
         snapshot: Option<eraftpb::Snapshot>,
-        then: Vec<Message>,
+        mut then: Vec<Message>,
     ) {
-        let has_content = !entries.is_empty() || ready.hs().is_some() || snapshot.is_some();
-        let commits_removal = self.writes.removal_number == ready.number();
-        if !has_content && !commits_removal && (then.is_empty() || self.writes.is_idle()) {
-            return self.send(then);
+        // Raft asks for a sync if there are entries, a snapshot, a new term or a new vote.
+        if !ready.must_sync() && self.writes.removal_number != ready.number() {
+            return match self.writes.outstanding.back_mut() {
+                Some(write) => write.then.append(&mut then),
+                None => self.send(then),
+            };
+        }
+        let mut state = translate::hard_state_out(&self.node.raft.hard_state());
+        // The entries of a sole voter are committed by this very write, in which the hard state
+        // follows them.
+        if let Some(last) = entries.last()
+            && self.sole_term().is_some()
+            && !self.node.raft.has_pending_conf()
+        {
+            state.commit = last.index;
         }
         let first = snapshot.as_ref().map(|s| s.get_metadata().index);
         let start = first.or(entries.first().map(|entry| entry.index));
@@ -257,15 +305,44 @@ impl Driver {
         self.effects.push(Effect::Persist {
             number: ready.number(),
             entries: entries.into_iter().map(translate::entry_out).collect(),
-            hard_state: ready.hs().map(translate::hard_state_out),
+            hard_state: self.writes.record(state),
             snapshot: snapshot.map(|s| translate::snapshot_out(s).metadata),
-            must_sync: ready.must_sync() || commits_removal,
+            must_sync: true,
             then,
         });
     }
 
+    /// Returns whether the commit index waits for the next write; see [`Input::RecordCommit`].
+    #[must_use]
+    pub fn has_unrecorded_commit(&self) -> bool {
+        self.node.raft.raft_log.committed > self.writes.recorded.commit
+    }
+
+    /// Writes the commit index alone, if that was demanded.
+    pub(super) fn record_commit(&mut self) {
+        if self.snapshots.is_persisting()
+            || !std::mem::take(&mut self.writes.is_commit_demanded)
+            || !self.has_unrecorded_commit()
+        {
+            return;
+        }
+        // No write has this number: it would have recorded the commit index.
+        let number = self.writes.last_ready;
+        self.writes.push(number, None);
+        self.effects.push(Effect::Persist {
+            number,
+            entries: Vec::new(),
+            hard_state: self.writes.record(translate::hard_state_out(&self.node.raft.hard_state())),
+            snapshot: None,
+            must_sync: false,
+            then: Vec::new(),
+        });
+    }
+
     pub(super) fn persisted(&mut self, number: u64) {
-        let counts = self.writes.complete(number);
+        let mut then = Vec::new();
+        let counts = self.writes.complete(number, &mut then);
+        self.send(then);
         if counts {
             self.node.on_persist_ready(self.writes.durable);
         }
@@ -312,15 +389,16 @@ mod tests {
 
     #[test]
     fn an_overwritten_write_confirms_nothing() {
-        let mut writes = Writes::new(1, 0);
+        let mut writes = Writes::new(HardState::default());
+        let then = &mut Vec::new();
         writes.push(1, Some((10, 12)));
         writes.push(2, Some((11, 11)));
         writes.push(3, None);
-        assert!(!writes.complete(1));
+        assert!(!writes.complete(1, then));
         assert!(!writes.is_log_durable());
-        assert!(writes.complete(2));
+        assert!(writes.complete(2, then));
         assert!(writes.is_log_durable() && !writes.is_idle());
         writes.push(4, Some((12, 13)));
-        assert!(writes.complete(4) && writes.is_idle());
+        assert!(writes.complete(4, then) && writes.is_idle());
     }
 }

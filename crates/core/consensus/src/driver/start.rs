@@ -46,7 +46,7 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         proposals: Vec::new(),
         leader_proposals: Vec::new(),
         conf_changes: VecDeque::new(),
-        writes: ready::Writes::new(hard_state.term, hard_state.vote),
+        writes: ready::Writes::new(hard_state),
         apply: ready::ApplyQueue::new(recovered.snapshot.index),
         snapshots: install::Snapshots::default(),
         held_votes: Vec::new(),
@@ -62,6 +62,11 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         acknowledged: BTreeMap::new(),
         limits: ByteLimits::default(),
         far_behind: Vec::new(),
+        tick_length: None,
+        now: Duration::ZERO,
+        is_stopping: false,
+        pacing: pacing::Pacing::default(),
+        read_quorum: read_quorum::ReadQuorum::default(),
     })
 }
 

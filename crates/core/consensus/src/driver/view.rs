@@ -19,7 +19,19 @@ impl Driver {
     /// Returns the state of the raft group as this member sees it.
     #[must_use]
     pub fn status(&self) -> Status {
+        self.status_replacing(None)
+    }
+
+    /// Like [`Driver::status`], but uses the memory of an earlier status.
+    #[must_use]
+    pub fn status_replacing(&self, earlier: Option<Status>) -> Status {
         let raft = &self.node.raft;
+        let mut progress = earlier.map(|status| status.progress).unwrap_or_default();
+        progress.clear();
+        if self.leads() {
+            progress.extend(raft.prs().iter().map(|(&id, it)| (NodeId(id), progress_status(it))));
+            progress.sort_unstable_by_key(|&(id, _)| id);
+        }
         Status {
             id: self.id,
             term: Term(raft.term),
@@ -28,26 +40,11 @@ impl Driver {
             applied: LogIndex(self.apply.applied()),
             leader: leader(raft.leader_id),
             role: role(raft.state),
-            progress: self.progress(),
+            progress,
             transferee: raft.lead_transferee.map(NodeId),
             first_index: LogIndex(self.node.store().first()),
             last_index: LogIndex(raft.raft_log.last_index()),
         }
-    }
-
-    fn progress(&self) -> Vec<(NodeId, ProgressStatus)> {
-        if !self.leads() {
-            return Vec::new();
-        }
-        let mut all: Vec<_> = self
-            .node
-            .raft
-            .prs()
-            .iter()
-            .map(|(&id, progress)| (NodeId(id), progress_status(progress)))
-            .collect();
-        all.sort_by_key(|&(id, _)| id);
-        all
     }
 
     /// Returns the term that this member leads as the only voter, or `None`. While it returns a

@@ -9,6 +9,7 @@ mod hand_over;
 mod harness;
 mod members;
 mod old_copy;
+mod pacing;
 mod reads;
 mod recovery;
 mod single;

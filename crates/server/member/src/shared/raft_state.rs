@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use consensus::Status;
+use consensus::{Driver, Status};
 use tokio::sync::watch;
 use types::{LogIndex, NodeId, Term};
 
@@ -159,9 +159,10 @@ impl RaftState {
         self.details().previous_term = Some(after);
     }
 
-    pub(crate) fn set_status(&self, status: Status, log_bytes: u64) {
-        self.log_bytes.store(log_bytes, Ordering::Release);
-        self.details().status = Some(status);
+    pub(crate) fn set_status(&self, driver: &Driver) {
+        self.log_bytes.store(driver.log_bytes(), Ordering::Release);
+        let status = &mut self.details().status;
+        *status = Some(driver.status_replacing(status.take()));
     }
 
     pub(crate) fn leader_found(&self, leader: NodeId, clock: &dyn Clock) {

@@ -3,6 +3,7 @@
 mod log_keeper;
 mod release_filter;
 mod slow_disk;
+mod ticker;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,6 +12,7 @@ use backend::View;
 use consensus::{Driver, Effect, Input, RejectReason, Role};
 use proto::raftpb;
 use types::{EtcdError, LogIndex, NodeId};
+use wal::WalSnapshot;
 
 use super::{Fault, Next, Step};
 use crate::boot::lost_log;
@@ -24,9 +26,7 @@ use crate::waiters::RaftEnd;
 use log_keeper::LogKeeper;
 use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};
 use slow_disk::SlowLog;
-
-/// Limit for the ticks that are made up for after a delay. More would only start elections.
-const LATE_TICKS_MAX: u32 = 3;
+use ticker::Ticker;
 
 /// Passes inputs and ticks to the consensus core, and executes its effects.
 pub struct Raft {
@@ -34,7 +34,15 @@ pub struct Raft {
     waiters: RaftEnd,
     driver: Driver,
     election_timeout: Duration,
-    next_tick: Instant,
+    ticker: Ticker,
+    /// The moment from which the consensus core counts the time.
+    origin: Instant,
+    /// Whether the consensus core was told the time since the last run.
+    is_awake: bool,
+    /// Since when the commit index has waited for a write that it could join.
+    unrecorded_since: Option<Instant>,
+    /// The record of a snapshot, until the commit index is on its way to the log.
+    snapshot_record: Option<WalSnapshot>,
     /// Index and database of the snapshot that raft was given since the last run.
     offered: Option<(u64, Arc<dyn View>)>,
     /// When the leader last changed or was lost. Cleared once all proposals made before that have
@@ -51,6 +59,9 @@ impl Step for Raft {
     type Message = ToRaft;
 
     fn receive(&mut self, message: ToRaft) {
+        if !self.is_awake {
+            self.wake(self.shared.clock.now());
+        }
         let clock = &self.shared.clock;
         let mut input = match message {
             ToRaft::Input(input) => input,
@@ -59,6 +70,10 @@ impl Step for Raft {
                 self.log_keeper.made(clock.now());
                 self.offered = Some((snapshot.metadata.index, view));
                 Input::SnapshotReady(snapshot)
+            }
+            ToRaft::SnapshotRecord(record) => {
+                self.snapshot_record = Some(*record);
+                Input::RecordCommit
             }
         };
         if let Input::Message(message) = &mut input
@@ -86,38 +101,52 @@ impl Step for Raft {
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
         let now = self.shared.clock.now();
+        self.wake(now);
         if let Some(index) = self.log_keeper.due(now, self.driver.log_bytes()) {
             self.driver.step(Input::Compact(index));
         }
         self.tick_until(now);
         self.work(host)?;
+        self.record_commit_if_due(now, host)?;
+        if let Some(record) = self.snapshot_record.take() {
+            host.send(Message::Log(ToLog::SnapshotRecord(record)));
+        }
         if let Some(index) = self.release_filter.take_withheld() {
             self.driver.step(Input::Compact(index));
         }
         // If the snapshot is being sent, the transfer holds its own reference to the database.
         self.offered = None;
-        self.shared.raft.set_status(self.driver.status(), self.driver.log_bytes());
-        Ok(Next::At(self.next_tick))
+        self.shared.raft.set_status(&self.driver);
+        Ok(Next::At(self.sleep()))
     }
 
-    fn finish(&mut self, _: &dyn Host) -> Result<(), Fault> {
+    /// The step `Log` must run after this, to write the last commit index.
+    fn finish(&mut self, host: &dyn Host) -> Result<(), Fault> {
+        self.driver.step(Input::Stop);
+        let result = self.work(host);
         self.shared.raft.sole_member.set_sole_term(None, LogIndex(0));
-        Ok(())
+        result
     }
 }
 
 impl Raft {
     pub(super) fn new(shared: &Arc<Shared>, waiters: RaftEnd, mut driver: Driver) -> Self {
+        let (now, tick) = (shared.clock.now(), shared.options.timing.tick);
         driver.set_limits(shared.memory().raft);
+        driver.allow_delays(tick);
         Self {
             shared: Arc::clone(shared),
             waiters,
             driver,
             election_timeout: shared.options.timing.election_timeout(),
-            next_tick: shared.clock.now() + shared.options.timing.tick,
+            ticker: Ticker::new(now, tick),
+            origin: now,
+            is_awake: false,
+            unrecorded_since: None,
+            snapshot_record: None,
             offered: None,
             leader_changed_at: None,
-            role_since: shared.clock.now(),
+            role_since: now,
             log_keeper: LogKeeper::new(
                 shared.tuning.follower_catch_up,
                 shared.memory().log_kept_bytes,
@@ -149,20 +178,46 @@ impl Raft {
         }
     }
 
+    /// Tells the consensus core the time, and the ticks that this step has slept through.
+    fn wake(&mut self, now: Instant) {
+        self.is_awake = true;
+        self.driver.step(Input::Time(now - self.origin));
+        for _ in 0..self.ticker.take_slept(now) {
+            self.driver.step(Input::Tick);
+        }
+    }
+
+    /// Returns when this step must run again.
+    fn sleep(&mut self) -> Instant {
+        self.is_awake = false;
+        let tick = self.ticker.sleep(self.driver.quiet_ticks());
+        self.shared.raft.stall_detector.excuse_until(tick - self.shared.options.timing.tick);
+        let held = self.driver.deadline().map(|at| self.origin + at);
+        let settled = self.leader_changed_at.map(|since| since + 3 * self.election_timeout);
+        held.into_iter().chain(settled).fold(tick, Instant::min)
+    }
+
+    /// Writes a commit index that no other write has taken along for half a tick. No timer is set
+    /// for this: the next heartbeat wakes the step.
+    fn record_commit_if_due(&mut self, now: Instant, host: &dyn Host) -> Result<(), Fault> {
+        if !self.driver.has_unrecorded_commit() {
+            return Ok(());
+        }
+        if now - *self.unrecorded_since.get_or_insert(now) < self.shared.options.timing.tick / 2 {
+            return Ok(());
+        }
+        self.driver.step(Input::RecordCommit);
+        self.work(host)
+    }
+
     fn tick_until(&mut self, now: Instant) {
         let tick = self.shared.options.timing.tick;
         let was_held_up = self.shared.raft.stall_detector.record_tick(now, tick);
         if was_held_up && self.shared.raft.view().is_leader {
             self.shared.stats.late_heartbeats.add(1);
         }
-        let mut ticks = 0;
-        while self.next_tick <= now && ticks < LATE_TICKS_MAX {
+        for _ in 0..self.ticker.take_due(now) {
             self.driver.step(Input::Tick);
-            self.next_tick += tick;
-            ticks += 1;
-        }
-        if self.next_tick <= now {
-            self.next_tick = now + tick;
         }
         let is_slow = self.slow_log.is_slow(now, self.election_timeout);
         self.shared.raft.set_log_is_slow(is_slow);
@@ -211,6 +266,7 @@ impl Raft {
                     if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
                         self.waiters.write_began(number, (first.index, last.index));
                     }
+                    self.unrecorded_since = None;
                     let received = snapshot.and_then(|_| received.take());
                     let write = LogWrite { number, entries, hard_state, received, must_sync, then };
                     written = self.persist(write, host).or(written);

@@ -55,7 +55,7 @@ impl Snapshots {
         let snapshot = raft_snapshot(frozen);
         let record = snap_file::save(&self.shared, &self.snaps, &snapshot)?;
         self.saved = (frozen.index, snapshot.data.len() as u64);
-        host.send(Message::Log(ToLog::SnapshotRecord(record)));
+        host.send(Message::Raft(ToRaft::SnapshotRecord(Box::new(record))));
         Ok(())
     }
 

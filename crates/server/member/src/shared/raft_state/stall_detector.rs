@@ -46,6 +46,11 @@ impl StallDetector {
         is_late
     }
 
+    /// Records that the raft thread leaves out the ticks up to `last` on purpose.
+    pub(crate) fn excuse_until(&self, last: Instant) {
+        self.last_ms.fetch_max(self.millis(last), Ordering::AcqRel);
+    }
+
     /// Returns `None` when this member can trust its role. Otherwise other members must confirm the
     /// role first. After that, pass the returned value to [`StallDetector::confirm`].
     pub(crate) fn unconfirmed_stalls(&self, now: Instant, tick: Duration) -> Option<u64> {

@@ -1,0 +1,217 @@
+//! Leaves out the messages about replication that a later or an earlier one replaces.
+//!
+//! A *commit notice* is an append without entries, which only carries a new commit index.
+//!
+//! Owns:       what a leader has told each follower and when; the notices that it holds back; what
+//!             a follower has acknowledged.
+//! Never:      changes a message. It only drops some, which the network may do too, and has raft
+//!             make them again.
+//! Invariants: a notice is held for at most [`NOTICE_DELAY_MAX`], and not at all from a follower
+//!             that waits for it; a follower hears from its leader at least every 1.5 ticks.
+//! Source:     docs/decisions/0065.
+
+use super::*;
+use proto::raftpb::MessageType;
+use raft::{Progress, ProgressState};
+
+/// Longest time for which a commit notice waits for the next append to take its place.
+const NOTICE_DELAY_MAX: Duration = Duration::from_millis(5);
+/// A longer pause between two appends counts as this long, so that it is soon forgotten.
+const PAUSE_MAX: Duration = Duration::from_millis(20);
+/// Limit for the heartbeats in a row that appends replace. The transport of a follower learns from
+/// heartbeats whose machine it must watch.
+const SKIPPED_HEARTBEATS_MAX: u8 = 4;
+
+/// What was sent in the current term and role.
+#[derive(Default)]
+pub(super) struct Pacing {
+    followers: BTreeMap<u64, Follower>,
+    /// When the leader last appended entries, and the moving average of the pauses before that.
+    appended: Option<(Duration, Duration)>,
+    /// The highest index that this member has acknowledged as a follower.
+    acknowledged: u64,
+}
+
+#[derive(Default)]
+struct Follower {
+    /// The highest commit index that it was sent.
+    told: u64,
+    /// A client of the follower waits until the follower knows that this index is committed.
+    waits_for: u64,
+    notice: Notice,
+    appended_at: Option<Duration>,
+    /// Whether it takes a read index as a commit index, which Go's raft does not.
+    commits_on_read: bool,
+    /// How many more heartbeats appends may replace.
+    heartbeats_to_skip: u8,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Notice {
+    #[default]
+    None,
+    HeldUntil(Duration),
+    /// Raft was asked to make the notice again.
+    Released,
+}
+
+/// What decides about a message, besides its receiver.
+struct Moment {
+    now: Duration,
+    /// An append within this time makes a heartbeat or a repetition needless.
+    recent: Duration,
+    commit: u64,
+    last_index: u64,
+    /// Whether another append is likely within [`NOTICE_DELAY_MAX`].
+    is_busy: bool,
+}
+
+impl Pacing {
+    /// Records that the leader has appended entries.
+    pub(super) fn note_append(&mut self, now: Duration) {
+        let average = |(before, usual): (Duration, Duration)| {
+            (3 * usual + now.saturating_sub(before).min(PAUSE_MAX)) / 4
+        };
+        self.appended = Some((now, self.appended.map_or(PAUSE_MAX, average)));
+    }
+
+    /// Returns when the first held notice is due.
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        let due = |follower: &Follower| match follower.notice {
+            Notice::HeldUntil(at) => Some(at),
+            Notice::None | Notice::Released => None,
+        };
+        self.followers.values().filter_map(due).min()
+    }
+
+    /// Forgets a member that was removed.
+    pub(super) fn forget(&mut self, id: u64) {
+        self.followers.remove(&id);
+    }
+}
+
+impl Follower {
+    /// Returns whether a message to this follower is needed now.
+    fn needs(&mut self, message: &Message, progress: &Progress, moment: &Moment) -> bool {
+        if progress.state != ProgressState::Replicate {
+            return true;
+        }
+        let was_just_sent = self.appended_at.is_some_and(|at| moment.now < at + moment.recent);
+        match message.message_type {
+            MessageType::App if !message.entries.is_empty() => true,
+            MessageType::App if self.notice == Notice::Released => true,
+            // Raft asks again after each answer to a heartbeat while an acknowledgement is missing.
+            MessageType::App if message.commit <= self.told => !was_just_sent,
+            MessageType::App if !moment.is_busy || self.told < self.waits_for => true,
+            MessageType::App => {
+                if self.notice == Notice::None {
+                    self.notice = Notice::HeldUntil(moment.now + NOTICE_DELAY_MAX);
+                }
+                false
+            }
+            MessageType::Heartbeat if message.context.is_empty() => {
+                let is_replaced = was_just_sent && progress.matched == moment.last_index;
+                let left = self.heartbeats_to_skip.checked_sub(1).filter(|_| is_replaced);
+                self.heartbeats_to_skip = left.unwrap_or(SKIPPED_HEARTBEATS_MAX);
+                left.is_none()
+            }
+            _ => true,
+        }
+    }
+
+    fn note_sent(&mut self, message: &Message, progress: &Progress, moment: &Moment) {
+        let told = match message.message_type {
+            MessageType::App => {
+                (self.appended_at, self.notice) = (Some(moment.now), Notice::None);
+                message.commit.min(message.index + message.entries.len() as u64)
+            }
+            MessageType::Heartbeat => message.commit,
+            MessageType::ReadIndexResp => {
+                self.waits_for = self.waits_for.max(message.index);
+                let commits = self.commits_on_read && progress.matched >= message.index;
+                if commits { message.index } else { 0 }
+            }
+            _ => return,
+        };
+        self.told = self.told.max(told);
+        if self.told >= moment.commit {
+            self.notice = Notice::None;
+        }
+    }
+}
+
+impl Driver {
+    /// Drops those of a leader's messages that are not needed, or not yet.
+    pub(super) fn pace(&mut self, messages: &mut Vec<Message>) {
+        let Some(tick) = self.tick_length else { return };
+        let (raft, may_hold) = (&self.node.raft, self.may_hold_back());
+        let moment = Moment {
+            now: self.now,
+            recent: tick / 2,
+            commit: raft.raft_log.committed,
+            last_index: raft.raft_log.last_index(),
+            is_busy: self.pacing.appended.is_some_and(|(_, pause)| pause <= NOTICE_DELAY_MAX),
+        };
+        messages.retain(|message| {
+            let Some(progress) = raft.prs().get(message.to) else { return true };
+            let follower = self.pacing.followers.entry(message.to).or_default();
+            let is_sent = !may_hold || follower.needs(message, progress, &moment);
+            if is_sent {
+                follower.note_sent(message, progress, &moment);
+            }
+            is_sent
+        });
+    }
+
+    /// A leader that may soon stop leading would never send what it holds back.
+    fn may_hold_back(&self) -> bool {
+        let raft = &self.node.raft;
+        !self.is_stopping && raft.lead_transferee.is_none() && !raft.has_pending_conf()
+    }
+
+    /// Has raft make the notices again that may be held no longer.
+    pub(super) fn release_notices(&mut self) {
+        let may_hold = self.may_hold_back();
+        for (&id, follower) in &mut self.pacing.followers {
+            let Notice::HeldUntil(at) = follower.notice else { continue };
+            if at <= self.now || follower.told < follower.waits_for || !may_hold {
+                follower.notice = Notice::Released;
+                if self.node.raft.prs().get(id).is_some() {
+                    self.node.raft.send_append(id);
+                }
+            }
+        }
+    }
+
+    /// Records that a client of this follower waits for the last entry.
+    pub(super) fn note_forwarded(&mut self, from: u64) {
+        if let Some(follower) = self.pacing.followers.get_mut(&from) {
+            follower.waits_for = self.node.raft.raft_log.last_index();
+        }
+    }
+
+    pub(super) fn receive_acknowledgement(&mut self, message: eraftpb::Message) {
+        if let Some(follower) = self.pacing.followers.get_mut(&message.from) {
+            // Only raft-rs puts its commit index into an acknowledgement.
+            follower.commits_on_read = message.commit > 0;
+        }
+        self.deliver(message);
+    }
+
+    /// Passes an append to raft, and drops the answer to a commit notice if it says nothing new. A
+    /// leader that misses an acknowledgement repeats its append, which then advances nothing and is
+    /// answered.
+    pub(super) fn receive_append(&mut self, message: eraftpb::Message) {
+        let (is_empty, raft) = (message.entries.is_empty(), &self.node.raft);
+        let (commit, queued) = (raft.raft_log.committed, raft.msgs.len());
+        self.deliver(message);
+        self.observe();
+        let raft = &mut self.node.raft;
+        let Some(answer) = raft.msgs.get(queued).filter(|answer| !answer.reject) else { return };
+        if answer.index > self.pacing.acknowledged {
+            self.pacing.acknowledged = answer.index;
+        } else if is_empty && raft.raft_log.committed > commit {
+            raft.msgs.truncate(queued);
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! How many messages and log writes a request costs, and how long a message may be held back.
+
+use std::time::Duration;
+
+use consensus::Input;
+use proto::raftpb::{ConfChangeType, Message, MessageType};
+use types::NodeId;
+
+use crate::harness::{Event, Net};
+
+const TICK: Duration = Duration::from_millis(100);
+
+/// A cluster that member 1 leads, with a clock.
+struct Timed {
+    net: Net,
+    now: Duration,
+    requests: u64,
+}
+
+impl Timed {
+    fn new(ids: &[u64]) -> Self {
+        let mut net = Net::founded(ids, 5);
+        net.peers.values_mut().for_each(|peer| peer.driver.allow_delays(TICK));
+        net.elect(1);
+        net.tick(1);
+        let mut timed = Self { net, now: Duration::ZERO, requests: 0 };
+        timed.get(1);
+        timed
+    }
+
+    /// A cluster whose leader has appended an entry every 3 ms for a while.
+    fn busy() -> Self {
+        let mut timed = Self::new(&[1, 2, 3]);
+        for _ in 0..20 {
+            timed.wait(3);
+            timed.update(1);
+        }
+        timed
+    }
+
+    /// Returns the numbers of messages and of log writes that an action causes.
+    fn cost(&mut self, action: impl FnOnce(&mut Net)) -> (usize, usize) {
+        self.net.events = Some(Vec::new());
+        action(&mut self.net);
+        self.net.settle();
+        let events = self.net.events.take().unwrap();
+        events.iter().fold((0, 0), |(messages, writes), (_, event)| match event {
+            Event::Sent(sent) => (messages + sent.len(), writes),
+            Event::Wrote(_) => (messages, writes + 1),
+            _ => (messages, writes),
+        })
+    }
+
+    fn wait(&mut self, ms: u64) -> (usize, usize) {
+        self.now += Duration::from_millis(ms);
+        let (now, ids) = (self.now, Vec::from_iter(self.net.peers.keys().copied()));
+        self.cost(|net| ids.into_iter().for_each(|id| net.step(id, Input::Time(now))))
+    }
+
+    fn update(&mut self, id: u64) -> (usize, usize) {
+        self.requests += 1;
+        let request = self.requests;
+        self.cost(|net| net.propose(id, request, "put"))
+    }
+
+    fn get(&mut self, id: u64) -> (usize, usize) {
+        self.requests += 1;
+        let request = self.requests;
+        self.cost(|net| net.read(id, request))
+    }
+
+    fn is_current(&mut self, id: u64) -> bool {
+        self.net.peer(id).applied == self.net.peer(1).applied
+    }
+}
+
+#[test]
+fn messages_and_log_writes_of_a_get_and_an_update() {
+    // The pause between requests in ms, the member that gets them, and the messages of an update.
+    for (pause, id, messages) in [(33, 1, 6), (33, 2, 7), (3, 1, 4), (3, 2, 6)] {
+        let mut timed = Timed::new(&[1, 2, 3]);
+        let costs = (0..20).map(|_| [timed.wait(pause), timed.get(id), timed.update(id)]);
+        assert_eq!(Vec::from_iter(costs)[19], [(0, 0), (2, 0), (messages, 3)], "{pause} {id}");
+        assert!(timed.is_current(id) && timed.net.read_floor.is_empty());
+    }
+}
+
+#[test]
+fn a_sole_member_records_the_commit_index_with_the_entry() {
+    let mut timed = Timed::new(&[1]);
+    assert_eq!(timed.update(1), (0, 1));
+    let peer = timed.net.peer(1);
+    assert_eq!(peer.durable.hard_state.commit, peer.applied);
+    assert!(peer.driver.quiet_ticks() >= 100);
+}
+
+#[test]
+fn a_commit_index_is_held_for_5_ms_at_most() {
+    let mut timed = Timed::busy();
+    assert_eq!(timed.net.peer(1).driver.deadline(), Some(timed.now + Duration::from_millis(5)));
+    assert_eq!((timed.wait(4), timed.is_current(2)), ((0, 0), false));
+    assert_eq!((timed.wait(1), timed.is_current(2)), ((2, 0), true));
+    assert_eq!(timed.net.peer(1).driver.deadline(), None);
+}
+
+#[test]
+fn a_follower_that_reads_learns_the_commit_index_at_once() {
+    let mut timed = Timed::busy();
+    assert_eq!((timed.get(2), timed.is_current(2)), ((2, 0), true));
+    // Go's raft leaves the commit index out of an acknowledgement, and needs the notice.
+    let status = timed.net.peer(3).driver.status();
+    let (message_type, term, index) = (MessageType::AppResp, status.term.0, status.last_index.0);
+    let of_go = Message { message_type, from: 3, to: 1, term, index, ..Message::default() };
+    timed.net.deliver(of_go, false);
+    timed.net.read(3, 1_000);
+    let question = timed.net.wire.pop_front().unwrap();
+    timed.net.deliver(question, false);
+    let sent = Vec::from_iter(timed.net.wire.iter().map(|it| (it.message_type, it.commit)));
+    assert_eq!(sent, [(MessageType::ReadIndexResp, 0), (MessageType::App, index)]);
+}
+
+#[test]
+fn a_leader_that_stops_or_hands_over_holds_nothing_back() {
+    for input in [Input::Stop, Input::TransferLeader(NodeId(2))] {
+        let mut timed = Timed::busy();
+        timed.net.step(1, input);
+        let commit = timed.net.peer(1).applied;
+        assert_eq!(timed.net.wire.iter().filter(|it| it.commit == commit).count(), 2);
+    }
+}
+
+#[test]
+fn the_commit_index_is_written_on_demand_and_for_a_configuration_change() {
+    let mut timed = Timed::busy();
+    let is_recorded =
+        |net: &mut Net, id| net.peer(id).written.hard_state.commit == net.peer(1).applied;
+    assert!(!is_recorded(&mut timed.net, 1));
+    assert_eq!(timed.cost(|net| net.step(1, Input::RecordCommit)), (0, 1));
+    assert_eq!(timed.cost(|net| net.step(1, Input::RecordCommit)), (0, 0));
+    assert!(is_recorded(&mut timed.net, 1));
+    timed.cost(|net| net.change(1, 1_000, ConfChangeType::AddLearnerNode, 4));
+    assert!([1, 2, 3].into_iter().all(|id| is_recorded(&mut timed.net, id)));
+}
+
+#[test]
+fn a_lost_acknowledgement_is_repeated() {
+    let mut timed = Timed::new(&[1, 2, 3]);
+    timed.net.propose(1, 1_000, "put");
+    while let Some(message) = timed.net.wire.pop_front() {
+        let is_lost = message.from == 3;
+        timed.net.deliver(message, is_lost);
+        (1..=3).for_each(|id| _ = timed.net.work(id));
+    }
+    timed.wait(100);
+    timed.net.tick(1);
+    let status = timed.net.peer(1).driver.status();
+    assert!(status.progress.iter().all(|(_, progress)| progress.matched == status.last_index));
+}
+
+#[test]
+fn a_read_on_the_leader_waits_2_ms_for_a_silent_follower_once() {
+    let mut timed = Timed::new(&[1, 2, 3]);
+    timed.net.read(1, 1_000);
+    let asked = timed.net.wire[0].to;
+    timed.net.cut.insert(asked);
+    timed.wait(1);
+    assert_eq!(timed.net.read_floor.len(), 1);
+    timed.wait(1);
+    assert_eq!((timed.get(1), timed.net.read_floor.len()), ((2, 0), 0));
+}
+
+#[test]
+fn a_leader_asks_all_followers_where_answers_take_long() {
+    let mut timed = Timed::new(&[1, 2, 3]);
+    for request in 1_000..1_010 {
+        timed.net.read(1, request);
+        timed.wait(30);
+    }
+    assert_eq!(timed.get(1), (4, 0));
+}
+
+#[test]
+fn a_follower_that_is_no_quorum_with_the_leader_waits_for_one() {
+    let mut five = Timed::new(&[1, 2, 3, 4, 5]);
+    assert_eq!(five.get(2), (6, 0));
+    five.net.cut.extend([3, 4, 5]);
+    let mut with_learner = Timed::new(&[1, 3, 4]);
+    with_learner.net.join(2);
+    with_learner.cost(|net| net.change(1, 1_000, ConfChangeType::AddLearnerNode, 2));
+    with_learner.net.tick(2);
+    with_learner.net.cut.extend([3, 4]);
+    for mut timed in [five, with_learner] {
+        timed.get(2);
+        timed.wait(2);
+        assert_eq!(timed.net.read_floor.len(), 1);
+        timed.net.cut.clear();
+        timed.net.tick(1);
+        assert!(timed.net.read_floor.is_empty());
+    }
+}
+
+#[test]
+fn a_follower_in_a_later_term_drops_the_answer_of_the_old_leader() {
+    let mut timed = Timed::new(&[1, 2, 3]);
+    timed.net.step(1, Input::TransferLeader(NodeId(3)));
+    timed.net.read(2, 1_000);
+    let question = timed.net.wire.pop_back().unwrap();
+    timed.net.deliver(question, false);
+    let answer = timed.net.wire.pop_back().unwrap();
+    assert_eq!(answer.message_type, MessageType::ReadIndexResp);
+    while timed.net.peer(2).driver.status().term.0 == answer.term {
+        let message = timed.net.wire.pop_front().unwrap();
+        timed.net.deliver(message, false);
+        timed.net.work(3);
+    }
+    timed.net.deliver(answer, false);
+    assert_eq!(timed.net.read_floor.len(), 1);
+}
+
+#[test]
+fn appends_replace_four_of_five_heartbeats() {
+    let mut timed = Timed::new(&[1, 2, 3]);
+    let mut heartbeats = |pause| {
+        timed.update(1);
+        timed.wait(pause);
+        timed.cost(|net| net.step(1, Input::Tick)).0 / 2
+    };
+    assert_eq!([40, 40, 40, 40, 40, 40, 50].map(&mut heartbeats), [0, 0, 0, 0, 2, 0, 2]);
+}
+
+#[test]
+fn quiet_ticks_of_a_follower_end_right_before_its_election() {
+    let mut timed = Timed::new(&[1, 2, 3]);
+    assert_eq!(timed.net.peer(1).driver.quiet_ticks(), 0);
+    let quiet = timed.net.peer(2).driver.quiet_ticks();
+    assert_eq!(timed.cost(|net| (0..quiet).for_each(|_| net.step(2, Input::Tick))), (0, 0));
+    timed.net.step(2, Input::Tick);
+    assert_eq!(timed.net.wire[0].message_type, MessageType::PreVote);
+}

@@ -1,0 +1,78 @@
+//! Decides when raft gets its ticks, and for which of them the step wakes.
+//!
+//! Never:      reads a clock.
+//! Invariants: ticks that were slept through and ticks that are late never start an election
+//!             together, so a member that was suspended first reads what its leader has sent.
+
+use std::time::{Duration, Instant};
+
+/// Limit for the ticks that are made up for after a delay. More would only start elections.
+const LATE_TICKS_MAX: u32 = 3;
+
+/// The ticks that raft has not got yet.
+pub(super) struct Ticker {
+    length: Duration,
+    next: Instant,
+    /// How many ticks from `next` on the step does not wake for.
+    asleep_for: u32,
+}
+
+impl Ticker {
+    pub(super) fn new(now: Instant, length: Duration) -> Self {
+        Self { length, next: now + length, asleep_for: 0 }
+    }
+
+    /// Returns the time of the first tick to wake for, if the next `quiet` ones need not be on time.
+    pub(super) fn sleep(&mut self, quiet: usize) -> Instant {
+        self.asleep_for = u32::try_from(quiet).unwrap_or(0).saturating_sub(LATE_TICKS_MAX);
+        self.next + self.asleep_for * self.length
+    }
+
+    /// Returns how many ticks were slept through on purpose.
+    pub(super) fn take_slept(&mut self, now: Instant) -> u32 {
+        let most = std::mem::take(&mut self.asleep_for);
+        self.take(now, most)
+    }
+
+    /// Returns how many further ticks are due, and forgets those above the limit.
+    pub(super) fn take_due(&mut self, now: Instant) -> u32 {
+        let ticks = self.take(now, LATE_TICKS_MAX);
+        if self.next <= now {
+            self.next = now + self.length;
+        }
+        ticks
+    }
+
+    fn take(&mut self, now: Instant, most: u32) -> u32 {
+        let mut ticks = 0;
+        while self.next <= now && ticks < most {
+            self.next += self.length;
+            ticks += 1;
+        }
+        ticks
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quiet_ticks_are_slept_through_and_a_delay_adds_no_others() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        // Quiet ticks, the planned and the real time of waking, and the ticks that follow.
+        for (quiet, planned, woken, ticks) in [
+            (0, 100, 100, (0, 1)),
+            (0, 100, 5_000, (0, 3)),
+            (9, 700, 250, (2, 0)),
+            (9, 700, 700, (6, 1)),
+            (9, 700, 5_000, (6, 3)),
+        ] {
+            let mut ticker = Ticker::new(start, Duration::from_millis(100));
+            assert_eq!(ticker.sleep(quiet), at(planned));
+            assert_eq!((ticker.take_slept(at(woken)), ticker.take_due(at(woken))), ticks);
+            assert!(ticker.sleep(0) > at(woken));
+        }
+    }
+}
