@@ -8,8 +8,8 @@
 //!             blocking threads.
 //! Uses:       `async_task`, `tokio`, timers of the kernel.
 //! Never:      spins; wakes a thread while nothing is to be done; knows what its tasks do.
-//! Invariants: a task holds up the others for at most two [`CHECK_INTERVAL`]s, unless all threads
-//!             for their [`Priority`] are held up.
+//! Invariants: a task holds up the others for at most [`FIRST_CHECK`] and one [`CHECK_INTERVAL`],
+//!             unless all threads for their [`Priority`] are held up.
 //! Source:     docs/decisions/0064-run-to-completion.md.
 
 mod pool;
@@ -27,14 +27,17 @@ use pool::Pool;
 pub use timer::Timer;
 use timer::Timers;
 
-/// How often the watchdog looks at the threads while any of them runs tasks.
+/// How long after a wake-up the watchdog first looks at the threads, if any still runs tasks. Its
+/// timer is set at each wake-up, which is cheap only for a time after the kernel's next tick.
+pub const FIRST_CHECK: Duration = Duration::from_millis(5);
+/// How often the watchdog looks from then on.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Which tasks run first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
     /// Runs before normal tasks. Only if a normal task has woken it, or if it has yielded, it lets
-    /// them go on for up to one [`CHECK_INTERVAL`], and then finds their work in one batch. Threads
+    /// them go on until the watchdog's next check, and then finds their work in one batch. Threads
     /// are reserved for urgent tasks, of which at most [`URGENT_THREADS`] may ever block.
     Urgent,
     /// Runs in the order in which tasks were woken.
@@ -87,6 +90,17 @@ impl Executor {
         F: Future<Output: Send> + Send + 'static,
     {
         self.0.pool.spawn(priority, future)
+    }
+
+    /// Calls `create`, and lets this executor watch the sockets that it creates.
+    pub fn enter<R>(&self, create: impl FnOnce() -> R) -> R {
+        let _entered = self.0.pool.runtime().enter();
+        create()
+    }
+
+    /// Ends the threads without waiting for them. No task runs again.
+    pub fn stop(&self) {
+        self.0.pool.stop();
     }
 
     /// Returns a timer that is not set.

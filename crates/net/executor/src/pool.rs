@@ -17,7 +17,7 @@ use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFl
 use tokio::runtime::{Handle, Runtime};
 
 use crate::scheduler::{Call, Cause, Order, Scheduler};
-use crate::{CHECK_INTERVAL, Priority};
+use crate::{CHECK_INTERVAL, FIRST_CHECK, Priority};
 
 /// A worker that nobody has called for this long ends, which frees its stack and its heap.
 const PARKED_MAX: Duration = Duration::from_secs(10);
@@ -156,7 +156,7 @@ impl Pool {
     }
 
     fn set_watchdog(&self, is_on: bool) {
-        let interval = Expiration::Interval(CHECK_INTERVAL.into());
+        let interval = Expiration::IntervalDelayed(FIRST_CHECK.into(), CHECK_INTERVAL.into());
         let (timer, flags) = (&self.watchdog, TimerSetTimeFlags::empty());
         let result = if is_on { timer.set(interval, flags) } else { timer.unset() };
         result.expect("an open timer accepts a valid time");

@@ -11,12 +11,12 @@ use types::{EtcdError, LeaseId, NodeId, RequestId, V2Error};
 use v2store::Watch;
 
 use crate::host::Host;
-use crate::message::Message;
+use crate::message::{ApplyJob, Message};
 use crate::shared::Shared;
 use crate::shared::leasing::Attempt;
 use crate::shared::raft_state::RaftView;
 use crate::v2_watch::{Slot, V2Registered, V2Registration, V2Watch};
-use crate::waiters::{BatcherId, Outcome};
+use crate::waiters::Outcome;
 
 /// A write of a client.
 pub struct Proposal {
@@ -33,7 +33,6 @@ pub struct Proposal {
 /// Registers the waiters of proposals. Returns the proposals that must be passed to raft.
 pub fn register(
     shared: &Shared,
-    batcher: BatcherId,
     proposals: impl Iterator<Item = Proposal>,
 ) -> Vec<(RequestId, Bytes)> {
     let RaftView { leader, term, .. } = shared.raft.view();
@@ -49,7 +48,7 @@ pub fn register(
         }
     }
     let Some(leader) = leader else { return accepted };
-    shared.waiters.propose(batcher, leader, term, waiting);
+    shared.waiters.propose(leader, term, waiting);
     // The leader may have changed after it was compared above. In that case `waiters` learned of
     // the change before these proposals were registered, and will not reject them.
     if shared.raft.view().leader != Some(leader) {
@@ -100,19 +99,17 @@ pub(crate) fn lease_checkpoints(leases: &[(LeaseId, i64)]) -> InternalRaftReques
     InternalRaftRequest { lease_checkpoint, ..InternalRaftRequest::default() }
 }
 
-/// Registers a watcher of the v2 tree. `post` must pass the registration to the step `Apply`.
+/// Registers a watcher of the v2 tree.
 ///
 /// # Errors
 /// `Stopped` when the member stops. The inner error has code 401: the events that the watcher asks
 /// for have been deleted from the history.
 pub async fn watch_v2(
-    shared: &Shared,
     host: &dyn Host,
     (watch, slot): (Watch, Slot),
-    post: impl FnOnce(V2Registration),
 ) -> Result<Result<V2Watch, V2Error>, EtcdError> {
     let (reply, registered) = oneshot::channel();
-    post(V2Registration { watch, slot, waker: shared.watch.current_waker(), reply });
+    host.send(ApplyJob::V2Watch(vec![V2Registration { watch, slot, reply }]).into());
     let V2Registered { watch, search } = match registered.await.map_err(|_| EtcdError::Stopped)? {
         Ok(registered) => registered,
         Err(refusal) => return Ok(Err(refusal)),

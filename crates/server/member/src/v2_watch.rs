@@ -1,4 +1,4 @@
-//! Watchers of the v2 tree: passes events from the apply thread to the client connections.
+//! Watchers of the v2 tree: passes events from the step `Apply` to the client connections.
 //!
 //! Owns:       [`V2Watchers`], which holds the senders to the client connections, and the hub that
 //!             selects the watchers of an event.
@@ -27,8 +27,7 @@ use v2store::{Event, Hub, Registered, Search, Shape, Store, Watch, WatcherId, ev
 
 use crate::v2_watch::history::EventRows;
 use crate::v2_watch::notice::V2Notice;
-use crate::watch::waker::RuntimeWaker;
-use line::{Batches, EventReceiver, EventSender};
+use line::{Batch, EventReceiver, EventSender};
 
 pub use line::V2Leave;
 
@@ -108,7 +107,7 @@ impl V2Events {
         self.is_over
     }
 
-    /// Waits for the next event from the apply thread. Returns `None` when no event can come
+    /// Waits for the next event from the step `Apply`. Returns `None` when no event can come
     /// anymore.
     async fn receive(&mut self) -> Option<Arc<V2Notice>> {
         let Self { live, closing, .. } = self;
@@ -152,12 +151,10 @@ impl Drop for Slot {
     }
 }
 
-/// A request to the apply thread to register a watcher.
+/// A request to the step `Apply` to register a watcher.
 pub struct V2Registration {
     pub(crate) watch: Watch,
     pub(crate) slot: Slot,
-    /// Wakes the runtime of the client's connection when the reply or an event arrives.
-    pub(crate) waker: Arc<RuntimeWaker>,
     pub(crate) reply: oneshot::Sender<Result<V2Registered, V2Error>>,
 }
 
@@ -189,15 +186,15 @@ impl V2Watchers {
         watch: &Watch,
     ) -> Result<V2Registered, V2Error> {
         let slot = Slot(Arc::new(AtomicUsize::new(1)));
-        self.register_in(store, oldest, watch, slot, None)
+        self.register_in(store, oldest, watch, slot)
     }
 
     pub(crate) fn serve(&mut self, store: &Store, oldest: u64, order: V2Registration) {
-        let V2Registration { watch, slot, waker, reply } = order;
-        let registered = self.register_in(store, oldest, &watch, slot, Some(Arc::clone(&waker)));
+        let V2Registration { watch, slot, reply } = order;
+        let registered = self.register_in(store, oldest, &watch, slot);
         // If the client has disconnected, sending the reply fails. That drops the new watcher,
         // which removes it from the registry.
-        waker.send(Box::new(move || drop(reply.send(registered))));
+        drop(reply.send(registered));
     }
 
     fn register_in(
@@ -206,12 +203,11 @@ impl V2Watchers {
         oldest: u64,
         watch: &Watch,
         slot: Slot,
-        waker: Option<Arc<RuntimeWaker>>,
     ) -> Result<V2Registered, V2Error> {
         let (first, live, search) = match self.hub.register(store, oldest, watch)? {
             Registered::Past(event) => (Some(Arc::new(V2Notice::new(event))), None, None),
-            Registered::Live(id) => (None, Some(self.connect(id, waker)), None),
-            Registered::Older(id, search) => (None, Some(self.connect(id, waker)), Some(search)),
+            Registered::Live(id) => (None, Some(self.connect(id)), None),
+            Registered::Older(id, search) => (None, Some(self.connect(id)), Some(search)),
         };
         let events = V2Events {
             first,
@@ -224,8 +220,8 @@ impl V2Watchers {
         Ok(V2Registered { watch: V2Watch { index: store.index(), events }, search })
     }
 
-    fn connect(&mut self, id: WatcherId, waker: Option<Arc<RuntimeWaker>>) -> EventReceiver {
-        let (line, live) = line::connect(id, waker, Arc::clone(&self.leave));
+    fn connect(&mut self, id: WatcherId) -> EventReceiver {
+        let (line, live) = line::connect(id, Arc::clone(&self.leave));
         self.lines.insert(id, line);
         live
     }
@@ -255,25 +251,19 @@ impl V2Watchers {
         &mut self,
         burst: impl IntoIterator<Item = (E, impl AsRef<[String]>)>,
     ) {
-        let mut batches = Batches::default();
+        let mut batch = Batch::default();
         for (place, (event, removed)) in burst.into_iter().enumerate() {
             if self.hub.is_empty() {
                 break;
             }
-            self.deliver(event.into(), removed.as_ref(), place, &mut batches);
+            self.deliver(event.into(), removed.as_ref(), place, &mut batch);
         }
-        batches.send();
+        batch.send();
     }
 
     /// Sends one event to its watchers, and disconnects those that have too many unread events.
     /// `place` is the position of the event among the events of the same log entry.
-    fn deliver(
-        &mut self,
-        event: Arc<Event>,
-        removed: &[String],
-        place: usize,
-        batches: &mut Batches,
-    ) {
+    fn deliver(&mut self, event: Arc<Event>, removed: &[String], place: usize, batch: &mut Batch) {
         let deliveries = self.hub.notify(&event, removed);
         if deliveries.is_empty() {
             return;
@@ -284,7 +274,7 @@ impl V2Watchers {
             let Some(line) = self.lines.get(&id) else { continue };
             let has_room = line.has_room(place);
             if has_room {
-                batches.add(line, &notice);
+                batch.add(line, &notice);
             }
             if delivery.is_last || !has_room {
                 self.leave(id);
@@ -312,15 +302,15 @@ impl V2Watchers {
         if end - missed.start <= limits::V2_MISSED_EVENTS_MAX {
             let mut shape = Shape::of(earlier);
             let mut place = 0;
-            let mut batches = Batches::default();
+            let mut batch = Batch::default();
             let seen = EventRows::pin(overlay, view, missed).visit(|index, row| {
                 let event = event_rows::decode(index, row)?;
                 let removed = shape.follow(&event);
-                self.deliver(Arc::new(event), &removed, place, &mut batches);
+                self.deliver(Arc::new(event), &removed, place, &mut batch);
                 place += 1;
                 Some(())
             });
-            batches.send();
+            batch.send();
             if seen? == end {
                 return Ok(());
             }

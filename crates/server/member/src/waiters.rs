@@ -18,7 +18,7 @@ use types::{EtcdError, LogIndex, NodeId, RequestId, Term};
 
 use crate::clock::Clock;
 use answer::Answer;
-pub use answer::{Batcher, BatcherId, Outcome, ReadResult};
+pub use answer::{Outcome, ReadResult};
 pub(crate) use apply_end::ApplyEnd;
 pub(crate) use raft_end::RaftEnd;
 pub use timeline::Passage;
@@ -30,7 +30,6 @@ const READS_WAITING_MAX: usize = 65_536;
 
 struct Proposal {
     sender: oneshot::Sender<Outcome>,
-    batcher: BatcherId,
     /// The leader to which the proposal was forwarded. If this member was the leader, its own ID.
     leader: NodeId,
     /// The term in which the proposal was made.
@@ -39,16 +38,11 @@ struct Proposal {
     taken: Option<Instant>,
 }
 
-/// Reads that share one request to raft to confirm the commit index.
-struct Reads {
-    senders: Vec<oneshot::Sender<ReadResult>>,
-    batcher: BatcherId,
-}
-
 #[derive(Default)]
 struct Tables {
     proposals: BTreeMap<RequestId, Proposal>,
-    reads: BTreeMap<RequestId, Reads>,
+    /// Groups of reads that share one request to raft to confirm the commit index.
+    reads: BTreeMap<RequestId, Vec<oneshot::Sender<ReadResult>>>,
     /// Number of all reads in `reads`.
     reads_waiting: usize,
     /// The last ID given to a group of reads.
@@ -69,16 +63,14 @@ struct Tables {
     exited_leader: Option<NodeId>,
     /// The member that was removed last. If it led, entries that only it had received are lost.
     removed: Option<NodeId>,
-    /// All batchers. The first one has ID 1.
-    batchers: Vec<Arc<Batcher>>,
     stopped: bool,
 }
 
 impl Tables {
     fn take_reads(&mut self, ids: &[RequestId], result: ReadResult, into: &mut Answers) {
         for reads in ids.iter().filter_map(|id| self.reads.remove(id)) {
-            self.reads_waiting -= reads.senders.len();
-            into.add(reads.batcher, Answer::Reads(reads.senders, result));
+            self.reads_waiting -= reads.len();
+            into.0.push(Answer::Reads(reads, result));
         }
     }
 
@@ -104,7 +96,7 @@ impl Tables {
             if let Some(proposal) = self.proposals.remove(&id) {
                 outcome.passage =
                     proposal.taken.map(|taken| Box::new(self.timeline.passage(taken, now)));
-                into.add(proposal.batcher, Answer::Proposal(proposal.sender, outcome));
+                into.0.push(Answer::Proposal(proposal.sender, outcome));
             }
         }
     }
@@ -120,41 +112,21 @@ impl Tables {
     /// Removes reads whose clients have disconnected.
     fn prune_reads(&mut self) {
         for reads in self.reads.values_mut() {
-            reads.senders.retain(|sender| !sender.is_closed());
+            reads.retain(|sender| !sender.is_closed());
         }
-        self.reads_waiting = self.reads.values().map(|reads| reads.senders.len()).sum();
+        self.reads_waiting = self.reads.values().map(Vec::len).sum();
     }
 }
 
-/// Answers that will be delivered after the tables are unlocked, grouped by batcher.
+/// Answers that will be delivered after the tables are unlocked.
 #[derive(Default)]
-struct Answers(Vec<(BatcherId, Vec<Answer>)>);
+struct Answers(Vec<Answer>);
 
 impl Answers {
-    fn add(&mut self, batcher: BatcherId, answer: Answer) {
-        match self.0.iter_mut().find(|(number, _)| *number == batcher) {
-            Some((_, answers)) => answers.push(answer),
-            None => self.0.push((batcher, vec![answer])),
-        }
-    }
-
     /// Unlocks the tables of waiting requests, and then delivers the answers.
     fn give(self, tables: MutexGuard<'_, Tables>) {
-        if self.0.is_empty() {
-            return;
-        }
-        let by_batcher = self.0.into_iter().map(|(number, answers)| {
-            let batcher = number.0.checked_sub(1).and_then(|at| tables.batchers.get(at));
-            (batcher.cloned(), answers)
-        });
-        let by_batcher: Vec<_> = by_batcher.collect();
         drop(tables);
-        for (batcher, answers) in by_batcher {
-            match batcher {
-                Some(batcher) => batcher.add_answers(answers),
-                None => answers.into_iter().for_each(Answer::give),
-            }
-        }
+        self.0.into_iter().for_each(Answer::give);
     }
 }
 
@@ -216,19 +188,10 @@ impl Waiters {
         (Self(Arc::clone(&room)), RaftEnd(Arc::clone(&room)), ApplyEnd(room))
     }
 
-    /// Adds a batcher. It is kept until the member ends.
-    pub fn add_batcher(&self) -> (BatcherId, Arc<Batcher>) {
-        let batcher = Arc::new(Batcher::default());
-        let mut tables = self.0.lock();
-        tables.batchers.push(Arc::clone(&batcher));
-        (BatcherId(tables.batchers.len()), batcher)
-    }
-
     /// Registers proposals with the current leader and term. Call this before passing the proposals
-    /// to raft.
+    /// to raft. A client that gives up must drop its receiver before [`Waiters::forget`].
     pub fn propose(
         &self,
-        batcher: BatcherId,
         leader: NodeId,
         term: Term,
         waiting: impl IntoIterator<Item = (RequestId, oneshot::Sender<Outcome>)>,
@@ -237,7 +200,8 @@ impl Waiters {
         if !tables.stopped {
             let proposals = waiting
                 .into_iter()
-                .map(|(id, sender)| (id, Proposal { sender, batcher, leader, term, taken: None }));
+                .filter(|(_, sender)| !sender.is_closed())
+                .map(|(id, sender)| (id, Proposal { sender, leader, term, taken: None }));
             tables.proposals.extend(proposals);
         }
     }
@@ -245,11 +209,7 @@ impl Waiters {
     /// Registers a group of reads under one ID. Call this before asking raft to confirm the commit
     /// index for them. Returns `None` when too many reads are waiting. In that case, the given
     /// reads have been answered with an error.
-    pub fn read(
-        &self,
-        batcher: BatcherId,
-        senders: Vec<oneshot::Sender<ReadResult>>,
-    ) -> Option<RequestId> {
+    pub fn read(&self, senders: Vec<oneshot::Sender<ReadResult>>) -> Option<RequestId> {
         let mut tables = self.0.lock();
         if tables.reads_waiting + senders.len() > READS_WAITING_MAX {
             tables.prune_reads();
@@ -265,13 +225,13 @@ impl Waiters {
         tables.last_read += 1;
         tables.reads_waiting += senders.len();
         let id = RequestId(tables.last_read);
-        tables.reads.insert(id, Reads { senders, batcher });
+        tables.reads.insert(id, senders);
         Some(id)
     }
 
     /// Answers `sender` once the entry at `index` is applied.
     pub fn await_applied(&self, index: LogIndex, sender: oneshot::Sender<ReadResult>) {
-        if let Some(id) = self.read(BatcherId::NONE, vec![sender]) {
+        if let Some(id) = self.read(vec![sender]) {
             self.0.park_reads(vec![id], index);
         }
     }
@@ -317,7 +277,7 @@ impl Waiters {
         }
         tables.reads_waiting = 0;
         for (_, reads) in std::mem::take(&mut tables.reads) {
-            Answer::Reads(reads.senders, Err(EtcdError::Stopped)).give();
+            Answer::Reads(reads, Err(EtcdError::Stopped)).give();
         }
     }
 }
@@ -336,13 +296,13 @@ mod tests {
     fn propose(waiters: &Waiters, id: u64, leader: u64, term: u64) -> oneshot::Receiver<Outcome> {
         let (sender, receiver) = oneshot::channel();
         let waiting = [(RequestId(id), sender)];
-        waiters.propose(BatcherId::NONE, NodeId(leader), Term(term), waiting);
+        waiters.propose(NodeId(leader), Term(term), waiting);
         receiver
     }
 
     fn read(waiters: &Waiters) -> (RequestId, oneshot::Receiver<ReadResult>) {
         let (sender, receiver) = oneshot::channel();
-        (waiters.read(BatcherId::NONE, vec![sender]).unwrap(), receiver)
+        (waiters.read(vec![sender]).unwrap(), receiver)
     }
 
     fn outcome(revision: i64) -> Outcome {
@@ -440,19 +400,11 @@ mod tests {
     }
 
     #[test]
-    fn each_outcome_goes_through_the_batcher_of_its_proposer() {
-        let (waiters, _, apply) = Waiters::new(NodeId(1), Arc::new(SystemClock));
-        let (number, batcher) = waiters.add_batcher();
-        let mut direct = propose(&waiters, 1, 1, 1);
-        let (sender, mut batched) = oneshot::channel();
-        waiters.propose(number, NodeId(1), Term(1), [(RequestId(2), sender)]);
-        let of_others = (RequestId(9), outcome(12));
-        let outcomes = vec![(RequestId(1), outcome(10)), (RequestId(2), outcome(11)), of_others];
-        apply.applied(LogIndex(12), outcomes);
-        assert_eq!(direct.try_recv().unwrap().revision, Revision(10));
-        assert!(batched.try_recv().is_err());
-        batcher.deliver_answers();
-        assert_eq!(batched.try_recv().unwrap().revision, Revision(11));
+    fn a_proposal_whose_client_has_left_is_not_registered() {
+        let (waiters, _, _) = Waiters::new(NodeId(1), Arc::new(SystemClock));
+        let (sender, _) = oneshot::channel();
+        waiters.propose(NodeId(1), Term(1), [(RequestId(1), sender)]);
+        assert!(waiters.0.lock().proposals.is_empty());
     }
 
     #[test]
@@ -460,9 +412,9 @@ mod tests {
         let (waiters, raft, _) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let many = || (0..READS_WAITING_MAX).map(|_| oneshot::channel());
         let (senders, receivers): (Vec<_>, Vec<_>) = many().unzip();
-        assert!(waiters.read(BatcherId::NONE, senders).is_some());
+        assert!(waiters.read(senders).is_some());
         let (sender, mut receiver) = oneshot::channel();
-        assert_eq!(waiters.read(BatcherId::NONE, vec![sender]), None);
+        assert_eq!(waiters.read(vec![sender]), None);
         assert_eq!(receiver.try_recv(), Ok(Err(EtcdError::RequestTooManyRequests)));
         drop(receivers);
         let (id, mut again) = read(&waiters);

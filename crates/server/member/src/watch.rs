@@ -11,11 +11,10 @@
 //! Uses:       `mvcc::watch` for all decisions.
 //! Never:      delays apply. When too many events wait, they are dropped and read from history
 //!             later.
-//! Invariants: locks are taken in this order: table of watchers, runtime waker, queue of a stream.
+//! Invariants: locks are taken in this order: table of watchers, queue of a stream.
 
 mod queue;
 mod shared_events;
-pub(crate) mod waker;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -27,7 +26,6 @@ use mvcc::watch::Watchers;
 use types::{Revision, limits};
 
 use crate::options::tuning::Tuning;
-use crate::watch::waker::{RuntimeWaker, RuntimeWakers};
 use queue::Queues;
 pub(crate) use queue::{Queue, Taken};
 pub use queue::{WatchCharge, WatchItem};
@@ -78,7 +76,7 @@ pub(crate) struct Waiting {
     backlog: (usize, usize),
 }
 
-/// Connects the apply thread with the watch streams of all clients.
+/// Connects the step `Apply` with the watch streams of all clients.
 pub(crate) struct WatchHub {
     table: Mutex<Table>,
     waiting: Mutex<Waiting>,
@@ -89,7 +87,6 @@ pub(crate) struct WatchHub {
     next_stream: AtomicU64,
     queued_bytes: Arc<AtomicUsize>,
     events_sent: AtomicU64,
-    wakers: RuntimeWakers,
 }
 
 impl WatchHub {
@@ -105,20 +102,13 @@ impl WatchHub {
             next_stream: AtomicU64::new(0),
             queued_bytes: Arc::default(),
             events_sent: AtomicU64::new(0),
-            wakers: RuntimeWakers::default(),
         }
-    }
-
-    /// Returns the value with which other threads wake the runtime that runs the caller.
-    pub(crate) fn current_waker(&self) -> Arc<RuntimeWaker> {
-        self.wakers.of_current_runtime()
     }
 
     /// Adds a stream, and returns its ID and its queue.
     pub(crate) fn open(&self) -> (u64, Arc<Queue>) {
         let id = self.next_stream.fetch_add(1, Ordering::Relaxed);
-        let (queued_bytes, waker) = (Arc::clone(&self.queued_bytes), self.current_waker());
-        let queue = Arc::new(Queue::new(queued_bytes, waker, &self.tuning));
+        let queue = Arc::new(Queue::new(Arc::clone(&self.queued_bytes), &self.tuning));
         self.streams.fetch_add(1, Ordering::AcqRel);
         self.lock_table().queues.insert(id, Arc::clone(&queue));
         // The new stream must start after the revisions that were published while there was no

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use apply::Machine;
 use consensus::Input;
+use executor::Executor;
 use member::message::{CaptureFor, Message, ToDuties};
 use member::shared::stats::Stats;
 use member::v2_watch::{Slot, V2Watch};
@@ -18,7 +19,6 @@ use tokio::time::{Instant, timeout_at};
 use types::{ClusterId, EtcdError, LeaseId, LogIndex, NodeId, Revision, Term, V2Error};
 use v2store::Watch;
 
-use crate::threads::batcher;
 use crate::threads::pinned_body::PinnedBody;
 use crate::threads::read_threads::ReadThreads;
 use crate::threads::router::Router;
@@ -281,7 +281,7 @@ impl Handle {
         self.inner.started_at
     }
 
-    /// Returns raft's status, once the raft thread has published it.
+    /// Returns raft's status, once raft has published it.
     #[must_use]
     pub fn raft_status(&self) -> Option<consensus::Status> {
         self.inner.shared.raft.status()
@@ -350,11 +350,10 @@ impl Handle {
     /// `RequestTooManyRequests` when there are too many watchers, `Stopped` when the member stops.
     /// The inner error has code 401: the events that the watcher asks for have been deleted.
     pub async fn watch_v2(&self, watch: Watch) -> Result<Result<V2Watch, V2Error>, EtcdError> {
-        let Inner { shared, router, v2_watchers, .. } = &*self.inner;
+        let Inner { router, v2_watchers, .. } = &*self.inner;
         let watcher = (watch, Slot::take(v2_watchers)?);
-        let post = |registration| batcher::post_watch(router, registration);
         tokio::select! {
-            registered = requests::watch_v2(shared, router.as_ref(), watcher, post) => registered,
+            registered = requests::watch_v2(router.as_ref(), watcher) => registered,
             () = self.streams_closing() => Err(EtcdError::Stopped),
         }
     }
@@ -414,11 +413,10 @@ impl Handle {
         tokio::time::timeout(pause, self.stopped()).await.is_err()
     }
 
-    /// Batches the requests of the runtime that runs this future, so that they are passed to raft
-    /// together. It must be spawned on a runtime with a single thread. Requests on other runtimes
-    /// are not batched.
-    pub fn batcher(&self) -> impl Future<Output = ()> + Send + use<> {
-        batcher::work(Arc::clone(&self.inner.router))
+    /// Returns the executor of the steps. A request is cheapest if its connection runs there too.
+    #[must_use]
+    pub fn executor(&self) -> &Executor {
+        &self.inner.router.executor
     }
 
     pub(crate) fn send(&self, message: impl Into<Message>) {

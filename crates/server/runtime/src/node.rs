@@ -5,6 +5,7 @@ mod hand_over;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use executor::{Executor, Task};
 use member::boot::Booted;
 use member::message::Question;
 use member::steps::{Attributes, Setup, Steps};
@@ -19,8 +20,8 @@ use crate::questions;
 use crate::threads::queues::Queues;
 use crate::threads::removal::Removal;
 use crate::threads::router::Router;
-use crate::threads::step_thread;
 use crate::threads::stop::{Stop, StopReason};
+use crate::threads::{step_tasks, step_threads};
 
 /// Everything that is needed to start a member.
 pub struct Start {
@@ -45,19 +46,26 @@ pub struct Start {
     pub network: peers::Network,
     /// Sizes of batches and queues.
     pub tuning: Tuning,
-    /// The runtime for the member's asynchronous tasks.
+    /// The runtime for what is rare: snapshots, probes and calls to peers.
     pub runtime: tokio::runtime::Handle,
 }
 
-/// A running member.
+/// A running member. Dropping it ends its tasks as a crash would.
 pub struct Node {
     handle: Handle,
     api: Arc<NodeApi>,
+    tasks: Vec<Task<()>>,
     threads: Vec<JoinHandle<()>>,
 }
 
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.handle.executor().stop();
+    }
+}
+
 impl Node {
-    /// Starts the threads of a member.
+    /// Starts the steps of a member.
     ///
     /// # Errors
     /// The error of the system when a thread cannot be started.
@@ -74,9 +82,10 @@ impl Node {
             duties::Settings { v2_enabled: start.v2_enabled, v2_expires: start.v2_expires };
         let (attributes, clock) = (Attributes { name, client_urls }, Arc::new(SystemClock));
         let setup = Setup { options, tuning: start.tuning, duties, attributes, clock };
+        let executor = Executor::start()?;
         let (ask, asked) = mpsc::unbounded_channel();
         let (steps, (router, api)) = Steps::new(booted, setup, |shared| {
-            let (router, api) = connect(shared, transport, ask, &runtime);
+            let (router, api) = connect(shared, transport, ask, executor, &runtime);
             (Arc::clone(&router) as _, (router, api))
         });
         let (published, compacted) = (steps.duties.published(), steps.compact.finished());
@@ -85,9 +94,23 @@ impl Node {
         for peer in known.iter().chain(&peers).filter(|peer| peer.id != local) {
             router.transport.add_peer(peer.id, &peer.peer_urls);
         }
-        let threads = step_thread::spawn_all(steps, &router)?;
+        let threads = vec![
+            step_threads::spawn("flusher", steps.flush, |it| &it.flush, &router)?,
+            step_threads::spawn("snapshots", steps.snapshots, |it| &it.snapshots, &router)?,
+            step_threads::spawn("compactor", steps.compact, |it| &it.compact, &router)?,
+            step_threads::spawn("watch-catch-up", steps.catch_up, |it| &it.catch_up, &router)?,
+            step_threads::spawn("v2-history", steps.v2_search, |it| &it.v2_search, &router)?,
+            step_threads::spawn("scrub", steps.scrub, |it| &it.scrub, &router)?,
+        ];
+        let tasks = vec![
+            step_tasks::spawn_log(steps.log, &router),
+            step_tasks::spawn(steps.apply, |it| &it.apply, &router),
+            step_tasks::spawn(steps.publish, |it| &it.publish, &router),
+            step_tasks::spawn(steps.duties, |it| &it.duties, &router),
+            step_tasks::spawn_raft(steps.raft, &router),
+        ];
         runtime.spawn(questions::answer_all(handle.clone(), asked));
-        Ok(Self { handle, api, threads })
+        Ok(Self { handle, api, tasks, threads })
     }
 
     /// Returns the handle through which other crates use this member.
@@ -96,13 +119,16 @@ impl Node {
         &self.handle
     }
 
-    /// Transfers the leadership if this member has it, then stops the threads and writes their
+    /// Transfers the leadership if this member has it, then stops the steps and writes their
     /// pending data. Returns why the member stopped.
     pub async fn stop(mut self) -> StopReason {
         if self.handle.stop().reason().is_none() {
             self.hand_over().await;
         }
         self.handle.stop().begin(StopReason::Requested);
+        for task in std::mem::take(&mut self.tasks) {
+            task.await;
+        }
         let threads = std::mem::take(&mut self.threads);
         let joined = tokio::task::spawn_blocking(move || {
             for thread in threads {
@@ -120,6 +146,7 @@ fn connect(
     shared: &Arc<Shared>,
     options: peers::Options,
     questions: mpsc::UnboundedSender<Question>,
+    executor: Executor,
     runtime: &tokio::runtime::Handle,
 ) -> (Arc<Router>, Arc<NodeApi>) {
     let (shared, queues) = (Arc::clone(shared), Arc::<Queues>::default());
@@ -128,6 +155,19 @@ fn connect(
     let api =
         Arc::new(NodeApi::new(Arc::clone(&shared), Arc::clone(&queues), Arc::clone(&removal)));
     let transport = Transport::start(options, Arc::clone(&api) as _, runtime);
-    let damage_found = Notify::new();
-    (Arc::new(Router { shared, queues, stop, removal, transport, questions, damage_found }), api)
+    let (damage_found, removed_ids) = (Notify::new(), Arc::clone(&api.removed_ids));
+    (
+        Arc::new(Router {
+            shared,
+            executor,
+            queues,
+            stop,
+            removal,
+            removed_ids,
+            transport,
+            questions,
+            damage_found,
+        }),
+        api,
+    )
 }

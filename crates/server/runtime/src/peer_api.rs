@@ -3,6 +3,7 @@
 pub(crate) mod cluster;
 pub(crate) mod hash;
 pub(crate) mod leases;
+pub(crate) mod removed_ids;
 pub(crate) mod status;
 pub(crate) mod timed_sink;
 
@@ -23,6 +24,7 @@ use crate::handle::Handle;
 use crate::requests::promotion;
 use crate::threads::queues::Queues;
 use crate::threads::removal::{Removal, Step};
+use removed_ids::RemovedIds;
 use timed_sink::TimedSink;
 
 /// The functions of this member that its peers can call.
@@ -30,6 +32,7 @@ pub(crate) struct NodeApi {
     shared: Arc<Shared>,
     queues: Arc<Queues>,
     removal: Arc<Removal>,
+    pub(crate) removed_ids: Arc<RemovedIds>,
     sink: Arc<TimedSink>,
     handle: OnceLock<Handle>,
     forwarded: AtomicU64,
@@ -39,7 +42,17 @@ impl NodeApi {
     pub(crate) fn new(shared: Arc<Shared>, queues: Arc<Queues>, removal: Arc<Removal>) -> Self {
         let sink = DiskSink::new(Arc::clone(&shared.options.disk), &shared.options.paths.snap);
         let sink = Arc::new(TimedSink { sink, stats: Arc::clone(&shared.stats) });
-        Self { shared, queues, removal, sink, handle: OnceLock::new(), forwarded: 0.into() }
+        let removed_ids = Arc::<RemovedIds>::default();
+        removed_ids.copy_from(&shared);
+        Self {
+            shared,
+            queues,
+            removal,
+            removed_ids,
+            sink,
+            handle: OnceLock::new(),
+            forwarded: 0.into(),
+        }
     }
 
     /// Returns the number of messages with proposals that other members have sent to this one.
@@ -79,7 +92,7 @@ impl PeerApi for NodeApi {
     }
 
     fn is_removed(&self, id: NodeId) -> bool {
-        self.shared.state.read().machine.membership().removed.contains(&id)
+        self.removed_ids.contains(id)
     }
 
     fn release_seen(&self, id: NodeId, release: Release) {

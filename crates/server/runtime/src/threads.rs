@@ -1,19 +1,18 @@
-//! Starts the threads of a member.
+//! Runs the steps of a member, as tasks and on threads.
 //!
-//! Invariants: if one thread panics, the process ends. Otherwise the other threads would continue
+//! Invariants: if one step panics, the process ends. Otherwise the other steps would continue
 //!             with an inconsistent state, and would keep the ports and the leadership without
 //!             doing their work. The next start recovers from the files.
 
-pub(crate) mod batcher;
 pub(crate) mod inbox;
-pub(crate) mod log_thread;
 pub(crate) mod mailbox;
 pub(crate) mod pinned_body;
 pub(crate) mod queues;
 pub(crate) mod read_threads;
 pub(crate) mod removal;
 pub(crate) mod router;
-pub(crate) mod step_thread;
+pub(crate) mod step_tasks;
+pub(crate) mod step_threads;
 pub(crate) mod stop;
 
 use std::io;
@@ -40,6 +39,7 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<Joi
     })
 }
 
+/// Ends the process if a panic drops it.
 struct AbortOnPanic;
 
 impl Drop for AbortOnPanic {

@@ -1,24 +1,19 @@
-//! Client connections, spread over single-threaded runtimes.
+//! Accepts client connections, and serves each as a task of the member's executor.
 
-use std::future::Future;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use executor::{Executor, Priority};
 use frontend::{Limits, Router, serve_connection};
-use httpserver::{ConnectionSlot, ConnectionSlots};
+use httpserver::ConnectionSlots;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use runtime::Handle;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::sync::watch;
 
 use crate::listeners::Bound;
 use crate::secure::{self, Client, Connection, Frontend, ListenerProtocol};
 
-/// Limit for accepted connections that wait until the runtime that will serve them takes them over.
-const HANDOVER_MAX: usize = 1024;
 /// Limit for idle connections, which wait for their first or next request; at most half of all
 /// connections. It is far above what client connection pools keep open, and leaves room for clients
 /// that send requests. Above the limit, the connection that has been idle longest is closed.
@@ -30,90 +25,61 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// poll, so only keep-alive detects that its client has vanished without closing the connection.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 
-/// Number of tasks that run before a busy runtime looks at its sockets again. A connection that
-/// sends a long list takes a millisecond each time, and new requests wait for all of these.
-const TASKS_PER_POLL: u32 = 7;
-
-struct Accepted {
-    socket: Socket,
-    protocol: ListenerProtocol,
-    slot: ConnectionSlot,
-    router: Router,
-}
-
 /// An accepted connection that is not registered with any async runtime yet.
 pub(crate) enum Socket {
     Tcp(std::net::TcpStream),
     Unix(std::os::unix::net::UnixStream),
 }
 
-/// The runtimes that serve clients.
+/// The connections of clients.
 pub(crate) struct Clients {
-    lanes: Vec<mpsc::Sender<Accepted>>,
-    threads: Vec<std::thread::JoinHandle<()>>,
-    open: Arc<AtomicUsize>,
-    limit: usize,
+    executor: Executor,
+    limits: Limits,
+    connections_max: usize,
     slots: Arc<ConnectionSlots>,
     stop: watch::Sender<bool>,
+    /// Each open connection holds a receiver.
+    open: watch::Sender<()>,
 }
 
 impl Clients {
-    /// Starts one thread per core, each with its own runtime, for up to `limit` connections.
-    pub(crate) fn start(handle: &Handle, limits: Limits, limit: usize) -> io::Result<Self> {
-        let (stop, stopped) = watch::channel(false);
-        let open = Arc::new(AtomicUsize::new(0));
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let (slots, lanes, threads) = (slots(limit), Vec::new(), Vec::new());
-        let mut clients = Self { lanes, threads, open, limit, slots, stop };
-        for core in 0..cores {
-            let (lane, connections) = mpsc::channel(HANDOVER_MAX);
-            let serving = Serving {
-                handle: handle.clone(),
-                limits,
-                stopped: stopped.clone(),
-                open: Arc::clone(&clients.open),
-            };
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .event_interval(TASKS_PER_POLL)
-                .enable_all()
-                .build()?;
-            let work = move || runtime.block_on(serving.run(connections));
-            let name = format!("client-{core}");
-            clients.threads.push(std::thread::Builder::new().name(name).spawn(work)?);
-            clients.lanes.push(lane);
-        }
-        Ok(clients)
+    /// Prepares for up to `connections_max` connections.
+    pub(crate) fn new(executor: Executor, limits: Limits, connections_max: usize) -> Self {
+        let (stop, open) = (watch::Sender::new(false), watch::Sender::new(()));
+        Self { executor, limits, connections_max, slots: slots(connections_max), stop, open }
     }
 
-    /// Accepts client connections from a listener until `stop` is called. The accepting task runs
-    /// on the caller's runtime.
+    /// Accepts client connections from a listener until `stop` is called.
     pub(crate) fn accept(
         &self,
         bound: Bound,
         protocol: ListenerProtocol,
         router: Router,
-    ) -> io::Result<impl Future<Output = ()> + use<>> {
-        let listener = Listener::new(bound)?;
-        let lanes = self.lanes.clone();
-        let mut stopped = self.stop.subscribe();
-        let (open, limit, slots) = (Arc::clone(&self.open), self.limit, Arc::clone(&self.slots));
-        Ok(async move {
-            let mut turn = 0_usize;
+    ) -> io::Result<()> {
+        let listener = self.executor.enter(|| Listener::new(bound))?;
+        let (slots, open) = (Arc::clone(&self.slots), self.open.clone());
+        let (limits, limit, mut stopped) =
+            (self.limits, self.connections_max, self.stop.subscribe());
+        let accepting = async move {
             loop {
                 let accepted = tokio::select! {
-                    accepted = listener.accept() => accepted,
+                    biased;
                     () = stop_requested(&mut stopped) => return,
+                    accepted = listener.accept() => accepted,
                 };
                 match accepted {
-                    Ok(socket) if open.load(Ordering::Relaxed) < limit => {
-                        open.fetch_add(1, Ordering::Relaxed);
-                        turn = (turn + 1) % lanes.len();
-                        let (protocol, slot) = (protocol.clone(), slots.take());
-                        let connection =
-                            Accepted { socket, protocol, slot, router: router.clone() };
-                        if lanes[turn].send(connection).await.is_err() {
-                            return;
-                        }
+                    Ok(socket) if open.receiver_count() < limit => {
+                        let connection = Connection {
+                            front: Edges { router: router.clone(), limits },
+                            handshake: limits.start_timeout,
+                            slot: slots.take(),
+                            stopped: stopped.clone(),
+                        };
+                        let (protocol, counted) = (protocol.clone(), open.subscribe());
+                        executor::spawn(async move {
+                            connection.over(socket, protocol).await;
+                            drop(counted);
+                        });
                     }
                     Ok(_) => tracing::warn!(limit, "too many client connections, refused one"),
                     Err(error) => {
@@ -122,64 +88,18 @@ impl Clients {
                     }
                 }
             }
-        })
+        };
+        self.executor.spawn(Priority::Normal, accepting).detach();
+        Ok(())
     }
 
     /// Closes all client connections. Requests in progress get up to `grace` to finish.
     pub(crate) async fn stop(self, grace: Duration) {
         self.stop.send_replace(true);
-        drop(self.lanes);
-        let threads = self.threads;
-        let joined = tokio::task::spawn_blocking(move || {
-            for thread in threads {
-                drop(thread.join());
-            }
-        });
-        if tokio::time::timeout(grace, joined).await.is_err() {
+        if tokio::time::timeout(grace, self.open.closed()).await.is_err() {
             tracing::warn!(
-                "client connections were closed because they exceeded the shutdown \
-                time limit"
+                "client connections were closed because they exceeded the shutdown time limit"
             );
-        }
-    }
-}
-
-struct Serving {
-    handle: Handle,
-    limits: Limits,
-    stopped: watch::Receiver<bool>,
-    open: Arc<AtomicUsize>,
-}
-
-impl Serving {
-    async fn run(self, mut connections: mpsc::Receiver<Accepted>) {
-        // The task that batches requests runs until the runtime ends, because the last requests
-        // before a shutdown still need it.
-        drop(tokio::spawn(self.handle.batcher()));
-        let mut served = JoinSet::new();
-        let mut stopped = self.stopped.clone();
-        loop {
-            tokio::select! {
-                connection = connections.recv() => match connection {
-                    Some(connection) => { served.spawn(self.serve(connection)); }
-                    None => break,
-                },
-                Some(_) = served.join_next(), if !served.is_empty() => {}
-                () = stop_requested(&mut stopped) => break,
-            }
-        }
-        while served.join_next().await.is_some() {}
-    }
-
-    fn serve(&self, connection: Accepted) -> impl Future<Output = ()> + use<> {
-        let Accepted { socket, protocol, slot, router } = connection;
-        let front = Edges { router, limits: self.limits };
-        let (handshake, stopped) = (self.limits.start_timeout, self.stopped.clone());
-        let serving = Connection { front, handshake, slot, stopped };
-        let open = Arc::clone(&self.open);
-        async move {
-            serving.over(socket, protocol).await;
-            open.fetch_sub(1, Ordering::Relaxed);
         }
     }
 }

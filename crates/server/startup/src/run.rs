@@ -18,6 +18,7 @@ use peers::Network;
 use peers::client::Client;
 use runtime::boot::{self, BootError, Booted, Found, Founding};
 use runtime::{Handle, Node, Options, Start, StopReason};
+use tokio::runtime::Builder;
 
 use crate::bootstrap::{self, Attempt};
 use crate::clients::Clients;
@@ -64,15 +65,19 @@ pub enum Exit {
 /// [`StartError`] when the server could not start.
 pub fn run(config: Config, owner: Option<DataOwner>) -> Result<Exit, StartError> {
     descriptors::prepare(&config);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
+    let is_proxy = proxy_mode::is_wanted(&config, owner);
+    // A member serves clients and peers on its executor, and only what is rare on this runtime.
+    let mut builder =
+        if is_proxy { Builder::new_multi_thread() } else { Builder::new_current_thread() };
+    let runtime = builder
         .worker_threads(2)
-        .thread_name("peer")
+        .thread_name("background")
         .enable_all()
         .build()
         .map_err(|source| StartError::System { operation: "start runtime", source })?;
     let exit = runtime.block_on(async move {
         renewal::prepare(&config.security)?;
-        if proxy_mode::is_wanted(&config, owner) {
+        if is_proxy {
             return proxy_mode::serve(&config, ports::for_clients(&config)?).await;
         }
         serve(config).await
@@ -180,10 +185,9 @@ async fn serve_clients(
     let mut signal = pin!(shutdown::requested());
     let system = |source| StartError::System { operation: "serve clients", source };
     let connections_max = descriptors::for_clients(config);
-    let clients = Clients::start(handle, limits_of(config), connections_max).map_err(system)?;
+    let clients = Clients::new(handle.executor().clone(), limits_of(config), connections_max);
     let open = |ClientPort { bound, protocol, scope }, v2_enabled| {
-        let accepting = clients.accept(bound, protocol, router.for_listener(scope, v2_enabled));
-        accepting.map(|task| drop(tokio::spawn(task))).map_err(system)
+        clients.accept(bound, protocol, router.for_listener(scope, v2_enabled)).map_err(system)
     };
     ports
         .extract_if(.., |port| port.scope == Scope::Metrics)

@@ -1,7 +1,7 @@
 //! Client listeners for HTTP, HTTPS or both.
 //!
 //! Owns:       one connection, from accepting it to its end.
-//! Invariants: a TLS handshake has a time limit, and runs on a client thread like any request.
+//! Invariants: a TLS handshake has a time limit, and runs on the executor like any request.
 //! Source:     server-config.md 7; log lines of 3.5.1.
 
 use std::future::Future;

@@ -10,12 +10,11 @@ use apply::{Reply, Source as _};
 use backend::{BoltEngine, Engine as _, View};
 use bytes::Bytes;
 use consensus::Input;
-use member::message::{ApplyJob, CaptureFor, Message, ToFlush};
+use member::message::{CaptureFor, Message, ToFlush};
 use member::requests::{Proposal, register, renew_lease, watch_v2};
 use member::shared::history::{OverlayHistory, ViewSource};
 use member::shared::leasing::Attempt;
 use member::v2_watch::{Slot, V2Watch};
-use member::waiters::BatcherId;
 use member::{Host as _, Shared, WatchItem, WatchStream};
 use mvcc::kv::{KvView, Pair};
 use mvcc::lock_queue::{self, Place};
@@ -94,8 +93,7 @@ impl Service {
     /// Registers a v2 watcher; `None` if it is refused.
     pub(crate) async fn watch_v2(self, watch: v2store::Watch) -> Option<V2Watch> {
         let watcher = (watch, Slot::take(&Arc::default()).ok()?);
-        let post = |registration| self.host.send(ApplyJob::V2Watch(vec![registration]).into());
-        watch_v2(&self.shared, self.host.as_ref(), watcher, post).await.ok()?.ok()
+        watch_v2(self.host.as_ref(), watcher).await.ok()?.ok()
     }
 
     /// Reads a key from the present state, at a revision or at 0 for the latest one.
@@ -125,7 +123,7 @@ impl Service {
         drop(self.shared.raft.subscribe().wait_for(|view| view.leader.is_some()).await);
         let (sender, outcome) = oneshot::channel();
         let proposal = Proposal { id, leader: self.shared.raft.view().leader, data, sender };
-        let proposals = register(&self.shared, BatcherId::NONE, std::iter::once(proposal));
+        let proposals = register(&self.shared, std::iter::once(proposal));
         self.host.send(Input::Propose(proposals).into());
         outcome.await.map_err(|_| EtcdError::Stopped)?.reply
     }
@@ -135,7 +133,7 @@ impl Service {
             return Ok(());
         }
         let (sender, result) = oneshot::channel();
-        let id = self.shared.waiters.read(BatcherId::NONE, vec![sender]);
+        let id = self.shared.waiters.read(vec![sender]);
         self.host.send(Input::ReadIndex(id.into_iter().collect()).into());
         result.await.map_err(|_| EtcdError::Stopped)?
     }

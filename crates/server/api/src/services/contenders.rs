@@ -162,11 +162,10 @@ struct Waiting<'a>(Option<(&'a Handle, &'a Contender)>);
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         let Some((handle, contender)) = self.0 else { return };
-        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         let (handle, txn) = (handle.clone(), Some(contender.delete()));
         // The member deletes the key in its own name, because the client's token may have expired.
         // If that fails, the key stays until its lease ends.
-        runtime.spawn(async move {
+        executor::spawn(async move {
             drop(handle.propose(pb::InternalRaftRequest { txn, ..Default::default() }).await);
         });
     }

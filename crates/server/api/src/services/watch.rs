@@ -57,7 +57,7 @@ pub(crate) fn open(call: Call, requests: Requests) -> Replies {
         checks: WatchChecks::new(call.parties()),
         call,
     };
-    tokio::spawn(session.run(requests, progress_interval));
+    executor::spawn(session.run(requests, progress_interval));
     Replies { received, charge: None }
 }
 

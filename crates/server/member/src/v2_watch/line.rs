@@ -1,11 +1,6 @@
-//! Sends events from the apply thread to the connection of a v2 watcher.
-//!
-//! Waking a runtime from another thread costs a system call, and there may be hundreds of long
-//! polls. Therefore all events of a log entry that go to the same runtime are sent in one batch,
-//! and the runtime distributes them to the connections.
+//! Sends events from the step `Apply` to the connection of a v2 watcher.
 //!
 //! Owns:       the events that were sent but not yet received by a connection.
-//! Uses:       `waker::RuntimeWaker`, to wake each runtime only once.
 //! Never:      waits; decides which watchers get an event.
 //! Invariants: events arrive in order; events sent to a watcher before it is removed from the
 //!             registry still arrive.
@@ -18,7 +13,6 @@ use types::limits;
 use v2store::WatcherId;
 
 use crate::v2_watch::notice::V2Notice;
-use crate::watch::waker::RuntimeWaker;
 
 /// Limit for the unread events of one watcher, even if all of them come from one log entry.
 const EVENTS_MAX: usize = limits::V2_WATCHER_EVENTS_MAX + limits::V2_WATCHER_BURST_MAX;
@@ -38,8 +32,6 @@ struct Waiting {
 pub(super) struct EventSender {
     sender: UnboundedSender<Arc<V2Notice>>,
     waiting: Arc<Waiting>,
-    /// Wakes the runtime of the connection. With `None`, events are delivered directly.
-    waker: Option<Arc<RuntimeWaker>>,
 }
 
 impl EventSender {
@@ -90,16 +82,11 @@ impl Drop for EventReceiver {
     }
 }
 
-/// Creates the channel for the events of one watcher. `waker` wakes the runtime of the watcher's
-/// connection.
-pub(super) fn connect(
-    id: WatcherId,
-    waker: Option<Arc<RuntimeWaker>>,
-    leave: V2Leave,
-) -> (EventSender, EventReceiver) {
+/// Creates the channel for the events of one watcher.
+pub(super) fn connect(id: WatcherId, leave: V2Leave) -> (EventSender, EventReceiver) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let waiting = Arc::<Waiting>::default();
-    let line = EventSender { sender, waiting: Arc::clone(&waiting), waker };
+    let line = EventSender { sender, waiting: Arc::clone(&waiting) };
     (line, EventReceiver { id, receiver, waiting, leave })
 }
 
@@ -110,47 +97,28 @@ struct Delivery {
     waiting: Arc<Waiting>,
 }
 
-impl Delivery {
-    fn deliver(self) {
-        // Sending fails if the client has disconnected. Its watcher is removed in any case.
-        drop(self.sender.send(self.notice));
-    }
-}
-
-/// The events of one log entry, grouped by the runtime that will receive them. Their sizes are
-/// added to the watchers' unread bytes only after the last event of the entry, because no client
-/// can read in between.
+/// The events of one log entry. Their sizes are added to the watchers' unread bytes only after the
+/// last event of the entry, because no client can read in between.
 #[derive(Default)]
-pub(super) struct Batches(Vec<(Option<Arc<RuntimeWaker>>, Vec<Delivery>)>);
+pub(super) struct Batch(Vec<Delivery>);
 
-impl Batches {
+impl Batch {
     /// Adds an event for one watcher.
     pub(super) fn add(&mut self, line: &EventSender, notice: &Arc<V2Notice>) {
         line.waiting.events.fetch_add(1, Ordering::Relaxed);
-        let delivery = Delivery {
+        self.0.push(Delivery {
             notice: Arc::clone(notice),
             sender: line.sender.clone(),
             waiting: Arc::clone(&line.waiting),
-        };
-        let address = line.waker.as_ref().map(Arc::as_ptr);
-        let known = self.0.iter_mut().find(|(waker, _)| waker.as_ref().map(Arc::as_ptr) == address);
-        match known {
-            Some((_, deliveries)) => deliveries.push(delivery),
-            None => self.0.push((line.waker.clone(), vec![delivery])),
-        }
+        });
     }
 
-    /// Sends each runtime its batch of events.
+    /// Sends the events.
     pub(super) fn send(self) {
-        for (waker, deliveries) in self.0 {
-            for delivery in &deliveries {
-                delivery.waiting.bytes.fetch_add(delivery.notice.text_bytes(), Ordering::Relaxed);
-            }
-            let unpack = move || deliveries.into_iter().for_each(Delivery::deliver);
-            match waker {
-                Some(waker) => waker.send(Box::new(unpack)),
-                None => unpack(),
-            }
+        for Delivery { notice, sender, waiting } in self.0 {
+            waiting.bytes.fetch_add(notice.text_bytes(), Ordering::Relaxed);
+            // Sending fails if the client has disconnected. Its watcher is removed in any case.
+            drop(sender.send(notice));
         }
     }
 }

@@ -1,9 +1,7 @@
-//! Outcomes of requests, and their way back to the runtime that serves the client.
-
-use std::sync::{Mutex, PoisonError};
+//! Outcomes of requests, and their way back to the client.
 
 use apply::Reply;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 use types::{EtcdError, Revision, Term};
 
 use super::timeline::Passage;
@@ -40,15 +38,6 @@ impl Outcome {
 /// enough to answer the read.
 pub type ReadResult = Result<(), EtcdError>;
 
-/// Identifies the batcher through which an answer is delivered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BatcherId(pub(super) usize);
-
-impl BatcherId {
-    /// The ID for requests without a batcher. Their answers are delivered directly.
-    pub const NONE: Self = Self(0);
-}
-
 /// An answer, with the senders that deliver it to the waiting requests.
 #[derive(Debug)]
 pub(super) enum Answer {
@@ -69,34 +58,5 @@ impl Answer {
                 }
             }
         }
-    }
-}
-
-/// The part of a batcher that other threads use to return replies.
-#[derive(Debug, Default)]
-pub struct Batcher {
-    returns: Mutex<Vec<Answer>>,
-    /// Wakes the batcher's task when requests or replies were added.
-    pub waker: Notify,
-}
-
-impl Batcher {
-    /// Adds replies to requests of this batcher's runtime, and wakes the batcher's task.
-    pub(super) fn add_answers(&self, answers: Vec<Answer>) {
-        let mut returns = self.returns.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_first = returns.is_empty();
-        returns.extend(answers);
-        drop(returns);
-        if is_first {
-            self.waker.notify_one();
-        }
-    }
-
-    /// Delivers the added replies to the requests that wait for them.
-    pub fn deliver_answers(&self) {
-        let mut returns = self.returns.lock().unwrap_or_else(PoisonError::into_inner);
-        let answers = std::mem::take(&mut *returns);
-        drop(returns);
-        answers.into_iter().for_each(Answer::give);
     }
 }

@@ -11,7 +11,6 @@ use types::{Revision, limits};
 
 use super::SharedEvents;
 use crate::options::tuning::Tuning;
-use crate::watch::waker::RuntimeWaker;
 
 /// Bytes that a response counts towards the limits in addition to its events.
 const ITEM_BYTES: usize = 128;
@@ -109,7 +108,6 @@ pub(crate) struct Queue {
     /// Signals that there is a new response, or room again for watchers whose events were refused.
     changed: Notify,
     queued_bytes: Arc<AtomicUsize>,
-    waker: Arc<RuntimeWaker>,
     responses_max: usize,
     /// The limit for `queued_bytes`, which all queues share.
     queued_bytes_max: usize,
@@ -150,17 +148,12 @@ pub(crate) enum Taken {
 }
 
 impl Queue {
-    /// Creates the queue of a stream. `waker` wakes the runtime that serves the stream.
-    pub(crate) fn new(
-        queued_bytes: Arc<AtomicUsize>,
-        waker: Arc<RuntimeWaker>,
-        tuning: &Tuning,
-    ) -> Self {
+    /// Creates the queue of a stream.
+    pub(crate) fn new(queued_bytes: Arc<AtomicUsize>, tuning: &Tuning) -> Self {
         Self {
             items: Mutex::default(),
             changed: Notify::new(),
             queued_bytes,
-            waker,
             responses_max: tuning.watch_responses,
             queued_bytes_max: tuning.memory.watch_queued_bytes,
         }
@@ -291,11 +284,7 @@ impl<'a> Queues<'a> {
 impl Drop for Queues<'_> {
     fn drop(&mut self) {
         self.events_sent.fetch_add(self.taken, Ordering::Relaxed);
-        while let Some(waker) = self.told.first().map(|queue| Arc::clone(&queue.waker)) {
-            let is_there = |queue: &mut Arc<Queue>| Arc::ptr_eq(&queue.waker, &waker);
-            let queues: Vec<_> = self.told.extract_if(.., is_there).collect();
-            waker.send(Box::new(move || queues.iter().for_each(|queue| queue.tell_reader())));
-        }
+        self.told.iter().for_each(|queue| queue.tell_reader());
     }
 }
 
@@ -348,7 +337,7 @@ mod tests {
     use mvcc::EventKind;
 
     fn queue(total: &Arc<AtomicUsize>) -> Arc<Queue> {
-        Arc::new(Queue::new(Arc::clone(total), Arc::default(), &Tuning::default()))
+        Arc::new(Queue::new(Arc::clone(total), &Tuning::default()))
     }
 
     fn event(bytes: usize) -> Event {
@@ -456,9 +445,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_reader_is_woken_when_the_sink_is_dropped() {
-        let wakers = crate::watch::waker::RuntimeWakers::default();
         let total = Arc::default();
-        let queue = Arc::new(Queue::new(total, wakers.of_current_runtime(), &Tuning::default()));
+        let queue = Arc::new(Queue::new(total, &Tuning::default()));
         let queues = BTreeMap::from([(7, Arc::clone(&queue))]);
         let events_sent = AtomicU64::new(0);
         let event = Event {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use apply::{Reply, Response};
 use bytes::Bytes;
 use consensus::Input;
-use member::waiters::{BatcherId, Outcome};
+use member::requests::Proposal;
+use member::waiters::Outcome;
 use membership::Member;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::raftpb::{ConfChange, ConfChangeType};
@@ -18,7 +19,6 @@ use v2store::Event;
 
 use crate::handle::{Handle, Inner};
 use crate::requests::trail::{Trail, Wait, without_quorum};
-use crate::threads::batcher;
 
 /// Limit for proposals that wait for a leader or an outcome. Once it is reached, further proposals
 /// are refused with `too many requests`.
@@ -228,7 +228,11 @@ impl Handle {
                 None => Box::pin(self.wait_for_leader(deadline)).await?,
                 Some(leader) => leader,
             };
-            let receiver = batcher::post_proposal(&inner.router, id, leader, data.clone());
+            let (sender, receiver) = oneshot::channel();
+            let proposal = Proposal { id, leader: Some(leader), data: data.clone(), sender };
+            let queued =
+                inner.router.queues.raft.propose(proposal, inner.shared.memory().proposal_bytes());
+            queued.map_err(|_| EtcdError::RequestTooManyRequests)?;
             let outcome = self.outcome(id, receiver, deadline).await?;
             match outcome.reply {
                 Err(EtcdError::NoLeader) => Box::pin(self.pause(deadline)).await?,
@@ -258,7 +262,7 @@ impl Handle {
         let inner = self.inner();
         let term = inner.shared.raft.view().term;
         let (sender, receiver) = oneshot::channel();
-        inner.shared.waiters.propose(BatcherId::NONE, leader, term, [(id, sender)]);
+        inner.shared.waiters.propose(leader, term, [(id, sender)]);
         let registered = Registered::new(inner, id);
         // The leader may have changed after it was read above. In that case `waiters` learned of
         // the change before this proposal was registered, and will not reject it. So it is rejected
@@ -267,7 +271,7 @@ impl Handle {
             return Ok(Outcome::not_taken());
         }
         let input = Input::ProposeConfChange(id, change);
-        inner.router.queues.raft.client(input).map_err(|_| EtcdError::RequestTooManyRequests)?;
+        inner.router.queues.raft.command(input).map_err(|_| EtcdError::RequestTooManyRequests)?;
         let outcome = self.outcome(id, receiver, deadline).await;
         drop(registered);
         outcome
@@ -280,7 +284,9 @@ impl Handle {
         deadline: Instant,
     ) -> Result<Outcome, EtcdError> {
         let registered = Registered::new(self.inner(), id);
-        match timeout_at(deadline, receiver).await {
+        // The receiver is dropped first, so raft cannot register the proposal after it is forgotten.
+        let outcome = timeout_at(deadline, receiver).await;
+        match outcome {
             Ok(Ok(outcome)) => {
                 registered.answered(&outcome, deadline);
                 Ok(outcome)

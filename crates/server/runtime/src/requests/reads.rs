@@ -22,13 +22,13 @@ use mvcc::{
     ReadBranch, ReadTxn, TxnReply,
 };
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
+use tokio::sync::oneshot;
 use tokio::time::timeout_at;
 use types::{EtcdError, Revision, V2Error, limits};
 use v2store::Event;
 
 use crate::handle::{Handle, Inner};
 use crate::requests::trail::Wait;
-use crate::threads::batcher;
 use crate::threads::stop::StopReason;
 
 /// A transaction first runs while holding the lock on the replicated state. In this time, its
@@ -73,7 +73,11 @@ impl Handle {
         }
         let stats = &shared.stats;
         let _wait = Wait::begin(|began| shared.waiters.read_passage(began));
-        let receiver = batcher::post_read(&self.inner().router);
+        let (sender, receiver) = oneshot::channel();
+        if self.inner().router.queues.raft.read(sender).is_err() {
+            stats.read_indexes_failed.add(1);
+            return Err(EtcdError::RequestTooManyRequests);
+        }
         match timeout_at(self.deadline(), receiver).await {
             Ok(Ok(result)) => result.inspect_err(|_| stats.read_indexes_failed.add(1)),
             Ok(Err(_)) => Err(EtcdError::Stopped),

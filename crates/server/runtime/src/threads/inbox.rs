@@ -1,38 +1,44 @@
-//! The three queues of the raft thread: inputs from this member itself, messages from peers, and
+//! The three queues of the step `Raft`: inputs from this member itself, messages from peers, and
 //! client requests. They are served in this order.
 
 use std::collections::VecDeque;
-use std::time::Instant;
+use std::task::{Poll, Waker};
 
-use bytes::Bytes;
 use consensus::Input;
+use member::Shared;
 use member::message::ToRaft;
-use types::{RequestId, limits};
+use member::requests::{self, Proposal};
+use member::waiters::ReadResult;
+use tokio::sync::oneshot::Sender;
+use types::limits;
 
 use crate::threads::mailbox::Mailbox;
 
 /// Limit for queued messages from peers. Once it is reached, further messages are dropped, as they
 /// are when the queue of a peer stream is full.
 const PEER_MAX: usize = limits::PEER_STREAM_QUEUE_MAX;
+/// Limit for queued reads; further ones are refused.
+const READS_MAX: usize = 65_536;
 
 #[derive(Default)]
 struct Lanes {
-    /// Inputs from this member itself: replies of the wal and apply threads, configuration changes
+    /// Inputs from this member itself: replies of the log and of apply, configuration changes
     /// and reports. The queue needs no limit, because these inputs only follow from what raft has
     /// requested.
     control: VecDeque<ToRaft>,
     peer: VecDeque<Input>,
     /// Size of the entries in `peer`.
     peer_bytes: usize,
-    client: VecDeque<Input>,
-    /// Number of requests in `client`. One input may hold many requests.
-    client_requests: usize,
-    /// Size of the proposals in `client`.
-    client_bytes: usize,
+    /// Changes of members and of the leader.
+    commands: Vec<Input>,
+    proposals: VecDeque<Proposal>,
+    /// Size of `proposals`.
+    proposal_bytes: usize,
+    reads: Vec<Sender<ReadResult>>,
     stopped: bool,
 }
 
-/// The three queues of the raft thread.
+/// The three queues of raft.
 #[derive(Default)]
 pub(crate) struct Inbox(Mailbox<Lanes>);
 
@@ -80,166 +86,153 @@ impl Inbox {
         let _ = self.peer(input);
     }
 
-    /// Adds a client request.
+    /// Adds a client's request to change the members or the leader.
     ///
     /// # Errors
     /// [`Full`] when the request was not added. The client then receives `too many requests`.
-    pub(crate) fn client(&self, input: Input) -> Result<(), Full> {
-        self.0.put(|lanes| {
-            if lanes.client_requests >= limits::INBOX_CLIENT_MAX {
-                return Err(Full);
-            }
-            lanes.client_requests += 1;
-            lanes.client.push_back(input);
-            Ok(())
+    pub(crate) fn command(&self, input: Input) -> Result<(), Full> {
+        self.client(|lanes| {
+            (lanes.commands.len() < limits::INBOX_CLIENT_MAX).then(|| lanes.commands.push(input))
         })
     }
 
-    /// Adds client proposals until `bytes_max` wait. If there is no room for all, returns the IDs
-    /// of the last ones, which were not added. Their clients receive `too many requests`.
-    pub(crate) fn propose(
-        &self,
-        mut proposals: Vec<(RequestId, Bytes)>,
-        bytes_max: usize,
-    ) -> Vec<RequestId> {
-        let refused = self.0.put(|lanes| {
-            let room = limits::INBOX_CLIENT_MAX.saturating_sub(lanes.client_requests);
-            let mut taken = 0;
-            for (_, data) in proposals.iter().take(room) {
-                if lanes.client_bytes >= bytes_max {
-                    break;
-                }
-                lanes.client_bytes += data.len();
-                taken += 1;
-            }
-            let refused = proposals.split_off(taken);
-            lanes.client_requests += proposals.len();
-            lanes.client.extend(batches(proposals).map(Input::Propose));
-            refused
-        });
-        refused.into_iter().map(|(id, _)| id).collect()
+    /// Adds a proposal, unless `bytes_max` wait already.
+    ///
+    /// # Errors
+    /// As [`Inbox::command`].
+    pub(crate) fn propose(&self, proposal: Proposal, bytes_max: usize) -> Result<(), Full> {
+        self.client(|lanes| {
+            let has_room = lanes.proposals.len() < limits::INBOX_CLIENT_MAX
+                && lanes.proposal_bytes < bytes_max;
+            has_room.then(|| {
+                lanes.proposal_bytes += proposal.data.len();
+                lanes.proposals.push_back(proposal);
+            })
+        })
     }
 
-    /// Makes [`Inbox::drain`] return `None` from now on.
+    /// Adds a linearizable read.
+    ///
+    /// # Errors
+    /// As [`Inbox::command`].
+    pub(crate) fn read(&self, sender: Sender<ReadResult>) -> Result<(), Full> {
+        self.client(|lanes| (lanes.reads.len() < READS_MAX).then(|| lanes.reads.push(sender)))
+    }
+
+    /// Drops all requests of clients, which tells them of the stop, and makes [`Inbox::poll_take`]
+    /// return `None` from now on.
     pub(crate) fn stop(&self) {
-        self.0.put(|lanes| lanes.stopped = true);
+        drop(
+            self.0
+                .put(|lanes| std::mem::replace(lanes, Lanes { stopped: true, ..Lanes::default() })),
+        );
     }
 
-    /// Waits for inputs until `deadline`. Returns all inputs from this member itself, then those of
-    /// peers, then as many client requests as fit in one batch. Returns `None` after
-    /// [`Inbox::stop`].
-    pub(crate) fn drain(&self, deadline: Instant) -> Option<Vec<ToRaft>> {
-        self.0.wait(Some(deadline), |lanes, is_late| {
+    /// Returns all inputs from this member itself, then those of peers, then as many client requests
+    /// as fit in one batch. Pending while there are none, unless raft `is_due`.
+    pub(crate) fn poll_take(&self, raft: &Waker, is_due: bool) -> Poll<Option<Batch>> {
+        self.0.poll(raft, |lanes| {
             if lanes.stopped {
                 return Some(None);
             }
-            let idle = lanes.control.is_empty() && lanes.peer.is_empty() && lanes.client.is_empty();
-            (!idle || is_late).then(|| Some(take_batch(lanes)))
+            let batch = lanes.take_batch();
+            let is_empty =
+                batch.messages.is_empty() && batch.proposals.is_empty() && batch.reads.is_empty();
+            (is_due || !is_empty).then_some(Some(batch))
         })
     }
-}
 
-/// Splits proposals into batches, each of which becomes one input for raft. A batch ends when it is
-/// full.
-fn batches(proposals: Vec<(RequestId, Bytes)>) -> impl Iterator<Item = Vec<(RequestId, Bytes)>> {
-    let mut rest = proposals;
-    std::iter::from_fn(move || {
-        let mut bytes = 0;
-        let fill = rest.iter().position(|(_, data)| {
-            bytes += data.len();
-            bytes >= limits::INBOX_BATCH_MAX_BYTES
-        });
-        let later = fill.map_or_else(Vec::new, |last| rest.split_off(last + 1));
-        let taken = std::mem::replace(&mut rest, later);
-        (!taken.is_empty()).then_some(taken)
-    })
-}
-
-fn take_batch(lanes: &mut Lanes) -> Vec<ToRaft> {
-    let mut batch: Vec<ToRaft> = lanes.control.drain(..).collect();
-    batch.extend(lanes.peer.drain(..).map(ToRaft::Input));
-    lanes.peer_bytes = 0;
-    let mut bytes = 0;
-    while bytes < limits::INBOX_BATCH_MAX_BYTES
-        && let Some(input) = lanes.client.pop_front()
-    {
-        let (requests, size) = client_load(&input);
-        lanes.client_requests -= requests;
-        lanes.client_bytes -= size;
-        bytes += size;
-        batch.push(ToRaft::Input(input));
+    /// Calls `add`, which returns `None` if there is no room. After the stop it is only dropped.
+    fn client(&self, add: impl FnOnce(&mut Lanes) -> Option<()>) -> Result<(), Full> {
+        self.0.put(|lanes| if lanes.stopped { Ok(()) } else { add(lanes).ok_or(Full) })
     }
-    batch
 }
 
-/// Returns the number of requests in a client input, and their total size in bytes.
-fn client_load(input: &Input) -> (usize, usize) {
-    match input {
-        Input::Propose(requests) => {
-            (requests.len(), requests.iter().map(|(_, data)| data.len()).sum())
+impl Lanes {
+    fn take_batch(&mut self) -> Batch {
+        let mut messages: Vec<ToRaft> = self.control.drain(..).collect();
+        messages.extend(self.peer.drain(..).chain(self.commands.drain(..)).map(ToRaft::Input));
+        self.peer_bytes = 0;
+        let (mut count, mut bytes) = (0, 0);
+        while bytes < limits::INBOX_BATCH_MAX_BYTES
+            && let Some(proposal) = self.proposals.get(count)
+        {
+            (count, bytes) = (count + 1, bytes + proposal.data.len());
         }
-        _ => (1, 0),
+        self.proposal_bytes -= bytes;
+        let proposals = self.proposals.drain(..count).collect();
+        Batch { messages, proposals, reads: std::mem::take(&mut self.reads) }
+    }
+}
+
+/// What raft takes at once. Its proposals become one input, and so do its reads.
+pub(crate) struct Batch {
+    messages: Vec<ToRaft>,
+    proposals: Vec<Proposal>,
+    reads: Vec<Sender<ReadResult>>,
+}
+
+impl Batch {
+    /// Registers the waiters of the requests, and returns the messages for raft.
+    pub(crate) fn register(self, shared: &Shared) -> impl Iterator<Item = ToRaft> + use<> {
+        let Self { messages, proposals, reads } = self;
+        let proposals = (!proposals.is_empty())
+            .then(|| Input::Propose(requests::register(shared, proposals.into_iter())));
+        let reads = if reads.is_empty() { None } else { shared.waiters.read(reads) };
+        let reads = reads.map(|id| Input::ReadIndex(vec![id]));
+        messages.into_iter().chain(proposals.into_iter().chain(reads).map(ToRaft::Input))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use proto::raftpb::{Entry, Message};
-    use types::LogIndex;
+    use tokio::sync::oneshot::{self, error::TryRecvError};
+    use types::{LogIndex, RequestId};
 
     use super::*;
 
-    fn now() -> Instant {
-        Instant::now()
+    fn take(inbox: &Inbox) -> Batch {
+        let Poll::Ready(Some(batch)) = inbox.poll_take(Waker::noop(), true) else { panic!() };
+        batch
     }
 
-    fn proposals(ids: std::ops::Range<u64>, bytes: usize) -> Vec<(RequestId, Bytes)> {
-        let data = Bytes::from(vec![0; bytes]);
-        ids.map(|id| (RequestId(id), data.clone())).collect()
+    fn propose(inbox: &Inbox, bytes: usize, bytes_max: usize) -> bool {
+        let (data, sender) = (vec![0; bytes].into(), oneshot::channel().0);
+        inbox.propose(Proposal { id: RequestId(1), leader: None, data, sender }, bytes_max).is_ok()
     }
 
     #[test]
     fn control_comes_before_clients_and_full_lanes_refuse() {
         let inbox = Inbox::default();
-        for id in 0..limits::INBOX_CLIENT_MAX {
-            inbox.client(Input::ReadIndex(vec![RequestId(id as u64)])).unwrap();
+        assert!(inbox.poll_take(Waker::noop(), false).is_pending());
+        for _ in 0..limits::INBOX_CLIENT_MAX {
+            assert!(inbox.command(Input::Campaign).is_ok() && propose(&inbox, 1, usize::MAX));
         }
-        assert_eq!(inbox.client(Input::CancelReads), Err(Full));
+        assert!(inbox.command(Input::Campaign).is_err() && !propose(&inbox, 1, usize::MAX));
         inbox.control(ToRaft::Input(Input::Persisted(7)));
-        let batch = inbox.drain(now()).unwrap();
-        assert!(matches!(batch[0], ToRaft::Input(Input::Persisted(7))));
-        assert_eq!(batch.len(), limits::INBOX_CLIENT_MAX + 1);
+        let Batch { messages, proposals, .. } = take(&inbox);
+        assert!(matches!(messages[0], ToRaft::Input(Input::Persisted(7))));
+        assert_eq!([messages.len() - 1, proposals.len()], [limits::INBOX_CLIENT_MAX; 2]);
+    }
+
+    #[test]
+    fn requests_end_with_the_stop_and_after_it() {
+        let inbox = Inbox::default();
+        let ((early, mut before), (late, mut after)) = (oneshot::channel(), oneshot::channel());
+        inbox.read(early).unwrap();
         inbox.stop();
-        assert!(inbox.drain(now()).is_none());
+        inbox.read(late).unwrap();
+        assert_eq!([before.try_recv(), after.try_recv()], [const { Err(TryRecvError::Closed) }; 2]);
+        assert!(matches!(inbox.poll_take(Waker::noop(), false), Poll::Ready(None)));
     }
 
     #[test]
     fn client_work_is_taken_in_bounded_batches() {
         let inbox = Inbox::default();
-        assert!(
-            inbox.propose(proposals(0..3, limits::INBOX_BATCH_MAX_BYTES), usize::MAX).is_empty()
-        );
-        for id in 0..3 {
-            let batch = inbox.drain(now()).unwrap();
-            let [ToRaft::Input(Input::Propose(requests))] = batch.as_slice() else {
-                panic!("other messages")
-            };
-            assert_eq!(requests[0].0, RequestId(id));
-            assert_eq!(requests.len(), 1);
-        }
-        assert!(inbox.drain(now()).unwrap().is_empty());
-    }
-
-    #[test]
-    fn the_last_proposals_are_refused_while_the_inbox_is_full() {
-        let inbox = Inbox::default();
-        let max = limits::INBOX_CLIENT_MAX as u64;
-        assert!(inbox.propose(proposals(0..max - 1, 1), usize::MAX).is_empty());
-        let refused = inbox.propose(proposals(max..max + 3, 1), usize::MAX);
-        assert_eq!(refused, [RequestId(max + 1), RequestId(max + 2)]);
-        assert_eq!(inbox.client(Input::CancelReads), Err(Full));
-        assert_eq!(inbox.drain(now()).unwrap().len(), 2);
-        assert!(inbox.propose(proposals(0..max, 1), usize::MAX).is_empty());
+        assert!((0..5).all(|_| propose(&inbox, limits::INBOX_BATCH_MAX_BYTES / 2, usize::MAX)));
+        assert_eq!([(); 4].map(|()| take(&inbox).proposals.len()), [2, 2, 1, 0]);
     }
 
     #[test]
@@ -251,12 +244,13 @@ mod tests {
             Input::Message(Message { entries, ..Message::default() })
         };
         for _ in 0..2 {
-            assert_eq!(inbox.propose(proposals(0..4, 40), 100), [RequestId(3)]);
+            assert_eq!([(); 4].map(|()| propose(&inbox, 40, 100)), [true, true, true, false]);
             assert_eq!(
                 [256, 1, 0].map(|count| inbox.peer(append(count)).is_ok()),
                 [true, false, true]
             );
-            assert_eq!(inbox.drain(now()).unwrap().len(), 3);
+            let batch = take(&inbox);
+            assert_eq!((batch.messages.len(), batch.proposals.len()), (2, 3));
         }
     }
 
@@ -267,7 +261,7 @@ mod tests {
         inbox.control(ToRaft::Applied { index: LogIndex(9), urgent: false });
         inbox.control(ToRaft::Input(Input::Persisted(1)));
         inbox.control(ToRaft::Applied { index: LogIndex(10), urgent: true });
-        let batch = inbox.drain(now()).unwrap();
+        let batch = take(&inbox).messages;
         let [
             ToRaft::Applied { index: first, .. },
             ToRaft::Input(Input::Persisted(1)),

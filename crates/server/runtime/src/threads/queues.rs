@@ -1,11 +1,11 @@
 //! The queue of each step.
 
 use std::collections::VecDeque;
+use std::task::{Poll, Waker};
 
 use member::message::{
     ToApply, ToCompact, ToDuties, ToFlush, ToLog, ToScrub, ToSnapshots, ToV2Search,
 };
-use member::steps::Next;
 
 use crate::threads::inbox::Inbox;
 use crate::threads::mailbox::Mailbox;
@@ -26,10 +26,9 @@ pub(crate) struct Queues {
 }
 
 impl Queues {
-    /// Makes all threads end. Later messages are dropped.
+    /// Makes all steps end, the log after raft. Later messages are dropped.
     pub(crate) fn close(&self) {
         self.raft.stop();
-        self.log.close();
         self.apply.close();
         self.flush.close();
         self.snapshots.close();
@@ -42,7 +41,7 @@ impl Queues {
     }
 }
 
-/// The messages that wait for one thread.
+/// The messages that wait for one step.
 pub(crate) struct Queue<M>(Mailbox<Waiting<M>>);
 
 struct Waiting<M> {
@@ -71,61 +70,39 @@ impl<M> Queue<M> {
         });
     }
 
-    /// Waits for messages as long as `next` allows, and exchanges them for the empty `taken`.
-    /// Returns whether the queue is open.
-    pub(crate) fn take(&self, next: Next, taken: &mut VecDeque<M>) -> bool {
-        let (may_wait, deadline) = match next {
-            Next::Again | Next::Yield => (false, None),
-            Next::At(deadline) => (true, Some(deadline)),
-            Next::Idle => (true, None),
-        };
-        self.0.wait(deadline, |waiting, is_late| {
-            if may_wait && !is_late && waiting.is_quiet() {
-                return None;
-            }
+    /// Exchanges the messages for the empty `taken`, and returns whether the queue is open. Pending
+    /// while it is open and empty, unless the step `is_due`.
+    pub(crate) fn poll_take(
+        &self,
+        step: &Waker,
+        is_due: bool,
+        taken: &mut VecDeque<M>,
+    ) -> Poll<bool> {
+        self.0.poll(step, |waiting| {
             std::mem::swap(&mut waiting.messages, taken);
-            Some(waiting.is_open)
+            (is_due || !waiting.is_open || !taken.is_empty()).then_some(waiting.is_open)
         })
     }
 
-    /// Waits until the queue has messages or is closed.
-    pub(crate) fn wait(&self) {
-        self.0.wait(None, |waiting, _| (!waiting.is_quiet()).then_some(()));
-    }
-
-    /// Whether the queue is open and empty.
-    pub(crate) fn is_quiet(&self) -> bool {
-        self.0.leave(|waiting| waiting.is_quiet())
-    }
-
-    fn close(&self) {
+    pub(crate) fn close(&self) {
         self.0.put(|waiting| waiting.is_open = false);
-    }
-}
-
-impl<M> Waiting<M> {
-    fn is_quiet(&self) -> bool {
-        self.is_open && self.messages.is_empty()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use super::*;
 
     #[test]
     fn messages_from_before_the_close_are_still_taken() {
         let (queue, mut taken) = (Queue::default(), VecDeque::new());
-        for next in [Next::Again, Next::Yield, Next::At(Instant::now())] {
-            assert!(queue.take(next, &mut taken) && taken.is_empty());
-        }
+        assert_eq!(queue.poll_take(Waker::noop(), false, &mut taken), Poll::Pending);
+        assert_eq!(queue.poll_take(Waker::noop(), true, &mut taken), Poll::Ready(true));
         queue.push(1);
         queue.push(2);
         queue.close();
         queue.push(3);
-        assert!(!queue.take(Next::Idle, &mut taken));
+        assert_eq!(queue.poll_take(Waker::noop(), false, &mut taken), Poll::Ready(false));
         assert_eq!(taken, [1, 2]);
     }
 }

@@ -1,12 +1,14 @@
-//! Delivers the messages of the steps to threads and to the transport.
+//! Delivers the messages of the steps to their queues and to the transport.
 
 use std::sync::Arc;
 
+use executor::Executor;
 use member::message::{Message, Question, ToPeers};
 use member::{Host, Shared};
 use peers::Transport;
 use tokio::sync::{Notify, mpsc};
 
+use crate::peer_api::removed_ids::RemovedIds;
 use crate::threads::pinned_body::PinnedBody;
 use crate::threads::queues::Queues;
 use crate::threads::removal::{self, Removal};
@@ -15,9 +17,11 @@ use crate::threads::stop::Stop;
 /// The host of a member that runs on threads.
 pub(crate) struct Router {
     pub(crate) shared: Arc<Shared>,
+    pub(crate) executor: Executor,
     pub(crate) queues: Arc<Queues>,
     pub(crate) stop: Stop,
     pub(crate) removal: Arc<Removal>,
+    pub(crate) removed_ids: Arc<RemovedIds>,
     pub(crate) transport: Transport,
     pub(crate) questions: mpsc::UnboundedSender<Question>,
     pub(crate) damage_found: Notify,
@@ -48,6 +52,9 @@ impl Host for Router {
 
 impl Router {
     fn send_to_peers(&self, message: ToPeers) {
+        if matches!(message, ToPeers::Remove(_) | ToPeers::Replace(_)) {
+            self.removed_ids.copy_from(&self.shared);
+        }
         match message {
             ToPeers::Send(messages) => self.transport.send(messages),
             ToPeers::Snapshot(message, view) => {

@@ -17,7 +17,7 @@ use super::asker::{Asked, Asker};
 use crate::host::Host;
 use crate::requests::{Proposal, register};
 use crate::shared::Shared;
-use crate::waiters::{BatcherId, Outcome};
+use crate::waiters::Outcome;
 
 /// Proposes entries, and has [`Answered`](crate::message::ToDuties::Answered) sent for each
 /// outcome. The limits for client requests do not apply, because the duties limit their proposals
@@ -71,14 +71,14 @@ impl Proposer {
         let (id, (sender, outcome)) = (self.shared.next_id(), self.asker.channel());
         let leader = self.shared.raft.view().leader;
         let proposal = Proposal { id, leader, data: encode(id), sender };
-        let accepted = register(&self.shared, BatcherId::NONE, std::iter::once(proposal));
+        let accepted = register(&self.shared, std::iter::once(proposal));
         self.host.send(Input::Propose(accepted).into());
         self.pending(id, outcome, true)
     }
 
     fn as_leader(&self, term: Term, input: impl FnOnce(RequestId) -> Input) -> Pending {
         let (id, (sender, outcome)) = (self.shared.next_id(), self.asker.channel());
-        self.shared.waiters.propose(BatcherId::NONE, self.shared.local, term, [(id, sender)]);
+        self.shared.waiters.propose(self.shared.local, term, [(id, sender)]);
         self.host.send(input(id).into());
         self.pending(id, outcome, false)
     }

@@ -1,0 +1,144 @@
+//! Runs the steps that a request passes as tasks of the executor, so that one thread can take the
+//! request all the way.
+//!
+//! Source:     docs/decisions/0064-run-to-completion.md.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
+
+use executor::{Priority, Task, Timer};
+use member::Host;
+use member::message::Message;
+use member::steps::{Fault, Log, Next, Raft, Step};
+
+use crate::threads::AbortOnPanic;
+use crate::threads::queues::{Queue, Queues};
+use crate::threads::router::Router;
+
+/// A step that has more to do lets other tasks run after this time.
+const TURN_MAX: Duration = Duration::from_millis(1);
+/// While writes of the log usually take less, other tasks may wait for them.
+const BRIEF_WRITE: Duration = Duration::from_millis(1);
+
+/// Starts the task of a step. It ends when the member stops.
+pub(crate) fn spawn<S: Step<Message: Send> + Send + 'static>(
+    mut step: S,
+    queue: fn(&Queues) -> &Queue<S::Message>,
+    router: &Arc<Router>,
+) -> Task<()> {
+    spawn_with(router, move |router, mut pace| async move {
+        let (queue, mut messages) = (queue(&router.queues), VecDeque::new());
+        while pace.wait(|waker, is_due| queue.poll_take(waker, is_due, &mut messages)).await {
+            messages.drain(..).for_each(|message| step.receive(message));
+            pace.next = step.run(router.as_ref())?;
+        }
+        step.finish(router.as_ref())
+    })
+}
+
+/// Starts the task of raft, whose queue has priorities.
+pub(crate) fn spawn_raft(mut raft: Raft, router: &Arc<Router>) -> Task<()> {
+    spawn_with(router, move |router, mut pace| async move {
+        let inbox = &router.queues.raft;
+        while let Some(batch) = pace.wait(|waker, is_due| inbox.poll_take(waker, is_due)).await {
+            batch.register(&router.shared).for_each(|message| raft.receive(message));
+            pace.next = raft.run(router.as_ref()).inspect_err(|_| router.queues.log.close())?;
+        }
+        let finished = raft.finish(router.as_ref());
+        router.queues.log.close();
+        finished
+    })
+}
+
+/// Starts the task of the log, which blocks its thread. It ends after raft, and first writes all
+/// that was queued.
+pub(crate) fn spawn_log(mut log: Log, router: &Arc<Router>) -> Task<()> {
+    spawn_with(router, move |router, mut pace| async move {
+        let (queue, mut jobs) = (&router.queues.log, VecDeque::new());
+        let (outbox, mut usual, mut is_open) = (Outbox::default(), Duration::ZERO, true);
+        while is_open || pace.next == Next::Again {
+            is_open = pace.wait(|waker, is_due| queue.poll_take(waker, is_due, &mut jobs)).await;
+            jobs.drain(..).for_each(|job| log.receive(job));
+            let write = || {
+                let began = Instant::now();
+                loop {
+                    let next = log.run(&outbox);
+                    if !matches!(next, Ok(Next::Again)) || !outbox.lock().is_empty() {
+                        return (next, began.elapsed());
+                    }
+                }
+            };
+            let (next, took) = executor::block(usual < BRIEF_WRITE, write).await;
+            usual = (7 * usual + took.min(4 * BRIEF_WRITE)) / 8;
+            outbox.lock().drain(..).for_each(|message| router.send(message));
+            pace.next = next?;
+        }
+        log.finish(router.as_ref())
+    })
+}
+
+fn spawn_with<F: Future<Output = Result<(), Fault>> + Send + 'static>(
+    router: &Arc<Router>,
+    run: impl FnOnce(Arc<Router>, Pace) -> F,
+) -> Task<()> {
+    let pace = Pace { next: Next::Again, timer: router.executor.timer(), turn_began: None };
+    let (running, stop) = (run(Arc::clone(router), pace), router.stop.clone());
+    router.executor.spawn(Priority::Urgent, async move {
+        let _end = AbortOnPanic;
+        running.await.unwrap_or_else(|fault| stop.fail(fault));
+    })
+}
+
+/// When a step runs next.
+struct Pace {
+    next: Next,
+    timer: Timer,
+    /// When the step first ran again without a pause.
+    turn_began: Option<Instant>,
+}
+
+impl Pace {
+    /// Waits until `take` is ready. It is told whether the step wants to run even without messages.
+    async fn wait<R>(&mut self, mut take: impl FnMut(&Waker, bool) -> Poll<R>) -> R {
+        let is_at_once = matches!(self.next, Next::Again | Next::Yield);
+        if self.next == Next::Yield || self.turn_began.is_some_and(|it| it.elapsed() >= TURN_MAX) {
+            self.turn_began = None;
+            executor::yield_now().await;
+        }
+        match self.next {
+            Next::At(time) => self.timer.set(time),
+            Next::Idle => self.timer.clear(),
+            Next::Again | Next::Yield => {}
+        }
+        let mut has_slept = false;
+        let taken = poll_fn(|context| {
+            let is_due = is_at_once || self.timer.poll_fired(context).is_ready();
+            let taken = take(context.waker(), is_due);
+            has_slept |= taken.is_pending();
+            taken
+        });
+        let taken = taken.await;
+        self.turn_began = (!has_slept).then(|| self.turn_began.unwrap_or_else(Instant::now));
+        taken
+    }
+}
+
+/// Keeps the messages of a step until its thread is back at work. Sent earlier, they would wake the
+/// thread that has replaced it.
+#[derive(Default)]
+struct Outbox(Mutex<Vec<Message>>);
+
+impl Outbox {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<Message>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Host for Outbox {
+    fn send(&self, message: Message) {
+        self.lock().push(message);
+    }
+}

@@ -1,0 +1,59 @@
+//! Runs the steps whose work is long or waits for the disk, each on a thread of its own.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::task::{Poll, Wake, Waker};
+use std::thread::{JoinHandle, Thread};
+use std::time::Instant;
+
+use member::steps::{Fault, Next, Step};
+
+use crate::threads;
+use crate::threads::queues::{Queue, Queues};
+use crate::threads::router::Router;
+
+/// Starts the thread of a step. It ends when the member stops.
+pub(crate) fn spawn<S: Step + Send + 'static>(
+    name: &str,
+    step: S,
+    queue: fn(&Queues) -> &Queue<S::Message>,
+    router: &Arc<Router>,
+) -> io::Result<JoinHandle<()>> {
+    let router = Arc::clone(router);
+    threads::spawn(name, move || {
+        run(step, queue(&router.queues), &router).unwrap_or_else(|fault| router.stop.fail(fault));
+    })
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+fn run<S: Step>(mut step: S, queue: &Queue<S::Message>, router: &Router) -> Result<(), Fault> {
+    let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
+    let (mut next, mut messages) = (Next::Again, VecDeque::new());
+    loop {
+        let is_due = match next {
+            Next::Again | Next::Yield => true,
+            Next::At(time) => time <= Instant::now(),
+            Next::Idle => false,
+        };
+        match (queue.poll_take(&waker, is_due, &mut messages), next) {
+            (Poll::Pending, Next::At(time)) => std::thread::park_timeout(time - Instant::now()),
+            (Poll::Pending, _) => std::thread::park(),
+            (Poll::Ready(false), _) => return step.finish(router),
+            (Poll::Ready(true), _) => {
+                messages.drain(..).for_each(|message| step.receive(message));
+                next = step.run(router)?;
+                if next == Next::Yield {
+                    std::thread::yield_now();
+                }
+            }
+        }
+    }
+}
