@@ -1,7 +1,7 @@
 //! The index entry of one key: its revisions and the bytes of its latest pair.
 //!
 //! After a compaction, nearly all keys have a single put. For such a key, the index keeps only the
-//! stored pair, which contains the key, the revisions and the version.
+//! stored pair, which contains the key, the main revisions and the version, and the sub revision.
 //!
 //! Generations (the lives of a key, each from its creation to its deletion) are not stored
 //! separately: a tombstone in the list of changes ends a generation, and the next change begins
@@ -40,10 +40,16 @@ impl Origin {
 
 #[derive(Clone, Debug)]
 pub(crate) enum KeyEntry {
-    /// A key whose only change is a put with sub revision zero, and whose stored pair begins with
-    /// the key.
-    Single(Latest),
+    /// A key whose only change is a put, and whose stored pair begins with the key.
+    Single(Single),
     Chain(Box<Chain>),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Single {
+    pair: Latest,
+    /// The position of the put in its transaction, which only the key of the row records.
+    sub: i64,
 }
 
 #[derive(Clone, Debug)]
@@ -61,7 +67,7 @@ impl tree::Entry for KeyEntry {
     #[inline]
     fn key(&self) -> &[u8] {
         match self {
-            Self::Single(pair) => pair.leading_key().unwrap_or_default(),
+            Self::Single(single) => single.pair.leading_key().unwrap_or_default(),
             Self::Chain(chain) => chain.key(),
         }
     }
@@ -77,8 +83,8 @@ impl KeyEntry {
     /// `view` has its fields.
     pub(crate) fn with_put(view: &KvView<'_>, revision: RevKey, latest: Latest) -> Self {
         let (key, change) = (view.key, Change::new(revision, false));
-        if latest.leading_key() == Some(key) && says_all(view, change) {
-            return Self::Single(latest);
+        if latest.leading_key() == Some(key) && view.mod_revision == revision.main {
+            return Self::Single(Single { pair: latest, sub: revision.sub });
         }
         let (first, changes) = (Origin::of(view), Changes::one(change));
         let mut chain = Chain { key: None, first, changes, latest: None };
@@ -100,7 +106,7 @@ impl KeyEntry {
     #[inline]
     pub(crate) fn latest(&self) -> Option<&Latest> {
         match self {
-            Self::Single(pair) => Some(pair),
+            Self::Single(single) => Some(&single.pair),
             Self::Chain(chain) => chain.latest.as_ref(),
         }
     }
@@ -114,14 +120,14 @@ impl KeyEntry {
 
     pub(crate) fn change(&self, position: usize) -> Change {
         match self {
-            Self::Single(pair) => only_change(pair),
+            Self::Single(single) => single.change(),
             Self::Chain(chain) => chain.changes.at(position),
         }
     }
 
     pub(crate) fn last(&self) -> Change {
         match self {
-            Self::Single(pair) => only_change(pair),
+            Self::Single(single) => single.change(),
             Self::Chain(chain) => chain.changes.last(),
         }
     }
@@ -129,7 +135,7 @@ impl KeyEntry {
     /// The position of the newest change whose main revision is at most `main`.
     pub(crate) fn newest_at(&self, main: Revision) -> Option<usize> {
         match self {
-            Self::Single(pair) => (only_change(pair).main <= main).then_some(0),
+            Self::Single(single) => (single.change().main <= main).then_some(0),
             Self::Chain(chain) => chain.changes.at_or_before(main).checked_sub(1),
         }
     }
@@ -161,8 +167,8 @@ impl KeyEntry {
     pub(crate) fn put(&mut self, revision: RevKey, latest: Latest) {
         let change = Change::new(revision, false);
         match self {
-            Self::Single(pair) => {
-                let mut chain = Chain::of(pair);
+            Self::Single(single) => {
+                let mut chain = Chain::of(single);
                 chain.push(change, Some(latest));
                 *self = Self::Chain(Box::new(chain));
             }
@@ -174,8 +180,8 @@ impl KeyEntry {
     pub(crate) fn tombstone(&mut self, revision: RevKey) {
         let change = Change::new(revision, true);
         match self {
-            Self::Single(pair) => {
-                let mut chain = Chain::of(pair);
+            Self::Single(single) => {
+                let mut chain = Chain::of(single);
                 chain.push(change, None);
                 *self = Self::Chain(Box::new(chain));
             }
@@ -187,7 +193,7 @@ impl KeyEntry {
     pub(crate) fn drop_value(&mut self) -> usize {
         let revision = self.last().revision();
         let latest = match self {
-            Self::Single(pair) => pair,
+            Self::Single(single) => &mut single.pair,
             Self::Chain(chain) => match &mut chain.latest {
                 Some(pair) => pair,
                 None => return 0,
@@ -241,7 +247,7 @@ impl KeyEntry {
 
     /// Returns the entry and leaves an empty placeholder, which must be overwritten or dropped.
     pub(crate) fn take(&mut self) -> Self {
-        std::mem::replace(self, Self::Single(Latest::new(Pair::default())))
+        std::mem::replace(self, Self::Single(Single { pair: Latest::new(Pair::default()), sub: 0 }))
     }
 
     /// Appends the changes of this entry to `older`, an entry with earlier changes of the same key.
@@ -249,15 +255,15 @@ impl KeyEntry {
     /// A tombstone without a put before it is dropped; etcd logs a warning and does the same.
     pub(crate) fn append_to(self, mut older: Self) -> Self {
         let chain = match self {
-            Self::Single(pair) => {
-                older.put(only_change(&pair).revision(), pair);
+            Self::Single(single) => {
+                older.put(single.change().revision(), single.pair);
                 return older;
             }
             Self::Chain(chain) => chain,
         };
         let Chain { changes, latest, .. } = *chain;
         let mut into = match older {
-            Self::Single(pair) => Box::new(Chain::of(&pair)),
+            Self::Single(single) => Box::new(Chain::of(&single)),
             Self::Chain(chain) => chain,
         };
         for change in (0..changes.len()).map(|position| changes.at(position)) {
@@ -270,31 +276,25 @@ impl KeyEntry {
         Self::Chain(into)
     }
 
-    /// Changes a [`KeyEntry::Chain`] to [`KeyEntry::Single`] if the latest pair contains all
-    /// information about the key.
+    /// Changes a [`KeyEntry::Chain`] to [`KeyEntry::Single`] if that loses no information.
     fn normalise(&mut self) {
         let Self::Chain(chain) = self else { return };
-        if let Some(pair) = chain.single() {
-            *self = Self::Single(pair.clone());
+        if let Some(single) = chain.single() {
+            *self = Self::Single(single);
         }
     }
 }
 
-/// Whether the stored pair in `view` completely describes `only`, the only change of its key.
-fn says_all(view: &KvView<'_>, only: Change) -> bool {
-    only == Change::new(RevKey::new(view.mod_revision, 0), false)
-}
-
-/// The change of an entry that consists of a single pair.
-fn only_change(pair: &Latest) -> Change {
-    let main = pair.without_value().mod_revision;
-    Change::new(RevKey::new(main, 0), false)
+impl Single {
+    fn change(&self) -> Change {
+        Change::new(RevKey::new(self.pair.without_value().mod_revision, self.sub), false)
+    }
 }
 
 impl Chain {
-    fn of(pair: &Latest) -> Self {
+    fn of(Single { pair, sub }: &Single) -> Self {
         let view = pair.without_value();
-        let change = Change::new(RevKey::new(view.mod_revision, 0), false);
+        let change = Change::new(RevKey::new(view.mod_revision, *sub), false);
         let (first, changes) = (Origin::of(&view), Changes::one(change));
         Self { key: None, first, changes, latest: Some(pair.clone()) }
     }
@@ -307,14 +307,14 @@ impl Chain {
         }
     }
 
-    /// The latest pair, if it contains all information about the key.
-    fn single(&self) -> Option<&Latest> {
+    /// The short form of the entry, if that loses no information.
+    fn single(&self) -> Option<Single> {
         let pair = self.latest.as_ref()?;
         let only = (self.key.is_none() && self.changes.len() == 1).then(|| self.changes.last())?;
         let view = pair.without_value();
         let key = pair.leading_key()?;
-        (self.first == Origin::of(&view) && view.key == key && says_all(&view, only))
-            .then_some(pair)
+        (self.first == Origin::of(&view) && view.key == key && view.mod_revision == only.main)
+            .then(|| Single { pair: pair.clone(), sub: only.revision().sub })
     }
 
     fn push(&mut self, change: Change, latest: Option<Latest>) {
@@ -368,7 +368,7 @@ impl Chain {
 impl PartialEq for KeyEntry {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Single(pair), Self::Single(other)) => pair == other,
+            (Self::Single(single), Self::Single(other)) => single == other,
             (Self::Chain(chain), Self::Chain(other)) => {
                 let (changes, others) = (&chain.changes, &other.changes);
                 chain.key() == other.key()
@@ -425,7 +425,26 @@ mod tests {
 
     /// The index has one [`KeyEntry`] per key, so the size of an entry matters.
     #[test]
-    fn an_entry_is_two_words() {
-        assert_eq!(size_of::<KeyEntry>(), 16);
+    fn an_entry_is_three_words() {
+        assert_eq!(size_of::<KeyEntry>(), 24);
+    }
+
+    #[test]
+    fn a_key_with_one_revision_needs_no_list_wherever_its_put_stood_in_the_transaction() {
+        for sub in [0, 1, 499] {
+            let put = |main, version| {
+                let (create_revision, mod_revision) = (Revision(2), Revision(main));
+                KvView { key: b"k", create_revision, mod_revision, version, ..KvView::default() }
+            };
+            let (first, second) = (RevKey::new(Revision(2), sub), RevKey::new(Revision(3), sub));
+            let pair = Latest::new(put(2, 1).encode_pair());
+            let mut entry = KeyEntry::with_put(&put(2, 1), first, pair);
+            assert!(matches!(entry, KeyEntry::Single(_)), "created with sub revision {sub}");
+            entry.put(second, Latest::new(put(3, 2).encode_pair()));
+            assert_eq!([0, 1].map(|at| entry.change(at).revision()), [first, second]);
+            assert!(entry.forget(first));
+            assert!(matches!(entry, KeyEntry::Single(_)), "compacted with sub revision {sub}");
+            assert_eq!(entry.last().revision(), second);
+        }
     }
 }

@@ -28,8 +28,8 @@ mod tests;
 use inner::Inner;
 use leaf::Leaf;
 
-/// The maximum number of entries in a leaf and of children in an inner node. A leaf of compact
-/// entries is one kilobyte, and a million keys need three levels of inner nodes.
+/// The maximum number of entries in a leaf and of children in an inner node. A full leaf takes
+/// 1.5 KiB, and a million keys need three levels of inner nodes.
 const FANOUT: usize = 64;
 
 /// An entry of the tree.
