@@ -39,6 +39,10 @@ use intervals::{End, Intervals};
 pub use chunk::Chunk;
 pub use contract::{Created, Refusal, Sink, Start, WatchSpec, WatcherKey};
 
+/// Bytes of the latest revisions that stay in memory while no watcher is behind. They serve the
+/// watcher that starts at the revision of a list which its client has just read.
+const RECENT_AT_REST_BYTES: usize = 1 << 20;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Synced,
@@ -93,6 +97,8 @@ pub struct Watchers {
     /// Watchers that need past events and are not blocked, starting with the one that was served
     /// longest ago.
     waiting: BTreeSet<(u64, WatcherKey)>,
+    /// The number of blocked watchers.
+    blocked: usize,
     round: u64,
     recent: VecDeque<Recent>,
     recent_bytes: usize,
@@ -110,6 +116,7 @@ impl Watchers {
             keys: ByKey::default(),
             intervals: Intervals::default(),
             waiting: BTreeSet::new(),
+            blocked: 0,
             round: 0,
             recent: VecDeque::new(),
             recent_bytes: 0,
@@ -118,7 +125,7 @@ impl Watchers {
         }
     }
 
-    /// Keeps at most so many bytes of the latest revisions for watchers that are slightly behind.
+    /// Keeps at most so many bytes of the latest revisions while watchers are behind.
     #[must_use]
     pub fn with_recent_bytes(self, recent_bytes_max: usize) -> Self {
         Self { recent_bytes_max, ..self }
@@ -145,8 +152,7 @@ impl Watchers {
     /// The number of watchers that are behind.
     #[must_use]
     pub fn behind(&self) -> usize {
-        let blocked: usize = self.streams.values().map(|stream| stream.blocked.len()).sum();
-        self.waiting.len() + blocked
+        self.waiting.len() + self.blocked
     }
 
     /// Adds a watcher; `wanted` is its ID, or 0 for the next free one of the stream.
@@ -349,6 +355,7 @@ impl Watchers {
     /// Records that a stream has room for events again.
     pub fn unblock(&mut self, stream: u64) {
         let Some(of_stream) = self.streams.get_mut(&stream) else { return };
+        self.blocked -= of_stream.blocked.len();
         for id in std::mem::take(&mut of_stream.blocked) {
             self.add_to_index(WatcherKey { stream, id });
         }
@@ -481,7 +488,8 @@ impl Watchers {
         if let Some(watcher) = self.watchers.get_mut(&key) {
             watcher.next = next;
             watcher.state = State::Blocked;
-            self.streams.entry(key.stream).or_default().blocked.insert(key.id);
+            let of_stream = self.streams.entry(key.stream).or_default();
+            self.blocked += usize::from(of_stream.blocked.insert(key.id));
         }
     }
 
@@ -517,7 +525,7 @@ impl Watchers {
             }
             (State::Blocked, _) => {
                 if let Some(stream) = self.streams.get_mut(&key.stream) {
-                    stream.blocked.remove(&key.id);
+                    self.blocked -= usize::from(stream.blocked.remove(&key.id));
                 }
             }
             (State::Ended, _) => {}
@@ -528,9 +536,9 @@ impl Watchers {
         let bytes = events.iter().map(Event::bytes).sum();
         self.recent_bytes += bytes;
         self.recent.push_back(Recent { revision, bytes, events });
-        while self.recent.len() > limits::WATCH_RECENT_REVISIONS
-            || self.recent_bytes > self.recent_bytes_max
-        {
+        let wanted_bytes = if self.behind() == 0 { RECENT_AT_REST_BYTES } else { usize::MAX };
+        let bytes_max = self.recent_bytes_max.min(wanted_bytes);
+        while self.recent.len() > limits::WATCH_RECENT_REVISIONS || self.recent_bytes > bytes_max {
             let Some(oldest) = self.recent.pop_front() else { break };
             self.recent_bytes -= oldest.bytes;
         }

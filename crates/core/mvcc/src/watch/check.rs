@@ -34,6 +34,8 @@ impl Watchers {
             }
         }
         assert_eq!(self.waiting, waiting, "waiting do not mirror the watchers");
+        let blocked: usize = self.streams.values().map(|stream| stream.blocked.len()).sum();
+        assert_eq!(self.blocked, blocked, "number of blocked watchers");
         let ids: usize = self.streams.values().map(|stream| stream.ids.len()).sum();
         assert_eq!(ids, self.watchers.len(), "streams do not mirror the watchers");
         for (stream, of_stream) in &self.streams {

@@ -219,6 +219,23 @@ fn a_watcher_from_the_past_catches_up_and_continues() {
 }
 
 #[test]
+fn old_values_stay_in_memory_only_for_a_watcher_that_is_behind() {
+    for (room, kept) in [(usize::MAX, 3), (0, 20)] {
+        let mut bench = Bench::new();
+        bench.create(1, all(), 0);
+        bench.recorder.room.insert(1, room);
+        (0..20).for_each(|_| bench.put("a", &"v".repeat(200_000)));
+        let holders = |bench: &Bench| -> Vec<usize> {
+            bench.log.iter().map(|(_, events)| Arc::strong_count(&events[0].kv)).collect()
+        };
+        let before = holders(&bench);
+        bench.publish();
+        let held = holders(&bench).into_iter().zip(before).filter(|(now, then)| now > then);
+        assert_eq!(held.count(), kept, "room for {room}");
+    }
+}
+
+#[test]
 fn a_watcher_from_the_future_receives_nothing_earlier() {
     let mut bench = Bench::new();
     let watcher = bench.create(1, all(), 4);
