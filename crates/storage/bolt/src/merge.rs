@@ -13,7 +13,9 @@ use bytes::Bytes;
 
 use crate::checksum;
 use crate::error::BoltError;
-use crate::node::{Body, Child, Fill, Item, Node, Weigh, cut, dense_leaves, leaf_items};
+use crate::node::{
+    Body, Child, Fill, Item, Node, Weigh, cut, dense_leaves, join_wasteful, leaf_items, moved_leaf,
+};
 use crate::page::{
     BUCKET_HEADER_BYTES, BucketRoot, DEPTH_MAX, Fault, HEADER_BYTES, ITEM_BUCKET, Kind, Page,
     PageId, bucket_header,
@@ -194,7 +196,7 @@ impl Tx<'_> {
         }
         let nodes = match merged {
             // A move must not undo a packing.
-            Ok(merged) if unchanged => dense_leaves(merged.items, self.store.page_size),
+            Ok(merged) if unchanged => moved_leaf(merged.items, self.store.page_size),
             merged => self.cut_leaf(merged, spot.page, spot.rightmost)?,
         };
         self.free(page);
@@ -209,7 +211,11 @@ impl Tx<'_> {
     ) -> Result<Vec<Node>, BoltError> {
         let merged = merged.map_err(|fault| self.store.fault(page, fault))?;
         let fill = if rightmost && merged.appended { Fill::Append } else { Fill::Even };
-        let parts = cut(merged.items, self.store.page_size, fill);
+        let mut parts = cut(merged.items, self.store.page_size, fill);
+        // Rows that change in place stay apart, because each change rewrites its whole leaf.
+        if fill == Fill::Append || merged.shrunk {
+            parts = join_wasteful(parts, self.store.page_size);
+        }
         let shrunk = merged.shrunk && parts.len() == 1;
         Ok(parts.into_iter().map(|items| Node { shrunk, ..Node::leaf(items) }).collect())
     }

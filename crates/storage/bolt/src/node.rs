@@ -22,6 +22,11 @@ const APPEND_FILL_PERCENT: usize = 90;
 const SMALL_PERCENT: usize = 25;
 /// Rows share a node of at most this many pages, because reading one of them reads the whole node.
 const SHARED_RUN_PAGES_MAX: usize = 16;
+/// Large rows are written together in leaves of at most this many pages. A larger leaf would save
+/// little more, be slower to read, and find fewer gaps in the file.
+const JOINED_PAGES_MAX: usize = 8;
+/// Leaves are joined if that saves at least one of this many pages. Small rows never reach that.
+const JOIN_GAIN_ONE_IN: usize = 4;
 
 /// An element of a leaf: a row, or a bucket in the tree of buckets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,6 +119,44 @@ pub(crate) fn cut<T: Weigh>(items: Vec<T>, page_size: usize, fill: Fill) -> Vec<
     }
     parts.push(part);
     parts
+}
+
+/// Joins neighbouring leaves whose large rows leave much of their pages empty. Seven rows of a
+/// little more than a page need 14 pages apart, and 8 together.
+pub(crate) fn join_wasteful(leaves: Vec<Vec<Item>>, page_size: usize) -> Vec<Vec<Item>> {
+    if leaves.len() < 2 {
+        return leaves;
+    }
+    let pages = |bytes: usize| (HEADER_BYTES + GAP_BYTES + bytes).div_ceil(page_size);
+    let size = |leaf: &Vec<Item>| (leaf.len(), leaf.iter().map(Weigh::bytes).sum::<usize>());
+    let sizes: Vec<_> = leaves.iter().map(size).collect();
+    let mut joined = Vec::with_capacity(leaves.len());
+    let mut leaves = leaves.into_iter();
+    while let Some(mut leaf) = leaves.next() {
+        let (mut rows, mut bytes, mut apart, mut followers) = (0, 0, 0, 0);
+        for (index, (more_rows, more_bytes)) in
+            sizes[sizes.len() - leaves.len() - 1..].iter().enumerate()
+        {
+            (rows, bytes) = (rows + more_rows, bytes + more_bytes);
+            apart += pages(*more_bytes);
+            if pages(bytes) > JOINED_PAGES_MAX || rows > ELEMENTS_MAX {
+                break;
+            }
+            if (apart - pages(bytes)) * JOIN_GAIN_ONE_IN >= apart {
+                followers = index;
+            }
+        }
+        leaves.by_ref().take(followers).for_each(|more| leaf.extend(more));
+        joined.push(leaf);
+    }
+    joined
+}
+
+/// Keeps the rows of a leaf together, unless they need fewer pages apart.
+pub(crate) fn moved_leaf(items: Vec<Item>, page_size: usize) -> Vec<Node> {
+    let leaves = dense_leaves(items.clone(), page_size);
+    let (whole, apart) = (Node::leaf(items), leaves.iter().map(|it| it.run_len(page_size)).sum());
+    if whole.run_len(page_size) < apart { vec![whole] } else { leaves }
 }
 
 /// Decides where leaves end so that their rows need as few pages as possible.

@@ -132,8 +132,8 @@ fn a_view_holds_it_up_instead_of_letting_the_file_grow() {
 fn a_full_disk_does_not_fail_the_engine() {
     let sim = SimDisk::new(1);
     let (mut bolt, mut model) = (open(&sim.disk(), shape()), Model::new());
-    // Three such rows fit into a page, but only two are appended to one. They fill a file of 1 MiB.
-    let batch = rows((0..490).map(|number| (number, Some(1300))));
+    // Five such rows fit into a page, but only four are appended to one. They fill a file of 1 MiB.
+    let batch = rows((0..980).map(|number| (number, Some(780))));
     bolt.commit(&batch).unwrap();
     apply(&mut model, &batch);
     sim.set_space_limit(1 << 20);
@@ -142,7 +142,7 @@ fn a_full_disk_does_not_fail_the_engine() {
     assert_checked(&sim.disk(), &model, "full disk");
     sim.set_space_limit(u64::MAX);
     defragment(&mut bolt, |_, _| {});
-    assert!(bolt.sizes().total_bytes < before * 3 / 4, "{:?}", bolt.sizes());
+    assert!(bolt.sizes().total_bytes < before * 7 / 8, "{:?}", bolt.sizes());
     assert_same(&bolt.view(), &model, "room again");
 }
 

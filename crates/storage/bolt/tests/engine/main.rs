@@ -8,5 +8,6 @@ mod crash;
 mod damage;
 mod defragment;
 mod go_files;
+mod large_rows;
 mod model;
 mod view;

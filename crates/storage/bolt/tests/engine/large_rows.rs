@@ -1,0 +1,63 @@
+//! The space and the writes that rows of about a page need.
+
+use bolt::{Bolt, SortedBatch};
+use bytes::Bytes;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use simdisk::SimDisk;
+
+use crate::common::*;
+
+fn open_default(sim: &SimDisk) -> Bolt {
+    open(&sim.disk(), Shape { page_size: 4096, ..Shape::small() })
+}
+
+/// Puts rows of the given sizes, and deletes those without a size.
+fn commit(bolt: &mut Bolt, rows: impl IntoIterator<Item = (u64, Option<usize>)>) {
+    let op = |(number, bytes): (u64, Option<usize>)| {
+        (Bytes::copy_from_slice(&number.to_be_bytes()), bytes.map(|it| vec![7; it].into()))
+    };
+    let buckets = vec![("key".into(), rows.into_iter().map(op).collect())];
+    bolt.commit(&SortedBatch { buckets }).unwrap();
+}
+
+#[test]
+fn appended_rows_are_written_with_little_padding_and_deletes_take_no_space() {
+    for (row_bytes, percent_max) in [(2100, 125), (4200, 120), (6000, 115)] {
+        let sim = SimDisk::new(1);
+        let mut bolt = open_default(&sim);
+        for first in (0..1000).step_by(250) {
+            commit(&mut bolt, (first..first + 250).map(|number| (number, Some(row_bytes))));
+        }
+        let percent = sim.written_bytes() * 100 / (1000 * row_bytes as u64);
+        assert!(percent <= percent_max, "{row_bytes}: {percent} %");
+        let before = bolt.sizes().in_use_bytes;
+        commit(&mut bolt, (0..1000).step_by(7).map(|number| (number, None)));
+        assert!(bolt.sizes().in_use_bytes <= before, "{row_bytes}");
+    }
+}
+
+/// As under Kubernetes: sizes differ, and each compaction leaves a few rows for a while.
+#[test]
+fn the_gaps_that_compactions_leave_are_used_again() {
+    let (sim, mut rng) = (SimDisk::new(1), StdRng::seed_from_u64(1));
+    let mut bolt = open_default(&sim);
+    let (mut live, mut next, mut most_in_use) = (Vec::new(), 0, 0);
+    for _compaction in 0..20 {
+        let old = next;
+        for _commit in 0..5 {
+            let size = |rng: &mut StdRng| match rng.random() {
+                true => rng.random_range(300..900),
+                false => rng.random_range(2_000..9_000),
+            };
+            commit(&mut bolt, (next..next + 100).map(|it| (it, Some(size(&mut rng)))));
+            live.extend(next..next + 100);
+            next += 100;
+        }
+        most_in_use = most_in_use.max(bolt.sizes().in_use_bytes);
+        let dead = live.extract_if(.., |number| *number < old && rng.random_bool(0.7));
+        commit(&mut bolt, dead.map(|number| (number, None)));
+    }
+    let total_bytes = bolt.sizes().total_bytes;
+    assert!(total_bytes < most_in_use * 3 / 2, "{total_bytes} bytes for {most_in_use}");
+}
