@@ -144,6 +144,8 @@ pub enum ApplyJob {
 pub enum ToFlush {
     /// Commit without waiting for the interval.
     Hurry,
+    /// The next commit has become more urgent.
+    Changed,
     /// Commit everything applied so far, and pass on the state at that commit.
     Capture(CaptureFor),
     /// Replace the database with the one received for the snapshot at this index. Nothing is

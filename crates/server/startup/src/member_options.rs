@@ -76,6 +76,7 @@ pub(crate) fn tuning_of(Config { storage, .. }: &Config) -> Tuning {
     let default = Tuning::default();
     Tuning {
         flush_interval: storage.batch_interval.unwrap_or(default.flush_interval),
+        flush_pause: storage.batch_interval.unwrap_or(default.flush_pause),
         flush_rows: storage.batch_rows.unwrap_or(default.flush_rows),
         ..default
     }

@@ -296,6 +296,8 @@ fn tuning(rng: &mut StdRng, shape: Shape) -> Tuning {
     };
     Tuning {
         flush_interval: Duration::from_millis([10, 100, 500][rng.random_range(0..3)]),
+        flush_pause: Duration::from_millis(50),
+        flush_bytes: 1_000,
         flush_rows: [10, 10_000][rng.random_range(0..2)],
         apply_entries: rng.random_range(1..=16),
         follower_catch_up: Duration::from_millis(rng.random_range(0..300)),

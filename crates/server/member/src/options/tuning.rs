@@ -6,19 +6,26 @@ use types::limits;
 
 use crate::options::memory_budget::MemoryBudget;
 
-/// Only the first two have flags. The simulation lowers them, so that short runs reach them.
+/// Only the first three follow from flags. The simulation lowers them, so that short runs reach them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tuning {
-    /// Longest pause between two commits to the database, etcd's `--backend-batch-interval`.
+    /// Longest time for which a change waits for a commit to the database, and so bounds the work
+    /// that a start repeats. It is etcd's `--backend-batch-interval`.
     pub flush_interval: Duration,
+    /// Shortest pause before a commit that [`Tuning::flush_bytes`] or the quota asks for. It makes
+    /// the batches grow with the load.
+    pub flush_pause: Duration,
     /// When this many changed rows wait, a commit starts before the interval is over. When twice as
     /// many wait, no more entries are applied until a commit has taken them.
     pub flush_rows: usize,
+    /// Rows of this size are worth a commit before the interval is over. They wait in memory, and
+    /// a commit needs as much again.
+    pub flush_bytes: usize,
     /// Maximum number of entries that are applied while the replicated state is locked once.
     pub apply_entries: usize,
     /// How long the log is kept for a follower that has received a snapshot.
     pub follower_catch_up: Duration,
-    /// How often old log segments and snapshot files are deleted.
+    /// How long after a start or a snapshot the old log segments and snapshot files are deleted.
     pub purge_interval: Duration,
     /// Maximum number of responses that wait on a watch stream.
     pub watch_responses: usize,
@@ -36,11 +43,13 @@ pub struct Tuning {
 impl Default for Tuning {
     fn default() -> Self {
         Self {
-            flush_interval: Duration::from_millis(100),
+            flush_interval: Duration::from_secs(5),
+            flush_pause: Duration::from_millis(100),
             flush_rows: limits::OVERLAY_OPS_MAX,
+            flush_bytes: 1 << 20,
             apply_entries: limits::APPLY_CHUNK_ENTRIES,
             follower_catch_up: Duration::from_secs(30),
-            purge_interval: Duration::from_secs(30),
+            purge_interval: Duration::from_secs(5),
             watch_responses: limits::WATCH_STREAM_RESPONSES,
             watch_revisions: limits::WATCH_PUBLISH_REVISIONS,
             watch_chunk_bytes: limits::WATCH_CATCH_UP_BYTES,

@@ -5,7 +5,7 @@
 //!             looks at the overlay, and a commit publishes its view before the overlay drops rows.
 
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use apply::Machine;
@@ -16,6 +16,9 @@ use tokio::sync::Notify;
 use types::{Bucket, LogIndex, NodeId, Op, RevKey, Revision};
 
 use crate::shared::history::{OverlayHistory, fault};
+
+/// The usual size of a page of the database.
+const PAGE_BYTES: u64 = 4096;
 
 /// What the lock on the replicated state guards.
 pub struct Published {
@@ -43,12 +46,28 @@ pub struct AllRows {
     pub revision: Revision,
 }
 
+/// How soon the applied changes should be committed to the database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    /// Nothing has changed.
+    None,
+    /// Within `Tuning::flush_interval`.
+    Later,
+    /// When `Tuning::flush_pause` has passed since the last commit.
+    Soon,
+    Now,
+}
+
 /// The replicated state, with copies of the values that requests need without a lock.
 pub struct State {
     published: RwLock<Published>,
     view: RwLock<Arc<dyn View>>,
     total_bytes: AtomicU64,
     in_use_bytes: AtomicU64,
+    /// The size of the rows in the overlay.
+    waiting_bytes: AtomicU64,
+    /// The highest [`Urgency`] since `Flush` last took the rows.
+    urgency: AtomicU8,
     applied: AtomicU64,
     is_learner: AtomicBool,
     is_v2_auth_on: AtomicBool,
@@ -63,6 +82,8 @@ impl State {
             view: RwLock::new(engine.view()),
             total_bytes: engine.sizes().total_bytes.into(),
             in_use_bytes: engine.sizes().in_use_bytes.into(),
+            waiting_bytes: AtomicU64::default(),
+            urgency: AtomicU8::default(),
             applied: AtomicU64::default(),
             is_learner: AtomicBool::default(),
             is_v2_auth_on: AtomicBool::default(),
@@ -92,12 +113,13 @@ impl State {
         Some((AllRows { overlay: overlay.clone(), view: self.view(), revision }, look(store)))
     }
 
-    /// Returns the size of the database file after the newest commit.
+    /// Returns the size of the database. Rows that wait for a commit count in whole pages, so that
+    /// clients see their writes in it without delay.
     pub fn sizes(&self) -> Sizes {
-        Sizes {
-            total_bytes: self.total_bytes.load(Ordering::Relaxed),
-            in_use_bytes: self.in_use_bytes.load(Ordering::Relaxed),
-        }
+        let waiting = self.waiting_bytes.load(Ordering::Relaxed) / PAGE_BYTES * PAGE_BYTES;
+        let in_use_bytes = self.in_use_bytes.load(Ordering::Relaxed) + waiting;
+        let total_bytes = self.total_bytes.load(Ordering::Relaxed).max(in_use_bytes);
+        Sizes { total_bytes, in_use_bytes }
     }
 
     /// Returns the index of the last entry that this process has applied.
@@ -122,10 +144,36 @@ impl State {
         self.published.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn set_view(&self, view: Arc<dyn View>, sizes: Sizes) {
+    pub(crate) fn set_view(&self, view: Arc<dyn View>) {
         *self.view.write().unwrap_or_else(PoisonError::into_inner) = view;
+    }
+
+    pub(crate) fn set_sizes(&self, sizes: Sizes) {
         self.total_bytes.store(sizes.total_bytes, Ordering::Relaxed);
         self.in_use_bytes.store(sizes.in_use_bytes, Ordering::Relaxed);
+    }
+
+    /// Records the size of the rows that the database lacks, and returns it.
+    pub(crate) fn count_waiting(&self, overlay: &Overlay) -> usize {
+        let bytes = overlay.active().bytes() + overlay.flushing().map_or(0, |rows| rows.bytes());
+        self.waiting_bytes.store(bytes as u64, Ordering::Relaxed);
+        bytes
+    }
+
+    /// Asks for a commit of changes that are in the overlay already. Returns whether `Flush` must be
+    /// told, which is so at most three times per commit.
+    pub(crate) fn raise_urgency(&self, urgency: Urgency) -> bool {
+        self.urgency.fetch_max(urgency as u8, Ordering::AcqRel) < urgency as u8
+    }
+
+    pub(crate) fn urgency(&self) -> Urgency {
+        let all = [Urgency::None, Urgency::Later, Urgency::Soon, Urgency::Now];
+        all[usize::from(self.urgency.load(Ordering::Acquire))]
+    }
+
+    /// Call it while the replicated state is locked for taking the rows.
+    pub(crate) fn clear_urgency(&self) {
+        self.urgency.store(Urgency::None as u8, Ordering::Release);
     }
 
     pub(crate) fn set_applied(&self, LogIndex(index): LogIndex) {

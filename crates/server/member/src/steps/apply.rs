@@ -2,6 +2,7 @@
 //!
 //! Invariants: jobs are done in order. While one waits for another step, so do all later ones.
 
+mod commits;
 mod install;
 mod large_delete;
 mod results;
@@ -147,7 +148,7 @@ impl Apply {
         let Some(job) = self.jobs.pop_front() else { return Ok(()) };
         match job {
             // Nothing else slows down apply when the database falls behind.
-            ApplyJob::Entries(_) | ApplyJob::CompactRows(..) if self.overlay_fills_commits(2) => {
+            ApplyJob::Entries(_) | ApplyJob::CompactRows(..) if self.is_overlay_full() => {
                 self.jobs.push_front(job);
                 self.waiting = Some(Waiting::Room);
                 host.send(Message::Flush(ToFlush::Hurry));
@@ -156,6 +157,7 @@ impl Apply {
             ApplyJob::Install(snapshot) => self.begin_install(snapshot, host),
             ApplyJob::CompactRows(rows, at) => {
                 self.compact_rows(&rows, at);
+                self.ask_for_commit(false, host);
                 host.send(Message::Compact(ToCompact::Continue));
             }
             ApplyJob::CompactFinish(at) => {
@@ -165,15 +167,6 @@ impl Apply {
             ApplyJob::V2Watch(registrations) => self.register_v2(registrations),
         }
         Ok(())
-    }
-
-    /// Whether enough changes wait to fill this many commits to the database, and one is possible.
-    fn overlay_fills_commits(&self, commits: usize) -> bool {
-        let published = self.shared.state.read();
-        let rows = published.overlay.active();
-        self.large_delete.is_none()
-            && (rows.ops() >= commits * self.shared.tuning.flush_rows
-                || rows.bytes() >= commits * self.shared.memory().overlay_bytes)
     }
 
     /// Applies the first of the entries, and queues the rest again.

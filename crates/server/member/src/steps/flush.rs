@@ -4,11 +4,11 @@
 //!             entries that are synced in the local log, so the file never gets ahead of the log.
 
 mod defragment;
+mod schedule;
 
 use std::sync::Arc;
-use std::time::Instant;
 
-use apply::{Frozen, Machine};
+use apply::Frozen;
 use backend::{BoltEngine, Engine, EngineError, Overlay, Rows, Sizes, View};
 use planted::Bug;
 use types::LogIndex;
@@ -18,7 +18,9 @@ use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::{CaptureFor, Message, ToApply, ToCompact, ToFlush, ToSnapshots};
 use crate::shared::Shared;
+use crate::shared::state::{Published, Urgency};
 use defragment::Defragment;
+use schedule::Schedule;
 
 /// Commits applied rows to the database, defragments it, and replaces it with a received one.
 pub struct Flush {
@@ -29,7 +31,7 @@ pub struct Flush {
     /// Index of the last entry in the last commit; `None` before the first commit to this file,
     /// which may lack buckets.
     flushed: Option<LogIndex>,
-    commit_at: Instant,
+    schedule: Schedule,
     is_hurried: bool,
     /// While the log is replayed, these stay here: parts of the state are at different indexes.
     captures: Vec<CaptureFor>,
@@ -60,7 +62,7 @@ impl Flush {
             snaps,
             engine: Some(engine),
             flushed: None,
-            commit_at: shared.clock.now() + shared.tuning.flush_interval,
+            schedule: Schedule::new(&shared.tuning, shared.clock.now()),
             is_hurried: false,
             captures: Vec::new(),
             taken: None,
@@ -72,7 +74,8 @@ impl Flush {
     /// Takes the changes of all entries applied so far, unless there is no reason for a commit.
     fn take_rows(&mut self) {
         let published = &mut *self.shared.state.write();
-        // The index would say that the file has all rows of the delete.
+        self.shared.state.clear_urgency();
+        // The index would say that the file has all rows of the delete. Its end asks for a commit.
         if published.machine.store().unfinished_delete().is_some() {
             return;
         }
@@ -113,11 +116,11 @@ impl Flush {
         engine.commit(&batch).map_err(Fault::during("commit database"))?;
         shared.stats.commits.observe(shared.clock.now() - began);
         let view = engine.view();
-        shared.state.set_view(Arc::clone(&view), engine.sizes());
+        shared.state.set_view(Arc::clone(&view));
         {
             let published = &mut *shared.state.write();
             published.overlay.finish_flush();
-            measure(shared, &mut published.machine, engine.sizes());
+            measure(shared, published, engine.sizes());
         }
         if let Some((frozen, purposes)) = captured {
             purposes.into_iter().for_each(|purpose| pass_on(purpose, &frozen, &view, host));
@@ -125,20 +128,30 @@ impl Flush {
         Ok(())
     }
 
-    /// Starts the next interval after a commit, or after there was nothing to commit.
-    fn start_interval(&mut self) -> Next {
-        self.commit_at = self.shared.clock.now() + self.shared.tuning.flush_interval;
+    /// Plans what follows a commit, or an attempt that found nothing to commit.
+    fn after_commit(&mut self) -> Next {
+        let now = self.shared.clock.now();
+        self.schedule.end(now);
+        // No message tells when a replay has ended, or when readers release an old view.
+        if !self.captures.is_empty() || self.defragment.is_pending() {
+            self.schedule.plan(Urgency::Soon, now);
+        }
+        self.schedule.plan(self.shared.state.urgency(), now);
         let is_defragmenting = self.defragment.is_wanted();
         self.shared.stats.defragmenting.set(u64::from(is_defragmenting));
         let has_work = self.is_hurried || is_defragmenting || self.replacement != Replacement::None;
-        if has_work { Next::Again } else { Next::At(self.commit_at) }
+        if has_work { Next::Again } else { self.wait() }
+    }
+
+    fn wait(&self) -> Next {
+        self.schedule.due().map_or(Next::Idle, Next::At)
     }
 
     fn move_pages(&mut self) -> Result<(), EngineError> {
         let Some(engine) = &mut self.engine else { return Ok(()) };
         let finished = self.defragment.move_pages(engine.as_mut())?;
-        self.shared.state.set_view(engine.view(), engine.sizes());
-        measure(&self.shared, &mut self.shared.state.write().machine, engine.sizes());
+        self.shared.state.set_view(engine.view());
+        measure(&self.shared, &mut self.shared.state.write(), engine.sizes());
         self.shared.stats.defragmenting.set(u64::from(self.defragment.is_wanted()));
         for client in finished {
             let _ = client.send(());
@@ -165,9 +178,9 @@ impl Step for Flush {
     type Message = ToFlush;
 
     fn receive(&mut self, message: ToFlush) {
-        self.is_hurried = true;
+        self.is_hurried |= !matches!(message, ToFlush::Changed);
         match message {
-            ToFlush::Hurry => {}
+            ToFlush::Hurry | ToFlush::Changed => {}
             ToFlush::Capture(purpose) => self.captures.push(purpose),
             ToFlush::Replace(index) => self.replacement = Replacement::Requested(index),
             ToFlush::Resume => self.replacement = Replacement::None,
@@ -178,7 +191,7 @@ impl Step for Flush {
     fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
         if self.taken.is_some() {
             self.commit(host)?;
-            return Ok(self.start_interval());
+            return Ok(self.after_commit());
         }
         if let Replacement::Requested(index) = self.replacement {
             self.replacement = Replacement::AwaitsState;
@@ -189,12 +202,15 @@ impl Step for Flush {
             return Ok(Next::Idle);
         }
         let now = self.shared.clock.now();
-        if self.defragment.is_due(now, self.commit_at) {
+        if self.defragment.is_due(self.schedule.has_paused(now)) {
             self.move_pages().map_err(Fault::during("defragment database"))?;
             return Ok(Next::Again);
         }
-        if !std::mem::take(&mut self.is_hurried) && now < self.commit_at {
-            return Ok(Next::At(self.commit_at));
+        let is_hurried = std::mem::take(&mut self.is_hurried);
+        self.schedule
+            .plan(if is_hurried { Urgency::Now } else { self.shared.state.urgency() }, now);
+        if !self.schedule.begin(now) {
+            return Ok(self.wait());
         }
         self.take_rows();
         // Apply need not wait for the commit, which can be long. It is told unasked, because its
@@ -203,7 +219,7 @@ impl Step for Flush {
             host.send(Message::Apply(ToApply::RoomMade));
         }
         self.defragment.plan_round();
-        Ok(if self.taken.is_some() { Next::Again } else { self.start_interval() })
+        Ok(if self.taken.is_some() { Next::Again } else { self.after_commit() })
     }
 
     fn finish(&mut self, host: &dyn Host) -> Result<(), Fault> {
@@ -216,8 +232,10 @@ impl Step for Flush {
     }
 }
 
-/// Tells the quota what the database uses now.
-fn measure(shared: &Shared, machine: &mut Machine, sizes: Sizes) {
+/// Tells clients and the quota what the database uses now.
+fn measure(shared: &Shared, Published { machine, overlay }: &mut Published, sizes: Sizes) {
+    shared.state.set_sizes(sizes);
+    shared.state.count_waiting(overlay);
     shared.quota.measure(machine, sizes);
     machine.set_storage_bytes(shared.quota.used_bytes());
 }

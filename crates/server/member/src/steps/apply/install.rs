@@ -71,7 +71,7 @@ impl Apply {
         let (shared, state) = (&self.shared, &self.shared.state);
         let old = {
             let mut published = state.write();
-            state.set_view(Arc::clone(&view), state.sizes());
+            state.set_view(Arc::clone(&view));
             state.copy_flags(shared.local, &new.machine);
             shared.leasing.restored(new.machine.leases());
             shared.logins.reset(new.machine.auth());

@@ -10,9 +10,10 @@ use planted::Bug;
 use types::{LogIndex, Term, limits};
 
 use super::Apply;
+use super::commits::concerns_cluster;
 use crate::clock::millis;
 use crate::host::Host;
-use crate::message::{CaptureFor, Message, ToCompact, ToFlush, ToPeers, ToRaft, ToSnapshots};
+use crate::message::{CaptureFor, Message, ToCompact, ToPeers, ToRaft, ToSnapshots};
 use crate::waiters::Outcome;
 
 /// Writes that are applied above the quota propose the alarm at most this often.
@@ -24,7 +25,7 @@ impl Apply {
         let Some(last) = results.last().map(|applied| applied.index) else { return };
         self.shared.state.set_applied(last);
         let mut outcomes = Vec::with_capacity(results.len());
-        let mut is_removed = false;
+        let (mut is_removed, mut changes_cluster) = (false, false);
         for applied in results {
             let Applied { request_id, revision, term, .. } = applied;
             for local in applied.local {
@@ -35,6 +36,7 @@ impl Apply {
                     Local::SelfRemoved => is_removed = true,
                     _ => {}
                 }
+                changes_cluster |= concerns_cluster(&local);
                 self.act_on(local, term, host);
             }
             if applied.v2_events.iter().any(|event| &*event.node.key == v2auth::paths::ENABLED) {
@@ -64,9 +66,7 @@ impl Apply {
             host.send(Message::Removed);
         }
         self.report(last, urgent, host);
-        if self.overlay_fills_commits(1) {
-            host.send(Message::Flush(ToFlush::Hurry));
-        }
+        self.ask_for_commit(changes_cluster, host);
         if self.snapshots.begin(last, self.shared.raft.log_bytes()) {
             if Bug::EarlyCut.is_on()
                 && let Some(frozen) = self.shared.state.read().machine.freeze()

@@ -1,7 +1,5 @@
 //! Defragments the database in rounds, with a commit of new rows between two rounds.
 
-use std::time::Instant;
-
 use backend::{Engine, EngineError};
 use bolt::{Defragmenter, Progress};
 use tokio::sync::oneshot;
@@ -59,9 +57,14 @@ impl Defragment {
         self.running.is_some()
     }
 
+    /// Whether a defragmentation runs or waits for its begin.
+    pub(super) fn is_pending(&self) -> bool {
+        self.running.is_some() || self.requested.is_some()
+    }
+
     /// Whether the round continues. It ends when the next commit is due.
-    pub(super) fn is_due(&self, now: Instant, commit_at: Instant) -> bool {
-        self.steps.is_some_and(|steps| steps < STEPS_MIN || now < commit_at)
+    pub(super) fn is_due(&self, is_commit_due: bool) -> bool {
+        self.steps.is_some_and(|steps| steps < STEPS_MIN || !is_commit_due)
     }
 
     /// Makes one step. Returns the waiting clients after the last one.

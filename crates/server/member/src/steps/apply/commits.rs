@@ -1,0 +1,65 @@
+//! Asks for commits to the database, and notices when it falls behind.
+//!
+//! Source:     docs/decisions/0067-write-less.md.
+
+use apply::Local;
+use backend::Rows;
+
+use super::Apply;
+use crate::host::Host;
+use crate::message::{Message, ToFlush};
+use crate::shared::state::Urgency;
+
+/// Only a commit measures what rows take of the quota. So one follows soon when the waiting rows
+/// have one part in this many of the room that is left.
+const QUOTA_ROOM_PARTS: i64 = 8;
+
+impl Apply {
+    /// Tells `Flush` that the state has changed, unless it knows enough already.
+    pub(super) fn ask_for_commit(&self, at_once: bool, host: &dyn Host) {
+        let shared = &*self.shared;
+        let urgency = {
+            let overlay = &shared.state.read().overlay;
+            let waiting = i64::try_from(shared.state.count_waiting(overlay)).unwrap_or(i64::MAX);
+            if at_once || self.fills_commits(overlay.active(), 1) {
+                Urgency::Now
+            } else if overlay.active().bytes() >= shared.tuning.flush_bytes
+                || !shared.quota.is_below(100, waiting.saturating_mul(QUOTA_ROOM_PARTS))
+            {
+                Urgency::Soon
+            } else {
+                Urgency::Later
+            }
+        };
+        if shared.state.raise_urgency(urgency) {
+            host.send(Message::Flush(ToFlush::Changed));
+        }
+    }
+
+    /// Whether nothing more may be applied until a commit has taken the rows.
+    pub(super) fn is_overlay_full(&self) -> bool {
+        self.fills_commits(self.shared.state.read().overlay.active(), 2)
+    }
+
+    /// Whether enough changes wait to fill this many commits to the database, and one is possible.
+    fn fills_commits(&self, rows: &Rows, commits: usize) -> bool {
+        self.large_delete.is_none()
+            && (rows.ops() >= commits * self.shared.tuning.flush_rows
+                || rows.bytes() >= commits * self.shared.memory().overlay_bytes)
+    }
+}
+
+/// Whether a change is committed at once. These changes are rare, and a repair or a tool may read
+/// them from the database without the log.
+pub(super) fn concerns_cluster(local: &Local) -> bool {
+    matches!(
+        local,
+        Local::MemberAdded(_)
+            | Local::MemberUpdated(_)
+            | Local::MemberRemoved(_)
+            | Local::SelfRemoved
+            | Local::ClusterVersionSet(_)
+            | Local::AuthChanged { .. }
+            | Local::AlarmsChanged
+    )
+}

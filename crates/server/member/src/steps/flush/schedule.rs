@@ -1,0 +1,84 @@
+//! Decides when the next commit begins.
+//!
+//! Source:     docs/decisions/0067-write-less.md.
+
+use std::time::{Duration, Instant};
+
+use crate::options::tuning::Tuning;
+use crate::shared::state::Urgency;
+
+/// The time of the next commit, if anything waits for one.
+pub(super) struct Schedule {
+    interval: Duration,
+    pause: Duration,
+    /// When the last commit, or the last attempt at one, has ended.
+    ended: Instant,
+    due: Option<Instant>,
+}
+
+impl Schedule {
+    /// The first commit comes soon, because it creates the buckets and measures the database.
+    pub(super) fn new(tuning: &Tuning, now: Instant) -> Self {
+        let (interval, pause) = (tuning.flush_interval, tuning.flush_pause);
+        let pause = pause.min(interval);
+        Self { interval, pause, ended: now, due: now.checked_add(pause) }
+    }
+
+    /// Brings the next commit forward if `urgency` asks for that.
+    pub(super) fn plan(&mut self, urgency: Urgency, now: Instant) {
+        let wanted = match urgency {
+            Urgency::None => None,
+            Urgency::Later => now.checked_add(self.interval),
+            Urgency::Soon => self.ended.checked_add(self.pause),
+            Urgency::Now => Some(now),
+        };
+        self.due = self.due.into_iter().chain(wanted).min();
+    }
+
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.due
+    }
+
+    /// Returns whether a commit must begin. If so, nothing is planned any more.
+    pub(super) fn begin(&mut self, now: Instant) -> bool {
+        self.due.take_if(|due| *due <= now).is_some()
+    }
+
+    pub(super) fn end(&mut self, now: Instant) {
+        self.ended = now;
+    }
+
+    /// Whether the pause after the last commit is over.
+    pub(super) fn has_paused(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.ended) >= self.pause
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_most_urgent_request_since_the_last_commit_decides() {
+        use Urgency::{Later, Now, Soon};
+        let start = Instant::now();
+        let at = |millis| start + Duration::from_millis(millis);
+        // The last commit has ended at 1,000.
+        let cases: [(&[(Urgency, u64)], Option<u64>); 7] = [
+            (&[], None),
+            (&[(Urgency::None, 1_010)], None),
+            (&[(Later, 2_000), (Later, 3_000)], Some(7_000)),
+            (&[(Later, 1_010), (Soon, 1_020)], Some(1_100)),
+            (&[(Soon, 1_020), (Later, 1_030)], Some(1_100)),
+            (&[(Later, 1_010), (Soon, 3_000)], Some(1_100)),
+            (&[(Soon, 1_020), (Now, 1_030)], Some(1_030)),
+        ];
+        for (requests, expected) in cases {
+            let mut schedule = Schedule::new(&Tuning::default(), start);
+            assert!(!schedule.begin(at(99)) && schedule.begin(at(100)));
+            schedule.end(at(1_000));
+            requests.iter().for_each(|(urgency, millis)| schedule.plan(*urgency, at(*millis)));
+            assert_eq!(schedule.due(), expected.map(at), "{requests:?}");
+        }
+    }
+}
