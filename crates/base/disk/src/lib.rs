@@ -17,6 +17,10 @@ use std::sync::Arc;
 
 pub use paths::Paths;
 
+/// Space is given back to the file system in steps of this many bytes. With the mount option
+/// `discard`, the syncs of the log wait behind each step: 1 ms for this size, 18 ms for 64 MB.
+pub const TRUNCATE_STEP_BYTES: u64 = 4 << 20;
+
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
@@ -180,6 +184,9 @@ pub trait BlockFile: Send + Sync {
     /// Whether the first write to an allocated block makes the next sync wait for the file system's
     /// journal, while overwriting a block does not.
     fn journals_first_writes(&self) -> bool;
+
+    /// Whether a directory still names the file, also through another link.
+    fn has_name(&self) -> bool;
 
     /// Asks the system to forget its copy of `len` bytes, so that they are next read from the
     /// device. This is only advice, and does not affect unsynced bytes.

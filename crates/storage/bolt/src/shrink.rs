@@ -98,9 +98,11 @@ impl Bolt {
         if bytes >= self.file_bytes {
             return Ok(0);
         }
-        self.store.io(self.store.file.set_len(bytes))?;
         let cut = (self.file_bytes - bytes) / self.store.page_size as u64;
-        self.file_bytes = bytes;
+        while self.file_bytes > bytes {
+            self.file_bytes = self.file_bytes.saturating_sub(disk::TRUNCATE_STEP_BYTES).max(bytes);
+            self.store.io(self.store.file.set_len(self.file_bytes))?;
+        }
         Ok(cut)
     }
 

@@ -12,7 +12,7 @@ mod owner;
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -166,6 +166,10 @@ impl BlockFile for OsFile {
 
     fn journals_first_writes(&self) -> bool {
         journal::covers_first_writes(&self.file)
+    }
+
+    fn has_name(&self) -> bool {
+        !self.file.metadata().is_ok_and(|it| it.nlink() == 0)
     }
 
     fn drop_cache(&self, offset: u64, len: u64) {

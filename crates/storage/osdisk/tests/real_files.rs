@@ -36,6 +36,18 @@ fn mode_of(path: &Path) -> u32 {
 }
 
 #[test]
+fn a_file_has_a_name_until_its_last_link_is_removed() {
+    let dir = TempDir::new("links");
+    let [path, link] = ["file", "link"].map(|name| dir.path().join(name));
+    let file = OsDisk.open(&path, OpenMode::CreateNew).unwrap();
+    fs::hard_link(&path, &link).unwrap();
+    for (removed, has_name) in [(path, true), (link, false)] {
+        OsDisk.remove_file(&removed).unwrap();
+        assert_eq!(file.has_name(), has_name);
+    }
+}
+
+#[test]
 fn write_read_len_allocate() {
     let dir = TempDir::new("rw");
     let path = dir.path().join("a/file");

@@ -8,8 +8,9 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
-use disk::{Disk, LockKind, OpenMode};
+use disk::{BlockFile, Disk, LockKind, OpenMode};
 
 use crate::WalError;
 use crate::replay::list_segments;
@@ -17,9 +18,17 @@ use crate::replay::list_segments;
 /// Deletes the oldest segments until `max_wals` are left, but stops at the first locked segment.
 /// Returns the names of the deleted segments.
 ///
+/// `keep` gets each deleted file, whose space stays in use until it is truncated or dropped. It may
+/// be truncated only after this function has succeeded: until then, a crash can restore its name.
+///
 /// # Errors
 /// Those of the file system.
-pub fn purge(disk: &dyn Disk, dir: &Path, max_wals: usize) -> Result<Vec<String>, WalError> {
+pub fn purge(
+    disk: &dyn Disk,
+    dir: &Path,
+    max_wals: usize,
+    mut keep: impl FnMut(Arc<dyn BlockFile>),
+) -> Result<Vec<String>, WalError> {
     let listed = list_segments(disk, dir)?;
     let surplus = listed.len().saturating_sub(max_wals);
     let mut removed = Vec::new();
@@ -32,6 +41,7 @@ pub fn purge(disk: &dyn Disk, dir: &Path, max_wals: usize) -> Result<Vec<String>
         }
         disk.remove_file(&path).map_err(failed)?;
         removed.push(name);
+        keep(file);
     }
     sync_removals(disk, dir, &removed)?;
     Ok(removed)

@@ -141,6 +141,11 @@ impl BlockFile for SimFile {
         self.lock().is_ok_and(|state| state.kind.journals_first_writes)
     }
 
+    /// Knows only the name under which the file was opened.
+    fn has_name(&self) -> bool {
+        self.lock().is_ok_and(|state| state.find(&self.path).is_ok_and(|it| it == self.inode))
+    }
+
     fn path(&self) -> PathBuf {
         self.path.clone()
     }

@@ -25,7 +25,7 @@ pub struct Tuning {
     pub apply_entries: usize,
     /// How long the log is kept for a follower that has received a snapshot.
     pub follower_catch_up: Duration,
-    /// How long after a start or a snapshot the old log segments and snapshot files are deleted.
+    /// How long after a start, a snapshot or a full segment the old log segments and snapshot files are deleted.
     pub purge_interval: Duration,
     /// Maximum number of responses that wait on a watch stream.
     pub watch_responses: usize,

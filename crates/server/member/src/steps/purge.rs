@@ -1,25 +1,101 @@
 //! Deletes the oldest log segments and snapshot files when there are more than `--max-wals` and
 //! `--max-snapshots` allow, and outdated received databases.
+//!
+//! Source:     docs/decisions/0067-write-less.md.
 
-use disk::Disk;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use disk::{BlockFile, Disk, TRUNCATE_STEP_BYTES};
 use types::{LogIndex, with_causes};
 use wal::snap::SnapStore;
 
 use crate::options::Options;
 
-/// Deletes the files, but none from the snapshot `recorded` on, with which a start would begin.
-/// A failure is only logged, because the next call tries again.
+/// How long after a failure the files are purged again.
+const RETRY_PAUSE: Duration = Duration::from_secs(30);
+/// How long a deleted segment stays whole, so that those who have just opened it can finish reading.
+const READERS_GRACE: Duration = Duration::from_secs(3);
+/// Pause between two steps of truncating, which leaves the device to the log.
+const TRUNCATE_PAUSE: Duration = Duration::from_millis(4);
+/// Maximum number of deleted segments that wait to be truncated. Further ones are freed at once.
+const DELETED_MAX: usize = 32;
+
+/// Deletes files a while after they may have become obsolete, and frees the space of segments in
+/// small steps. Between these times it needs no timer.
+pub(crate) struct Purge {
+    delay: Duration,
+    due: Option<Instant>,
+    /// The deleted segments, each with the time of its next step.
+    deleted: VecDeque<(Arc<dyn BlockFile>, Instant)>,
+}
+
+impl Purge {
+    /// The first purge follows the start.
+    pub(crate) fn new(delay: Duration, now: Instant) -> Self {
+        Self { delay, due: Some(now + delay), deleted: VecDeque::new() }
+    }
+
+    /// Plans a purge. The log has released its segments by then.
+    pub(crate) fn plan(&mut self, now: Instant) {
+        self.due.get_or_insert(now + self.delay);
+    }
+
+    /// Does what is due, and returns when to continue. No file from the snapshot `recorded` on is
+    /// deleted, because a start would begin with that. A failure is only logged.
+    pub(crate) fn run(
+        &mut self,
+        options: &Options,
+        recorded: LogIndex,
+        now: Instant,
+    ) -> Option<Instant> {
+        if self.due.take_if(|due| *due <= now).is_some() {
+            let before = self.deleted.len();
+            let keep = |file: Arc<dyn BlockFile>| {
+                // Another link to the file is somebody's backup.
+                if self.deleted.len() < DELETED_MAX && !file.has_name() {
+                    self.deleted.push_back((file, now + READERS_GRACE));
+                }
+            };
+            if let Err(error) = purge_once(options, recorded, keep) {
+                tracing::warn!(error = with_causes(&error), "failed to purge files");
+                self.deleted.truncate(before);
+                self.due = Some(now + RETRY_PAUSE);
+            }
+        }
+        self.truncate(now);
+        self.due.into_iter().chain(self.deleted.front().map(|(_, at)| *at)).min()
+    }
+
+    fn truncate(&mut self, now: Instant) {
+        let Some((file, _)) = self.deleted.front().filter(|(_, at)| *at <= now) else { return };
+        let rest = file.len().map_or(0, |len| len.saturating_sub(TRUNCATE_STEP_BYTES));
+        // Closing the file frees what is left of it.
+        if rest == 0 || file.set_len(rest).is_err() {
+            self.deleted.pop_front();
+        }
+        if let Some((_, at)) = self.deleted.front_mut() {
+            *at = (*at).max(now + TRUNCATE_PAUSE);
+        }
+    }
+}
+
 pub(crate) fn purge_files(options: &Options, recorded: LogIndex) {
-    if let Err(error) = purge_once(options, recorded) {
+    if let Err(error) = purge_once(options, recorded, drop) {
         tracing::warn!(error = with_causes(&error), "failed to purge files");
     }
 }
 
-fn purge_once(options: &Options, recorded: LogIndex) -> Result<(), wal::WalError> {
+fn purge_once(
+    options: &Options,
+    recorded: LogIndex,
+    keep: impl FnMut(Arc<dyn BlockFile>),
+) -> Result<(), wal::WalError> {
     let disk: &dyn Disk = options.disk.as_ref();
     let limit = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
     if options.max_wals > 0 {
-        log_names(&wal::purge(disk, &options.paths.wal, limit(options.max_wals))?);
+        log_names(&wal::purge(disk, &options.paths.wal, limit(options.max_wals), keep)?);
     }
     let snaps = SnapStore::new(options.disk.clone(), &options.paths.snap);
     if options.max_snapshots > 0 {
@@ -55,8 +131,33 @@ mod tests {
             snaps.save(&snapshot).unwrap();
         }
         let options = Options::alone(disk.clone(), paths, membership::ClusterVersion::new(3, 5));
-        purge_files(&Options { max_snapshots: 1, ..options }, LogIndex(15));
+        purge_once(&Options { max_snapshots: 1, ..options }, LogIndex(15), drop).unwrap();
         assert_eq!(files.map(|it| disk.exists(&it).unwrap()), [false, true, true, true]);
         assert_eq!([0, 15].map(|index| snaps.count_from(index).unwrap()), [2, 2]);
+    }
+
+    #[test]
+    fn segments_lose_their_names_then_shrink_in_steps_and_no_timer_stays() {
+        let (disk, paths) = (simdisk::SimDisk::new(0).disk(), disk::Paths::new("/".as_ref(), None));
+        [&paths.snap, &paths.wal].map(|dir| disk.create_dir_all(dir).unwrap());
+        let files = [0, 1, 2].map(|number| {
+            let path = paths.wal.join(format!("{number:016x}-{number:016x}.wal"));
+            let file = disk.open(&path, disk::OpenMode::CreateNew).unwrap();
+            file.allocate(64_000_000).unwrap();
+            file
+        });
+        let options = Options::alone(disk, paths, membership::ClusterVersion::new(3, 5));
+        let (options, start) = (Options { max_wals: 1, ..options }, Instant::now());
+        let mut purge = Purge::new(Duration::from_secs(1), start);
+        let (mut next, mut lens) = (Some(start), [64_000_000; 3]);
+        while let Some(now) = next {
+            next = purge.run(&options, LogIndex(0), now);
+            assert!(next.is_none_or(|at| at >= now + TRUNCATE_PAUSE));
+            let before = std::mem::replace(&mut lens, files.each_ref().map(|it| it.len().unwrap()));
+            let freed = before.iter().sum::<u64>() - lens.iter().sum::<u64>();
+            assert!(freed == 0 || (freed <= TRUNCATE_STEP_BYTES && now > start + READERS_GRACE));
+        }
+        assert_eq!(files.map(|it| it.has_name()), [false, false, true]);
+        assert_eq!(lens.map(|len| len <= TRUNCATE_STEP_BYTES), [true, true, false]);
     }
 }

@@ -207,14 +207,14 @@ fn purge_takes_what_was_released() {
     let sim = fresh(1);
     let mut wal = filled(&sim, 30);
     let disk = sim.disk();
-    assert_eq!(wal::purge(&*disk, dir(), 2).unwrap(), Vec::<String>::new());
+    assert_eq!(wal::purge(&*disk, dir(), 2, drop).unwrap(), Vec::<String>::new());
     // Segments start at 0, 7, 13, 19, 25, 31; the one that starts at 19 is kept.
     wal.release_to(20).unwrap();
-    let removed = wal::purge(&*disk, dir(), 2).unwrap();
+    let removed = wal::purge(&*disk, dir(), 2, drop).unwrap();
     assert_eq!(removed.len(), 3, "{removed:?}");
     assert_eq!(list(&*disk)[0], "0000000000000003-0000000000000013.wal");
     wal.release_to(1000).unwrap();
-    assert_eq!(wal::purge(&*disk, dir(), 0).unwrap().len(), 2);
+    assert_eq!(wal::purge(&*disk, dir(), 0, drop).unwrap().len(), 2);
     assert_eq!(list(&*disk).len(), 1);
     wal.append(&[entry(1, 31, "x")], None).unwrap();
     wal.flush(true).unwrap();

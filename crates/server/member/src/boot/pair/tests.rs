@@ -389,7 +389,10 @@ fn a_log_that_begins_later_needs_its_snapshot() {
     member.put_all("k", 1);
     member.booted.wal.release_to(snapshot.metadata.index).unwrap();
     drop(member);
-    assert_ne!(wal::purge(live.disk.as_ref(), Path::new("/wal"), 1).unwrap(), Vec::<String>::new());
+    assert_ne!(
+        wal::purge(live.disk.as_ref(), Path::new("/wal"), 1, drop).unwrap(),
+        Vec::<String>::new()
+    );
     assert_eq!(Running::open(&live, None).unwrap().revision(), 607);
 
     let early = options(&sim, "/early", Some("/wal"));
