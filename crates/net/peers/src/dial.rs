@@ -20,7 +20,7 @@ use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
-use tokio::task::JoinHandle;
+use tokio::sync::oneshot;
 
 use crate::api::BoxFuture;
 use crate::limits;
@@ -197,23 +197,28 @@ pub(crate) enum DialError {
     Timeout(Duration),
     #[error("exchange with peer")]
     Http(#[from] hyper::Error),
+    #[error("exchange with peer")]
+    Io(#[source] io::Error),
 }
 
-/// Aborts a task when dropped.
-#[derive(Debug)]
-pub(crate) struct AbortOnDrop(pub(crate) JoinHandle<()>);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
+/// Connects within `timeout`.
+pub(crate) async fn connect(
+    connector: &dyn Connector,
+    url: &PeerUrl,
+    timeout: Duration,
+) -> Result<BoxedIo, DialError> {
+    tokio::time::timeout(timeout, connector.connect(url))
+        .await
+        .map_err(|_elapsed| DialError::Timeout(timeout))?
+        .map_err(DialError::Connect)
 }
 
 /// A client connection, which serves one request at a time.
 pub(crate) struct Connection {
     sender: SendRequest<OutBody>,
     host: HeaderValue,
-    _driver: AbortOnDrop,
+    /// Dropping it ends the task that drives the connection.
+    _driver: oneshot::Sender<()>,
 }
 
 impl Connection {
@@ -224,18 +229,24 @@ impl Connection {
         timeout: Duration,
         stall: Duration,
     ) -> Result<Self, DialError> {
-        let io = tokio::time::timeout(timeout, connector.connect(url))
-            .await
-            .map_err(|_elapsed| DialError::Timeout(timeout))?
-            .map_err(DialError::Connect)?;
+        let io = connect(&**connector, url, timeout).await?;
         let io = TokioIo::new(TimedIo::new(io, stall));
         let (sender, connection) =
             Builder::new().title_case_headers(true).handshake::<_, OutBody>(io).await?;
-        // The error is ignored here, because the request on this connection fails with it too.
-        let driver = tokio::spawn(async move {
-            let _ended = connection.await;
+        let (driver, dropped) = oneshot::channel();
+        executor::spawn(async move {
+            tokio::select! {
+                // An error is ignored here, because the request on this connection fails with it too.
+                _ended = connection => {}
+                _dropped = dropped => {}
+            }
         });
-        Ok(Self { sender, host: url.host_header(), _driver: AbortOnDrop(driver) })
+        Ok(Self { sender, host: url.host_header(), _driver: driver })
+    }
+
+    /// Returns whether the connection is open, as far as is known.
+    pub(crate) fn is_open(&self) -> bool {
+        !self.sender.is_closed()
     }
 
     /// Sends a request and waits for the headers of the response.

@@ -40,6 +40,22 @@ pub(crate) fn request_headers(options: &Options) -> HeaderMap {
     headers
 }
 
+/// Returns the head of a request or response: the lines of `start`, and then `headers` with their
+/// names in Go's spelling.
+pub(crate) fn head(start: &str, headers: &HeaderMap) -> Vec<u8> {
+    let mut head = start.as_bytes().to_vec();
+    for (name, value) in headers {
+        let mut previous = b'-';
+        for byte in name.as_str().bytes() {
+            head.push(if previous == b'-' { byte.to_ascii_uppercase() } else { byte });
+            previous = byte;
+        }
+        head.extend([b": ", value.as_bytes(), b"\r\n"].into_iter().flatten());
+    }
+    head.extend_from_slice(b"\r\n");
+    head
+}
+
 /// Adds the headers that name the program of this member.
 pub(crate) fn name_release(options: &Options, headers: &mut HeaderMap) {
     headers.insert(SERVER_VERSION, value(&options.version));

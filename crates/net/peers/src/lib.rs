@@ -1,7 +1,8 @@
 //! etcd's peer protocol (rafthttp) over HTTP/1.1: streams, pipeline, snapshots and probes.
 //!
 //! Owns:       the connections to and from other members, their queues and counters.
-//! Uses:       `proto::raftpb` for the encoding, `tokio` and `hyper`; the member through [`PeerApi`].
+//! Uses:       `proto::raftpb` for the encoding, `executor`, `tokio` and `hyper`; the member through
+//!             [`PeerApi`].
 //! Never:      decisions about raft or membership; access to files, except through [`SnapshotSink`]
 //!             and [`SnapshotBody`] on blocking threads; waiting in [`Transport::send`].
 //! Invariants: every queue, body and connection has a limit (see `limits`). A message is either
@@ -27,7 +28,9 @@ mod peer;
 mod pipeline;
 mod probe;
 mod recent_warnings;
+mod rounds;
 mod server;
+mod shared_timer;
 mod snapshot;
 mod stream_reader;
 mod stream_writer;

@@ -13,6 +13,11 @@ pub const STREAM_BATCH_MESSAGES_MAX: usize = 2048;
 /// Size in bytes after which a batch is written even if more messages wait; limits the write
 /// buffer.
 pub const STREAM_BATCH_BYTES: usize = 1024 * 1024;
+/// Size in bytes up to which a buffer of a stream is kept while there is little traffic. An update of
+/// a typical size fits.
+pub const STREAM_BUFFER_KEPT_BYTES: usize = 8 * 1024;
+/// Size in bytes of one read from a stream. After so many bytes, other tasks get their turn.
+pub const STREAM_READ_BYTES_MAX: usize = 256 * 1024;
 /// Messages queued for the pipeline of one peer; further ones are dropped and the peer is reported
 /// as unreachable.
 pub const PIPELINE_QUEUE_MAX: usize = 64;
@@ -62,8 +67,13 @@ pub const PEER_URLS_MAX: usize = 32;
 /// Time without data after which a stream is closed; also the time limit for one read or write on
 /// the listener.
 pub const IO_TIMEOUT: Duration = Duration::from_secs(5);
-/// Interval of link heartbeats on an open stream.
-pub const LINK_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1667);
+/// Interval of the rounds in which silent streams get a link heartbeat.
+pub const LINK_ROUND_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a round waits for a message to go along with. Raft's heartbeats come more often.
+pub const LINK_ROUND_WAIT_MAX: Duration = Duration::from_millis(200);
+/// A stream that has carried data within this time needs no link heartbeat. So a stream is silent for
+/// at most half of [`IO_TIMEOUT`].
+pub const LINK_HEARTBEAT_SILENCE_MIN: Duration = Duration::from_millis(300);
 /// How long after the end of a stream a refused connection counts as a sign that the peer's process
 /// has exited. Later refusals contain no new information.
 pub const EXIT_DETECTION_MAX: Duration = Duration::from_secs(1);
@@ -85,8 +95,9 @@ pub const REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(300);
 pub const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time limit for the receiver to store a snapshot durably and respond.
 pub const SNAPSHOT_ANSWER_TIMEOUT: Duration = Duration::from_secs(300);
-/// Interval of round-trip probes.
-pub const PROBE_INTERVAL: Duration = Duration::from_secs(4);
+/// Rounds from one round-trip probe to the next. They must take less than [`IO_TIMEOUT`], after which
+/// the other side closes the connection of the probes.
+pub const ROUNDS_PER_PROBE: u64 = 2;
 /// TCP keep-alive interval of peer connections.
 pub const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 /// Pause after accepting a connection failed (for example without free file descriptors).

@@ -9,15 +9,15 @@
 //! Source:     docs/decisions/0025-elect-early-when-a-leader-exits.md.
 
 use std::io::ErrorKind;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::timeout;
 
 use crate::activity::lock;
 use crate::peer::PeerCore;
+use crate::shared_timer::SharedTimer;
 
 /// Number of heartbeat intervals without any data after which a leader's machine is tested.
 const SILENT_INTERVALS: u32 = 2;
@@ -30,24 +30,25 @@ const PATIENCE_FACTOR: u32 = 4;
 const FIRST_ROUND_TRIP: Duration = Duration::from_millis(10);
 
 /// What is known about the way to a peer.
-#[derive(Debug, Default)]
 pub(crate) struct Contact {
     heard_at: Mutex<Option<Instant>>,
     round_trip: Mutex<Option<Duration>>,
-    heartbeat: Notify,
+    /// Whether the peer has sent a heartbeat since it was last tested.
+    is_watched: AtomicBool,
+    /// Fires when a watched peer has been silent for too long. All data from it moves this timer on.
+    silence: SharedTimer,
 }
 
 impl Contact {
-    /// Records that data has arrived from the peer.
-    pub(crate) fn heard(&self) {
-        *lock(&self.heard_at) = Some(Instant::now());
+    pub(crate) fn new(silence: SharedTimer) -> Self {
+        let (heard_at, round_trip, is_watched) = Default::default();
+        Self { heard_at, round_trip, is_watched, silence }
     }
 
-    /// Records how long a request took on an open connection. A slow answer at most doubles the
-    /// estimate, because a lost packet or a busy peer says little about the way to it.
+    /// Records how long a request took on an open connection.
     pub(crate) fn answered_in(&self, took: Duration) {
         let mut estimate = lock(&self.round_trip);
-        *estimate = Some(took.min(2 * estimate.unwrap_or(FIRST_ROUND_TRIP)));
+        *estimate = Some(next_estimate(*estimate, took));
     }
 
     fn round_trip(&self) -> Duration {
@@ -59,35 +60,48 @@ impl Contact {
     }
 }
 
-/// Records a raft heartbeat, which only leaders send.
-pub(crate) fn note_heartbeat(core: &PeerCore) {
-    core.shared.heartbeat_from.store(core.id.0, Ordering::Relaxed);
-    core.contact.heartbeat.notify_one();
+/// Returns the round trip after another answer. A slow one at most doubles the estimate, because a
+/// lost packet or a busy peer says little about the way to it.
+fn next_estimate(estimate: Option<Duration>, took: Duration) -> Duration {
+    took.min(2 * estimate.unwrap_or(FIRST_ROUND_TRIP))
 }
 
-/// Watches a peer whenever it leads, until the task is aborted.
+/// Records a raft heartbeat, which only leaders send. [`note_data`] must follow.
+pub(crate) fn note_heartbeat(core: &PeerCore) {
+    core.shared.heartbeat_from.store(core.id.0, Ordering::Relaxed);
+    core.contact.is_watched.store(true, Ordering::Relaxed);
+}
+
+/// Records that data has arrived from the peer.
+pub(crate) fn note_data(core: &PeerCore, now: Instant) {
+    let Some(interval) = core.shared.options.network.heartbeat_interval else { return };
+    let mut heard_at = lock(&core.contact.heard_at);
+    *heard_at = Some(now);
+    if core.contact.is_watched.load(Ordering::Relaxed) && leads(core) {
+        core.contact.silence.set(now + SILENT_INTERVALS * interval);
+    }
+}
+
+fn leads(core: &PeerCore) -> bool {
+    core.shared.heartbeat_from.load(Ordering::Relaxed) == core.id.0
+}
+
+/// Watches a peer whenever it leads, until the task is cancelled.
 pub(crate) async fn run(core: Arc<PeerCore>, heartbeat_interval: Duration) {
     let contact = &core.contact;
     loop {
-        contact.heartbeat.notified().await;
-        while core.shared.heartbeat_from.load(Ordering::Relaxed) == core.id.0
-            && let Some(heard_at) = contact.heard_at()
-        {
-            sleep_until(heard_at + SILENT_INTERVALS * heartbeat_interval).await;
-            let is_silent = || contact.heard_at() == Some(heard_at);
-            let still_leads = core.shared.heartbeat_from.load(Ordering::Relaxed) == core.id.0;
-            if !still_leads || !is_silent() {
-                continue;
-            }
-            // This consumes the notice of an earlier heartbeat.
-            std::pin::pin!(contact.heartbeat.notified()).enable();
-            if !is_unreachable(&core, heartbeat_interval / 2).await {
-                tracing::info!(peer = %core.id, "the last leader is silent, but its machine answers");
-            } else if is_silent() {
-                tracing::warn!(peer = %core.id, "the last leader's machine does not answer");
-                core.shared.api.exited(core.id);
-            }
-            break;
+        contact.silence.fired().await;
+        let heard_at = contact.heard_at();
+        let is_silent = |at: Instant| at.elapsed() >= SILENT_INTERVALS * heartbeat_interval;
+        if !leads(&core) || !heard_at.is_some_and(is_silent) {
+            continue;
+        }
+        contact.is_watched.store(false, Ordering::Relaxed);
+        if !is_unreachable(&core, heartbeat_interval / 2).await {
+            tracing::info!(peer = %core.id, "the last leader is silent, but its machine answers");
+        } else if contact.heard_at() == heard_at {
+            tracing::warn!(peer = %core.id, "the last leader's machine does not answer");
+            core.shared.api.exited(core.id);
         }
     }
 }
@@ -116,9 +130,9 @@ mod tests {
         let table: [(&[u64], u64); 4] =
             [(&[2000, 2000, 2000], 80), (&[1000, 2], 2), (&[2, 1000], 4), (&[20, 70, 70], 70)];
         for (answers_ms, expected_ms) in table {
-            let contact = Contact::default();
-            answers_ms.iter().for_each(|ms| contact.answered_in(Duration::from_millis(*ms)));
-            assert_eq!(contact.round_trip(), Duration::from_millis(expected_ms), "{answers_ms:?}");
+            let answers = answers_ms.iter().map(|ms| Duration::from_millis(*ms));
+            let estimate = answers.fold(None, |it, took| Some(next_estimate(it, took)));
+            assert_eq!(estimate, Some(Duration::from_millis(expected_ms)), "{answers_ms:?}");
         }
     }
 }

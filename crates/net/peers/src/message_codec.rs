@@ -106,6 +106,13 @@ impl Decoder {
     pub fn is_empty(&self) -> bool {
         self.buffer.is_empty()
     }
+
+    /// Frees the buffer, unless it holds a part of a message.
+    pub fn shrink(&mut self) {
+        if self.is_empty() {
+            self.buffer = BytesMut::new();
+        }
+    }
 }
 
 /// Removes an 8-byte number from the buffer.

@@ -154,6 +154,13 @@ impl Decoder {
         self.buffer.is_empty() && matches!(self.state, State::Start)
     }
 
+    /// Frees the buffer, unless it holds a part of a record.
+    pub fn shrink(&mut self) {
+        if self.buffer.is_empty() {
+            self.buffer = BytesMut::new();
+        }
+    }
+
     fn start(&mut self) -> Result<Step, StreamError> {
         let Some(kind) = self.buffer.first().copied() else { return Ok(Step::NeedBytes) };
         self.buffer.advance(1);

@@ -13,9 +13,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use executor::{Executor, Priority, Task};
 use proto::raftpb::{Message, MessageType};
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinSet;
 use types::NodeId;
 
@@ -25,6 +26,8 @@ use crate::appends::Flow;
 use crate::dial::{Connection, DialError, PeerUrl};
 use crate::lost_host::{self, Contact};
 use crate::recent_warnings::RecentWarnings;
+use crate::rounds::Round;
+use crate::shared_timer::SharedTimer;
 use crate::stats::{PeerStats, Registry};
 use crate::stream_writer::StreamSlot;
 use crate::url_picker::UrlPicker;
@@ -35,7 +38,10 @@ use queue::Refused;
 pub(crate) struct Shared {
     pub(crate) options: Options,
     pub(crate) api: Arc<dyn PeerApi>,
+    /// Runs the pipeline and outgoing snapshots.
     pub(crate) runtime: Handle,
+    /// Runs streams, probes and accepted connections.
+    pub(crate) executor: Executor,
     pub(crate) stats: Registry,
     pub(crate) appends_out: Flow,
     pub(crate) appends_in: Flow,
@@ -70,6 +76,9 @@ pub(crate) enum StreamKind {
 }
 
 impl StreamKind {
+    /// Append messages go first, because a follower has to sync their entries.
+    pub(crate) const ALL: [Self; 2] = [Self::Append, Self::Message];
+
     /// Returns the name of the stream type in the URL path.
     pub(crate) fn path(self) -> &'static str {
         match self {
@@ -87,6 +96,7 @@ pub(crate) struct PeerCore {
     pub(crate) activity: Activity,
     pub(crate) contact: Contact,
     pub(crate) stats: Arc<PeerStats>,
+    pub(crate) probe_due: Notify,
     append_slot: StreamSlot,
     message_slot: StreamSlot,
 }
@@ -142,6 +152,7 @@ pub(crate) struct Peer {
     pipeline: queue::Sender,
     relation: Relation,
     tasks: Mutex<JoinSet<()>>,
+    _executor_tasks: Vec<Task<()>>,
 }
 
 impl Peer {
@@ -156,26 +167,31 @@ impl Peer {
             shared: Arc::clone(shared),
             picker: UrlPicker::new(urls),
             activity: Activity::default(),
-            contact: Contact::default(),
+            contact: Contact::new(SharedTimer::new(&shared.executor)),
+            probe_due: Notify::new(),
             stats: shared.stats.register(id),
             append_slot: StreamSlot::default(),
             message_slot: StreamSlot::default(),
         });
         let mut tasks = JoinSet::new();
         let pipeline = pipeline::start(&core, &mut tasks);
+        let (executor, mut running) = (&shared.executor, Vec::new());
         if relation == Relation::Member {
-            for kind in [StreamKind::Append, StreamKind::Message] {
-                tasks.spawn_on(stream_reader::run(Arc::clone(&core), kind), &shared.runtime);
+            for kind in StreamKind::ALL {
+                let reader = stream_reader::run(Arc::clone(&core), kind);
+                running.push(executor.spawn(Priority::Normal, reader));
             }
-            tasks.spawn_on(probe::run(Arc::clone(&core)), &shared.runtime);
+            running.push(executor.spawn(Priority::Normal, probe::run(Arc::clone(&core))));
             if let Some(interval) = shared.options.network.heartbeat_interval {
-                tasks.spawn_on(lost_host::run(Arc::clone(&core), interval), &shared.runtime);
+                let watch = lost_host::run(Arc::clone(&core), interval);
+                running.push(executor.spawn(Priority::Urgent, watch));
             }
         }
-        Self { core, pipeline, relation, tasks: Mutex::new(tasks) }
+        Self { core, pipeline, relation, tasks: Mutex::new(tasks), _executor_tasks: running }
     }
 
-    /// Queues a message on an open stream, or on the pipeline if there is none.
+    /// Queues a message on an open stream until [`Peer::flush`], or on the pipeline if there is no
+    /// stream.
     pub(crate) fn send(&self, message: Message) -> Result<(), Dropped> {
         let kinds: &[StreamKind] = match (self.relation, message.message_type) {
             (Relation::Remote, _) => &[],
@@ -185,7 +201,7 @@ impl Peer {
         let is_append = message.message_type == MessageType::App;
         let mut message = message;
         for &kind in kinds {
-            match self.core.slot(kind).try_send(message) {
+            match self.core.slot(kind).push(message) {
                 Ok(()) => return Ok(()),
                 Err(Refused::Detached(returned)) => message = *returned,
                 Err(Refused::Full) => {
@@ -198,6 +214,23 @@ impl Peer {
             self.core.dropped(is_append);
             Dropped
         })
+    }
+
+    /// Writes the messages that are queued on the streams, with one write for each stream.
+    pub(crate) fn flush(&self) {
+        for kind in StreamKind::ALL {
+            self.core.slot(kind).flush(&self.core);
+        }
+    }
+
+    /// Sends the link heartbeats and the probe of a round.
+    pub(crate) fn keep_open(&self, round: Round) {
+        for kind in StreamKind::ALL {
+            self.core.slot(kind).keep_open(&self.core, round.now);
+        }
+        if round.has_probes {
+            self.core.probe_due.notify_one();
+        }
     }
 
     /// Sends a snapshot in a separate task, which also reports the result.
@@ -213,7 +246,7 @@ impl Drop for Peer {
     fn drop(&mut self) {
         // Dropping the peer ends its tasks, but its streams are responses of the server and must be
         // closed.
-        for kind in [StreamKind::Append, StreamKind::Message] {
+        for kind in StreamKind::ALL {
             self.core.slot(kind).close();
         }
         if self.core.activity.since().is_some() {

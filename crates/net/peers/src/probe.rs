@@ -1,28 +1,35 @@
 //! Measures round-trip times with `GET /raft/probing` every few seconds.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use http::{Request, StatusCode, Uri};
-use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::dial::{full, read_up_to};
+use crate::dial::{Connection, PeerUrl, full, read_up_to};
 use crate::limits;
 use crate::peer::PeerCore;
 
-/// Sends probes until the task is aborted. A failed probe is ignored, because streams and pipeline
-/// decide whether the peer is active.
+/// Sends a probe now and whenever one is due, until the task is cancelled. A failed probe is
+/// ignored, because streams and pipeline decide whether the peer is active.
 pub(crate) async fn run(core: Arc<PeerCore>) {
-    let mut ticks = interval(limits::PROBE_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // A TLS handshake costs more than all else that an idle member does between two probes.
+    let mut kept = None;
     loop {
-        ticks.tick().await;
-        probe(&core).await;
+        kept = probe(&core, kept).await;
+        core.probe_due.notified().await;
     }
 }
 
-async fn probe(core: &PeerCore) -> Option<()> {
+/// Returns the connection if it can be used again.
+async fn probe(
+    core: &PeerCore,
+    kept: Option<(PeerUrl, Connection)>,
+) -> Option<(PeerUrl, Connection)> {
     let url = core.picker.pick()?;
-    let mut connection = core.dial(&url, limits::IO_TIMEOUT).await.ok()?;
+    let mut connection = match kept {
+        Some((to, connection)) if to == url && connection.is_open() => connection,
+        _ => core.dial(&url, limits::IO_TIMEOUT).await.ok()?,
+    };
     let mut request = Request::new(full(""));
     *request.uri_mut() = Uri::from_static("/raft/probing");
     let started = Instant::now();
@@ -33,5 +40,5 @@ async fn probe(core: &PeerCore) -> Option<()> {
     if found {
         core.stats.round_trips.observe(started.elapsed());
     }
-    Some(())
+    Some((url, connection))
 }

@@ -15,22 +15,23 @@ mod snapshot;
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::Pin;
 use std::sync::Arc;
 
+use executor::Priority;
 use http::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, UnixListener};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::api::BoxFuture;
 use crate::dial::{BoxedIo, set_socket_options};
 use crate::limits;
+use crate::stream_writer::{self, Granted};
 use crate::timed_io::TimedIo;
 use crate::transport::{STOP_PATIENCE, Transport};
 
@@ -61,7 +62,25 @@ impl From<UnixListener> for PeerListener {
     }
 }
 
-type Accepted = (BoxedIo, Option<SocketAddr>);
+/// An accepted socket that no runtime watches yet.
+enum Accepted {
+    Tcp(std::net::TcpStream, SocketAddr),
+    Unix(std::os::unix::net::UnixStream),
+}
+
+impl Accepted {
+    /// Lets the runtime of the calling task watch the socket, and secures the connection.
+    async fn open(self, handshake: Option<Arc<dyn Handshake>>) -> Option<BoxedIo> {
+        let (io, remote): (BoxedIo, _) = match self {
+            Self::Tcp(stream, from) => (Box::new(TcpStream::from_std(stream).ok()?), Some(from)),
+            Self::Unix(stream) => (Box::new(UnixStream::from_std(stream).ok()?), None),
+        };
+        match handshake {
+            Some(handshake) => handshake.accept(io, remote).await,
+            None => Some(io),
+        }
+    }
+}
 
 impl PeerListener {
     async fn accept(&self) -> io::Result<Accepted> {
@@ -73,11 +92,11 @@ impl PeerListener {
                 if let Err(error) = set_socket_options(&stream) {
                     tracing::debug!(%error, "set options of an accepted connection");
                 }
-                Ok((Box::new(stream), Some(address)))
+                Ok(Accepted::Tcp(stream.into_std()?, address))
             }
             Self::Unix(listener) => {
                 let (stream, _address) = listener.accept().await?;
-                Ok((Box::new(stream), None))
+                Ok(Accepted::Unix(stream.into_std()?))
             }
         }
     }
@@ -99,18 +118,14 @@ pub(crate) async fn serve(
             Some(_ended) = connections.join_next() => continue,
             accepted = accept(&listener, &places) => accepted,
         };
-        let Some((place, (io, remote))) = accepted else { continue };
-        let (transport, handshake) = (transport.clone(), handshake.clone());
-        connections.spawn(async move {
-            let secured = match handshake {
-                Some(handshake) => handshake.accept(io, remote).await,
-                None => Some(io),
-            };
-            if let Some(io) = secured {
-                serve_connection(transport, io).await;
+        let Some((place, socket)) = accepted else { continue };
+        let (serving, handshake) = (transport.clone(), handshake.clone());
+        connections.spawn(transport.shared().executor.spawn(Priority::Normal, async move {
+            if let Some(io) = socket.open(handshake).await {
+                serve_connection(serving, io).await;
             }
             drop(place);
-        });
+        }));
     }
     drop(listener);
     drop(stopped);
@@ -137,32 +152,44 @@ async fn accept(
     }
 }
 
-/// Serves one connection, which may come from another listener, for example one with TLS.
-pub(crate) async fn serve_connection<T>(transport: Transport, io: T)
-where
-    T: AsyncRead + AsyncWrite + Send + Unpin,
-{
+/// Serves the requests of one connection. A stream takes the connection over until it ends.
+async fn serve_connection(transport: Transport, io: BoxedIo) {
     let write_timeout = transport.shared().options.network.write_timeout;
+    let executor = transport.shared().executor.clone();
     let mut draining = transport.draining();
+    let (grant, mut granted) = mpsc::channel(1);
     let service = service_fn(move |request: Request<Incoming>| {
-        let transport = transport.clone();
-        async move { Ok::<_, Infallible>(requests::answer(transport, request).await) }
+        let (transport, grant) = (transport.clone(), grant.clone());
+        Box::pin(async move {
+            let mut reply = requests::answer(transport, request).await;
+            let Some(stream) = reply.extensions_mut().remove::<Granted>() else {
+                return Ok::<_, Infallible>(reply);
+            };
+            drop(grant.try_send((stream, reply.into_parts().0.headers)));
+            std::future::pending().await
+        })
     });
-    let connection = http1::Builder::new()
+    let mut connection = http1::Builder::new()
         .title_case_headers(true)
         .timer(TokioTimer::new())
         .header_read_timeout(limits::IO_TIMEOUT)
         .serve_connection(TokioIo::new(TimedIo::new(io, write_timeout)), service);
-    let mut connection = pin!(connection);
-    let ended = tokio::select! {
-        biased;
-        () = async { drop(draining.wait_for(|draining| *draining).await) } => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
+    let mut is_draining = false;
+    let (stream, headers) = loop {
+        tokio::select! {
+            biased;
+            () = async { drop(draining.wait_for(|it| *it).await) }, if !is_draining => {}
+            ended = &mut connection => {
+                if let Err(error) = ended {
+                    tracing::debug!(%error, "peer connection ended");
+                }
+                return;
+            }
+            Some(granted) = granted.recv() => break granted,
         }
-        ended = connection.as_mut() => ended,
+        is_draining = true;
+        Pin::new(&mut connection).graceful_shutdown();
     };
-    if let Err(error) = ended {
-        tracing::debug!(%error, "peer connection ended");
-    }
+    let io = connection.into_parts().io.into_inner().into_inner();
+    executor.spawn(Priority::Urgent, stream_writer::run(stream, headers, io)).await;
 }

@@ -1,29 +1,32 @@
 //! The receiving end of a stream: connects to the peer repeatedly, and reads its messages.
 //!
-//! Owns:       one task per peer and type of stream.
-//! Uses:       the codecs, `dial`, `inbound`.
+//! Owns:       for each peer and type of stream, a task that connects and an urgent one that reads.
+//! Uses:       the codecs, `dial`, `inbound`; not hyper, which would add a task and a channel.
 //! Never:      sends raft messages.
 //! Invariants: two attempts to connect are at least [`limits::REDIAL_INTERVAL`] apart; a stream
 //!             without data for the read timeout is closed.
 //! Source:     peer-protocol.md 4.
 
+mod body;
+mod messages;
+mod response;
+
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::{Request, Response, StatusCode};
-use http_body_util::BodyExt;
-use hyper::body::Incoming;
-use proto::raftpb::{Message, MessageType};
-use tokio::time::{Instant, sleep_until};
+use executor::Priority;
+use http::{StatusCode, header};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::activity::LastStream;
 use crate::client::with_causes;
-use crate::dial::{Connection, DialError, PeerUrl, full, read_up_to};
+use crate::dial::{self, DialError, PeerUrl};
 use crate::headers::{self, MajorMinor};
+use crate::limits;
 use crate::message_codec::StreamError;
 use crate::peer::{PeerCore, StreamKind};
-use crate::{inbound, limits, lost_host, message_codec, msgapp_codec};
+use response::Response;
 
 /// How a stream ended.
 #[derive(Debug, thiserror::Error)]
@@ -41,7 +44,7 @@ enum Ended {
     #[error("no data on the stream for {0:?}")]
     Silent(Duration),
     #[error("connection of stream broke")]
-    Broken(#[source] hyper::Error),
+    Broken(#[source] io::Error),
     #[error("stream ended inside a message")]
     CutShort,
     #[error("stream cannot be decoded")]
@@ -65,7 +68,7 @@ impl Ended {
     }
 }
 
-/// Keeps a stream from the peer open until the task is aborted.
+/// Keeps a stream from the peer open until the task is cancelled.
 pub(crate) async fn run(core: Arc<PeerCore>, kind: StreamKind) {
     let mut logged = None;
     let mut lost_at: Option<Instant> = None;
@@ -124,8 +127,8 @@ fn log_down(core: &PeerCore, kind: StreamKind, down: Down, logged: &mut Option<D
 }
 
 /// Connects once, and reads messages until the stream ends.
-async fn session(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Ended {
-    let (connection, response) = match dial(core, kind, url).await {
+async fn session(core: &Arc<PeerCore>, kind: StreamKind, url: &PeerUrl) -> Ended {
+    let response = match open(core, kind, url).await {
         Ok(opened) => opened,
         Err(ended) => {
             core.failed(url, &with_causes(&ended));
@@ -135,8 +138,8 @@ async fn session(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Ended {
     core.activity.note(LastStream::Opened);
     core.activity.activate(core.id);
     core.picker.reached(url);
-    let ended = read(core, kind, response.into_body()).await;
-    drop(connection);
+    let read = messages::read(Arc::clone(core), kind, response);
+    let ended = core.shared.executor.spawn(Priority::Urgent, read).await;
     if matches!(ended, Ended::Closed) {
         core.activity.note(LastStream::Closed(Instant::now().into_std()));
     } else {
@@ -147,24 +150,22 @@ async fn session(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Ended {
     ended
 }
 
-async fn dial(
-    core: &PeerCore,
-    kind: StreamKind,
-    url: &PeerUrl,
-) -> Result<(Connection, Response<Incoming>), Ended> {
+async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Response, Ended> {
     let options = &core.shared.options;
-    let mut connection = core.dial(url, limits::IO_TIMEOUT).await?;
-    let mut request = Request::new(full(""));
-    let path = format!("/raft/stream/{}/{}", kind.path(), options.local_id);
-    *request.uri_mut() = path.parse().unwrap_or_default();
-    *request.headers_mut() = headers::request_headers(options);
-    request.headers_mut().insert(headers::RAFT_TO, headers::value(&core.id.to_string()));
+    let io = dial::connect(&*options.network.connector, url, core.shared.dial_timeout()).await?;
+    let mut fields = headers::request_headers(options);
+    fields.insert(headers::RAFT_TO, headers::value(&core.id.to_string()));
+    fields.insert(header::HOST, url.host_header());
+    let start = format!("GET /raft/stream/{}/{} HTTP/1.1\r\n", kind.path(), options.local_id);
+    let request = headers::head(&start, &fields);
     let sent = Instant::now();
-    let response = connection.send_within(request, limits::IO_TIMEOUT).await?;
+    let answered = timeout(limits::IO_TIMEOUT, Response::to(&request, io)).await;
+    let answered = answered.map_err(|_elapsed| DialError::Timeout(limits::IO_TIMEOUT))?;
+    let (head, response) = answered.map_err(DialError::Io)?;
     core.contact.answered_in(sent.elapsed());
 
-    let status = response.status();
-    let version = headers::peer_version(response.headers());
+    let status = head.status;
+    let version = headers::peer_version(&head.headers);
     let local = MajorMinor::parse(&options.version);
     let supported = match (version, local) {
         (Some(version), Some(local)) => version.supports_streams(local),
@@ -173,102 +174,17 @@ async fn dial(
     match status {
         StatusCode::GONE => Err(Ended::Removed),
         StatusCode::OK if supported => {
-            if let Some(release) = headers::release(response.headers()) {
+            if let Some(release) = headers::release(&head.headers) {
                 core.shared.api.release_seen(core.id, release);
             }
-            Ok((connection, response))
+            Ok(response)
         }
         StatusCode::OK => Err(Ended::Unsupported),
         _ => {
-            let text = read_up_to(response.into_body(), limits::ERROR_BODY_BYTES_MAX).await;
-            let text = text.unwrap_or_default();
+            let text = response.read_up_to(limits::ERROR_BODY_BYTES_MAX);
+            let text = timeout(limits::IO_TIMEOUT, text).await.ok().flatten().unwrap_or_default();
             let text = String::from_utf8_lossy(&text).trim_end().to_owned();
             Err(Ended::Refused { status, text })
-        }
-    }
-}
-
-enum Decoder {
-    Append(msgapp_codec::Decoder),
-    Message(message_codec::Decoder),
-}
-
-impl Decoder {
-    fn new(core: &PeerCore, kind: StreamKind) -> Self {
-        let limit = limits::MESSAGE_BYTES_MAX;
-        match kind {
-            StreamKind::Append => {
-                let local = core.shared.options.local_id;
-                Self::Append(msgapp_codec::Decoder::new(local, core.id, limit))
-            }
-            StreamKind::Message => Self::Message(message_codec::Decoder::new(limit)),
-        }
-    }
-
-    fn push(&mut self, chunk: &[u8]) {
-        match self {
-            Self::Append(decoder) => decoder.push(chunk),
-            Self::Message(decoder) => decoder.push(chunk),
-        }
-    }
-
-    /// Returns the next message that is not a link heartbeat.
-    fn next_message(&mut self) -> Result<Option<Message>, StreamError> {
-        loop {
-            let message = match self {
-                Self::Append(decoder) => return decoder.next_message(),
-                Self::Message(decoder) => decoder.next_message()?,
-            };
-            match message {
-                Some(message) if message_codec::is_link_heartbeat(&message) => {}
-                other => return Ok(other),
-            }
-        }
-    }
-
-    fn is_empty(&self) -> bool {
-        match self {
-            Self::Append(decoder) => decoder.is_empty(),
-            Self::Message(decoder) => decoder.is_empty(),
-        }
-    }
-}
-
-async fn read(core: &PeerCore, kind: StreamKind, mut body: Incoming) -> Ended {
-    let mut decoder = Decoder::new(core, kind);
-    // Number of bytes received since the last append message.
-    let mut bytes = 0;
-    loop {
-        let limit = core.shared.options.network.read_timeout;
-        let frame = match tokio::time::timeout(limit, body.frame()).await {
-            Err(_elapsed) => return Ended::Silent(limit),
-            Ok(None) if decoder.is_empty() => return Ended::Closed,
-            Ok(None) => return Ended::CutShort,
-            Ok(Some(Err(error))) => return Ended::Broken(error),
-            Ok(Some(Ok(frame))) => frame,
-        };
-        let Ok(data) = frame.into_data() else { continue };
-        core.stats.received_bytes.add(data.len());
-        core.contact.heard();
-        decoder.push(&data);
-        bytes += data.len();
-        let mut appends = 0;
-        loop {
-            match decoder.next_message() {
-                Ok(Some(message)) => {
-                    appends += usize::from(message.message_type == MessageType::App);
-                    if message.message_type == MessageType::Heartbeat {
-                        lost_host::note_heartbeat(core);
-                    }
-                    inbound::from_stream(&*core.shared.api, &core.stats, message);
-                }
-                Ok(None) => break,
-                Err(error) => return error.into(),
-            }
-        }
-        core.shared.appends_in.note(appends, bytes);
-        if appends > 0 || decoder.is_empty() {
-            bytes = 0;
         }
     }
 }

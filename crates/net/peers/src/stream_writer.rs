@@ -1,204 +1,162 @@
 //! The sending end of a stream: the endless body of the response to a peer's GET request.
 //!
-//! Owns:       the queue of the current stream; the encoder of each connection.
-//! Uses:       the codecs.
-//! Never:      writes to the socket; hyper requests data, and stops when the socket is full.
+//! Whoever sends a message also writes it to the socket. The task of a stream only finishes writes
+//! that did not fit, and notices the end of the connection.
+//!
+//! Owns:       the current stream of each type, with its connection and its task.
+//! Uses:       `outlet`.
+//! Never:      waits for a socket in a call of the sender.
 //! Invariants: there is at most one current stream of each type; a replaced stream sends no further
 //!             messages.
 //! Source:     peer-protocol.md 4, 4.3.
 
-use std::io;
-use std::pin::Pin;
+mod outlet;
+
+use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
+use std::time::Instant;
 
-use bytes::Bytes;
-use http_body::{Body, Frame};
+use executor::Timer;
+use http::Version;
 use proto::raftpb::Message;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use crate::activity::lock;
-use crate::appends;
-use crate::peer::queue::{self, Refused};
+use crate::dial::BoxedIo;
+use crate::headers;
+use crate::peer::queue::Refused;
 use crate::peer::{PeerCore, StreamKind};
-use crate::{limits, message_codec, msgapp_codec};
+use outlet::{Framing, Outlet, Progress};
 
 /// Holds the current stream of one type.
-#[derive(Debug, Default)]
-pub(crate) struct StreamSlot(Mutex<Attached>);
+#[derive(Default)]
+pub(crate) struct StreamSlot(Mutex<Slot>);
 
-#[derive(Debug, Default)]
-struct Attached {
-    /// Number of the current stream, so that a connection can tell whether its stream was replaced.
-    generation: u64,
-    queue: Option<queue::Sender>,
+#[derive(Default)]
+struct Slot {
+    current: Option<Arc<Mutex<Outlet>>>,
+    /// Whether the peer was removed, so that no stream may be attached any more.
+    is_closed: bool,
 }
 
 impl StreamSlot {
-    pub(crate) fn try_send(&self, message: Message) -> Result<(), Refused> {
-        let attached = lock(&self.0);
-        let Some(queue) = &attached.queue else { return Err(Refused::Detached(Box::new(message))) };
-        queue.try_send(message)
+    /// Queues a message until [`StreamSlot::flush`].
+    pub(crate) fn push(&self, message: Message) -> Result<(), Refused> {
+        match &lock(&self.0).current {
+            Some(outlet) => lock(outlet).push(message),
+            None => Err(Refused::Detached(Box::new(message))),
+        }
+    }
+
+    /// Writes the queued messages, as far as that is possible without waiting.
+    pub(crate) fn flush(&self, core: &PeerCore) {
+        if let Some(outlet) = &lock(&self.0).current {
+            lock(outlet).flush(core);
+        }
+    }
+
+    /// Writes a link heartbeat, unless the stream has just carried data.
+    pub(crate) fn keep_open(&self, core: &PeerCore, now: Instant) {
+        if let Some(outlet) = &lock(&self.0).current {
+            lock(outlet).keep_open(core, now);
+        }
     }
 
     pub(crate) fn is_attached(&self) -> bool {
-        lock(&self.0).queue.is_some()
+        lock(&self.0).current.is_some()
     }
 
-    /// Closes the current stream, if there is one.
+    /// Ends the current stream, and any that is attached later.
     pub(crate) fn close(&self) {
-        let mut attached = lock(&self.0);
-        attached.generation += 1;
-        attached.queue = None;
-    }
-
-    fn attach(&self) -> (u64, queue::Receiver) {
-        let (sender, receiver) =
-            queue::bounded(limits::STREAM_QUEUE_MAX, limits::STREAM_QUEUE_BYTES_MAX);
-        let mut attached = lock(&self.0);
-        attached.generation += 1;
-        attached.queue = Some(sender);
-        (attached.generation, receiver)
-    }
-
-    fn is_current(&self, generation: u64) -> bool {
-        lock(&self.0).generation == generation
-    }
-
-    /// Removes the stream with the number `generation`, unless a newer one has replaced it. Returns
-    /// whether it was still the current stream.
-    fn detach(&self, generation: u64) -> bool {
-        let mut attached = lock(&self.0);
-        let current = attached.generation == generation;
-        if current {
-            attached.queue = None;
-        }
-        current
-    }
-}
-
-#[derive(Debug)]
-enum Encoder {
-    Append(msgapp_codec::Encoder),
-    Message,
-}
-
-impl Encoder {
-    fn encode(&mut self, message: &Message, out: &mut Vec<u8>) {
-        match self {
-            Self::Append(encoder) => encoder.encode(message, out),
-            Self::Message => message_codec::encode(message, out),
+        let mut slot = lock(&self.0);
+        slot.is_closed = true;
+        if let Some(outlet) = slot.current.take() {
+            lock(&outlet).end();
         }
     }
 
-    fn encode_heartbeat(&self, out: &mut Vec<u8>) {
-        match self {
-            Self::Append(encoder) => encoder.encode_heartbeat(out),
-            Self::Message => message_codec::encode_heartbeat(out),
+    fn attach(&self, outlet: &Arc<Mutex<Outlet>>) {
+        let mut slot = lock(&self.0);
+        let outlet = Arc::clone(outlet);
+        let ending = if slot.is_closed { Some(outlet) } else { slot.current.replace(outlet) };
+        if let Some(ending) = ending {
+            lock(&ending).end();
         }
+    }
+
+    /// Removes a stream, unless a newer one has replaced it. Returns whether it was still current.
+    fn detach(&self, outlet: &Arc<Mutex<Outlet>>) -> bool {
+        lock(&self.0).current.take_if(|current| Arc::ptr_eq(current, outlet)).is_some()
     }
 }
 
-/// The response body of one stream.
-pub(crate) struct StreamBody {
+/// A request for a stream that has passed all checks.
+#[derive(Clone)]
+pub(crate) struct Granted {
+    pub(crate) core: Arc<PeerCore>,
+    pub(crate) kind: StreamKind,
+    /// The version of the request. Some proxies use HTTP/1.0, which has no chunks.
+    pub(crate) version: Version,
+}
+
+/// Answers a request with a stream, which replaces an older one of its type. Returns when the
+/// stream has ended.
+pub(crate) async fn run(granted: Granted, headers: http::HeaderMap, io: BoxedIo) {
+    let Granted { core, kind, version } = granted;
+    let (framing, start) = match version {
+        Version::HTTP_10 => (Framing::Plain, "HTTP/1.0 200 OK\r\n"),
+        _ => (Framing::Chunked, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n"),
+    };
+    let date = httpdate::fmt_http_date(std::time::SystemTime::now());
+    let head = headers::head(&format!("{start}Connection: close\r\nDate: {date}\r\n"), &headers);
+    let outlet = Arc::new(Mutex::new(Outlet::new(io, kind, framing, head)));
+    core.slot(kind).attach(&outlet);
+    tracing::info!(peer = %core.id, stream = kind.path(), "opened stream to peer");
+    let stall = core.shared.executor.timer();
+    let mut stream = Stream { core, kind, outlet, stall, is_stalled: false };
+    if let Err(error) = poll_fn(|cx| stream.poll(cx)).await {
+        tracing::debug!(%error, "peer connection ended");
+    }
+}
+
+/// The task's share of a stream. Dropping it detaches the stream.
+struct Stream {
     core: Arc<PeerCore>,
     kind: StreamKind,
-    generation: u64,
-    queue: queue::Receiver,
-    encoder: Encoder,
-    heartbeat: Interval,
-    /// The last entry that was sent on this stream.
-    sent: appends::Position,
+    outlet: Arc<Mutex<Outlet>>,
+    /// Fires when the socket has taken nothing for the write timeout.
+    stall: Timer,
+    is_stalled: bool,
 }
 
-impl StreamBody {
-    /// Creates a stream and makes it the current one of its type. An older stream is replaced.
-    pub(crate) fn attach(core: &Arc<PeerCore>, kind: StreamKind) -> Self {
-        let (generation, queue) = core.slot(kind).attach();
-        let encoder = match kind {
-            StreamKind::Append => Encoder::Append(msgapp_codec::Encoder::default()),
-            StreamKind::Message => Encoder::Message,
-        };
-        let first = Instant::now() + limits::LINK_HEARTBEAT_INTERVAL;
-        let mut heartbeat = interval_at(first, limits::LINK_HEARTBEAT_INTERVAL);
-        heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        tracing::info!(peer = %core.id, stream = kind.path(), "opened stream to peer");
-        let sent = appends::Position::default();
-        Self { core: Arc::clone(core), kind, generation, queue, encoder, heartbeat, sent }
-    }
-
-    /// Returns the queued messages, up to the size of a batch; `None` at the end of the stream.
-    fn poll_batch(&mut self, cx: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
-        let mut out = Vec::new();
-        let mut count = 0;
-        let mut end = None;
-        while count < limits::STREAM_BATCH_MESSAGES_MAX && out.len() < limits::STREAM_BATCH_BYTES {
-            match self.queue.poll_recv(cx) {
-                Poll::Ready(Some(message)) => {
-                    end = end.max(appends::end(&message));
-                    self.encoder.encode(&message, &mut out);
-                    count += 1;
+impl Stream {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        let progress = lock(&self.outlet).drive(&self.core, cx)?;
+        match progress {
+            Progress::Ended => return Poll::Ready(Ok(())),
+            Progress::Flowing => {
+                if std::mem::take(&mut self.is_stalled) {
+                    self.stall.clear();
                 }
-                Poll::Ready(None) if count == 0 => return Poll::Ready(None),
-                Poll::Pending if count == 0 => return Poll::Pending,
-                Poll::Ready(None) | Poll::Pending => break,
+            }
+            Progress::Blocked { has_moved } => {
+                if has_moved || !self.is_stalled {
+                    self.stall.set(Instant::now() + self.core.shared.options.network.write_timeout);
+                    self.is_stalled = true;
+                }
+                if self.stall.poll_fired(cx).is_ready() {
+                    return Poll::Ready(Err(std::io::ErrorKind::TimedOut.into()));
+                }
             }
         }
-        self.core.stats.sent_messages.add(count);
-        if self.kind == StreamKind::Append {
-            self.note_appends(count, out.len(), end);
-        }
-        Poll::Ready(Some(out))
-    }
-
-    /// Counts append messages. If they contain entries that were not sent before, starts to measure
-    /// their latency.
-    fn note_appends(&mut self, count: usize, bytes: usize, end: Option<appends::Position>) {
-        self.core.shared.appends_out.note(count, bytes);
-        let follower = &self.core.stats.follower;
-        follower.sent.add(count);
-        if let Some(end) = end.filter(|end| *end > self.sent) {
-            self.sent = end;
-            follower.sending(end);
-        }
-    }
-
-    fn frame(&self, out: Vec<u8>) -> Option<Result<Frame<Bytes>, io::Error>> {
-        self.core.stats.sent_bytes.add(out.len());
-        Some(Ok(Frame::data(out.into())))
+        Poll::Pending
     }
 }
 
-impl Body for StreamBody {
-    type Data = Bytes;
-    type Error = io::Error;
-
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
-        let this = self.get_mut();
-        if !this.core.slot(this.kind).is_current(this.generation) {
-            return Poll::Ready(None);
-        }
-        match this.poll_batch(cx) {
-            Poll::Ready(Some(out)) => return Poll::Ready(this.frame(out)),
-            Poll::Ready(None) => return Poll::Ready(None),
-            Poll::Pending => {}
-        }
-        if this.heartbeat.poll_tick(cx).is_pending() {
-            return Poll::Pending;
-        }
-        let mut out = Vec::new();
-        this.encoder.encode_heartbeat(&mut out);
-        Poll::Ready(this.frame(out))
-    }
-}
-
-impl Drop for StreamBody {
+impl Drop for Stream {
     fn drop(&mut self) {
-        let broken = self.core.slot(self.kind).detach(self.generation);
-        let undelivered = self.queue.discard();
+        let broken = self.core.slot(self.kind).detach(&self.outlet);
+        let undelivered = lock(&self.outlet).queued();
         self.core.stats.send_failures.add(undelivered);
         if self.kind == StreamKind::Append {
             self.core.stats.follower.failed.add(undelivered);

@@ -27,6 +27,10 @@ impl<T> TimedIo<T> {
     pub fn with_limits(inner: T, read: Option<Duration>, write: Option<Duration>) -> Self {
         Self { inner, reads: TimeLimit::new(read), writes: TimeLimit::new(write) }
     }
+
+    pub(crate) fn into_inner(self) -> T {
+        self.inner
+    }
 }
 
 /// The time limit of one direction.

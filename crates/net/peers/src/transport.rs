@@ -10,11 +10,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
 use std::time::{Duration, Instant};
 
+use executor::{Executor, Priority, Task};
 use proto::raftpb::{Message, MessageType};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 use types::NodeId;
@@ -24,7 +24,9 @@ use crate::appends::Flow;
 use crate::limits;
 use crate::peer::{Peer, PeerCore, Relation, Shared, StreamKind};
 use crate::recent_warnings::RecentWarnings;
+use crate::rounds::Rounds;
 use crate::server::{self, Handshake, PeerListener};
+use crate::shared_timer::SharedTimer;
 use crate::stats::{PeerStats, Registry};
 use crate::url_picker::parse_urls;
 
@@ -39,6 +41,8 @@ pub struct Transport(Arc<Inner>);
 struct Inner {
     shared: Arc<Shared>,
     peers: RwLock<Peers>,
+    rounds: Arc<Rounds>,
+    _overdue_rounds: Task<()>,
     /// Each open listener holds a receiver.
     stopped: watch::Sender<bool>,
     /// Asks accepted connections to finish their responses and close. Each holds a receiver.
@@ -58,13 +62,20 @@ impl Peers {
 }
 
 impl Transport {
-    /// Starts a transport without peers; its tasks run on `runtime`.
+    /// Starts a transport without peers; streams and accepted connections run on `executor`, the
+    /// pipeline and outgoing snapshots on `runtime`.
     #[must_use]
-    pub fn start(options: Options, api: Arc<dyn PeerApi>, runtime: &Handle) -> Self {
+    pub fn start(
+        options: Options,
+        api: Arc<dyn PeerApi>,
+        runtime: &Handle,
+        executor: &Executor,
+    ) -> Self {
         let shared = Arc::new(Shared {
             options,
             api,
             runtime: runtime.clone(),
+            executor: executor.clone(),
             stats: Registry::default(),
             appends_out: Flow::default(),
             appends_in: Flow::default(),
@@ -75,11 +86,17 @@ impl Transport {
             heartbeat_from: 0.into(),
         });
         let (stopped, draining) = (watch::Sender::new(false), watch::Sender::new(false));
-        Self(Arc::new(Inner { shared, peers: RwLock::default(), stopped, draining }))
+        let rounds = Arc::new(Rounds::new(SharedTimer::new(executor)));
+        Self(Arc::new_cyclic(|inner| {
+            let overdue = run_overdue_rounds(Weak::clone(inner), Arc::clone(&rounds));
+            let _overdue_rounds = executor.spawn(Priority::Urgent, overdue);
+            Inner { shared, peers: RwLock::default(), rounds, _overdue_rounds, stopped, draining }
+        }))
     }
 
-    /// Queues messages for their receivers, in order. Never waits: if a queue is full, the message
-    /// is dropped and its receiver is reported with [`PeerApi::unreachable`], once per call.
+    /// Sends messages to their receivers, in order, with one write for each stream. Never waits: what
+    /// a socket does not take is queued. If a queue is full, the message is dropped and its receiver
+    /// is reported with [`PeerApi::unreachable`], once per call.
     pub fn send(&self, messages: Vec<Message>) {
         let superseded = superseded_acks(&messages);
         let mut unreachable = BTreeSet::new();
@@ -103,10 +120,12 @@ impl Transport {
                 }
             }
         }
+        peers.members.values().for_each(Peer::flush);
         drop(peers);
         for id in unreachable {
             self.0.shared.api.unreachable(id);
         }
+        self.run_round_if_due();
     }
 
     /// Sends a `MsgSnap` with its database. The result is reported with [`PeerApi::snapshot_sent`],
@@ -141,6 +160,7 @@ impl Transport {
         tracing::info!(peer = %id, ?urls, "added peer");
         let peer = Peer::start(&self.0.shared, id, parse_urls(urls), Relation::Member);
         peers.members.insert(id, peer);
+        self.0.rounds.start();
         // The pipeline of the new peer replaces the pipeline that the member had as a remote. raft
         // repeats the messages that were still queued there.
         let remote = peers.remotes.remove(&id);
@@ -232,9 +252,7 @@ impl Transport {
     #[must_use]
     pub fn has_streams(&self, id: NodeId) -> bool {
         self.peers().members.get(&id).is_some_and(|peer| {
-            [StreamKind::Append, StreamKind::Message]
-                .into_iter()
-                .all(|kind| peer.core.slot(kind).is_attached())
+            StreamKind::ALL.into_iter().all(|kind| peer.core.slot(kind).is_attached())
         })
     }
 
@@ -287,14 +305,6 @@ impl Transport {
         }
     }
 
-    /// Serves one connection accepted by another listener, for example one with TLS.
-    pub async fn serve_connection<T>(&self, io: T)
-    where
-        T: AsyncRead + AsyncWrite + Send + Unpin,
-    {
-        server::serve_connection(self.clone(), io).await;
-    }
-
     /// Returns a client for single requests to peers, with the TLS settings of this transport.
     #[must_use]
     pub fn client(&self) -> crate::client::Client {
@@ -326,12 +336,30 @@ impl Transport {
         self.peers().members.get(&id).map(|peer| Arc::clone(&peer.core))
     }
 
+    fn run_round_if_due(&self) {
+        let Some(round) = self.0.rounds.take() else { return };
+        let peers = self.peers();
+        peers.members.values().for_each(|peer| peer.keep_open(round));
+        if peers.members.is_empty() {
+            self.0.rounds.stop();
+        }
+    }
+
     fn peers(&self) -> RwLockReadGuard<'_, Peers> {
         self.0.peers.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn peers_mut(&self) -> RwLockWriteGuard<'_, Peers> {
         self.0.peers.write().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Runs the rounds for which raft has sent no message in time.
+async fn run_overdue_rounds(inner: Weak<Inner>, rounds: Arc<Rounds>) {
+    loop {
+        rounds.overdue().await;
+        let Some(inner) = inner.upgrade() else { return };
+        Transport(inner).run_round_if_due();
     }
 }
 

@@ -154,7 +154,7 @@ fn connect(
     let removal = Arc::new(Removal::new(stop.clone(), runtime.clone()));
     let api =
         Arc::new(NodeApi::new(Arc::clone(&shared), Arc::clone(&queues), Arc::clone(&removal)));
-    let transport = Transport::start(options, Arc::clone(&api) as _, runtime);
+    let transport = Transport::start(options, Arc::clone(&api) as _, runtime, &executor);
     let (damage_found, removed_ids) = (Notify::new(), Arc::clone(&api.removed_ids));
     (
         Arc::new(Router {

@@ -10,6 +10,7 @@ use peers::{BoxFuture, BoxedIo, Connector, PeerUrl, PlainConnector, Scheme};
 use tls::{Alpn, ClientSettings, TlsError};
 use tokio::sync::OnceCell;
 
+use crate::peer_tls::read_ahead;
 use crate::renewal;
 
 /// Connects to the URLs of members, with or without TLS.
@@ -70,7 +71,8 @@ impl Connector for Dialer {
                 Scheme::Unixs => "localhost".to_owned(),
             };
             let tls = self.tls.get_or_try_init(async || tls::client(&self.settings, Alpn::Http1));
-            let secure = tls.await.map_err(io::Error::other)?.connect(&host, stream).await;
+            let secure =
+                tls.await.map_err(io::Error::other)?.connect(&host, read_ahead(stream)).await;
             let secure = secure.map_err(|error| io::Error::other(tls::words(&error)))?;
             Ok(Box::new(tls::Worded(secure)) as BoxedIo)
         })

@@ -7,11 +7,21 @@ use std::time::Duration;
 
 use peers::{BoxFuture, BoxedIo, Handshake};
 use tls::Acceptor;
+use tokio::io::BufReader;
 
 use crate::secure::{Side, handshake, log_rejected};
 
 /// Time limit for the handshake, and again for the DNS queries after it.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Size in bytes of one read from a socket with TLS: a record of the largest size, and a little more.
+const READ_AHEAD_BYTES: usize = 17 * 1024;
+
+/// Prepares a connection for TLS. rustls asks for 4 KiB at a time, which would take several system
+/// calls for one message.
+pub(crate) fn read_ahead(io: BoxedIo) -> BufReader<BoxedIo> {
+    BufReader::with_capacity(READ_AHEAD_BYTES, io)
+}
 
 pub(crate) struct PeerTls {
     pub(crate) acceptor: Acceptor,
@@ -20,7 +30,7 @@ pub(crate) struct PeerTls {
 
 impl Handshake for PeerTls {
     fn accept(&self, io: BoxedIo, remote: Option<SocketAddr>) -> BoxFuture<'_, Option<BoxedIo>> {
-        let remote = remote.map(gonet::canonical);
+        let (io, remote) = (read_ahead(io), remote.map(gonet::canonical));
         Box::pin(async move {
             let accepted = handshake(Side::Peer, &self.acceptor, io, remote, TIMEOUT).await?;
             let (addresses, names) = accepted.client_hosts();

@@ -1,8 +1,7 @@
-//! A queue of messages to a peer, bounded by their number and by the size of their entries.
+//! The queue of a peer's pipeline, bounded by the number of messages and the size of their entries.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll};
 
 use proto::raftpb::Message;
 use tokio::sync::mpsc;
@@ -37,6 +36,11 @@ pub(crate) fn bounded(messages_max: usize, bytes_max: usize) -> (Sender, Receive
     (sender, Receiver { queue: receiver, bytes })
 }
 
+/// Returns what a message counts towards the limit in bytes of a queue.
+pub(crate) fn entry_bytes(message: &Message) -> usize {
+    message.entries.iter().map(|entry| entry.data.len()).sum()
+}
+
 impl Sender {
     pub(crate) fn try_send(&self, message: Message) -> Result<(), Refused> {
         let place = match self.queue.try_reserve() {
@@ -46,7 +50,7 @@ impl Sender {
                 return Err(Refused::Detached(Box::new(message)));
             }
         };
-        let bytes = message.entries.iter().map(|entry| entry.data.len()).sum();
+        let bytes = entry_bytes(&message);
         if bytes > 0 {
             if self.bytes.load(Ordering::Relaxed) >= self.bytes_max {
                 return Err(Refused::Full);
@@ -60,24 +64,10 @@ impl Sender {
 
 impl Receiver {
     /// Returns the next message; `None` once the sender is gone.
-    pub(crate) fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<Message>> {
-        let Some((message, bytes)) = std::task::ready!(self.queue.poll_recv(cx)) else {
-            return Poll::Ready(None);
-        };
-        if bytes > 0 {
-            self.bytes.fetch_sub(bytes, Ordering::Relaxed);
-        }
-        Poll::Ready(Some(message))
-    }
-
     pub(crate) async fn recv(&mut self) -> Option<Message> {
-        std::future::poll_fn(|cx| self.poll_recv(cx)).await
-    }
-
-    /// Refuses further messages and drops the queued ones. Returns their number.
-    pub(crate) fn discard(&mut self) -> usize {
-        self.queue.close();
-        std::iter::from_fn(|| self.queue.try_recv().ok()).count()
+        let (message, bytes) = self.queue.recv().await?;
+        self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        Some(message)
     }
 }
 
@@ -100,7 +90,7 @@ mod tests {
         assert!(!is_full(Message::default()));
         assert_eq!(receiver.recv().await, Some(of_size(500)));
         assert!(!is_full(of_size(1)) && !is_full(of_size(1)) && is_full(Message::default()));
-        assert_eq!(receiver.discard(), 3);
+        drop(receiver);
         assert!(matches!(sender.try_send(of_size(1)), Err(Refused::Detached(_))));
     }
 }

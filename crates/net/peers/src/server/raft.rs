@@ -2,8 +2,7 @@
 //!
 //! Source: peer-protocol.md 2.8, 3-5.
 
-use http::{HeaderMap, Method, Request, Response, StatusCode};
-use http_body_util::BodyExt;
+use http::{HeaderMap, Method, Request, StatusCode};
 use hyper::body::Incoming;
 use proto::raftpb::{Message, MessageType};
 use types::NodeId;
@@ -14,7 +13,7 @@ use crate::api::{Options, StepError};
 use crate::headers;
 use crate::limits;
 use crate::peer::StreamKind;
-use crate::stream_writer::StreamBody;
+use crate::stream_writer::Granted;
 use crate::transport::Transport;
 use crate::url_picker::parse_urls;
 
@@ -113,20 +112,21 @@ pub(crate) fn refused(error: &StepError) -> Option<Reply> {
     }
 }
 
-/// Answers a peer that requests a stream: opens the stream, or refuses it with the reason.
+/// Answers a peer that requests a stream: refuses it with the reason, or returns a response
+/// with the extension [`Granted`], whose body the caller must provide.
 pub(crate) fn stream(transport: &Transport, request: &Request<Incoming>) -> Reply {
     if request.method() != Method::GET {
         return reply::wrong_method(Some("GET"));
     }
     let mut reply = match incompatible(transport, request.headers()) {
         Some(refusal) => refusal,
-        None => attach(transport, request).unwrap_or_else(|refusal| *refusal),
+        None => grant(transport, request).unwrap_or_else(|refusal| *refusal),
     };
     headers::name_release(&transport.shared().options, reply.headers_mut());
     with_cluster_id(transport, reply)
 }
 
-fn attach(transport: &Transport, request: &Request<Incoming>) -> Result<Reply, Box<Reply>> {
+fn grant(transport: &Transport, request: &Request<Incoming>) -> Result<Reply, Box<Reply>> {
     let refuse = |status, text| Err(Box::new(reply::error(status, text)));
     let path = request.uri().path();
     let (dir, from) = path.rsplit_once('/').unwrap_or_default();
@@ -153,5 +153,7 @@ fn attach(transport: &Transport, request: &Request<Incoming>) -> Result<Reply, B
     if to != shared.options.local_id.to_string() {
         return refuse(StatusCode::PRECONDITION_FAILED, "to field mismatch");
     }
-    Ok(Response::new(StreamBody::attach(&core, kind).boxed_unsync()))
+    let mut reply = reply::empty(StatusCode::OK);
+    reply.extensions_mut().insert(Granted { core, kind, version: request.version() });
+    Ok(reply)
 }

@@ -37,7 +37,7 @@ pub(crate) async fn receive(transport: Transport, request: Request<Incoming>) ->
             // The snapshot is stored in a separate task, which finishes and cleans up even if the
             // connection breaks.
             let store = store(transport.clone(), request.into_body());
-            let stored = tokio::spawn(store).await;
+            let stored = transport.shared().runtime.spawn(store).await;
             stored.unwrap_or_else(|_panicked| closing(error_processing("internal error")))
         }
     };

@@ -26,7 +26,7 @@ const KINDS: [MessageType; 13] = [
     MessageType::PreVoteResp,
 ];
 
-fn append(from: &Member, to: &Member, index: u64, count: u64) -> Message {
+pub(crate) fn append(from: &Member, to: &Member, index: u64, count: u64) -> Message {
     let entries = (1..=count).map(|offset| Entry {
         entry_type: EntryType::Normal,
         term: 3,
@@ -120,7 +120,7 @@ async fn messages_to_unknown_members_are_dropped() {
 #[tokio::test]
 async fn full_queue_drops_and_reports_once() {
     let (a, b) = pair().await;
-    // The runtime of the test has one thread, so nothing leaves the queue during the call.
+    // Nothing leaves the queue before all messages of a call are in it.
     let sent = vec![a.message(&b, MessageType::Heartbeat, 1); 5000];
     a.transport.send(sent);
     assert_eq!(a.node.with(|seen| seen.unreachable.clone()), [b.id]);

@@ -6,4 +6,5 @@ mod errors;
 mod exchange;
 mod faults;
 mod snapshots;
+mod streams;
 mod support;

@@ -8,7 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use peers::sink::DiskSink;
 use peers::{
-    BoxFuture, Options, PeerApi, PeerReply, PeerRequest, SnapshotSink, StepError, Transport,
+    BoxFuture, Handshake, Network, Options, PeerApi, PeerReply, PeerRequest, SnapshotSink,
+    StepError, Transport,
 };
 use proto::raftpb::{Message, MessageType};
 use simdisk::SimDisk;
@@ -123,16 +124,28 @@ impl Member {
     }
 
     pub(crate) async fn start_in(id: u64, cluster_id: ClusterId) -> Self {
+        Self::start_with(id, cluster_id, Network::default(), None).await
+    }
+
+    pub(crate) async fn start_with(
+        id: u64,
+        cluster_id: ClusterId,
+        network: Network,
+        handshake: Option<Arc<dyn Handshake>>,
+    ) -> Self {
         let (listener, address) = listen().await;
         let urls = vec![format!("http://{address}")];
         let timeout = Duration::from_secs(1);
         let options = Options::new(NodeId(id), cluster_id, "3.5.12", timeout, urls);
+        let options = Options { network, ..options };
         let node = FakeNode::new();
         let api = Arc::clone(&node) as Arc<dyn PeerApi>;
-        let transport = Transport::start(options, api, &tokio::runtime::Handle::current());
+        let executor = executor::Executor::start().unwrap();
+        let transport =
+            Transport::start(options, api, &tokio::runtime::Handle::current(), &executor);
         let serving = transport.clone();
         let server = tokio::spawn(async move {
-            serving.serve(listener, std::future::pending()).await;
+            serving.serve_secured(listener.into(), handshake, std::future::pending()).await;
         });
         Self { id: NodeId(id), node, transport, address, server }
     }

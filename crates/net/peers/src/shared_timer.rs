@@ -1,0 +1,52 @@
+//! A timer that one task waits for, while others set it.
+
+use std::future::poll_fn;
+use std::sync::Mutex;
+use std::task::{Context, Poll, Waker};
+use std::time::Instant;
+
+use executor::{Executor, Timer};
+
+use crate::activity::lock;
+
+pub(crate) struct SharedTimer(Mutex<State>);
+
+struct State {
+    timer: Timer,
+    waiting: Waker,
+    has_fired: bool,
+}
+
+impl SharedTimer {
+    pub(crate) fn new(executor: &Executor) -> Self {
+        let waiting = Waker::noop().clone();
+        Self(Mutex::new(State { timer: executor.timer(), waiting, has_fired: false }))
+    }
+
+    /// Makes the timer fire at `due` instead of any other time. The waiting task sleeps on.
+    pub(crate) fn set(&self, due: Instant) {
+        let State { timer, waiting, has_fired } = &mut *lock(&self.0);
+        timer.set(due);
+        // A timer that was not set has forgotten who waits for it.
+        *has_fired = timer.poll_fired(&mut Context::from_waker(waiting)).is_ready();
+        if *has_fired {
+            waiting.wake_by_ref();
+        }
+    }
+
+    pub(crate) fn clear(&self) {
+        lock(&self.0).timer.clear();
+    }
+
+    pub(crate) async fn fired(&self) {
+        poll_fn(|cx| {
+            let mut state = lock(&self.0);
+            state.waiting.clone_from(cx.waker());
+            if std::mem::take(&mut state.has_fired) {
+                return Poll::Ready(());
+            }
+            state.timer.poll_fired(cx)
+        })
+        .await;
+    }
+}

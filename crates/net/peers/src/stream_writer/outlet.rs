@@ -1,0 +1,288 @@
+//! The queue, the buffer and the connection of one outgoing stream.
+//!
+//! Invariants: the buffer holds at most one batch; a call encodes at most one batch; while the task
+//!             has work, nobody else writes.
+
+use std::collections::VecDeque;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Instant;
+
+use proto::raftpb::Message;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::dial::BoxedIo;
+use crate::peer::queue::{Refused, entry_bytes};
+use crate::peer::{PeerCore, StreamKind};
+use crate::{appends, limits, message_codec, msgapp_codec};
+
+/// Room for the line before a chunk: its size in up to 16 hex digits, and the line's end.
+const SIZE_LINE_BYTES: usize = 18;
+const LAST_CHUNK: &[u8] = b"0\r\n\r\n";
+/// Places of the queue that are kept while there is little to send.
+const QUEUE_KEPT_MAX: usize = 16;
+
+/// How the body of the response is delimited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Framing {
+    Chunked,
+    /// By the end of the connection.
+    Plain,
+}
+
+/// What a call of the task has achieved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// The socket has taken all that it was given.
+    Flowing,
+    /// The socket is full. `has_moved` tells whether it has taken anything in this call.
+    Blocked { has_moved: bool },
+    /// The stream has ended in order.
+    Ended,
+}
+
+#[derive(Debug)]
+enum State {
+    /// Everything was written, so the next sender writes too.
+    Idle,
+    /// The task is writing.
+    Behind,
+    /// The stream was replaced or closed. The task finishes the current batch.
+    Ending,
+    /// The end of the body is in the buffer, or was written.
+    Closing,
+    /// A sender's write has failed, and the task has yet to learn of it.
+    Failed(io::Error),
+}
+
+pub(super) struct Outlet {
+    io: BoxedIo,
+    framing: Framing,
+    /// The encoder of a `msgapp` stream. That of a `message` stream has no state.
+    appends: Option<msgapp_codec::Encoder>,
+    state: State,
+    task: Waker,
+    queue: VecDeque<Message>,
+    /// Size of the entries in `queue`.
+    queue_bytes: usize,
+    buffer: Vec<u8>,
+    /// Where the bytes of `buffer` begin that the connection has not taken yet.
+    written: usize,
+    /// Whether a batch has needed a large buffer since the last call of `keep_open`.
+    was_busy: bool,
+    /// Whether `buffer` was filled since the connection has last written all that it held.
+    needs_flush: bool,
+    last_batch_at: Instant,
+    /// The last entry that was sent on this stream.
+    sent: appends::Position,
+}
+
+impl Outlet {
+    /// Creates a stream whose task will first write `head`.
+    pub(super) fn new(io: BoxedIo, kind: StreamKind, framing: Framing, head: Vec<u8>) -> Self {
+        Self {
+            io,
+            framing,
+            appends: (kind == StreamKind::Append).then(msgapp_codec::Encoder::default),
+            state: State::Behind,
+            task: Waker::noop().clone(),
+            queue: VecDeque::new(),
+            queue_bytes: 0,
+            buffer: head,
+            written: 0,
+            was_busy: false,
+            needs_flush: true,
+            last_batch_at: Instant::now(),
+            sent: appends::Position::default(),
+        }
+    }
+
+    /// Queues a message. Entries are taken until the limit is reached, so one message of any size
+    /// fits. Messages without entries, such as heartbeats, count only by their number.
+    pub(super) fn push(&mut self, message: Message) -> Result<(), Refused> {
+        let bytes = entry_bytes(&message);
+        if self.queue.len() >= limits::STREAM_QUEUE_MAX
+            || (bytes > 0 && self.queue_bytes >= limits::STREAM_QUEUE_BYTES_MAX)
+        {
+            return Err(Refused::Full);
+        }
+        self.queue_bytes += bytes;
+        self.queue.push_back(message);
+        Ok(())
+    }
+
+    pub(super) fn queued(&self) -> usize {
+        self.queue.len()
+    }
+
+    /// Writes one batch of the queue, unless the task is writing already.
+    pub(super) fn flush(&mut self, core: &PeerCore) {
+        if matches!(self.state, State::Idle) && !self.queue.is_empty() {
+            self.encode_batch(core);
+            self.write_now();
+        }
+    }
+
+    /// Writes a link heartbeat if the stream needs one, and frees memory that is no longer used.
+    pub(super) fn keep_open(&mut self, core: &PeerCore, now: Instant) {
+        if !matches!(self.state, State::Idle) {
+            return;
+        }
+        if !std::mem::take(&mut self.was_busy) {
+            self.buffer.shrink_to(limits::STREAM_BUFFER_KEPT_BYTES);
+            self.queue.shrink_to(QUEUE_KEPT_MAX);
+        }
+        if now < self.last_batch_at + limits::LINK_HEARTBEAT_SILENCE_MIN {
+            return;
+        }
+        self.buffer.resize(SIZE_LINE_BYTES, 0);
+        match &self.appends {
+            Some(encoder) => encoder.encode_heartbeat(&mut self.buffer),
+            None => message_codec::encode_heartbeat(&mut self.buffer),
+        }
+        self.finish_chunk(core);
+        self.write_now();
+    }
+
+    /// Lets the task end the stream in order, without the messages that are still queued.
+    pub(super) fn end(&mut self) {
+        if matches!(self.state, State::Idle | State::Behind) {
+            self.state = State::Ending;
+            self.task.wake_by_ref();
+        }
+    }
+
+    /// Does the work of the task, which is woken when there is more.
+    ///
+    /// # Errors
+    /// The connection is broken, or the peer has closed it.
+    pub(super) fn drive(&mut self, core: &PeerCore, cx: &mut Context<'_>) -> io::Result<Progress> {
+        self.task.clone_from(cx.waker());
+        if let State::Failed(error) = &self.state {
+            return Err(error.kind().into());
+        }
+        self.check_open(cx)?;
+        let before = self.written;
+        if self.poll_write(cx)?.is_pending() {
+            return Ok(Progress::Blocked { has_moved: self.written != before });
+        }
+        match self.state {
+            State::Idle | State::Failed(_) => return Ok(Progress::Flowing),
+            State::Behind if self.queue.is_empty() => {
+                self.state = State::Idle;
+                return Ok(Progress::Flowing);
+            }
+            State::Behind => self.encode_batch(core),
+            State::Ending => {
+                self.state = State::Closing;
+                if self.framing == Framing::Chunked {
+                    self.buffer.extend_from_slice(LAST_CHUNK);
+                    self.needs_flush = true;
+                }
+            }
+            State::Closing => {
+                return Ok(match Pin::new(&mut self.io).poll_shutdown(cx)? {
+                    Poll::Ready(()) => Progress::Ended,
+                    Poll::Pending => Progress::Blocked { has_moved: false },
+                });
+            }
+        }
+        // Other tasks get their turn between two batches.
+        cx.waker().wake_by_ref();
+        Ok(Progress::Flowing)
+    }
+
+    /// Fails if the peer has closed the connection. It has nothing to say after its request, so
+    /// whatever it sends is dropped.
+    fn check_open(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        let mut bytes = [0; 256];
+        let mut bytes = ReadBuf::new(&mut bytes);
+        if Pin::new(&mut self.io).poll_read(cx, &mut bytes)?.is_ready() {
+            if bytes.filled().is_empty() {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            cx.waker().wake_by_ref();
+        }
+        Ok(())
+    }
+
+    /// Writes the buffer on the thread of a sender, and leaves to the task what remains.
+    fn write_now(&mut self) {
+        self.state = match self.poll_write(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(Ok(())) if self.queue.is_empty() => return,
+            Poll::Ready(Ok(())) | Poll::Pending => State::Behind,
+            Poll::Ready(Err(error)) => State::Failed(error),
+        };
+        self.task.wake_by_ref();
+    }
+
+    /// Ready when the socket has taken the whole buffer, which is then empty.
+    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.written < self.buffer.len() {
+            match ready!(Pin::new(&mut self.io).poll_write(cx, &self.buffer[self.written..]))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                count => self.written += count,
+            }
+        }
+        if self.needs_flush {
+            // TLS may still hold records for which the socket had no room.
+            ready!(Pin::new(&mut self.io).poll_flush(cx))?;
+            self.needs_flush = false;
+        }
+        self.buffer.clear();
+        self.written = 0;
+        Poll::Ready(Ok(()))
+    }
+
+    /// Moves messages from the queue into the empty buffer, up to the size of a batch.
+    fn encode_batch(&mut self, core: &PeerCore) {
+        self.buffer.resize(SIZE_LINE_BYTES, 0);
+        let (mut count, mut end) = (0, None);
+        while count < limits::STREAM_BATCH_MESSAGES_MAX
+            && self.buffer.len() < limits::STREAM_BATCH_BYTES
+            && let Some(message) = self.queue.pop_front()
+        {
+            self.queue_bytes -= entry_bytes(&message);
+            end = end.max(appends::end(&message));
+            match &mut self.appends {
+                Some(encoder) => encoder.encode(&message, &mut self.buffer),
+                None => message_codec::encode(&message, &mut self.buffer),
+            }
+            count += 1;
+        }
+        let bytes = self.finish_chunk(core);
+        self.last_batch_at = Instant::now();
+        self.was_busy |= bytes > limits::STREAM_BUFFER_KEPT_BYTES;
+        core.stats.sent_messages.add(count);
+        if self.appends.is_some() {
+            core.shared.appends_out.note(count, bytes);
+            core.stats.follower.sent.add(count);
+            // Only entries that were not sent before tell the latency of the follower.
+            if let Some(end) = end.filter(|end| *end > self.sent) {
+                self.sent = end;
+                core.stats.follower.sending(end);
+            }
+        }
+    }
+
+    /// Frames and counts the data behind the room for the size line. Returns its size.
+    fn finish_chunk(&mut self, core: &PeerCore) -> usize {
+        let bytes = self.buffer.len() - SIZE_LINE_BYTES;
+        core.stats.sent_bytes.add(bytes);
+        self.needs_flush = true;
+        self.written = SIZE_LINE_BYTES;
+        if self.framing == Framing::Chunked {
+            self.written -= 2;
+            self.buffer[self.written..SIZE_LINE_BYTES].copy_from_slice(b"\r\n");
+            let mut rest = bytes;
+            while rest > 0 {
+                self.written -= 1;
+                self.buffer[self.written] = b"0123456789abcdef"[rest % 16];
+                rest /= 16;
+            }
+            self.buffer.extend_from_slice(b"\r\n");
+        }
+        bytes
+    }
+}
