@@ -1,9 +1,10 @@
 //! `bench compare`: measures etch and Go servers with the same loads on the same machine.
 //!
 //! Owns:       the servers that it starts, with their directories and addresses; `compare.json`.
-//! Uses:       `bench load` in a child process for everything measured per request; /proc and
+//! Uses:       `bench load` in a child process for the saturated loads; /proc and
 //!             `/metrics`; a gRPC client for actions that disturb or end a measurement, such as a
-//!             compaction. DNS questions and the puts that they wait for come from this process.
+//!             compaction. The loads at a low rate, DNS questions and the puts that they wait for
+//!             come from this process.
 //! Never:      runs a server without fsync; sets a flag for only one of the compared servers, except
 //!             `--listen-dns`; judges a ratio without a server to compare with.
 //! Invariants: the load generator has a CPU core of its own, and all servers share another one.
@@ -15,7 +16,7 @@
 mod auth;
 mod both_apis;
 mod bursts;
-mod certificates;
+pub(crate) mod certificates;
 mod child;
 mod cleanup;
 mod client;
@@ -23,8 +24,10 @@ mod device;
 mod dns;
 mod failover;
 mod figures;
+mod floor;
 mod generator;
 mod history;
+mod kubernetes;
 mod latencies;
 mod loads;
 mod machine;
@@ -45,6 +48,7 @@ mod stored;
 mod table;
 mod templates;
 mod updates;
+mod upkeep;
 mod verdict;
 
 use std::path::{Path, PathBuf};
@@ -55,7 +59,7 @@ use anyhow::{Context as _, Result, bail};
 
 use options::{Command, Options};
 use results::{Contender, Results, RowResult};
-use rows::{Amount, Content, Load, Row, Work};
+use rows::{Amount, Content, Load, Row, Upkeep, Work};
 use run::{Measured, Run, Tools};
 
 /// Runs `bench compare` with these arguments.
@@ -97,9 +101,11 @@ fn compare(options: Options) -> Result<()> {
     let tools = Tools {
         etcdctl: options.etcdctl.clone().unwrap_or(contenders[0].path.with_file_name("etcdctl")),
         coredns: options.coredns.clone().or(std::env::var_os("CLIENTS_COREDNS").map(PathBuf::from)),
+        kube_apiserver: options.kube_apiserver.clone(),
     };
     let (scale, path) = (options.scale.clone(), directory.path().to_owned());
-    let run = Run::new(scale, contenders.clone(), tools, cores, path)?;
+    let mut run = Run::new(scale, contenders.clone(), tools, cores, path)?;
+    run.has_floor = options.floor;
     let machine = machine::Machine::read(directory.path(), &cores);
     let mut report = Report {
         results: Results {
@@ -128,6 +134,10 @@ fn compare(options: Options) -> Result<()> {
 enum Stage {
     /// Updates at this rate per second, on one newly started cluster at a time.
     Updates(u32),
+    /// The writes of a kube-apiserver, on one newly started cluster at a time.
+    Kubernetes,
+    /// Puts during these kinds of work, on one newly started server at a time.
+    Upkeep(Vec<Upkeep>),
     /// One load on newly started servers. Its results therefore do not depend on which other loads
     /// the run includes.
     Fresh(Load),
@@ -159,6 +169,8 @@ impl Stage {
     fn name(&self) -> String {
         match self {
             Self::Updates(rate) => format!("{rate} updates a second"),
+            Self::Kubernetes => "kube-apiserver".to_owned(),
+            Self::Upkeep(_) => "puts during upkeep".to_owned(),
             Self::Fresh(load) => format!("load {} of {} members", load.load, load.members),
             Self::Stored { .. } => "servers with many keys".to_owned(),
             Self::History => "a key with a long history".to_owned(),
@@ -184,6 +196,8 @@ impl Stage {
         };
         match self {
             Self::Updates(rate) => done(real::measure(run, *rate)),
+            Self::Kubernetes => done(kubernetes::measure(run)),
+            Self::Upkeep(kinds) => upkeep::measure(run, kinds)?.into_iter().map(Ok).for_each(done),
             Self::Fresh(load) => done(loads::fresh(run, *load)),
             Self::Stored { amount, works } => stored::measure(run, *amount, works, &mut done)?,
             Self::History => done(history::measure(run)),
@@ -230,6 +244,8 @@ fn with_members(work: Work, members: Option<usize>) -> Work {
 fn add(stages: &mut Vec<Stage>, work: Work) {
     let wanted = match work {
         Work::Updates(rate) => Stage::Updates(rate),
+        Work::Kubernetes => Stage::Kubernetes,
+        Work::Upkeep(kind) => Stage::Upkeep(vec![kind]),
         Work::Load(load) if load.content == Content::Own => Stage::Fresh(load),
         Work::Load(_) => Stage::Stored { amount: Amount::Many, works: vec![work] },
         Work::Start(amount) | Work::Loaded(amount) | Work::Restarted(amount) => {
@@ -256,6 +272,7 @@ fn add(stages: &mut Vec<Stage>, work: Work) {
                 return works.extend(more);
             }
             (Stage::Stalls { works }, Stage::Stalls { works: more }) => return works.extend(more),
+            (Stage::Upkeep(kinds), Stage::Upkeep(more)) => return kinds.extend(more),
             _ => {}
         }
     }
@@ -276,6 +293,9 @@ impl Report {
     fn add(&mut self, run: &Run, measured: &Measured) -> Result<()> {
         let labels = self.labels();
         let mut show: fn(&RowResult, &[String]) -> String = table::row;
+        let baselines = &self.results.contenders[1..];
+        let is_own =
+            !baselines.is_empty() && baselines.iter().all(|it| it.etch_version().is_some());
         for row in &self.rows {
             if with_members(row.work, self.members) != measured.work {
                 continue;
@@ -286,10 +306,13 @@ impl Report {
             {
                 title = format!("{title} ({} members asked for)", had.members);
             }
-            let row = RowResult::of(row, title, measured.note.clone(), &measured.samples);
-            println!("{}", show(&row, &labels));
+            let row = &if is_own { row.against_etch() } else { Row::clone(row) };
+            let (servers, floor) = measured.samples.split_at(labels.len());
+            let mut result = RowResult::of(row, title, measured.note.clone(), servers);
+            result.add_floor(row, &floor.concat());
+            println!("{}", show(&result, &labels));
             show = table::short_row;
-            self.results.rows.push(row);
+            self.results.rows.push(result);
         }
         self.write()
     }
@@ -331,7 +354,10 @@ fn contenders(options: &Options) -> Result<Vec<Contender>> {
     let mut contenders = vec![contender(&ours, "etch")?];
     for baseline in &options.baselines {
         let mut found = contender(baseline, "etcd")?;
-        found.label = format!("etcd {}", number(&found.version));
+        found.label = match found.etch_version() {
+            Some(version) => format!("etch {version}"),
+            None => format!("etcd {}", number(&found.version)),
+        };
         let same = contenders.iter().filter(|other| other.label == found.label).count();
         if same > 0 {
             found.label = format!("{} ({})", found.label, same + 1);

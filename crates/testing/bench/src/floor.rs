@@ -1,4 +1,12 @@
-//! A gRPC server that does nothing: what `h2` and the kernel cost for a call, whatever its handler.
+//! Programs that show what no server can do without.
+//!
+//! Here is a gRPC server that does nothing: what `h2` and the kernel cost for a call, whatever its
+//! handler. [`member`] is the same for a cluster of three that gets and updates.
+
+pub(crate) mod log;
+pub mod member;
+mod protocol;
+pub(crate) mod wire;
 
 use std::net::SocketAddr;
 

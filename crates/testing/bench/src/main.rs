@@ -23,8 +23,8 @@ fn main() -> Result<ExitCode> {
         "compare" => bench::compare::run(rest).map(|()| true)?,
         "floor" => bench::floor::run(rest).map(|()| true)?,
         "load" => bench::load::run(rest)?,
-        // Users do not need this command. `bench load` uses it to start further generator
-        // processes.
+        // Users do not need these commands: `bench compare` and `bench load` start them.
+        "floor-member" => bench::floor::member::run(rest).map(|()| true)?,
         "worker" => bench::load::worker()?,
         _ => bail!("{USAGE}"),
     };

@@ -46,15 +46,30 @@ fn a_load_is_measured_and_written() {
     let row = &json["rows"][0];
     assert_eq!((&row["name"], &row["failed"]), (&"put".into(), &0.into()), "{json}");
     let figures = &row["contenders"][0];
-    for name in ["requests_per_second", "p99_ms", "written_bytes", "syncs"] {
+    for name in ["server_cpu_us", "requests_per_second", "p99_ms", "written_bytes", "syncs"] {
         let median = figures[name]["median"].as_f64();
         assert!(median.is_some_and(|median| median > 0.0), "{name}: {figures}");
     }
-    // The operating system may count CPU time in clock ticks, so the CPU time of a few requests may
-    // be 0.
-    assert!(figures["server_cpu_us"]["median"].is_f64(), "{figures}");
     let version = json["contenders"][0]["version"].as_str().expect("a version");
     assert!(version.starts_with("etcd Version: "), "{version}");
+}
+
+#[test]
+fn updates_over_tls_are_measured_beside_their_floor() {
+    let out = TempDir::new("compare-real");
+    let mut command = compare(&["--only", "cpu-30", "--floor", "--rounds", "1"]);
+    command.args(["--steady", "0.3", "--warm-up", "0", "--etch"]).arg(Program::Ours.path());
+    let output = command.arg("--out").arg(out.path()).output().expect("run bench");
+    assert!(output.status.success(), "{}", text(&output));
+    assert!(text(&output).contains("memory after 209 updates"), "{}", text(&output));
+    let json = std::fs::read_to_string(out.join("compare.json")).expect("results");
+    let json: serde_json::Value = serde_json::from_str(&json).expect("JSON");
+    for figures in [&json["rows"][0]["contenders"][0], &json["rows"][0]["floor"]] {
+        for name in ["server_cpu_us", "wake_ups", "p50_ms"] {
+            let median = figures[name]["median"].as_f64();
+            assert!(median.is_some_and(|median| median > 0.0), "{name}: {figures}");
+        }
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //!
 //! Owns:       one connection per [`Client`]. It is opened at the first request, and reopened after
 //!             it breaks.
-//! Never:      measures loads; `bench load` measures everything that is compared per request.
+//! Never:      makes the requests whose CPU time is compared.
 
 use std::time::Duration;
 

@@ -15,6 +15,8 @@ pub(super) enum Figure {
     WakeUpsPerSecond,
     /// The same per request.
     WakeUps,
+    /// TCP segments with data per request, those of the clients included.
+    Messages,
     /// Bytes that the device of the data directories received per request.
     DeviceBytes,
     /// Flushes of that device's cache per request.
@@ -70,6 +72,7 @@ impl Figure {
             Self::CpuMsPerSecond => "CPU ms/s",
             Self::WakeUpsPerSecond => "wake-ups/s",
             Self::WakeUps => "wake-ups/req",
+            Self::Messages => "messages/req",
             Self::DeviceBytes => "disk B/req",
             Self::DeviceSyncs => "flushes/req",
             Self::RequestsPerSecond => "req/s",

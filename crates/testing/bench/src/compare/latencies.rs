@@ -57,9 +57,14 @@ impl Latencies {
         self.0.len()
     }
 
-    /// Returns the median, the 99th percentile and the longest latency.
+    /// Returns the median, the 99th and 99.9th percentiles, and the longest latency.
     pub(super) fn figures(&self) -> BTreeMap<Figure, f64> {
-        let quantiles = [(Figure::P50Ms, 0.5), (Figure::P99Ms, 0.99), (Figure::MaxMs, 1.0)];
+        let quantiles = [
+            (Figure::P50Ms, 0.5),
+            (Figure::P99Ms, 0.99),
+            (Figure::P999Ms, 0.999),
+            (Figure::MaxMs, 1.0),
+        ];
         quantiles.map(|(figure, at)| (figure, float(self.0.value_at_quantile(at)) / 1e6)).into()
     }
 }

@@ -26,6 +26,7 @@ pub(super) struct Meter {
     began: Instant,
     processes: Vec<Snapshot>,
     written: Option<Written>,
+    segments: Option<u64>,
 }
 
 impl Meter {
@@ -39,6 +40,7 @@ impl Meter {
             directory: run.directory.clone(),
             written: Written::read(&run.directory, pids),
             processes: pids.iter().map(|pid| Snapshot::of(*pid)).collect::<Result<_>>()?,
+            segments: segments(),
             began: Instant::now(),
         })
     }
@@ -64,6 +66,8 @@ impl Meter {
         } else {
             figures.insert(Figure::ServerCpuUs, per(cpu_seconds * 1e6, requests));
             figures.insert(Figure::WakeUps, per(wake_ups, requests));
+            let sent = segments().zip(self.segments).map(|(now, then)| now.saturating_sub(then));
+            figures.extend(sent.map(|sent| (Figure::Messages, per(float(sent), requests))));
         }
         Ok(figures)
     }
@@ -88,4 +92,13 @@ impl Meter {
             format!("DISTURBED, other processes wrote {theirs} KiB while the device got {all} KiB")
         })
     }
+}
+
+/// Returns the number of TCP segments with data that this machine has sent. On loopback, a write of
+/// up to 64 KB is one segment.
+fn segments() -> Option<u64> {
+    let text = std::fs::read_to_string("/proc/net/netstat").ok()?;
+    let mut lines = text.lines().filter(|line| line.starts_with("TcpExt:"));
+    let mut counters = lines.next()?.split(' ').zip(lines.next()?.split(' '));
+    counters.find(|(name, _)| *name == "TCPOrigDataSent")?.1.parse().ok()
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use serde::Serialize;
 
-use super::rows::{self, Row};
+use super::rows::{self, Row, Work};
 
 /// Help text.
 pub(super) const USAGE: &str = "\
@@ -18,19 +18,23 @@ turn, prints a table of medians and ratios, and writes compare.json. The generat
 have a CPU core each. Exits with an error if a request failed.
 
   --baseline PATH    a Go etcd server to compare with, such as /usr/bin/etcd. May be repeated;
-                     the better one counts. Without it, only etch is measured
+                     the better one counts. Without it, only etch is measured. With another etch
+                     instead, a row holds if it is at most 5 % worse
+  --floor            measure the floor of the group real even without a baseline
+  --kube-apiserver PATH
+                     the API server of Kubernetes, for the group kubernetes
   --etch PATH        our server (default: etcd beside this program)
   --etcdctl PATH     our client, for the row template-delay (default: beside our server)
   --coredns PATH     CoreDNS, which answers DNS for the baselines (default: $CLIENTS_COREDNS)
-  --only NAME,...    rows or groups of rows: real and bars (default), loads, services, v2,
-                     discovery, large, all
+  --only NAME,...    rows or groups of rows: real, kubernetes, transactions, upkeep, bars (these
+                     are the default), loads, services, v2, discovery, large, all
   --members 1|3      members per cluster (default: depends on the row); rows with many keys
                      always use one
   --rounds N         rounds per load (default 3)
   --quick            100k keys instead of 1M and shorter loads, for quick results
   --window SECONDS   measured time per load (default 5, quick 2)
-  --steady SECONDS   measured time per rate of the group real (default 30, quick 5); a third
-                     of it for the idle cluster
+  --steady SECONDS   measured time per rate in the groups real and kubernetes (default 30,
+                     quick 5); a third of it for the idle cluster
   --warm-up SECONDS  time before the measurement (default 1, quick 0.5)
   --idle SECONDS     idle time before memory is read (default 60, quick 10)
   --keys N           keys in the rows with many keys (default 1000000, quick 100000); below
@@ -87,6 +91,10 @@ pub(super) struct Options {
     pub(super) etcdctl: Option<PathBuf>,
     /// The path of CoreDNS.
     pub(super) coredns: Option<PathBuf>,
+    /// The path of kube-apiserver.
+    pub(super) kube_apiserver: Option<PathBuf>,
+    /// Whether the floor is measured.
+    pub(super) floor: bool,
     /// The servers to compare with.
     pub(super) baselines: Vec<PathBuf>,
     /// The number of members per cluster, for loads on newly started servers. By default, each load
@@ -117,6 +125,8 @@ struct Given {
     etch: Option<PathBuf>,
     etcdctl: Option<PathBuf>,
     coredns: Option<PathBuf>,
+    kube_apiserver: Option<PathBuf>,
+    floor: bool,
     baselines: Vec<PathBuf>,
     members: Option<usize>,
     only: Vec<String>,
@@ -146,6 +156,7 @@ pub(super) fn parse(arguments: &[String]) -> Result<Command> {
         match name {
             "--help" | "-h" if attached.is_none() => return Ok(Command::Help),
             "--list" if attached.is_none() => return Ok(Command::List),
+            "--floor" if attached.is_none() => given.floor = true,
             "--quick" if attached.is_none() => given.quick = true,
             _ => {
                 let mut value = || {
@@ -166,6 +177,7 @@ impl Given {
             "--etch" => self.etch = Some(value()?.into()),
             "--etcdctl" => self.etcdctl = Some(value()?.into()),
             "--coredns" => self.coredns = Some(value()?.into()),
+            "--kube-apiserver" => self.kube_apiserver = Some(value()?.into()),
             "--out" => self.out = Some(value()?.into()),
             "--only" => self.only.extend(value()?.split(',').map(|word| word.trim().to_owned())),
             "--members" => {
@@ -201,13 +213,23 @@ impl Given {
             idle_s: self.idle.unwrap_or(if self.quick { 10.0 } else { 60.0 }),
             kills: self.kills.unwrap_or(either(10, 3)),
         };
+        let mut rows = rows::select(&self.only)?;
+        if self.kube_apiserver.is_none() {
+            let is_named = !self.only.is_empty() && !self.only.iter().any(|name| name == "all");
+            if is_named && rows.iter().any(|row| row.work == Work::Kubernetes) {
+                bail!("the rows of the group kubernetes need --kube-apiserver");
+            }
+            rows.retain(|row| row.work != Work::Kubernetes);
+        }
         Ok(Options {
+            kube_apiserver: self.kube_apiserver,
+            floor: self.floor || !self.baselines.is_empty(),
             etch: self.etch,
             etcdctl: self.etcdctl,
             coredns: self.coredns,
             baselines: self.baselines,
             members: self.members,
-            rows: rows::select(&self.only)?,
+            rows,
             scale,
             out: self.out,
         })
@@ -294,6 +316,7 @@ mod tests {
             "--quick=yes",
             "put",
             "--only nothing",
+            "--only kubernetes",
             "--members 2",
             "--rounds 0",
             "--rounds x",

@@ -1,9 +1,9 @@
 //! Measures the load that people have: three members with mutual TLS, and few requests.
 //!
 //! Owns:       one cluster at a time, so that the device has no other writer.
-//! Invariants: each round starts a new cluster, and all servers get the same number of updates. The
-//!             figures of the device include the stop of the cluster, so that a server gains
-//!             nothing by putting off its writes.
+//! Invariants: each round starts a new cluster, and all servers get the same number of updates. A
+//!             window begins and ends with a commit of the databases, and the figures of the device
+//!             include the stop of the cluster. So a server gains nothing by putting off writes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +13,13 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::figures::Figure;
+use super::floor;
 use super::latencies::Latencies;
 use super::meter::Meter;
 use super::results::Sample;
 use super::rows::Work;
 use super::run::{self, Measured, Run};
-use super::server::Settings;
+use super::server::{Cluster, Settings};
 use super::updates::{KEYS, Updates};
 use crate::numbers::{float, whole};
 
@@ -33,6 +34,10 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 pub(super) trait Requests: Clone + 'static {
     /// Makes the get and the update with this number. Returns the latency of the update.
     async fn make(self, number: u64) -> Result<Duration>;
+    /// Makes the members write what they have put off.
+    async fn flush(self) -> Result<()> {
+        Ok(())
+    }
     /// Waits until each watcher has the events of all requests, of which there were `count`.
     async fn finish(self, count: u64) -> Result<()>;
 }
@@ -41,9 +46,9 @@ pub(super) trait Requests: Clone + 'static {
 pub(super) struct Window {
     meter: Meter,
     /// The number of requests in the window.
-    pub(super) requests: u64,
+    requests: u64,
     /// The figures of the processes, and the latencies.
-    pub(super) figures: BTreeMap<Figure, f64>,
+    figures: BTreeMap<Figure, f64>,
 }
 
 /// Measures all servers with `rate` gets and updates per second.
@@ -54,26 +59,46 @@ pub(super) fn measure(run: &Run, rate: u32) -> Result<Measured> {
     let (warm_up, measured) = counts(run, rate);
     let mut notes =
         vec![format!("memory after {} updates of {KEYS} keys", KEYS + warm_up + measured)];
-    let mut samples = run.no_samples();
+    let load = |cluster: &Cluster| {
+        run.generate(async || {
+            let updates = Updates::connect(cluster.certificates()?, &cluster.addresses()).await?;
+            Window::measure(run, updates, &cluster.pids(), rate).await
+        })
+    };
+    let (mut samples, mut floor) = (run.no_samples(), Vec::new());
     for round in 0..run.scale.rounds {
         for place in run.order(round) {
-            let label = &run.contenders[place].label;
-            let sample = cluster(run, place, rate, &mut notes);
-            samples[place].push(sample.with_context(|| format!("load {label}"))?);
+            samples[place].push(on_cluster(run, place, &mut notes, load)?);
+        }
+        if run.has_floor {
+            let mut sample = floor::measure(run, rate)?.sample(run, "floor", &mut notes);
+            // The floor stores nothing, so its memory is no lower bound.
+            let memory = [Figure::RssAnonMib, Figure::RssFileMib, Figure::RssMib];
+            sample.figures.retain(|figure, _| !memory.contains(figure));
+            floor.push(sample);
         }
     }
+    samples.push(floor);
     Ok(Measured { work: Work::Updates(rate), samples, note: Some(notes.join("; ")) })
 }
 
-fn cluster(run: &Run, place: usize, rate: u32, notes: &mut Vec<String>) -> Result<Sample> {
+/// Starts a cluster of the server at position `place`, runs a load, and stops the cluster. Adds a
+/// warning to `notes` if the figures of the device are disturbed.
+///
+/// # Errors
+/// If the cluster or the load fails.
+pub(super) fn on_cluster(
+    run: &Run,
+    place: usize,
+    notes: &mut Vec<String>,
+    load: impl FnOnce(&Cluster) -> Result<Window>,
+) -> Result<Sample> {
+    let label = &run.contenders[place].label;
     let settings = Settings { tls: true, ..Settings::default() };
     let mut cluster = run.found_one(place, "real", MEMBERS, settings, run.server_affinity())?;
-    let window = run.generate(async || {
-        let updates = Updates::connect(cluster.certificates()?, &cluster.addresses()).await?;
-        Window::measure(run, updates, &cluster.pids(), rate).await
-    })?;
+    let window = load(&cluster).with_context(|| format!("load {label}"))?;
     cluster.stop()?;
-    Ok(window.sample(run, &run.contenders[place].label, notes))
+    Ok(window.sample(run, label, notes))
 }
 
 impl Window {
@@ -94,11 +119,16 @@ impl Window {
         let (warm_up, requests) = counts(run, rate);
         let (first, end) = (KEYS + warm_up, KEYS + warm_up + requests);
         pace(&client, KEYS..first, run.scale.warm_up()).await?;
+        tokio::time::timeout(PATIENCE, client.clone().flush()).await??;
+        run::settle();
         let length = run.scale.steady() / if rate == 0 { IDLE_DIVISOR } else { 1 };
         let list = pids.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
         run.say(&format!("{rate} a second for {length:.1?}, processes {list}"));
         let meter = Meter::start(run, pids)?;
         let latencies = pace(&client, first..end, length).await?;
+        if requests > 0 {
+            tokio::time::timeout(PATIENCE, client.clone().flush()).await??;
+        }
         tokio::time::timeout(PATIENCE, client.finish(end))
             .await
             .context("events are missing")??;
@@ -129,7 +159,7 @@ fn counts(run: &Run, rate: u32) -> (u64, u64) {
 
 /// Spreads requests evenly over `length`. Each starts on time, whether or not earlier ones have
 /// been answered.
-pub(super) async fn pace(
+async fn pace(
     client: &impl Requests,
     numbers: std::ops::Range<u64>,
     length: Duration,

@@ -39,6 +39,13 @@ pub(super) struct Contender {
     pub(super) version: String,
 }
 
+impl Contender {
+    /// Returns the version of etch, or `None` for Go's etcd.
+    pub(super) fn etch_version(&self) -> Option<&str> {
+        self.version.lines().find_map(|line| line.strip_prefix("etch Version: "))
+    }
+}
+
 /// The results in a row of the results table.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct RowResult {
@@ -64,6 +71,8 @@ pub(super) struct RowResult {
     pub(super) note: Option<String>,
     /// The figures of each compared server.
     pub(super) contenders: Vec<BTreeMap<Figure, Summary>>,
+    /// The figures that no server can beat; empty if they were not measured.
+    pub(super) floor: BTreeMap<Figure, Summary>,
 }
 
 /// The results of one server in one round.
@@ -78,7 +87,13 @@ pub(super) struct Sample {
 impl Sample {
     /// Formats the main figures as a line of progress output.
     pub(super) fn line(&self) -> String {
-        let shown = [Figure::ServerCpuUs, Figure::RequestsPerSecond, Figure::P99Ms, Figure::MaxMs];
+        let shown = [
+            Figure::CpuMsPerSecond,
+            Figure::ServerCpuUs,
+            Figure::RequestsPerSecond,
+            Figure::P99Ms,
+            Figure::MaxMs,
+        ];
         let shown = shown.into_iter().filter_map(|figure| {
             let value = self.figures.get(&figure)?;
             Some(format!("{} {}", figure.show(*value), figure.heading()))
@@ -117,6 +132,19 @@ impl RowResult {
             failed: all.iter().flatten().map(|sample| sample.failed).sum(),
             note,
             contenders,
+            floor: BTreeMap::new(),
+        }
+    }
+
+    /// Adds the rounds of the floor, which may excuse a missed result.
+    pub(super) fn add_floor(&mut self, row: &Row, samples: &[Sample]) {
+        self.floor = summaries(samples);
+        let median = |of: &BTreeMap<Figure, Summary>| of.get(&row.measure).map(|s| s.median);
+        if let (Verdict::Missed, Some(bar)) = (self.verdict, row.bar)
+            && let Some((ours, floor)) =
+                self.contenders.first().and_then(median).zip(median(&self.floor))
+        {
+            self.verdict = bar.excuse(ours, floor);
         }
     }
 }
@@ -161,6 +189,26 @@ mod tests {
         assert_eq!(row.failed, 5);
         let slower = put(&[vec![sample(30.0)], vec![sample(60.0)]]);
         assert_eq!((slower.ratio, slower.verdict), (Some(0.5), Verdict::Missed));
+    }
+
+    #[test]
+    fn the_floor_excuses_only_a_near_miss() {
+        let cases = [
+            ("cpu-300", 30.0, 1.0, Verdict::Holds),
+            ("cpu-300", 60.0, 40.0, Verdict::NearFloor),
+            ("cpu-300", 61.0, 40.0, Verdict::Missed),
+            ("latency-300", 61.0, 60.0, Verdict::Missed),
+            ("tail-purge", 20.0, 1.0, Verdict::Holds),
+            ("tail-purge", 30.0, 15.0, Verdict::Holds),
+            ("tail-purge", 31.0, 15.0, Verdict::Missed),
+        ];
+        for (name, ours, floor, verdict) in cases {
+            let row = rows::all().into_iter().find(|row| row.name == name).unwrap();
+            let one = |value| vec![Sample { figures: [(row.measure, value)].into(), failed: 0 }];
+            let mut result = RowResult::of(row, String::new(), None, &[one(ours), one(100.0)]);
+            result.add_floor(row, &one(floor));
+            assert_eq!(result.verdict, verdict, "{name} {ours} {floor}");
+        }
     }
 
     #[test]

@@ -35,6 +35,10 @@ pub(super) struct Row {
 pub(super) enum Work {
     /// Three members with TLS and watchers, and this many updates per second, each after a get.
     Updates(u32),
+    /// Three members with TLS below a kube-apiserver.
+    Kubernetes,
+    /// Puts while the server keeps its files small.
+    Upkeep(Upkeep),
     /// A load that the load generator runs.
     Load(Load),
     /// Stopping and starting a server that has many keys.
@@ -71,6 +75,17 @@ pub(super) enum Work {
     TemplateDelay,
 }
 
+/// Work with which a server keeps its files small.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Upkeep {
+    /// It deletes old segments of the log.
+    Purge,
+    /// It deletes old revisions.
+    Compaction,
+    /// It rewrites the database after that.
+    Defragmentation,
+}
+
 /// How many keys a measurement needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Amount {
@@ -78,6 +93,8 @@ pub(super) enum Amount {
     Many,
     /// Very many keys: their number is [`Scale::large_keys`].
     VeryMany,
+    /// As many as [`Amount::Many`], but written by large transactions.
+    InTransactions,
 }
 
 /// The keys in the servers before a load.
@@ -443,6 +460,9 @@ const fn plain(name: &'static str, title: &'static str, load: Load) -> Row {
 /// The groups for the option `--only`, in the order of the table.
 static GROUPS: &[(&str, &[Row])] = &[
     ("real", real::UPDATES),
+    ("kubernetes", real::KUBERNETES),
+    ("transactions", real::TRANSACTIONS),
+    ("upkeep", real::UPKEEP),
     ("bars", BARS),
     ("loads", LOADS),
     ("services", SERVICES),
@@ -451,19 +471,22 @@ static GROUPS: &[(&str, &[Row])] = &[
     ("large", LARGE),
 ];
 
+/// The number of groups, from the first on, that are measured if none is named.
+const DEFAULT_GROUPS: usize = 5;
+
 /// Returns all rows of the results table.
 pub(super) fn all() -> Vec<&'static Row> {
     GROUPS.iter().flat_map(|(_, rows)| *rows).collect()
 }
 
 /// Returns the rows with these names or in these groups, each once and in the order of the table.
-/// If there are no names, returns the groups `real` and `bars`.
+/// If there are no names, returns the default groups.
 ///
 /// # Errors
 /// If a name is unknown.
 pub(super) fn select(names: &[String]) -> Result<Vec<&'static Row>> {
     if names.is_empty() {
-        return Ok(real::UPDATES.iter().chain(BARS).collect());
+        return Ok(GROUPS[..DEFAULT_GROUPS].iter().flat_map(|(_, rows)| *rows).collect());
     }
     let mut wanted: Vec<&str> = Vec::new();
     for name in names {
@@ -480,6 +503,13 @@ pub(super) fn select(names: &[String]) -> Result<Vec<&'static Row>> {
 }
 
 impl Row {
+    /// Returns the row for a comparison with another etch: ours may be worse by 5 % at most. The
+    /// rows for DNS stay, because CoreDNS answers for every baseline.
+    pub(super) fn against_etch(&self) -> Self {
+        let is_dns = matches!(self.work, Work::DnsAnswers | Work::DnsDelay);
+        if is_dns { self.clone() } else { Self { bar: Some(Bar::Ratio(1.05)), goal: "", ..*self } }
+    }
+
     /// Returns the description of the row. It includes the numbers of keys in this run.
     pub(super) fn title(&self, scale: &Scale) -> String {
         self.title
@@ -525,7 +555,7 @@ mod tests {
             select(&words).unwrap().iter().map(|row| row.name).collect()
         };
         assert_eq!(names(&["get", "put", "get"]), ["put", "get"]);
-        assert_eq!(names(&[]), names(&["bars", "real"]));
+        assert_eq!(names(&[]), names(&["bars", "real", "kubernetes", "transactions", "upkeep"]));
         assert_eq!(names(&["all"]).len(), all().len());
         assert!(select(&["nothing".to_owned()]).is_err());
     }

@@ -25,6 +25,8 @@ pub(super) struct Run {
     pub(super) contenders: Vec<Contender>,
     /// The programs that some rows run beside the servers.
     pub(super) tools: Tools,
+    /// Whether the floor is measured beside the servers.
+    pub(super) has_floor: bool,
     /// The CPU cores for the servers and the load generator.
     pub(super) cores: Cores,
     /// The runtime for the requests that `bench compare` itself sends.
@@ -45,6 +47,8 @@ pub(super) struct Tools {
     pub(super) etcdctl: PathBuf,
     /// CoreDNS, which answers DNS for the servers that cannot.
     pub(super) coredns: Option<PathBuf>,
+    /// The API server of Kubernetes.
+    pub(super) kube_apiserver: Option<PathBuf>,
 }
 
 /// The results of one measurement.
@@ -53,6 +57,7 @@ pub(super) struct Measured {
     /// What was measured.
     pub(super) work: Work,
     /// The results of all rounds, as one list per server. The first list is that of our server.
+    /// One more list at the end is that of the floor.
     pub(super) samples: Vec<Vec<Sample>>,
     /// A note for readers of the results.
     pub(super) note: Option<String>,
@@ -75,6 +80,7 @@ impl Run {
             scale,
             contenders,
             tools,
+            has_floor: false,
             cores,
             runtime: runtime.context("start a runtime")?,
             generator: std::env::current_exe().context("find this program")?,

@@ -6,6 +6,7 @@
 //!             `--listen-dns`; uses `--unsafe-no-fsync`.
 //! Invariants: when a cluster is dropped, its servers are killed and its directory is removed.
 
+use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -48,6 +49,8 @@ pub(super) struct Settings {
     pub(super) dns: bool,
     /// Whether clients and peers need mutual TLS. This cannot change after the first start.
     pub(super) tls: bool,
+    /// The most operations in a transaction, or `None` for the default of the server.
+    pub(super) txn_ops_max: Option<u64>,
     /// The number of entries between two raft snapshots, or `None` for the default of the server.
     pub(super) snapshot_count: Option<u64>,
 }
@@ -224,12 +227,22 @@ impl Cluster {
     }
 
     /// Returns the names of the first member's raft snapshot files (`.snap`).
-    pub(super) fn snapshots(&self) -> Vec<std::ffi::OsString> {
+    pub(super) fn snapshots(&self) -> Vec<OsString> {
+        self.files("snap")
+    }
+
+    /// Returns the name of the first member's oldest segment of the log.
+    pub(super) fn oldest_segment(&self) -> Option<OsString> {
+        self.files("wal").into_iter().next()
+    }
+
+    /// Returns the sorted names of the first member's files `member/KIND/*.KIND`.
+    fn files(&self, kind: &str) -> Vec<OsString> {
         let Some(member) = self.members.first() else { return Vec::new() };
-        let entries = std::fs::read_dir(member.data_dir.join("member/snap"));
+        let entries = std::fs::read_dir(member.data_dir.join("member").join(kind));
         let names = entries.into_iter().flatten().flatten().map(|entry| entry.file_name());
         let mut names: Vec<_> =
-            names.filter(|name| Path::new(name).extension().is_some_and(|e| e == "snap")).collect();
+            names.filter(|name| Path::new(name).extension().is_some_and(|e| e == kind)).collect();
         names.sort();
         names
     }
@@ -295,6 +308,7 @@ fn flags(settings: Settings, host: Ipv4Addr) -> Vec<String> {
     if settings.dns {
         flags.push(format!("--listen-dns={host}:{DNS_PORT}"));
     }
+    flags.extend(settings.txn_ops_max.map(|count| format!("--max-txn-ops={count}")));
     if let Some(count) = settings.snapshot_count {
         flags.push(format!("--snapshot-count={count}"));
     }

@@ -58,8 +58,7 @@ pub(super) fn measure(
     let mut clusters = run.found("stalls", 1, Settings::default(), run.server_affinity())?;
     for (cluster, contender) in clusters.iter().zip(&run.contenders) {
         run.say(&format!("put {} revisions into {}", run.scale.keys, contender.label));
-        let keys = (run.scale.keys / REVISIONS_PER_KEY).max(PUTS_PER_TXN);
-        run.runtime.block_on(fill(cluster, keys, run.scale.keys))?;
+        run.runtime.block_on(fill_revisions(cluster, run.scale.keys))?;
     }
     if works.contains(&Work::Snapshot) {
         done(snapshots(run, &mut clusters));
@@ -180,27 +179,43 @@ fn snapshot(run: &Run, cluster: &Cluster, saving: SnapshotTrigger) -> Result<Sam
 
 /// Compacts at the current revision and waits until the old revisions are deleted from the
 /// database.
-async fn compact(cluster: &Cluster) -> Result<()> {
+pub(super) async fn compact(cluster: &Cluster) -> Result<()> {
     let client = Client::new(&cluster.endpoints().remove(0))?;
     let revision = client.linearize().await.context("read the revision")?;
     client.compact(revision).await.context("compact")
 }
 
-async fn defragment(cluster: &Cluster) -> Result<()> {
+/// Returns when the database is defragmented.
+pub(super) async fn defragment(cluster: &Cluster) -> Result<()> {
     Ok(Client::new(&cluster.endpoints().remove(0))?.defragment().await?)
+}
+
+/// Creates this many revisions, of which a compaction deletes most.
+pub(super) async fn fill_revisions(cluster: &Cluster, revisions: u64) -> Result<()> {
+    fill(cluster, (revisions / REVISIONS_PER_KEY).max(PUTS_PER_TXN), revisions).await
 }
 
 /// Creates `revisions` revisions of `keys` keys below `fill/`, with many puts per request.
 pub(super) async fn fill(cluster: &Cluster, keys: u64, revisions: u64) -> Result<()> {
+    put_all(cluster, revisions, PUTS_PER_TXN, |place| format!("fill/{:010}", place % keys)).await
+}
+
+/// Makes `puts` puts in transactions of `per_txn`. `name` returns the key for the number of a put.
+pub(super) async fn put_all(
+    cluster: &Cluster,
+    puts: u64,
+    per_txn: u64,
+    name: impl Fn(u64) -> String,
+) -> Result<()> {
     let client = Client::new(&cluster.endpoints().remove(0))?;
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
     let mut under_way: JoinSet<Result<(), tonic::Status>> = JoinSet::new();
-    for txn in 0..revisions.div_ceil(PUTS_PER_TXN) {
+    for txn in 0..puts.div_ceil(per_txn) {
         if under_way.len() >= TXNS_UNDER_WAY {
             finish_one(&mut under_way).await?;
         }
-        let first = txn * PUTS_PER_TXN;
-        let names = (first..first + PUTS_PER_TXN).map(|place| format!("fill/{:010}", place % keys));
+        let first = txn * per_txn;
+        let names = (first..puts.min(first + per_txn)).map(&name);
         let (client, names, value) = (client.clone(), names.collect(), value.clone());
         under_way.spawn(async move { client.put_all(names, &value).await });
     }

@@ -21,7 +21,7 @@ use super::rows::{Amount, Load, Work};
 use super::run::{Measured, Run};
 use super::server::{Cluster, Settings};
 use super::stats::float;
-use super::{generator, loads};
+use super::{generator, loads, stalls};
 
 /// Interval between two requests to a starting server.
 const PROBE_PAUSE: Duration = Duration::from_millis(5);
@@ -36,6 +36,8 @@ const SHORT_LOG_ENTRIES: u64 = 1000;
 const SHORT_LOG_PUTS: u64 = 20_000;
 /// Maximum time to wait for the raft snapshot of a server after the last put.
 const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(20);
+/// Number of puts in a transaction of [`Amount::InTransactions`].
+const PUTS_PER_TXN: u64 = 500;
 
 /// Makes all requested measurements on servers that contain `amount` keys.
 ///
@@ -50,14 +52,21 @@ pub(super) fn measure(
     let (keys, label) = match amount {
         Amount::Many => (run.scale.keys, "keys"),
         Amount::VeryMany => (run.scale.large_keys, "large"),
+        Amount::InTransactions => (run.scale.keys, "transactions"),
     };
     let wants = |work| works.contains(&work);
-    let mut clusters = run.found(label, 1, Settings::default(), run.server_affinity())?;
+    let txn_ops_max = (amount == Amount::InTransactions).then_some(PUTS_PER_TXN);
+    let settings = Settings { txn_ops_max, ..Settings::default() };
+    let mut clusters = run.found(label, 1, settings, run.server_affinity())?;
     let mut resting = Vec::new();
     for (cluster, contender) in clusters.iter().zip(&run.contenders) {
         run.say(&format!("put {keys} keys into {}", contender.label));
-        let took = generator::fill(run, cluster, keys)?;
-        run.say(&format!("... {:.0} s", took.as_secs_f64()));
+        if let Some(per_txn) = txn_ops_max {
+            let name_of_64_bytes = |number| format!("fill/{number:059}");
+            run.runtime.block_on(stalls::put_all(cluster, keys, per_txn, name_of_64_bytes))?;
+        } else {
+            generator::fill(run, cluster, keys)?;
+        }
         resting.push(wants(Work::Loaded(amount)).then(|| rest(run, cluster)));
     }
     if wants(Work::Loaded(amount)) {

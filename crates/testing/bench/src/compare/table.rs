@@ -14,6 +14,7 @@ const DETAILS: &[Figure] = &[
     Figure::CpuMsPerSecond,
     Figure::WakeUpsPerSecond,
     Figure::WakeUps,
+    Figure::Messages,
     Figure::DeviceBytes,
     Figure::DeviceSyncs,
     Figure::RequestsPerSecond,
@@ -45,8 +46,9 @@ pub(super) fn row(row: &RowResult, labels: &[String]) -> String {
     let others = DETAILS.iter().copied().filter(|figure| *figure != row.measure && has(figure));
     let details: Vec<Figure> = others.collect();
     let mut lines = vec![heading(row.measure, &details)];
-    for (label, figures) in labels.iter().zip(&row.contenders) {
-        let mut cells = vec![label.clone()];
+    let floor = (!row.floor.is_empty()).then_some(("floor", &row.floor));
+    for (label, figures) in labels.iter().map(String::as_str).zip(&row.contenders).chain(floor) {
+        let mut cells = vec![label.to_owned()];
         cells.push(figures.get(&row.measure).map_or_else(none, |s| spread(row.measure, s)));
         let cell = |figure: &Figure| {
             figures.get(figure).map_or_else(none, |summary| figure.show(summary.median))
@@ -69,14 +71,14 @@ pub(super) fn overview(results: &Results) -> String {
     let labels: Vec<String> = results.contenders.iter().map(|of| of.label.clone()).collect();
     let mut heading = vec!["row".to_owned(), "measure".to_owned()];
     heading.extend(labels.iter().cloned());
-    heading.extend(["ratio", "bar", "goal", "verdict"].map(str::to_owned));
+    heading.extend(["floor", "ratio", "bar", "goal", "verdict"].map(str::to_owned));
     let mut lines = vec![heading];
     for row in &results.rows {
         let mut cells = vec![row.name.to_owned(), row.measure.heading().to_owned()];
         let median = |of: &std::collections::BTreeMap<Figure, Summary>| {
             of.get(&row.measure).map_or_else(none, |summary| row.measure.show(summary.median))
         };
-        cells.extend(row.contenders.iter().map(median));
+        cells.extend(row.contenders.iter().chain([&row.floor]).map(median));
         cells.push(row.ratio.map_or_else(none, ratio_text));
         cells.push(row.bar.clone().unwrap_or_else(none));
         cells.push(row.goal.to_owned());
@@ -90,7 +92,8 @@ pub(super) fn overview(results: &Results) -> String {
     }
     let mut text = aligned(&lines, "");
     let count = |verdict| results.rows.iter().filter(|row| row.verdict == verdict).count();
-    let (holds, missed) = (count(Verdict::Holds), count(Verdict::Missed));
+    let (holds, missed) =
+        (count(Verdict::Holds), count(Verdict::Missed) + count(Verdict::NearFloor));
     let _ = writeln!(text, "{holds} bars hold, {missed} are missed");
     for error in &results.errors {
         let _ = writeln!(text, "ERROR: {error}");
@@ -123,6 +126,11 @@ fn conclusion(row: &RowResult, labels: &[String]) -> String {
             let _ = write!(text, " {} of {label}", ratio_text(ratio));
         }
         _ => text.push_str(" nothing to compare with"),
+    }
+    let median =
+        |of: &std::collections::BTreeMap<Figure, Summary>| Some(of.get(&row.measure)?.median);
+    if let Some((ours, floor)) = row.contenders.first().and_then(median).zip(median(&row.floor)) {
+        let _ = write!(text, "; {:.2} x floor", ours / floor);
     }
     if let Some(bar) = &row.bar {
         let _ = write!(text, "; bar {bar}: {}", row.verdict.word());

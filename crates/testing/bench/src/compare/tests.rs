@@ -30,7 +30,7 @@ fn option_members_applies_only_to_new_servers() {
 
 #[test]
 fn samples_are_added_only_to_rows_with_the_same_work() {
-    let options = options("--only all");
+    let options = options("--only all --kube-apiserver /k");
     for row in &options.rows {
         let takers = options.rows.iter().filter(|other| other.work == row.work);
         let takers: Vec<&str> = takers.map(|row| row.name).collect();
@@ -41,6 +41,7 @@ fn samples_are_added_only_to_rows_with_the_same_work() {
             "cpu-300" | "latency-300" | "memory-300" | "disk-300" => {
                 &["cpu-300", "latency-300", "memory-300", "disk-300"]
             }
+            "cpu-kubernetes" | "memory-kubernetes" => &["cpu-kubernetes", "memory-kubernetes"],
             "dns" | "dns-rate" => &["dns", "dns-rate"],
             name => &[name],
         };
@@ -83,4 +84,32 @@ fn results_are_written_after_each_row() {
     assert_eq!(json["rows"][1]["verdict"], "holds");
     assert_eq!(json["rows"][0]["contenders"][0]["cpu_ms_per_second"]["median"], 3.0);
     assert!(directory.join("compare.txt").is_file());
+}
+
+#[test]
+fn beside_another_etch_a_row_holds_unless_it_is_worse() {
+    let directory = e2e::TempDir::new("bench-own");
+    let (options, path) = (options("--only put"), directory.path().to_owned());
+    let tools = Tools { etcdctl: PathBuf::new(), coredns: None, kube_apiserver: None };
+    let cores = pin::Cores::choose().unwrap();
+    let run = Run::new(options.scale, Vec::new(), tools, cores, path.clone()).unwrap();
+    let mut report =
+        Report { results: example::results(), out: path, rows: options.rows, members: None };
+    let cases = [
+        ("etch Version: 1", 105.0, "holds"),
+        ("etch Version: 1", 106.0, "MISSED"),
+        ("", 105.0, "MISSED"),
+    ];
+    for (version, ours, verdict) in cases {
+        report.results.contenders[1].version = format!("etcd Version: 3\n{version}");
+        let one = |cpu| {
+            vec![results::Sample {
+                figures: [(figures::Figure::ServerCpuUs, cpu)].into(),
+                failed: 0,
+            }]
+        };
+        let (work, samples) = (report.rows[0].work, vec![one(ours), one(100.0)]);
+        report.add(&run, &Measured { work, samples, note: None }).unwrap();
+        assert_eq!(report.results.rows.last().unwrap().verdict.word(), verdict, "{version} {ours}");
+    }
 }

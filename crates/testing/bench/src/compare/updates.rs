@@ -6,6 +6,7 @@
 //!             key `n % KEYS`. So a key is read on another member than it was written on, and every
 //!             answer and event has exactly one right content.
 
+use std::cell::Cell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -18,8 +19,8 @@ use proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
-    Compare, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse,
-    WatchCreateRequest, WatchRequest, WatchResponse,
+    CompactionRequest, CompactionResponse, Compare, PutRequest, RangeRequest, RangeResponse,
+    RequestOp, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use proto::mvccpb::{Event, KeyValue};
 use rand::rngs::SmallRng;
@@ -28,14 +29,13 @@ use tokio::sync::{Mutex, watch};
 
 use super::certificates::Certificates;
 use super::real::Requests;
+use crate::floor::wire::VALUE_BYTES;
 use crate::load::channel::{Channel, Failure, Head, Reply};
 use crate::load::message::frame;
 use crate::numbers::size;
 
 /// Number of keys. It is no multiple of the number of members.
-pub(super) const KEYS: u64 = 400;
-/// Size of a value in bytes.
-pub(crate) const VALUE_BYTES: usize = 4096;
+pub(super) const KEYS: u64 = 200;
 /// The start of all keys, and the end of their range.
 const PREFIX: &str = "/registry/pods/default/";
 const PREFIX_END: &str = "/registry/pods/default0";
@@ -50,6 +50,8 @@ struct Shared {
     revisions: Vec<Mutex<i64>>,
     /// Random bytes, so that no layer can compress the values.
     value: Vec<u8>,
+    /// The revision of the last compaction.
+    compacted: Cell<i64>,
 }
 
 struct Member {
@@ -79,7 +81,7 @@ impl Updates {
         let mut value = vec![0; VALUE_BYTES];
         SmallRng::seed_from_u64(1).fill_bytes(&mut value);
         let revisions = (0..KEYS).map(|_| Mutex::new(0)).collect();
-        Ok(Self(Rc::new(Shared { members, revisions, value })))
+        Ok(Self(Rc::new(Shared { members, revisions, value, compacted: Cell::new(1) })))
     }
 
     fn value(&self, number: u64) -> Bytes {
@@ -104,6 +106,17 @@ impl Requests for Updates {
         ensure!(updated.succeeded && now > *revision, "update {number} was not made");
         *revision = now;
         Ok(latency)
+    }
+
+    /// A physical compaction is answered when it is in the database. These delete nothing.
+    async fn flush(self) -> Result<()> {
+        for member in &self.0.members {
+            self.0.compacted.update(|revision| revision + 1);
+            let request = CompactionRequest { revision: self.0.compacted.get(), physical: true };
+            let head = member.channel.head("/etcdserverpb.KV/Compact")?;
+            member.call::<CompactionResponse>(&head, frame(&request)).await?;
+        }
+        Ok(())
     }
 
     async fn finish(self, count: u64) -> Result<()> {

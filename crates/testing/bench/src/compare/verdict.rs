@@ -2,12 +2,21 @@
 
 use serde::Serialize;
 
+/// A result is near the floor if it is at most this many times the floor.
+const NEAR_FLOOR: f64 = 1.5;
+/// A latency is the disk's fault if it is at most this many times that of the disk alone.
+const NEAR_DISK: f64 = 2.0;
+
 /// The required result of a row.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Bar {
     /// The median of our server is at most this many times the smallest median of the other
     /// servers.
     Ratio(f64),
+    /// Like [`Bar::Ratio`], but the verdict says if a missed result is near the floor.
+    RatioOrFloor(f64),
+    /// The median of our server is at most this value, or near that of the disk alone.
+    OwnOrDisk(f64),
     /// The median of our server is at most this value, whatever the other servers reach.
     Own(f64),
     /// The median of our server is at least this value, whatever the other servers reach.
@@ -22,6 +31,8 @@ pub(super) enum Verdict {
     Holds,
     /// The required result was missed.
     Missed,
+    /// The required result was missed, but no server could do much better.
+    NearFloor,
     /// The row has no required result, or there was no server to compare with.
     Unjudged,
 }
@@ -31,8 +42,8 @@ impl Bar {
     /// `ratio` is this median divided by the smallest median of the other servers.
     pub(super) fn judge(self, ours: f64, ratio: Option<f64>) -> Verdict {
         let holds = match self {
-            Self::Ratio(bar) => ratio.map(|ratio| ratio <= bar),
-            Self::Own(bar) => Some(ours <= bar),
+            Self::Ratio(bar) | Self::RatioOrFloor(bar) => ratio.map(|ratio| ratio <= bar),
+            Self::Own(bar) | Self::OwnOrDisk(bar) => Some(ours <= bar),
             Self::AtLeast(bar) => Some(ours >= bar),
         };
         match holds {
@@ -42,10 +53,20 @@ impl Bar {
         }
     }
 
+    /// Returns the verdict for a missed result when the floor is known.
+    pub(super) fn excuse(self, ours: f64, floor: f64) -> Verdict {
+        match self {
+            Self::RatioOrFloor(_) if ours <= floor * NEAR_FLOOR => Verdict::NearFloor,
+            Self::OwnOrDisk(_) if ours <= floor * NEAR_DISK => Verdict::Holds,
+            _ => Verdict::Missed,
+        }
+    }
+
     /// Formats the required result, for example as `<= 1/2.5`, `<= 45 %` or `own <= 4`.
     pub(super) fn text(self) -> String {
         match self {
-            Self::Ratio(bar) => format!("<= {}", ratio_text(bar)),
+            Self::Ratio(bar) | Self::RatioOrFloor(bar) => format!("<= {}", ratio_text(bar)),
+            Self::OwnOrDisk(bar) => format!("own <= {bar} or {NEAR_DISK} x floor"),
             Self::Own(bar) => format!("own <= {bar}"),
             Self::AtLeast(bar) => format!("own >= {bar}"),
         }
@@ -53,11 +74,12 @@ impl Bar {
 }
 
 impl Verdict {
-    /// The verdict as one word.
+    /// The verdict as text.
     pub(super) fn word(self) -> &'static str {
         match self {
             Self::Holds => "holds",
             Self::Missed => "MISSED",
+            Self::NearFloor => "MISSED, near the floor",
             Self::Unjudged => "-",
         }
     }
