@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 
 use consensus::Input;
 use member::Shared;
-use member::message::ToRaft;
+use member::message::{ToFlush, ToRaft};
 use membership::Release;
 use membership::json::members_to_json;
 use peers::sink::DiskSink;
@@ -96,7 +96,9 @@ impl PeerApi for NodeApi {
     }
 
     fn release_seen(&self, id: NodeId, release: Release) {
-        self.shared.releases.record(id, release);
+        if self.shared.releases.record(id, release) {
+            self.queues.flush.push(ToFlush::Hurry);
+        }
     }
 
     fn unreachable(&self, id: NodeId) {

@@ -52,17 +52,19 @@ impl Releases {
         releases
     }
 
-    /// Records the release that a peer has named in a request or a response.
-    pub fn record(&self, id: NodeId, release: Release) {
+    /// Records the release that a peer has named in a request or a response. Returns whether the
+    /// database needs a commit, which stores the change or drops former members from a full table.
+    pub fn record(&self, id: NodeId, release: Release) -> bool {
         let mut known = self.lock();
         if known.peers.len() >= PEERS_MAX && !known.peers.contains_key(&id) {
-            return;
+            return true;
         }
         let before = known.peers.insert(id, release);
         if before.unwrap_or(Release::Etch) != release {
             tracing::info!(peer = %id, %release, "learned the release of a peer");
             self.changed(&mut known);
         }
+        known.is_row_outdated
     }
 
     /// Returns the release of a peer; `None` if this member has not heard from it.
