@@ -120,12 +120,14 @@ pub(crate) async fn serve(
         };
         let Some((place, socket)) = accepted else { continue };
         let (serving, handshake) = (transport.clone(), handshake.clone());
-        connections.spawn(transport.shared().executor.spawn(Priority::Normal, async move {
+        let task = transport.shared().executor.spawn(Priority::Normal, async move {
             if let Some(io) = socket.open(handshake).await {
                 serve_connection(serving, io).await;
             }
             drop(place);
-        }));
+        });
+        // The task never ends if the executor stops first.
+        connections.spawn(task.fallible());
     }
     drop(listener);
     drop(stopped);
