@@ -33,7 +33,8 @@ impl Dialer {
     pub(crate) fn new(settings: &ClientSettings) -> Result<Self, TlsError> {
         let tls = connector(settings)?;
         if let Some(tls) = tls.clone() {
-            renewal::regularly(move || {
+            let paths = [&settings.ca, &settings.cert, &settings.key].into_iter().flatten();
+            renewal::on_change(paths, move || {
                 let tls = tls.clone();
                 async move { tls.refresh().await }
             });

@@ -1,19 +1,49 @@
 //! Notices renewed certificates and keys also while nobody connects, and warns before they expire.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use config::{Config, Security, SelfSigned};
 use frontend::http::Families;
 use tls::{Acceptor, Alpn, ServerSettings, TlsError};
+use tokio::sync::watch;
 
 use crate::error::StartError;
 
 /// How often the files are checked for changes.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// How often the expiry of certificates is checked while no file changes.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(3600);
 const DAY_SECONDS: f64 = 86_400.0;
 /// From so many days before a certificate expires, there is a warning every day.
 const WARN_DAYS: f64 = 30.0;
+
+/// The files of all TLS settings. One thread looks at them, because that blocks, and because a task
+/// would wake several threads each time.
+static FILES: LazyLock<Files> = LazyLock::new(|| {
+    if let Err(error) = std::thread::Builder::new().name("tls-files".into()).spawn(watch_files) {
+        tracing::error!(%error, "failed to start the thread that notices renewed certificates");
+    }
+    Files { stamps: Mutex::default(), changed: watch::Sender::new(()) }
+});
+
+struct Files {
+    /// `None` until the thread has looked at a file.
+    stamps: Mutex<BTreeMap<PathBuf, Option<Stamp>>>,
+    changed: watch::Sender<()>,
+}
+
+/// Inode, length and time of the last change of a file; zeros if it is missing.
+type Stamp = (u64, u64, i64, i64);
+
+impl Files {
+    fn stamps(&self) -> MutexGuard<'_, BTreeMap<PathBuf, Option<Stamp>>> {
+        self.stamps.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// Reads the certificates and keys that the settings name, and writes nothing.
 ///
@@ -30,21 +60,27 @@ pub fn check_files(config: &Config) -> Result<(), StartError> {
     crate::api_options::token_keys(&config.auth.tokens).map(drop)
 }
 
-/// Makes the self-signed certificates, and starts to watch the expiry of all.
+/// Makes the self-signed certificates.
 pub(crate) fn prepare(security: &Security) -> Result<(), TlsError> {
     for SelfSigned { directory, hosts, years } in &security.self_signed {
         tls::self_signed(directory, hosts, *years)?;
     }
+    Ok(())
+}
+
+/// Warns of certificates that expire soon, for as long as the runtime runs.
+async fn watch_expiry(mut changed: watch::Receiver<()>) {
     let mut warned = BTreeMap::new();
-    regularly(move || {
+    loop {
+        drop(tokio::time::timeout(EXPIRY_INTERVAL, changed.changed()).await);
+        // Changed files are read in the meantime.
+        tokio::time::sleep(INTERVAL).await;
         for (file, days) in days_left().filter(|(_, days)| *days <= WARN_DAYS) {
             if warned.insert(file.clone(), days.floor()) != Some(days.floor()) {
                 tracing::warn!(file, days_left = %days.floor(), "a certificate expires soon or has expired; replace the file");
             }
         }
-        async {}
-    });
-    Ok(())
+    }
 }
 
 pub(crate) fn add_metrics(families: &mut Families) {
@@ -75,11 +111,49 @@ fn days_left() -> impl Iterator<Item = (String, f64)> {
 pub(crate) fn acceptor(settings: &ServerSettings) -> Result<Acceptor, TlsError> {
     let acceptor = tls::server(settings)?;
     let watched = acceptor.clone();
-    regularly(move || {
+    let ServerSettings { cert, key, trusted_ca, revoked, .. } = settings;
+    on_change([cert, key].into_iter().chain(trusted_ca).chain(revoked), move || {
         let watched = watched.clone();
         async move { watched.refresh().await }
     });
     Ok(acceptor)
+}
+
+/// Calls `refresh` within [`INTERVAL`] of each change of the files, and now and then without one.
+pub(crate) fn on_change<'a, F: Future + Send>(
+    paths: impl Iterator<Item = &'a PathBuf>,
+    mut refresh: impl FnMut() -> F + Send + 'static,
+) {
+    let mut changed = FILES.changed.subscribe();
+    let mut stamps = FILES.stamps();
+    if stamps.is_empty() {
+        tokio::spawn(watch_expiry(changed.clone()));
+    }
+    stamps.extend(paths.map(|path| (path.clone(), None)));
+    tokio::spawn(async move {
+        while changed.changed().await.is_ok() {
+            refresh().await;
+        }
+    });
+}
+
+fn watch_files() {
+    loop {
+        std::thread::sleep(INTERVAL);
+        let mut has_changed = false;
+        for (path, known) in &mut *FILES.stamps() {
+            let stamp = stamp(path);
+            has_changed |= known.replace(stamp) != Some(stamp);
+        }
+        if has_changed {
+            FILES.changed.send_replace(());
+        }
+    }
+}
+
+fn stamp(path: &Path) -> Stamp {
+    let data = std::fs::metadata(path);
+    data.map(|it| (it.ino(), it.len(), it.ctime(), it.ctime_nsec())).unwrap_or_default()
 }
 
 /// Repeats a check of files until the runtime ends.

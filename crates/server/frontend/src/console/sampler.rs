@@ -1,12 +1,12 @@
 //! Turns the counters of `/metrics` into the samples that the console plots.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use api::{Api, METHODS, SAMPLE_INTERVAL};
+use executor::Priority;
 use proto::etch::Sample;
 use runtime::Handle;
-use tokio::time::Instant;
 
 use crate::grpc::CallStats;
 
@@ -26,9 +26,19 @@ struct Reading {
 
 /// Takes samples until the member stops.
 pub(crate) async fn sample(api: Arc<Api>, stats: Arc<CallStats>) {
+    let handle = api.handle().clone();
+    let _sampling = handle.executor().spawn(Priority::Normal, take_samples(api, stats));
+    handle.stopped().await;
+}
+
+async fn take_samples(api: Arc<Api>, stats: Arc<CallStats>) {
     let handle = api.handle();
     let mut before = Reading::take(handle, &stats);
-    while tokio::time::timeout(SAMPLE_INTERVAL, handle.stopped()).await.is_err() {
+    // A timer of `tokio` would wake its thread twice for each sample.
+    let mut timer = handle.executor().timer();
+    loop {
+        timer.set(before.at + SAMPLE_INTERVAL);
+        timer.fired().await;
         let (now, status) = (Reading::take(handle, &stats), handle.status());
         let seconds = (now.at - before.at).as_secs_f32();
         let rate = |now: Total, before: Total| now.0.saturating_sub(before.0) as f32 / seconds;
