@@ -59,6 +59,21 @@ impl AutoCompaction {
         (target > Revision::ZERO && now >= self.compacted_at + interval).then_some(target)
     }
 
+    /// Returns the next time after `now` at which [`AutoCompaction::due`] must be called even if the
+    /// revision stays the same.
+    #[must_use]
+    pub fn next_change(&self, now: Duration) -> Option<Duration> {
+        let Retention::Period(period) = self.retention else {
+            return Some(self.compacted_at + REVISIONS_INTERVAL).filter(|at| *at > now);
+        };
+        let interval = period.min(PERIOD_INTERVAL_MAX);
+        let sample =
+            self.samples.back().map_or(now, |(at, _)| *at) + interval / SAMPLES_PER_INTERVAL;
+        let aged = self.samples.iter().take(2).map(|(at, _)| at.saturating_add(period));
+        let later = aged.chain([self.compacted_at + interval]).filter(|at| *at > now);
+        Some(later.fold(sample, Duration::min))
+    }
+
     /// Records a compaction.
     pub fn compacted(&mut self, now: Duration) {
         self.compacted_at = now;
@@ -95,6 +110,28 @@ mod tests {
             });
             assert_eq!(compactions.collect::<Vec<_>>()[..3], expected, "{retention:?}");
             assert!(schedule.samples.len() <= 32);
+        }
+    }
+
+    #[test]
+    fn few_calls_find_the_same_compactions_as_one_in_each_second() {
+        let period = |seconds| Retention::Period(Duration::from_secs(seconds));
+        for retention in [period(600), period(4000), Retention::Revisions(2)] {
+            let (mut polled, mut woken) =
+                (AutoCompaction::new(retention), AutoCompaction::new(retention));
+            let (mut next, mut calls) = (Some(Duration::ZERO), 0);
+            for now in (0..10_000).map(Duration::from_secs) {
+                let compact = |schedule: &mut AutoCompaction| {
+                    schedule.due(now, Revision(9)).inspect(|_| schedule.compacted(now))
+                };
+                let mut found = None;
+                if next.is_some_and(|next| next <= now) {
+                    found = compact(&mut woken);
+                    (next, calls) = (woken.next_change(now), calls + 1);
+                }
+                assert_eq!(found, compact(&mut polled), "{retention:?} at {now:?}");
+            }
+            assert!(calls < 200, "{retention:?}: {calls}");
         }
     }
 }

@@ -164,6 +164,13 @@ impl Duties {
         self.leading.map_or(limits::V2_EXPIRE_MIN, |leading| leading.v2_batch_size)
     }
 
+    /// Returns whether a task can become due by time alone. `has_ttl` tells whether a v2 node has a
+    /// TTL.
+    #[must_use]
+    pub fn needs_ticks(&self, is_downgrading: bool, has_ttl: bool) -> bool {
+        self.leading.is_some() && (may_change(self.versions.cluster) || is_downgrading || has_ttl)
+    }
+
     fn tick(&mut self, now_ms: u64) -> Vec<Action> {
         if !may_change(self.versions.cluster) && self.downgrade_target.is_none() {
             return Vec::new();

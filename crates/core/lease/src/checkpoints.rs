@@ -27,6 +27,7 @@ const TERM_SHARE: u64 = 4;
 pub struct Checkpoints {
     after: Option<LeaseId>,
     pending: BTreeSet<LeaseId>,
+    next_due_ms: Option<u64>,
     /// The leases that may have a checkpoint on other members only.
     forgotten: BTreeSet<LeaseId>,
 }
@@ -41,13 +42,16 @@ impl Checkpoints {
         deadlines: Option<&Deadlines>,
     ) -> Vec<(LeaseId, i64)> {
         let batch: Vec<_> = table.after(self.after).take(BATCH_LEASES).collect();
+        let is_whole = self.after.is_none() && batch.len() < BATCH_LEASES;
         self.after = batch.get(BATCH_LEASES - 1).map(|(id, _)| *id);
+        let quiet = |(id, lease): &(LeaseId, &Lease)| quiet_ms(now_ms, *id, lease, deadlines?);
+        let quiet_ms = batch.iter().filter_map(quiet).min();
         let checkpoint = |(id, lease): (LeaseId, &Lease)| match deadlines {
             Some(deadlines) => {
                 // Rounding up ensures that the next leader does not end the lease early.
                 let remaining = deadlines.remaining_seconds(now_ms, id)?.saturating_add(1);
                 let term_ms = deadlines.carried_over_ms(now_ms, id);
-                let is_due = is_due(lease, remaining)
+                let is_due = seconds_until_due(lease, remaining) <= 0
                     || term_ms.is_some_and(|term_ms| is_due_early(lease, remaining, term_ms));
                 (remaining > 0 && is_due).then_some((id, remaining))
             }
@@ -55,7 +59,17 @@ impl Checkpoints {
         };
         let due: Vec<_> = batch.into_iter().filter_map(checkpoint).collect();
         self.pending = due.iter().map(|(id, _)| *id).collect();
+        let wait_ms = if is_whole && due.is_empty() { quiet_ms } else { Some(0) };
+        self.next_due_ms = wait_ms.map(|wait_ms| now_ms + wait_ms);
         due
+    }
+
+    /// Returns a time before which [`Checkpoints::begin`] finds nothing new, unless the table or the
+    /// term changes; `None` if it never does. With more leases than fit into a batch, that time is
+    /// always over.
+    #[must_use]
+    pub fn next_due_ms(&self) -> Option<u64> {
+        self.next_due_ms
     }
 
     /// Records that the leases were read from a database, which lacks their checkpoints. Other
@@ -97,14 +111,25 @@ impl Checkpoints {
     }
 }
 
+/// Returns for how long a lease needs no checkpoint, at least; `None` if it has no deadline.
+fn quiet_ms(now_ms: u64, id: LeaseId, lease: &Lease, deadlines: &Deadlines) -> Option<u64> {
+    let remaining = deadlines.remaining_seconds(now_ms, id)?.saturating_add(1);
+    if deadlines.carried_over_ms(now_ms, id).is_some() {
+        return Some(0);
+    }
+    // The current second may be nearly over.
+    let seconds = seconds_until_due(lease, remaining).min(INTERVAL_MAX_SECONDS) - 1;
+    Some(u64::try_from(seconds).unwrap_or(0) * 1_000)
+}
+
 /// Clients renew after a third of the TTL. The first checkpoint is due after half of it, so that
 /// these renewals need no log entry.
-fn is_due(lease: &Lease, remaining: i64) -> bool {
+fn seconds_until_due(lease: &Lease, remaining: i64) -> i64 {
     let (stored, interval) = match lease.remaining_ttl_seconds {
         ..=0 => (lease.ttl_seconds, lease.ttl_seconds / 2),
         stored => (stored, lease.ttl_seconds / 10),
     };
-    stored - remaining >= interval.clamp(INTERVAL_MIN_SECONDS, INTERVAL_MAX_SECONDS)
+    interval.clamp(INTERVAL_MIN_SECONDS, INTERVAL_MAX_SECONDS) - (stored - remaining)
 }
 
 /// A term that may end at any moment records its first second, and then more seldom as it lasts.
@@ -162,6 +187,27 @@ mod tests {
             }
         }
         assert_eq!(written, [1, 2, 3, 4, 5, 6, 7, 9, 11, 14, 18, 23]);
+    }
+
+    #[test]
+    fn no_checkpoint_is_due_before_the_announced_time() {
+        let (mut table, deadlines) = leading(1, 120, 0);
+        let (mut checkpoints, mut calls) = (Checkpoints::default(), 0);
+        for now_ms in (100..120_000).step_by(250) {
+            let expected = Checkpoints::default().begin(now_ms, &table, Some(&deadlines));
+            let mut found = Vec::new();
+            if calls == 0 || checkpoints.next_due_ms().is_some_and(|due_ms| due_ms <= now_ms) {
+                found = checkpoints.begin(now_ms, &table, Some(&deadlines));
+                calls += 1;
+            }
+            assert_eq!(found, expected, "{now_ms}");
+            for (id, left) in found {
+                table.checkpoint(id, left);
+            }
+        }
+        assert!(calls < 40, "{calls}");
+        checkpoints.begin(0, &Table::new(), Some(&deadlines));
+        assert_eq!(checkpoints.next_due_ms(), None);
     }
 
     #[test]

@@ -210,6 +210,12 @@ impl Deadlines {
         due
     }
 
+    /// The first time at which [`Deadlines::due`] returns a lease, if there is any.
+    #[must_use]
+    pub fn next_due_ms(&self) -> Option<u64> {
+        self.leading.as_ref()?.agenda.first().map(|(look_ms, _)| *look_ms)
+    }
+
     /// All leases with their expiry times in milliseconds. They are not sorted, so that a caller
     /// which holds a lock can release it before sorting. Empty if this member is not the leader.
     #[must_use]

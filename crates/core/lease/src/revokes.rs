@@ -14,7 +14,7 @@ use types::LeaseId;
 
 use crate::deadlines::Deadlines;
 
-/// Interval between two checks of the deadlines, in milliseconds.
+/// Shortest interval between two checks of the deadlines, in milliseconds.
 pub const CHECK_INTERVAL_MS: u64 = 500;
 /// Size of the queue of expired leases. Further leases stay in [`Deadlines`] until the queue is
 /// empty.
@@ -39,7 +39,8 @@ impl Revokes {
         Self::default()
     }
 
-    /// Fills the queue with expired leases. Must be called every [`CHECK_INTERVAL_MS`].
+    /// Fills the queue with expired leases. Must be called within [`CHECK_INTERVAL_MS`] of
+    /// [`Deadlines::next_due_ms`].
     pub fn check(&mut self, now_ms: u64, deadlines: &mut Deadlines) {
         let waiting: BTreeSet<LeaseId> = self.queued.iter().copied().collect();
         let room = QUEUED_MAX.saturating_sub(waiting.len());

@@ -195,7 +195,7 @@ pub enum ToCompact {
 pub enum ToDuties {
     /// The role of this member has changed.
     RoleChanged,
-    /// One of the step's proposals or questions has ended.
+    /// One of the step's proposals or questions has ended, or the state has changed while it slept.
     Answered,
     /// Compare this member's data with that of the peers. If it differs, and no majority agrees
     /// with it, the member stops; otherwise the sender is told.

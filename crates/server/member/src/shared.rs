@@ -1,6 +1,7 @@
 //! What the steps publish for requests. Each part guards its own fields.
 
 pub(crate) mod changed_keys;
+pub(crate) mod changes;
 pub mod compaction_hashes;
 pub mod history;
 pub mod leasing;
@@ -24,6 +25,7 @@ use crate::options::Options;
 use crate::options::memory_budget::MemoryBudget;
 use crate::options::tuning::Tuning;
 use crate::shared::changed_keys::ChangedKeys;
+use crate::shared::changes::Changes;
 use crate::shared::compaction_hashes::CompactionHashes;
 use crate::shared::leasing::Leasing;
 use crate::shared::logins::Logins;
@@ -66,6 +68,7 @@ pub struct Shared {
     /// The values for metrics.
     pub stats: Arc<Stats>,
     pub(crate) watch: WatchHub,
+    pub(crate) changes: Changes,
     /// Empty unless a [`Feed`](crate::Feed) was opened.
     pub(crate) changed_keys: OnceLock<Arc<ChangedKeys>>,
     ids: RequestIds,
@@ -99,6 +102,7 @@ impl Shared {
             leasing,
             compaction_hashes: CompactionHashes::default(),
             stats: Arc::default(),
+            changes: Changes::default(),
             changed_keys: OnceLock::new(),
             ids: RequestIds::new(local, clock.since_epoch()),
             closing: watch::Sender::new(false),

@@ -25,6 +25,9 @@ use types::{LeaseId, Term};
 use crate::clock::{Stopwatch, millis};
 use crate::shared::raft_state::RaftView;
 
+/// Longest wait that is returned. A TTL may be longer than a clock can count.
+const WAIT_MAX: Duration = Duration::from_secs(86_400);
+
 /// The result of an attempt to renew a lease.
 pub enum Attempt {
     /// The lease was renewed, and now expires after this many seconds.
@@ -153,6 +156,12 @@ impl Leasing {
         state.revokes.check(self.stopwatch.now_ms(), &mut state.deadlines);
     }
 
+    /// Returns the time until [`Leasing::check`] can find a lease; `None` if none has a deadline. A
+    /// renewal never shortens it.
+    pub(crate) fn until_check(&self) -> Option<Duration> {
+        self.enter().deadlines.next_due_ms().map(|due_ms| self.until(due_ms))
+    }
+
     /// Returns the next expired lease to revoke, and the only term in which this member may revoke
     /// it.
     pub(crate) fn next_revoke(&self) -> Option<(Term, LeaseId)> {
@@ -181,6 +190,13 @@ impl Leasing {
         (!due.is_empty()).then_some((*term, due))
     }
 
+    /// Returns the time until [`Leasing::begin_checkpoints`] can find any, as of its last call.
+    pub(crate) fn until_checkpoints(&self) -> Option<Duration> {
+        let state = self.enter();
+        let due_ms = state.checkpoints.next_due_ms().filter(|_| state.deadlines.is_leading());
+        due_ms.map(|due_ms| self.until(due_ms))
+    }
+
     pub(crate) fn finish_checkpoints(&self) {
         self.lock().checkpoints.finish();
     }
@@ -202,6 +218,10 @@ impl Leasing {
 
     pub(crate) fn check_invariants(&self) {
         self.lock().deadlines.check_invariants();
+    }
+
+    fn until(&self, time_ms: u64) -> Duration {
+        Duration::from_millis(time_ms.saturating_sub(self.stopwatch.now_ms())).min(WAIT_MAX)
     }
 
     fn enter(&self) -> MutexGuard<'_, State> {

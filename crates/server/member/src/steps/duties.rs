@@ -2,7 +2,9 @@
 //! `timer` are their tools.
 //!
 //! Invariants: a duty has a bounded number of proposals and questions under way, and one that is
-//!             off has no timer.
+//!             off has no timer. Nor has one for which nothing can become due until the state changes:
+//!             each returns the time that follows from the present state, and all run again within
+//!             [`REVIEW_PAUSE`] of a change.
 //! Source:     docs/decisions/0058-background-work-in-steps.md.
 
 mod asker;
@@ -18,6 +20,7 @@ mod restored;
 mod timer;
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use consensus::Driver;
 use tokio::sync::watch;
@@ -38,6 +41,10 @@ use publish_member::PublishMember;
 use quota_alarm::QuotaAlarm;
 use restored::Admission;
 
+/// While the state keeps changing, or a proposal is under way, the duties run this often and are not
+/// woken for each change. No duty may ignore a change for longer.
+const REVIEW_PAUSE: Duration = Duration::from_millis(500);
+
 /// The background work of a member, most of it for the time in which the member leads.
 pub struct Duties {
     shared: Arc<Shared>,
@@ -52,6 +59,8 @@ pub struct Duties {
     quota: QuotaAlarm,
     promotion: Option<AutoPromotion>,
     hash_checks: HashChecks,
+    /// When the duties run again, because of the last change that they have seen.
+    review_at: Instant,
 }
 
 impl Duties {
@@ -78,6 +87,7 @@ impl Duties {
             quota: QuotaAlarm::default(),
             promotion: policies.promotes_learners.then(|| AutoPromotion::new(shared)),
             hash_checks: HashChecks::new(&policies, now),
+            review_at: now,
         }
     }
 
@@ -89,29 +99,47 @@ impl Duties {
     }
 }
 
+impl Drop for Duties {
+    fn drop(&mut self) {
+        // The waker holds the host, and that holds the shared state.
+        self.shared.changes.take();
+    }
+}
+
 impl Step for Duties {
     type Message = ToDuties;
 
     fn receive(&mut self, message: ToDuties) {
         match message {
-            ToDuties::RoleChanged | ToDuties::Answered => {}
+            ToDuties::RoleChanged => self.review_at = self.shared.clock.now() + REVIEW_PAUSE,
+            ToDuties::Answered => {}
             ToDuties::CheckHashes(passed) => self.hash_checks.begin_initial(passed, &self.asker),
         }
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
         let (shared, proposer, asker) = (&*self.shared, &self.proposer, &self.asker);
+        let now = shared.clock.now();
+        if shared.changes.take() {
+            self.review_at = now + REVIEW_PAUSE;
+        }
         let times = [
             self.admission.as_mut().map_or(Ok(None), |it| it.run(shared, asker, host))?,
             self.publish.run(shared, proposer, asker),
             self.checkpoints.as_mut().and_then(|it| it.run(shared, proposer)),
-            Some(self.expiry.run(shared, proposer)),
-            Some(self.cluster.run(shared, proposer, asker)),
+            self.expiry.run(shared, proposer),
+            self.cluster.run(shared, proposer, asker),
             self.compaction.as_mut().and_then(|it| it.run(shared, proposer)),
-            self.publish.is_done().then(|| self.quota.run(shared, proposer)),
+            self.publish.is_done().then(|| self.quota.run(shared, proposer)).flatten(),
             self.promotion.as_mut().and_then(|it| it.run(shared, proposer, asker)),
             self.hash_checks.run(shared, proposer, asker)?,
+            // Nothing else notices that a proposal has timed out.
+            proposer.has_pending().then(|| now + REVIEW_PAUSE),
+            (now < self.review_at).then_some(self.review_at),
         ];
+        if now >= self.review_at {
+            shared.changes.wait(asker.waker());
+        }
         Ok(times.into_iter().flatten().min().map_or(Next::Idle, Next::At))
     }
 }

@@ -237,6 +237,7 @@ fn measure(shared: &Shared, Published { machine, overlay }: &mut Published, size
     shared.state.set_sizes(sizes);
     shared.state.count_waiting(overlay);
     shared.quota.measure(machine, sizes);
+    shared.changes.note();
     machine.set_storage_bytes(shared.quota.used_bytes());
 }
 

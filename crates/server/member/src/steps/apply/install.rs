@@ -62,6 +62,7 @@ impl Apply {
         self.reported = index;
         self.waiters.applied(index, Vec::new());
         self.waiters.overtaken();
+        self.shared.changes.note();
         host.send(Input::SnapshotInstalled(snapshot.metadata).into());
         self.shared.stats.snapshot_installs.set(0);
         Ok(())

@@ -66,6 +66,7 @@ impl Apply {
             host.send(Message::Removed);
         }
         self.report(last, urgent, host);
+        self.shared.changes.note();
         self.ask_for_commit(changes_cluster, host);
         if self.snapshots.begin(last, self.shared.raft.log_bytes()) {
             if Bug::EarlyCut.is_on()

@@ -44,6 +44,11 @@ impl Asker {
         Self { waker: Arc::new(SendAnswered(Arc::clone(&host))).into(), host }
     }
 
+    /// Returns a waker that has the step run.
+    pub(super) fn waker(&self) -> &Waker {
+        &self.waker
+    }
+
     /// Returns both ends of the way that an answer takes.
     pub(super) fn channel<T>(&self) -> (oneshot::Sender<T>, Asked<T>) {
         let (sender, answer) = oneshot::channel();

@@ -11,7 +11,7 @@ use types::{EtcdError, Revision};
 use super::proposer::{Pending, Proposer};
 use crate::shared::Shared;
 
-/// How often the schedule is checked. Compactions are at least this far apart.
+/// Shortest time between two checks of the schedule, and so between two compactions.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a compaction that failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
@@ -20,7 +20,10 @@ pub(super) struct AutoCompaction {
     retention: Retention,
     schedule: duties::AutoCompaction,
     origin: Instant,
+    /// The earliest time for the next check.
     check_at: Instant,
+    /// When time alone can make a compaction due, from the origin.
+    wanted_at: Option<Duration>,
     proposed: Option<Proposed>,
 }
 
@@ -34,10 +37,17 @@ struct Proposed {
 impl AutoCompaction {
     pub(super) fn new(retention: Retention, now: Instant) -> Self {
         let schedule = duties::AutoCompaction::new(retention);
-        Self { retention, schedule, origin: now, check_at: now + CHECK_INTERVAL, proposed: None }
+        Self {
+            retention,
+            schedule,
+            origin: now,
+            check_at: now + CHECK_INTERVAL,
+            wanted_at: Some(Duration::ZERO),
+            proposed: None,
+        }
     }
 
-    /// Returns the time of the next check, unless a proposal is under way.
+    /// Returns the time of the next check, unless that waits for a proposal or a change.
     pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Option<Instant> {
         let now = shared.clock.now();
         if let Some(Proposed { revision, at, pending }) = &mut self.proposed {
@@ -59,13 +69,15 @@ impl AutoCompaction {
                     self.check_at += RETRY_PAUSE;
                 }
             }
-            self.proposed = None;
+            (self.proposed, self.wanted_at) = (None, Some(Duration::ZERO));
         }
         if now >= self.check_at {
             self.check_at = now + CHECK_INTERVAL;
             self.proposed = self.propose_if_due(shared, proposer, now - self.origin);
+            self.wanted_at = self.schedule.next_change(now - self.origin);
         }
-        self.proposed.is_none().then_some(self.check_at)
+        let wanted_at = self.wanted_at.filter(|_| self.proposed.is_none())?;
+        Some(self.check_at.max(self.origin + wanted_at))
     }
 
     fn propose_if_due(

@@ -23,6 +23,8 @@ pub(super) struct AutoPromotion {
 }
 
 enum Stage {
+    /// This member does not lead, or there is no learner.
+    Rest,
     Pause,
     Next,
     Asked(NodeId, Asked<bool>),
@@ -33,10 +35,10 @@ impl AutoPromotion {
     pub(super) fn new(shared: &Shared) -> Self {
         let timer = Timer::start(shared.options.timing.election_timeout(), shared.clock.now());
         let committed = shared.raft.committed();
-        Self { timer, committed, caught_up: Vec::new(), stage: Stage::Pause }
+        Self { timer, committed, caught_up: Vec::new(), stage: Stage::Rest }
     }
 
-    /// Returns the end of the pause, unless a promotion is under way.
+    /// Returns the end of the pause, unless a promotion is under way or none is possible.
     pub(super) fn run(
         &mut self,
         shared: &Shared,
@@ -46,6 +48,12 @@ impl AutoPromotion {
         let now = shared.clock.now();
         loop {
             self.stage = match &mut self.stage {
+                Stage::Rest if !leads_learners(shared) => return None,
+                Stage::Rest => {
+                    self.timer.restart(now);
+                    self.committed = shared.raft.committed();
+                    Stage::Pause
+                }
                 Stage::Pause if now < self.timer.ends() => return Some(self.timer.ends()),
                 Stage::Pause => {
                     self.caught_up = learners_with(shared, self.committed);
@@ -53,11 +61,7 @@ impl AutoPromotion {
                 }
                 Stage::Next => match self.caught_up.pop() {
                     Some(id) => Stage::Asked(id, asker.ask(|to| Question::IsConnected(id, to))),
-                    None => {
-                        self.timer.restart(now);
-                        self.committed = shared.raft.committed();
-                        Stage::Pause
-                    }
+                    None => Stage::Rest,
                 },
                 Stage::Asked(id, is_connected) => match is_connected.poll() {
                     Poll::Pending => return None,
@@ -68,6 +72,11 @@ impl AutoPromotion {
             };
         }
     }
+}
+
+fn leads_learners(shared: &Shared) -> bool {
+    shared.raft.view().is_leader
+        && shared.state.read().machine.membership().members.values().any(|it| it.is_learner)
 }
 
 /// Returns the learners of which this member knows, as the leader, that they have an entry.

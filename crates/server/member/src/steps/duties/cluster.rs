@@ -12,7 +12,7 @@ use crate::clock::millis;
 use crate::message::Question;
 use crate::shared::Shared;
 
-/// How often the leader checks whether something is due.
+/// How often the leader checks whether something is due, unless nothing can be.
 const TICK: Duration = Duration::from_millis(500);
 /// Shortest time from one tick to the next that is made for an expiring v2 node. Nodes that expire
 /// within it share a SYNC entry.
@@ -58,8 +58,13 @@ impl ClusterDuties {
         }
     }
 
-    /// Returns the time of the next tick.
-    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer, asker: &Asker) -> Instant {
+    /// Returns the time of the next tick, if one is needed.
+    pub(super) fn run(
+        &mut self,
+        shared: &Shared,
+        proposer: &Proposer,
+        asker: &Asker,
+    ) -> Option<Instant> {
         let (now, led_term) = (shared.clock.now(), shared.raft.view().led_term());
         let mut inputs = Vec::new();
         if std::mem::replace(&mut self.led_term, led_term) != led_term {
@@ -98,7 +103,12 @@ impl ClusterDuties {
         {
             self.tick_at = self.tick_at.min(at.max(self.ticked_at + TICK_MIN));
         }
-        self.tick_at
+        let published = shared.state.read();
+        let (machine, has_ttl) =
+            (&published.machine, published.machine.v2().next_deadline().is_some());
+        self.schedule
+            .needs_ticks(machine.downgrade_target().is_some(), has_ttl)
+            .then_some(self.tick_at)
     }
 
     /// Executes the actions that follow from an input. While `slot` holds a proposal, no other is

@@ -13,7 +13,7 @@ use super::timer::Timer;
 use crate::requests::lease_checkpoints;
 use crate::shared::Shared;
 
-/// Pause between two batches of checkpoints.
+/// Shortest pause between two batches of checkpoints.
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(250);
 
 /// Revokes expired leases.
@@ -27,8 +27,8 @@ impl LeaseExpiry {
         Self { check_at: now, revokes: Vec::new() }
     }
 
-    /// Returns the time of the next check.
-    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Instant {
+    /// Returns the time of the next check, if a lease has a deadline.
+    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Option<Instant> {
         self.revokes.retain_mut(|(id, pending)| {
             pending.result().map(|result| revoke_ended(shared, *id, result)).is_none()
         });
@@ -47,7 +47,10 @@ impl LeaseExpiry {
             let pending = proposer.propose_in(term, |id| shared.logins.encode_own(id, request));
             self.revokes.push((lease, pending));
         }
-        self.check_at
+        // Nothing reports the end of a slow write, after which the leases need their grace.
+        let wait =
+            shared.leasing.until_check().map(|wait| if is_slow { Duration::ZERO } else { wait });
+        wait.map(|wait| self.check_at.max(now + wait))
     }
 }
 
@@ -78,7 +81,7 @@ impl LeaseCheckpoints {
         Self { timer: Timer::start(CHECKPOINT_PAUSE, now), batch: None, pending: None }
     }
 
-    /// Returns the end of the pause, if this member leads.
+    /// Returns when the next batch may be due, if this member leads.
     pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Option<Instant> {
         let is_applied = take_result(&mut self.pending) == Some(Ok(()));
         let led_term = shared.raft.view().led_term();
@@ -89,7 +92,8 @@ impl LeaseCheckpoints {
         if self.timer.fires(shared.clock.now()) && led_term.is_some() && self.pending.is_none() {
             self.propose(shared, proposer);
         }
-        led_term.map(|_| self.timer.ends())
+        let wait = shared.leasing.until_checkpoints().filter(|_| led_term.is_some());
+        wait.map(|wait| self.timer.ends().max(shared.clock.now() + wait))
     }
 
     fn propose(&mut self, shared: &Shared, proposer: &Proposer) {

@@ -26,6 +26,8 @@ pub(super) struct Proposer {
     shared: Arc<Shared>,
     host: Arc<dyn Host>,
     asker: Asker,
+    /// Each [`Pending`] holds a clone, so that they can be counted.
+    token: Arc<()>,
 }
 
 /// A proposal without an outcome. Dropping it ends the wait.
@@ -36,11 +38,17 @@ pub(super) struct Pending {
     deadline: Instant,
     /// Whether a timeout counts as a failed proposal, as that of a client does.
     is_counted: bool,
+    _token: Arc<()>,
 }
 
 impl Proposer {
     pub(super) fn new(shared: &Arc<Shared>, host: Arc<dyn Host>, asker: Asker) -> Self {
-        Self { shared: Arc::clone(shared), host, asker }
+        Self { shared: Arc::clone(shared), host, asker, token: Arc::default() }
+    }
+
+    /// Returns whether a duty waits for the outcome of a proposal.
+    pub(super) fn has_pending(&self) -> bool {
+        Arc::strong_count(&self.token) > 1
     }
 
     /// Proposes an entry that is valid only while this member leads `term`. It is never forwarded.
@@ -86,7 +94,7 @@ impl Proposer {
     fn pending(&self, id: RequestId, outcome: Asked<Outcome>, is_counted: bool) -> Pending {
         let shared = Arc::clone(&self.shared);
         let deadline = shared.clock.now() + shared.options.timing.request_timeout();
-        Pending { shared, id, outcome, deadline, is_counted }
+        Pending { shared, id, outcome, deadline, is_counted, _token: Arc::clone(&self.token) }
     }
 }
 

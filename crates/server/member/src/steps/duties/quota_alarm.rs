@@ -17,7 +17,7 @@ const WARN_PERCENT: i64 = 80;
 /// The share of the quota, in percent, below which the alarm is disarmed. The distance from 100
 /// keeps the next few writes from raising it again.
 const DISARM_PERCENT: i64 = 90;
-/// How often the size of the database is compared with the quota.
+/// How often the size of the database is compared with the quota while the alarm is raised.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -29,8 +29,8 @@ pub(super) struct QuotaAlarm {
 }
 
 impl QuotaAlarm {
-    /// Returns the time of the next check.
-    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Instant {
+    /// Returns the time of the next check, if there is an alarm to disarm.
+    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Option<Instant> {
         let (space, now) = (&shared.quota, shared.clock.now());
         let (size, quota) = (space.used_bytes(), shared.options.quota_bytes);
         let timer = self.timer.get_or_insert_with(|| {
@@ -47,19 +47,20 @@ impl QuotaAlarm {
             }
             self.disarming = None;
         }
-        if timer.fires(now) {
-            warn_if_near(shared);
-            let cost = space.refused_bytes();
-            if shared.options.policies.clears_quota_alarm
-                && self.disarming.is_none()
-                && cost > 0
-                && (space.is_below(DISARM_PERCENT, cost) || Bug::DisarmedWithoutSpace.is_on())
-            {
-                let request = space.alarm_request(AlarmAction::Deactivate);
-                self.disarming = Some((proposer.propose(request), cost));
-            }
+        warn_if_near(shared);
+        let cost = space.refused_bytes();
+        if !shared.options.policies.clears_quota_alarm || cost <= 0 {
+            timer.restart(now);
+            return None;
         }
-        timer.ends()
+        if timer.fires(now)
+            && self.disarming.is_none()
+            && (space.is_below(DISARM_PERCENT, cost) || Bug::DisarmedWithoutSpace.is_on())
+        {
+            let request = space.alarm_request(AlarmAction::Deactivate);
+            self.disarming = Some((proposer.propose(request), cost));
+        }
+        Some(timer.ends())
     }
 }
 

@@ -1,0 +1,84 @@
+//! Tells the step `Duties` that the replicated state or the size of the database has changed.
+//!
+//! Invariants: no change is lost: it is either returned by [`Changes::take`], or it wakes the step.
+//!             Each call of [`Changes::wait`] leads to at most one wake-up.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::Waker;
+
+/// Whether something has changed since the duties have last looked.
+#[derive(Default)]
+pub(crate) struct Changes {
+    has_changed: AtomicBool,
+    waiting: Mutex<Option<Waker>>,
+}
+
+impl Changes {
+    /// Records a change, after it has become visible.
+    #[inline]
+    pub(crate) fn note(&self) {
+        if !self.has_changed.swap(true, Ordering::AcqRel) {
+            self.wake();
+        }
+    }
+
+    /// Returns whether there was a change since the last call, and ends any wait.
+    pub(crate) fn take(&self) -> bool {
+        *self.lock() = None;
+        self.has_changed.swap(false, Ordering::AcqRel)
+    }
+
+    /// Wakes `waker` at the first change since the last call of [`Changes::take`].
+    pub(crate) fn wait(&self, waker: &Waker) {
+        *self.lock() = Some(waker.clone());
+        if self.has_changed.load(Ordering::Acquire) {
+            self.wake();
+        }
+    }
+
+    fn wake(&self) {
+        let waiting = self.lock().take();
+        waiting.into_iter().for_each(Waker::wake);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Waker>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicUsize;
+    use std::task::Wake;
+
+    use super::*;
+
+    #[derive(Default)]
+    struct Count(AtomicUsize);
+
+    impl Wake for Count {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// The letters stand for `note`, `take` and `wait`.
+    #[test]
+    fn a_wait_ends_once_and_misses_no_change() {
+        for (calls, wake_ups) in
+            [("nnn", 0), ("w", 0), ("wnnn", 1), ("nw", 1), ("ntw", 0), ("wtn", 0), ("wntwn", 2)]
+        {
+            let (changes, count) = (Changes::default(), Arc::new(Count::default()));
+            for call in calls.chars() {
+                match call {
+                    'n' => changes.note(),
+                    't' => _ = changes.take(),
+                    _ => changes.wait(&Arc::clone(&count).into()),
+                }
+            }
+            assert_eq!(count.0.load(Ordering::Relaxed), wake_ups, "{calls}");
+        }
+    }
+}
