@@ -89,8 +89,8 @@ pub enum Bug {
     DisarmedWithoutSpace,
     /// A learner is promoted before it has caught up.
     EarlyPromotion,
-    /// A leader answers a follower's read at once, although the two are no quorum.
-    ReadWithoutQuorum,
+    /// A leader answers a follower's read at once, before it has committed an entry in its term.
+    EarlyReadAnswer,
 }
 
 impl Bug {

@@ -59,12 +59,16 @@ pub const INBOX_PEER_MAX_BYTES: usize = 256 * 1024 * 1024;
 pub const INBOX_BATCH_MAX_BYTES: usize = 512 * 1024;
 /// Maximum number of entries applied before the write lock on the state is released.
 pub const APPLY_CHUNK_ENTRIES: usize = 64;
-/// Size of the in-memory raft log, in bytes, above which a raft snapshot is created without waiting
-/// for `--snapshot-count` entries.
-pub const RAFT_LOG_MEMORY_MAX_BYTES: u64 = 256 * 1024 * 1024;
-/// Maximum size in bytes of the in-memory raft log while a follower catches up with a snapshot. Up
-/// to this size, the log is not truncated. Above it, the log is truncated, and the follower may
-/// need another snapshot.
+/// Size in bytes of the applied entries that stay in memory. Older ones are read from the log's
+/// files for a follower, so many bytes at a time. For a slow follower eight times as much stays.
+pub const RAFT_LOG_TAIL_BYTES: u64 = 1024 * 1024;
+/// Size in bytes of the raft log that followers can get without a snapshot. Above it, the next
+/// snapshot leaves half of it. After an eighth of it, a snapshot is created without waiting for
+/// `--snapshot-count` entries, so that a start has little to replay.
+pub const RAFT_LOG_MAX_BYTES: u64 = 256 * 1024 * 1024;
+/// Maximum size in bytes of the raft log while a follower catches up with a snapshot. Up to this
+/// size, the log is not truncated. Above it, the log is truncated, and the follower may need
+/// another snapshot.
 pub const RAFT_LOG_KEPT_MAX_BYTES: u64 = 1024 * 1024 * 1024;
 /// Maximum size in bytes of a `.snap` file that is written after every `--snapshot-count` entries.
 /// Larger files are written less often.

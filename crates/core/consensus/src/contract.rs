@@ -31,11 +31,13 @@ pub struct Options {
     pub seed: u64,
 }
 
-/// Limits for the log in memory, in bytes. The constants say what happens when they are reached.
+/// Limits for the log, in bytes. The constants say what happens when they are reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ByteLimits {
-    /// [`limits::RAFT_LOG_MEMORY_MAX_BYTES`]. A compaction leaves at most half of it.
+    /// [`limits::RAFT_LOG_MAX_BYTES`]. A compaction leaves at most half of it.
     pub log_bytes: u64,
+    /// [`limits::RAFT_LOG_TAIL_BYTES`].
+    pub tail_bytes: u64,
     /// [`limits::RAFT_BACKLOG_MAX_BYTES`].
     pub backlog_bytes: u64,
     /// [`limits::RAFT_INFLIGHT_MAX_BYTES`].
@@ -45,7 +47,8 @@ pub struct ByteLimits {
 impl Default for ByteLimits {
     fn default() -> Self {
         Self {
-            log_bytes: limits::RAFT_LOG_MEMORY_MAX_BYTES,
+            log_bytes: limits::RAFT_LOG_MAX_BYTES,
+            tail_bytes: limits::RAFT_LOG_TAIL_BYTES,
             backlog_bytes: limits::RAFT_BACKLOG_MAX_BYTES,
             in_flight_bytes: limits::RAFT_INFLIGHT_MAX_BYTES,
         }
@@ -173,6 +176,9 @@ pub enum Input {
         /// Whether the receiver confirmed the snapshot.
         ok: bool,
     },
+    /// The entries of an [`Effect::Fetch`], or none if they could not be read. The follower then
+    /// gets a snapshot.
+    Fetched(Fetch, Vec<Entry>),
     /// Messages to the given member may have been lost.
     Unreachable(NodeId),
     /// A connection to the given member closed and new connections are refused: the member's
@@ -182,7 +188,7 @@ pub enum Input {
     TransferLeader(NodeId),
     /// Start an election now.
     Campaign,
-    /// Drop the in-memory log up to and including the given index. The entries up to this index
+    /// Drop the log up to and including the given index. The entries up to this index
     /// must already be applied.
     Compact(LogIndex),
     /// This member is confirmed to belong to the cluster; ends the passive state that
@@ -268,6 +274,9 @@ pub enum Effect {
         /// Whether a known leader was lost or replaced. Proposals forwarded to it may be lost.
         lost_leader: bool,
     },
+    /// Read entries from the log's files, and answer with [`Input::Fetched`]. Until then no other
+    /// entries are requested for the same follower.
+    Fetch(Fetch),
     /// A follower needs entries that the log no longer has. Create a snapshot of the applied state
     /// and answer with [`Input::SnapshotReady`] or [`Input::SnapshotUnavailable`].
     WantSnapshot {
@@ -302,6 +311,20 @@ pub enum Effect {
         /// The last entry that this member knows to be committed.
         last: LogIndex,
     },
+}
+
+/// Applied entries that a follower needs, and that are no longer in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fetch {
+    /// The follower.
+    pub to: NodeId,
+    /// Index of the first entry.
+    pub first: LogIndex,
+    /// Index of the last entry.
+    pub last: LogIndex,
+    /// Term of the last applied entry. Once the files have an entry of this term at or after
+    /// `last`, nothing behind it overwrites the wanted entries.
+    pub settled: Term,
 }
 
 /// Why a proposal was rejected.
@@ -383,7 +406,7 @@ pub struct Status {
     pub progress: Vec<(NodeId, ProgressStatus)>,
     /// The member to which the leadership is being transferred.
     pub transferee: Option<NodeId>,
-    /// Index of the first log entry held in memory.
+    /// Index of the first log entry that a follower can get without a snapshot.
     pub first_index: LogIndex,
     /// Last index of the log.
     pub last_index: LogIndex,

@@ -31,6 +31,7 @@ use crate::{ByteLimits, Effect, Input, Options, Recovered, Role, StartError, Sta
 
 mod acknowledged;
 mod client_requests;
+mod fetch;
 mod flow;
 mod install;
 mod network;
@@ -87,6 +88,8 @@ pub struct Driver {
     limits: ByteLimits,
     /// The followers whose limit for appends in flight is lowered.
     far_behind: Vec<u64>,
+    /// The followers with an unanswered [`Effect::Fetch`].
+    fetching: BTreeSet<u64>,
     /// The time between two ticks; `None` while no message may be delayed.
     tick_length: Option<Duration>,
     now: Duration,
@@ -176,6 +179,7 @@ impl Driver {
             Input::SnapshotReady(snapshot) => self.snapshot_ready(snapshot),
             Input::SnapshotUnavailable => self.snapshot_unavailable(),
             Input::SnapshotSent { to, ok } => self.snapshot_sent(to, ok),
+            Input::Fetched(fetch, entries) => self.fetched(fetch, entries),
             Input::Unreachable(id) => self.node.report_unreachable(id.0),
             Input::PeerExited(id) => self.peer_exited(id),
             Input::TransferLeader(id) => self.transfer_leader(id),
@@ -210,6 +214,7 @@ impl Driver {
         }
         self.record_commit();
         self.release_apply();
+        self.ask_for_entries();
         self.ask_for_snapshot();
         std::mem::take(&mut self.effects)
     }

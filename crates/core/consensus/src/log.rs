@@ -1,25 +1,43 @@
-//! The part of the raft log that is held in memory, as raft-rs reads it.
+//! The raft log as raft-rs reads it. Only its end is held in memory.
 //!
-//! Owns:       entries since the last compaction; the requests for snapshots.
+//! ```text
+//!  compacted | evicted: only in the files | in memory: applied tail, entries not applied yet
+//!           base                     last_evicted
+//! ```
+//!
+//! Owns:       the entries in memory; the terms of evicted ones; the requests for snapshots.
 //! Uses:       `raft::Storage`.
 //! Never:      I/O. Entries held here may not be durable yet (see `driver::ready`).
 //! Invariants: entries follow `base` without gaps; terms never decrease.
 //! Source:     raft-library.md 3 and 4 (traps 4 and 7).
 
-use std::cell::RefCell;
+mod evicted;
+
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
+use evicted::Evicted;
+
 /// Memory used by an entry in addition to its data.
 const ENTRY_OVERHEAD_BYTES: u64 = 96;
+/// Room for this many entries is kept however few are in memory.
+const CAPACITY_KEPT: usize = 4096;
 
-/// The in-memory log.
+/// The log since the last compaction.
 pub(crate) struct MemoryLog {
     initial: RaftState,
     base_index: u64,
     base_term: u64,
+    evicted: Evicted,
+    /// The index before `entries`; at least `base_index`.
+    last_evicted: u64,
+    /// Evicted entries that were read from the files, while raft sends them.
+    lent: Vec<Entry>,
+    /// Whether raft has asked for other evicted entries.
+    has_missed: Cell<bool>,
     entries: VecDeque<Entry>,
     /// Where each entry begins, and where the last one ends, in bytes since the start of the
     /// member.
@@ -45,6 +63,10 @@ impl MemoryLog {
             initial: RaftState { hard_state, conf_state },
             base_index: base.0,
             base_term: base.1,
+            evicted: Evicted::default(),
+            last_evicted: base.0,
+            lent: Vec::new(),
+            has_missed: Cell::new(false),
             entries,
             offsets,
             end_offset,
@@ -53,15 +75,27 @@ impl MemoryLog {
         }
     }
 
-    /// Returns the size in bytes.
+    /// Returns the size in bytes, including the evicted entries.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes_after(0)
     }
 
-    /// Returns the size in bytes of the entries after `index`.
+    /// Returns the size in bytes of the entries after `index`. Among evicted entries, a few before
+    /// it may be counted too.
     pub(crate) fn bytes_after(&self, index: u64) -> u64 {
-        let position = self.position(index.max(self.base_index) + 1);
-        self.offsets.get(position).map_or(0, |offset| self.end_offset - offset)
+        self.end_offset - self.offset_after(index.max(self.base_index))
+    }
+
+    fn offset_after(&self, index: u64) -> u64 {
+        if index < self.last_evicted {
+            return self.evicted.offset(index + 1);
+        }
+        self.offsets.get(self.position(index + 1)).copied().unwrap_or(self.end_offset)
+    }
+
+    /// Returns the index before the first entry in memory.
+    pub(crate) fn last_evicted(&self) -> u64 {
+        self.last_evicted
     }
 
     /// Returns the first index.
@@ -71,7 +105,7 @@ impl MemoryLog {
 
     /// Returns the last index.
     pub(crate) fn last(&self) -> u64 {
-        self.base_index + self.entries.len() as u64
+        self.last_evicted + self.entries.len() as u64
     }
 
     /// Appends entries. They replace all existing entries at or above the index of the first new
@@ -79,7 +113,7 @@ impl MemoryLog {
     pub(crate) fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         assert!(
-            first.index > self.base_index && first.index <= self.last() + 1,
+            first.index > self.last_evicted && first.index <= self.last() + 1,
             "append at {} to a log of {}..={}",
             first.index,
             self.first(),
@@ -99,25 +133,72 @@ impl MemoryLog {
 
     /// Drops all entries up to and including `index`.
     pub(crate) fn compact(&mut self, index: u64) {
-        while self.base_index < index {
-            let Some(entry) = self.entries.pop_front() else { return };
-            self.offsets.pop_front();
-            self.base_index = entry.index;
-            self.base_term = entry.term;
+        let index = index.min(self.last());
+        if index <= self.base_index {
+            return;
+        }
+        self.evict(index, u64::MAX);
+        (self.base_index, self.base_term) = (index, self.evicted.term(index));
+        if index == self.last_evicted {
+            self.evicted = Evicted::default();
+        } else {
+            self.evicted.begin_at(index + 1);
+        }
+    }
+
+    /// Drops the entries up to and including `index` from memory. Their sizes stay known to within
+    /// `spacing_bytes`.
+    pub(crate) fn evict(&mut self, index: u64, spacing_bytes: u64) {
+        while self.last_evicted < index
+            && let Some((entry, offset)) = self.entries.pop_front().zip(self.offsets.pop_front())
+        {
+            self.evicted.push(entry.index, entry.term, offset, spacing_bytes);
+            self.last_evicted = entry.index;
+        }
+        let wanted = CAPACITY_KEPT.max(2 * self.entries.len());
+        if self.entries.capacity() > 2 * wanted {
+            self.entries.shrink_to(wanted);
+            self.offsets.shrink_to(wanted);
         }
     }
 
     /// Returns the index up to which the log must be compacted so that at most `bytes` bytes
     /// remain.
     pub(crate) fn index_leaving(&self, bytes: u64) -> u64 {
-        let excess = self.offsets.partition_point(|offset| self.end_offset - offset > bytes);
-        self.base_index + excess as u64
+        let evicted = self.evicted.index_from(self.end_offset.saturating_sub(bytes));
+        evicted.map_or_else(|| self.index_leaving_before(self.last(), bytes), |first| first - 1)
+    }
+
+    /// Returns the index up to which entries must be evicted so that at most `bytes` bytes remain
+    /// in memory up to the index `last`.
+    pub(crate) fn index_leaving_before(&self, last: u64, bytes: u64) -> u64 {
+        let from = self.offset_after(last.max(self.last_evicted)).saturating_sub(bytes);
+        // Few entries are in excess, so this is faster than a binary search.
+        let excess = self.offsets.iter().take_while(|offset| **offset < from).count();
+        self.last_evicted + excess as u64
+    }
+
+    /// Returns the last of the evicted entries from `first` on that take about `bytes` bytes.
+    pub(crate) fn end_of_chunk(&self, first: u64, bytes: u64) -> u64 {
+        let next = self.evicted.index_from(self.evicted.offset(first) + bytes.max(1));
+        next.map_or(self.last_evicted, |next| next - 1)
+    }
+
+    /// Provides raft with these evicted entries, in place of those provided before.
+    pub(crate) fn lend(&mut self, entries: Vec<Entry>) {
+        self.lent = entries;
+    }
+
+    /// Returns whether raft has missed evicted entries since the last call.
+    pub(crate) fn take_missed(&self) -> bool {
+        self.has_missed.take()
     }
 
     /// Drops all entries, so that the log begins after a snapshot.
     pub(crate) fn restart_behind(&mut self, index: u64, term: u64) {
         self.entries.clear();
         self.offsets.clear();
+        (self.evicted, self.last_evicted) = (Evicted::default(), index);
         self.base_index = index;
         self.base_term = term;
     }
@@ -144,13 +225,26 @@ impl MemoryLog {
     }
 
     fn position(&self, index: u64) -> usize {
-        usize::try_from(index - self.base_index - 1).unwrap_or(usize::MAX)
+        usize::try_from(index - self.last_evicted - 1).unwrap_or(usize::MAX)
     }
 }
 
 /// Moves `offset` behind an entry, and returns where the entry begins.
 fn advance(offset: &mut u64, entry: &Entry) -> u64 {
     std::mem::replace(offset, *offset + entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES)
+}
+
+/// Copies the first entry, and further ones while all together have at most `max_bytes` of data.
+fn up_to_bytes<'a>(entries: impl Iterator<Item = &'a Entry>, max_bytes: u64) -> Vec<Entry> {
+    let (mut bytes, mut found) = (0, Vec::new());
+    for entry in entries {
+        bytes += entry.data.len() as u64;
+        if !found.is_empty() && bytes > max_bytes {
+            break;
+        }
+        found.push(entry.clone());
+    }
+    found
 }
 
 impl Storage for MemoryLog {
@@ -163,7 +257,7 @@ impl Storage for MemoryLog {
         low: u64,
         high: u64,
         max_size: impl Into<Option<u64>>,
-        _context: GetEntriesContext,
+        context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
         if low <= self.base_index {
             return Err(StorageError::Compacted.into());
@@ -172,16 +266,17 @@ impl Storage for MemoryLog {
             return Err(StorageError::Unavailable.into());
         }
         let max_bytes = max_size.into().unwrap_or(u64::MAX);
-        let mut bytes = 0;
-        let mut found = Vec::new();
-        for entry in self.entries.range(self.position(low)..self.position(high)) {
-            bytes += entry.data.len() as u64;
-            if !found.is_empty() && bytes > max_bytes {
-                break;
-            }
-            found.push(entry.clone());
+        if low > self.last_evicted {
+            let range = self.position(low)..self.position(high);
+            return Ok(up_to_bytes(self.entries.range(range), max_bytes));
         }
-        Ok(found)
+        assert!(context.can_async(), "entry {low} is applied, so only a follower can need it");
+        if let Ok(start) = self.lent.binary_search_by_key(&low, |entry| entry.index) {
+            let lent = self.lent[start..].iter().take_while(|entry| entry.index < high);
+            return Ok(up_to_bytes(lent, max_bytes));
+        }
+        self.has_missed.set(true);
+        Err(StorageError::LogTemporarilyUnavailable.into())
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
@@ -190,6 +285,9 @@ impl Storage for MemoryLog {
         }
         if index < self.base_index {
             return Err(StorageError::Compacted.into());
+        }
+        if index <= self.last_evicted {
+            return Ok(self.evicted.term(index));
         }
         match self.entries.get(self.position(index)) {
             Some(entry) => Ok(entry.term),

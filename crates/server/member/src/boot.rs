@@ -11,6 +11,7 @@
 mod adoption;
 mod error;
 mod from_database;
+mod log;
 pub mod lost_log;
 mod pair;
 pub mod repair;
@@ -27,9 +28,10 @@ use membership::{ClusterVersion, Member};
 use proto::raftpb::{ConfState, HardState, Snapshot};
 use types::{Bucket, ClusterId, LogIndex, NodeId, Term};
 use wal::snap::SnapStore;
-use wal::{Metadata, Replay, Wal, WalError, WalSnapshot};
+use wal::{Metadata, Replay, Wal, WalSnapshot};
 
 use self::adoption::Adoption;
+use self::log::OpenLog;
 use self::pair::Pair;
 use self::repair::Promises;
 use crate::options::Options;
@@ -138,7 +140,7 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
     }
     let promises = Promises::resume(options)?;
     let snaps = SnapStore::new(Arc::clone(&disk), &options.paths.snap);
-    let mut database = open_database(options)?;
+    let database = open_database(options)?;
     // The database is locked, so no other process can be using the temporary files of snapshots.
     snaps.remove_temp_files()?;
     let had_log = has_log(options).map_err(io("look for log"))?;
@@ -151,21 +153,8 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
             .ok_or_else(|| BootError::NothingToFound { path: options.paths.wal.clone() })?;
         create_log(options, founding)?;
     }
-    let mut snapshot = newest_snapshot(disk.as_ref(), &options.paths.wal, &snaps)?;
-    if let Some(record) = from_database::record_without_tree(options, &database, snapshot.as_ref())?
-    {
-        database = from_database::supply_snapshot(options, &snaps, database, record)?;
-        snapshot = newest_snapshot(disk.as_ref(), &options.paths.wal, &snaps)?;
-    }
-    let start = start_of(snapshot.as_ref());
-    let opened = Wal::open(disk, &options.paths.wal, start, wal_options(options));
-    let (mut wal, mut replay) = opened.map_err(|error| match error {
-        WalError::SegmentNotFound { .. } => mismatch(options, Contradiction::BeginsLater),
-        error => error.into(),
-    })?;
-    if replay.repaired {
-        tracing::warn!("cut a torn record off the end of the log; the file was copied to .broken");
-    }
+    let (OpenLog { mut wal, mut replay, snapshot }, mut database) =
+        log::open(options, &snaps, database)?;
     // Opening the log has synced it, so a crash cannot take away the record of this snapshot.
     if let Some(snapshot) = &snapshot {
         database = catch_up_database(options, &snaps, database, snapshot.metadata.index)?;

@@ -4,19 +4,12 @@ use apply::{Applied, Machine};
 use consensus::Effect;
 use proto::raftpb::Entry;
 
-use crate::message::{LogWrite, Message, ToLog};
+use crate::message::Message;
 
 /// The surroundings of a member.
 pub trait Host: Send + Sync {
     /// Queues a message without waiting. Each step receives its messages in the order of sending.
     fn send(&self, message: Message);
-
-    /// Like sending [`ToLog::Write`], but the host may call
-    /// [`Log::write_now`](crate::steps::Log::write_now) instead and return its result.
-    fn write_now(&self, write: LogWrite) -> Option<u64> {
-        self.send(Message::Log(ToLog::Write(write)));
-        None
-    }
 
     /// Shows the host what a step does, so that the simulation can check it.
     fn observe(&self, _: Observed<'_>) {}

@@ -1,6 +1,8 @@
 //! All messages between the steps of a member, and from the steps to the outside.
 //!
 //! ```text
+//!             fetch
+//!              ^ v
 //!  peers <--> raft <--> log <--> snapshots <-- flush <--> compact
 //!              ^ |       |                        ^           ^
 //!   duties ----' '-----> apply <------------------+-----------'
@@ -36,6 +38,8 @@ pub enum Message {
     Raft(ToRaft),
     /// To [`Log`](crate::steps::Log).
     Log(ToLog),
+    /// To [`Fetch`](crate::steps::Fetch).
+    Fetch(consensus::Fetch),
     /// To [`Apply`](crate::steps::Apply).
     Apply(ToApply),
     /// To [`Flush`](crate::steps::Flush).

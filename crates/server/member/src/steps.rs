@@ -5,6 +5,7 @@
 mod apply;
 mod compact;
 mod duties;
+mod fetch;
 mod flush;
 mod log;
 mod publish;
@@ -24,6 +25,7 @@ use types::with_causes;
 pub use self::apply::Apply;
 pub use self::compact::Compact;
 pub use self::duties::{Attributes, Duties};
+pub use self::fetch::Fetch;
 pub use self::flush::Flush;
 pub use self::log::Log;
 pub use self::publish::Publish;
@@ -96,6 +98,7 @@ pub struct Steps {
     pub shared: Arc<Shared>,
     pub raft: Raft,
     pub log: Log,
+    pub fetch: Fetch,
     pub apply: Apply,
     pub flush: Flush,
     pub snapshots: Snapshots,
@@ -149,6 +152,7 @@ impl Steps {
         let steps = Self {
             raft: Raft::new(&shared, raft_end, driver),
             log: Log::new(&shared, wal, snaps.clone()),
+            fetch: Fetch::new(&shared),
             apply: Apply::new(&shared, apply_end, &host, settings, adopted, snapshot_index),
             flush: Flush::new(&shared, engine, snaps.clone()),
             scrub: Scrub::new(&shared, snaps.clone()),

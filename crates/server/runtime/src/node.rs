@@ -100,6 +100,7 @@ impl Node {
             step_threads::spawn("compactor", steps.compact, |it| &it.compact, &router)?,
             step_threads::spawn("watch-catch-up", steps.catch_up, |it| &it.catch_up, &router)?,
             step_threads::spawn("v2-history", steps.v2_search, |it| &it.v2_search, &router)?,
+            step_threads::spawn("fetch", steps.fetch, |it| &it.fetch, &router)?,
             step_threads::spawn("scrub", steps.scrub, |it| &it.scrub, &router)?,
         ];
         let tasks = vec![

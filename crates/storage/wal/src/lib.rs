@@ -10,6 +10,7 @@
 //! Source:     disk-formats.md 2 and 3; docs/format/wal.md and docs/format/snap.md.
 
 mod error;
+mod lookup;
 mod names;
 mod purge;
 mod reader;
@@ -21,6 +22,7 @@ pub mod snap;
 mod writer;
 
 pub use error::WalError;
+pub use lookup::{Lookup, segments_from};
 pub use purge::{drop_cached, purge, purge_snaps, remove};
 pub use record::{Metadata, WalSnapshot};
 pub use replay::Replay;

@@ -32,6 +32,8 @@ pub struct Replay {
     /// The snapshot record from which replay of the log started. Includes the cluster configuration
     /// if the record has one.
     pub snapshot: WalSnapshot,
+    /// The highest index of any snapshot record that was read.
+    pub newest_record: u64,
     /// Whether the end of the log was cut off: a partly written record, or bytes after a missing
     /// record. A copy of the original segment is kept as `.broken`.
     pub repaired: bool,
@@ -235,6 +237,7 @@ impl State<'_> {
 
     fn snapshot(&mut self, snapshot: WalSnapshot) -> Result<(), WalError> {
         self.last_index = self.last_index.max(snapshot.index);
+        self.replay.newest_record = self.replay.newest_record.max(snapshot.index);
         if snapshot.index != self.start.index {
             return Ok(());
         }
@@ -284,7 +287,7 @@ pub(crate) fn checked_kind(record: &Record, at: u64) -> Option<Kind> {
     (is_plausible && (kind == Kind::Metadata) == (at == METADATA_AT)).then_some(kind)
 }
 
-fn decoded<T>(
+pub(crate) fn decoded<T>(
     reader: &RecordReader<'_>,
     at: u64,
     result: Result<T, DecodeError>,

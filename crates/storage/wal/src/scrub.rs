@@ -1,7 +1,6 @@
 //! Reads an open log from the device in small parts, to find damage before a start needs the log.
 
 use std::collections::VecDeque;
-use std::io;
 use std::path::PathBuf;
 
 use disk::{Disk, OpenMode};
@@ -33,13 +32,23 @@ impl Scrubber {
     /// [`WalError::Corrupt`], or those of the file system.
     pub fn advance(&mut self, disk: &dyn Disk, budget_bytes: u64) -> Result<Option<u64>, WalError> {
         let Some(path) = self.segments.pop_front() else { return Ok(None) };
+        match self.check(disk, path.clone(), budget_bytes) {
+            // The segment was purged in the meantime, which also shortens it.
+            Err(_) if disk.exists(&path).is_ok_and(|exists| !exists) => Ok(Some(0)),
+            checked => checked.map(Some),
+        }
+    }
+
+    fn check(
+        &mut self,
+        disk: &dyn Disk,
+        path: PathBuf,
+        budget_bytes: u64,
+    ) -> Result<u64, WalError> {
         let (from, crc) = (std::mem::take(&mut self.offset), std::mem::take(&mut self.crc));
-        let file = match disk.open(&path, OpenMode::Read) {
-            Ok(file) => file,
-            // The segment was purged in the meantime.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Some(0)),
-            Err(error) => return Err(WalError::io("open wal segment", &path, error)),
-        };
+        let file = disk
+            .open(&path, OpenMode::Read)
+            .map_err(|error| WalError::io("open wal segment", &path, error))?;
         file.drop_cache(from, budget_bytes);
         let end = self.segments.is_empty().then_some(self.end);
         let segment = Segment { file, path, sequence: 0, index: 0 };
@@ -66,6 +75,6 @@ impl Scrubber {
             }
         }
         self.crc = reader.crc();
-        Ok(Some(reader.offset() - from))
+        Ok(reader.offset() - from)
     }
 }

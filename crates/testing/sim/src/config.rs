@@ -127,7 +127,7 @@ pub struct Config {
     pub election_ticks: usize,
     /// Number of applied log entries between two snapshots.
     pub snapshot_count: u64,
-    /// Number of log entries before a snapshot that stay in memory for slow followers.
+    /// Number of log entries before a snapshot that stay in the log for slow followers.
     pub catchup_entries: u64,
     /// Size in bytes at which a new log segment is started.
     pub segment_bytes: u64,
@@ -289,10 +289,13 @@ impl Config {
 }
 
 fn tuning(rng: &mut StdRng, shape: Shape) -> Tuning {
+    let tail_bytes = [300, 3_000, 1 << 20][rng.random_range(0..3)];
+    let raft = ByteLimits { tail_bytes, ..ByteLimits::default() };
+    let ample = MemoryBudget { raft, ..MemoryBudget::default() };
     let tight = MemoryBudget {
-        raft: ByteLimits { log_bytes: 8_000, backlog_bytes: 2_000, in_flight_bytes: 500 },
+        raft: ByteLimits { log_bytes: 8_000, backlog_bytes: 2_000, in_flight_bytes: 500, ..raft },
         overlay_bytes: 2_000,
-        ..MemoryBudget::default()
+        ..ample
     };
     Tuning {
         flush_interval: Duration::from_millis([10, 100, 500][rng.random_range(0..3)]),
@@ -306,7 +309,7 @@ fn tuning(rng: &mut StdRng, shape: Shape) -> Tuning {
         watch_revisions: 8,
         watch_chunk_bytes: [200, 1 << 20][rng.random_range(0..2)],
         caches_v2_events: rng.random_bool(0.3),
-        memory: if shape == Shape::Tight { tight } else { MemoryBudget::default() },
+        memory: if shape == Shape::Tight { tight } else { ample },
     }
 }
 

@@ -47,7 +47,7 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::RetentionIgnored, "made up", "none", "retention"),
     KnownBug(Bug::DisarmedWithoutSpace, "made up", "small quota", "quota alarm"),
     KnownBug(Bug::EarlyPromotion, "made up", "lagging learner", "promotion"),
-    KnownBug(Bug::ReadWithoutQuorum, "made up", "partition", "linearizability"),
+    KnownBug(Bug::EarlyReadAnswer, "made up", "leader change", "linearizability"),
 ];
 
 impl KnownBug {

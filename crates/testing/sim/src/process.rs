@@ -25,6 +25,7 @@ use crate::service::{Ending, Service};
 pub(crate) enum Task {
     Raft,
     Log,
+    Fetch,
     Apply,
     Flush,
     Snapshots,
@@ -39,9 +40,10 @@ pub(crate) enum Task {
 }
 
 impl Task {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 13] = [
         Self::Raft,
         Self::Log,
+        Self::Fetch,
         Self::Apply,
         Self::Flush,
         Self::Snapshots,
@@ -104,6 +106,7 @@ impl Process {
             }
             Message::Raft(message) => (Task::Raft, self.to_raft.push(message)),
             Message::Log(message) => (Task::Log, steps.log.receive(message)),
+            Message::Fetch(message) => (Task::Fetch, steps.fetch.receive(message)),
             Message::Apply(message) => (Task::Apply, steps.apply.receive(message)),
             Message::Flush(message) => (Task::Flush, steps.flush.receive(message)),
             Message::Snapshots(message) => (Task::Snapshots, steps.snapshots.receive(message)),
@@ -128,6 +131,7 @@ impl Process {
                 steps.raft.run(host)
             }
             Task::Log => steps.log.run(host),
+            Task::Fetch => steps.fetch.run(host),
             Task::Apply => steps.apply.run(host),
             Task::Flush => steps.flush.run(host),
             Task::Snapshots => steps.snapshots.run(host),

@@ -311,6 +311,10 @@ impl World {
         for message in messages {
             match &message {
                 Message::Snapshots(ToSnapshots::Recorded) => self.stats.add("snapshots", 1),
+                Message::Raft(ToRaft::Input(Input::Fetched(_, entries))) => {
+                    self.stats.add("entries read for followers", entries.len() as u64);
+                    self.stats.add("failed reads for followers", u64::from(entries.is_empty()));
+                }
                 Message::Raft(ToRaft::Input(input)) => self.judge_input(process, input)?,
                 _ => {}
             }
@@ -337,7 +341,7 @@ impl World {
     pub(crate) fn wake(&mut self, process: ProcessRun, task: Task) {
         let longest_us = match task {
             Task::Raft | Task::Log | Task::Requests => 100,
-            Task::Apply | Task::Flush | Task::Duties => 800,
+            Task::Fetch | Task::Apply | Task::Flush | Task::Duties => 800,
             Task::Snapshots => 2 * self.config.sync_us,
             Task::Compact | Task::Publish | Task::CatchUp | Task::V2Search | Task::Scrub => 8_000,
         };

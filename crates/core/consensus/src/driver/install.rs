@@ -227,7 +227,7 @@ impl Driver {
         self.node.raft.prs().get(self.id.0).is_some()
     }
 
-    /// Drops the in-memory log up to `index`, and more if the rest is too large, but never entries
+    /// Drops the log up to `index`, and more if the rest is too large, but never entries
     /// that are not applied yet.
     pub(super) fn compact(&mut self, index: LogIndex) {
         let light = self.node.store().index_leaving(self.limits.log_bytes / 2);

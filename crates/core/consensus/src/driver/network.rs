@@ -101,7 +101,7 @@ impl Driver {
         let anchor = std::iter::once((message.index, message.log_term));
         let entries = message.entries.iter().map(|entry| (entry.index, entry.term));
         let differs = |&(index, term): &(u64, u64)| {
-            // Term 0 stands for entries that are no longer in memory.
+            // Term 0 stands for compacted entries.
             log.term(index).is_ok_and(|own| own != 0 && own != term)
         };
         let committed = anchor.chain(entries).take_while(|&(index, _)| index <= log.committed);

@@ -67,14 +67,14 @@ impl Driver {
     /// Whether this member leads, knows all that was committed, and is a quorum with `follower`.
     fn is_quorum_with(&self, follower: u64) -> bool {
         let raft = &self.node.raft;
-        if !self.leads() || !raft.commit_to_current_term() {
+        if !self.leads() || !(raft.commit_to_current_term() || Bug::EarlyReadAnswer.is_on()) {
             return false;
         }
         // A member that has restarted may have lost its term with its log. It counts again when it
         // has acknowledged an append.
         let is_known = raft.prs().get(follower).is_some_and(|progress| progress.matched > 0);
         let pair = [self.id.0, follower].into_iter().collect();
-        is_known && (raft.prs().has_quorum(&pair) || Bug::ReadWithoutQuorum.is_on())
+        (is_known || Bug::EarlyReadAnswer.is_on()) && raft.prs().has_quorum(&pair)
     }
 
     /// Passes a request for a read index to raft. If that starts a round of heartbeats, drops those

@@ -364,6 +364,7 @@ impl Driver {
         if index.0 > self.apply.applied() {
             self.apply.advance(index.0);
             self.node.advance_apply_to(index.0);
+            self.evict();
             if self.asked_to_lead.is_some() && !self.apply.awaits_answer() {
                 self.lead_if_asked();
             }

@@ -62,6 +62,7 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         acknowledged: BTreeMap::new(),
         limits: ByteLimits::default(),
         far_behind: Vec::new(),
+        fetching: BTreeSet::new(),
         tick_length: None,
         now: Duration::ZERO,
         is_stopping: false,

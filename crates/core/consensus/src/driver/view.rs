@@ -61,10 +61,16 @@ impl Driver {
         self.node.raft.prs().iter().any(|(&id, _)| id != self.id.0)
     }
 
-    /// Returns the size of the in-memory log in bytes.
+    /// Returns the size in bytes of the log since the last compaction, in memory or not.
     #[must_use]
     pub fn log_bytes(&self) -> u64 {
         self.node.store().bytes()
+    }
+
+    /// Returns the size in bytes of the entries in memory.
+    #[must_use]
+    pub fn log_memory_bytes(&self) -> u64 {
+        self.node.store().bytes_after(self.node.store().last_evicted())
     }
 
     /// Returns the current configuration.

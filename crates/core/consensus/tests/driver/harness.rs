@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use consensus::{Driver, Effect, Input, Options, Recovered, RejectReason, Role};
+use consensus::{Driver, Effect, Fetch, Input, Options, Recovered, RejectReason, Role};
 use membership::Member;
 use proto::raftpb::{
     ConfChange, ConfChangeType, ConfState, Entry, EntryType, HardState, Message, MessageType,
@@ -68,6 +68,7 @@ pub(crate) struct Peer {
     pub(crate) to_install: Option<Snapshot>,
     pub(crate) to_apply: VecDeque<Entry>,
     pub(crate) wanted_by: Option<NodeId>,
+    pub(crate) fetches: VecDeque<Fetch>,
     pub(crate) applied: u64,
     pub(crate) consistent_index: u64,
     pub(crate) runs: u64,
@@ -189,6 +190,7 @@ impl Net {
             to_install: None,
             to_apply: VecDeque::new(),
             wanted_by: None,
+            fetches: VecDeque::new(),
             applied,
             consistent_index,
             runs,
@@ -286,6 +288,7 @@ impl Net {
                 let before = self.peer(id).wanted_by.replace(to);
                 assert_eq!(before, None, "a second request before the answer to the first");
             }
+            Effect::Fetch(fetch) => self.peer(id).fetches.push_back(fetch),
             Effect::SendSnapshot(message) => self.send(id, vec![message]),
             Effect::LostEntries { first, last } => {
                 self.seen.lost_entries.push((id, first.0, last.0));
@@ -399,6 +402,16 @@ impl Net {
         true
     }
 
+    /// Answers a member's oldest request for entries from its durable log.
+    fn answer_fetch(&mut self, id: u64) -> bool {
+        let peer = self.peer(id);
+        let Some(fetch) = peer.fetches.pop_front() else { return false };
+        let is_wanted = |entry: &&Entry| (fetch.first.0..=fetch.last.0).contains(&entry.index);
+        let entries = peer.durable.entries.iter().filter(is_wanted).cloned().collect();
+        self.step(id, Input::Fetched(fetch, entries));
+        true
+    }
+
     fn snapshot_of(&mut self, id: u64) -> Snapshot {
         let peer = &self.peers[&id];
         let index = peer.applied;
@@ -448,7 +461,7 @@ impl Net {
         while !self.slow_apply.contains(&id) && self.apply_one(id) {
             busy = true;
         }
-        self.answer_snapshot(id) || busy
+        self.answer_fetch(id) || self.answer_snapshot(id) || busy
     }
 
     pub(crate) fn tick(&mut self, ticks: usize) {

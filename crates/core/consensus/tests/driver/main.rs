@@ -4,6 +4,7 @@
 
 mod chaos;
 mod election;
+mod fetch;
 mod flow;
 mod hand_over;
 mod harness;

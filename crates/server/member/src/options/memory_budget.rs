@@ -14,8 +14,6 @@ const MEMORY_MIN_BYTES: u64 = 128 << 20;
 pub struct MemoryBudget {
     /// The limits of the consensus core.
     pub raft: ByteLimits,
-    /// [`limits::RAFT_LOG_KEPT_MAX_BYTES`].
-    pub log_kept_bytes: u64,
     /// [`limits::OVERLAY_BYTES_MAX`].
     pub overlay_bytes: usize,
     /// [`limits::WATCH_QUEUED_BYTES`].
@@ -36,11 +34,10 @@ impl MemoryBudget {
         let most = ByteLimits::default();
         Self {
             raft: ByteLimits {
-                log_bytes: most.log_bytes.min(memory / 8),
                 backlog_bytes: most.backlog_bytes.min(memory / 8),
                 in_flight_bytes: most.in_flight_bytes.min(memory / 32),
+                ..most
             },
-            log_kept_bytes: limits::RAFT_LOG_KEPT_MAX_BYTES.min(memory / 4),
             overlay_bytes: share(64, limits::OVERLAY_BYTES_MAX),
             watch_queued_bytes: share(16, limits::WATCH_QUEUED_BYTES),
             watch_publish_bytes: share(64, limits::WATCH_PUBLISH_BYTES),
@@ -71,7 +68,7 @@ mod tests {
         assert_eq!(MemoryBudget::of(4 << 30), MemoryBudget::default());
         assert_eq!(MemoryBudget::of(0), MemoryBudget::of(128 << 20));
         let small = MemoryBudget::of(256 << 20);
-        assert_eq!((small.raft.log_bytes, small.overlay_bytes), (32 << 20, 4 << 20));
+        assert_eq!((small.raft.backlog_bytes, small.overlay_bytes), (32 << 20, 4 << 20));
         assert!(MemoryBudget::of(0).proposal_bytes() > limits::V2_FORM_MAX_BYTES);
     }
 }

@@ -114,7 +114,12 @@ impl RaftState {
         self.details().leadership
     }
 
-    /// Returns the size of the log in memory.
+    /// Returns the first entry that a follower may need from the log's files.
+    pub(crate) fn first_index(&self) -> LogIndex {
+        self.details().status.as_ref().map_or(LogIndex(0), |status| status.first_index)
+    }
+
+    /// Returns the size of the log since the last compaction.
     pub(crate) fn log_bytes(&self) -> u64 {
         self.log_bytes.load(Ordering::Acquire)
     }

@@ -1,4 +1,4 @@
-//! The step that owns the consensus core. It never waits for the disk while it has peers.
+//! The step that owns the consensus core. It never waits for the disk.
 
 mod log_keeper;
 mod release_filter;
@@ -23,7 +23,7 @@ use crate::message::{
 use crate::shared::Shared;
 use crate::shared::raft_state::RaftView;
 use crate::waiters::RaftEnd;
-use log_keeper::LogKeeper;
+use log_keeper::{LogKeeper, Retention};
 use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};
 use slow_disk::SlowLog;
 use ticker::Ticker;
@@ -72,6 +72,7 @@ impl Step for Raft {
                 Input::SnapshotReady(snapshot)
             }
             ToRaft::SnapshotRecord(record) => {
+                self.log_keeper.saved(LogIndex(record.index), self.driver.log_bytes());
                 self.snapshot_record = Some(*record);
                 Input::RecordCommit
             }
@@ -134,6 +135,12 @@ impl Raft {
         let (now, tick) = (shared.clock.now(), shared.options.timing.tick);
         driver.set_limits(shared.memory().raft);
         driver.allow_delays(tick);
+        let retention = Retention {
+            catch_up: shared.tuning.follower_catch_up,
+            entries: shared.options.snapshot_count,
+            bytes: shared.memory().raft.log_bytes,
+        };
+        let log_keeper = LogKeeper::new(retention, driver.status().applied);
         Self {
             shared: Arc::clone(shared),
             waiters,
@@ -147,10 +154,7 @@ impl Raft {
             offered: None,
             leader_changed_at: None,
             role_since: now,
-            log_keeper: LogKeeper::new(
-                shared.tuning.follower_catch_up,
-                shared.memory().log_kept_bytes,
-            ),
+            log_keeper,
             release_filter: ReleaseFilter::default(),
             slow_log: SlowLog::default(),
         }
@@ -162,20 +166,16 @@ impl Raft {
         &self.driver
     }
 
-    /// Executes the effects that raft has produced from its inputs, and those that follow from log
-    /// writes that are finished at once.
+    /// Executes the effects that raft has produced from its inputs.
     fn work(&mut self, host: &dyn Host) -> Result<(), Fault> {
-        loop {
-            let effects = self.driver.drain();
-            let sole_term = self.driver.sole_term().filter(|_| !self.driver.has_peers());
-            self.shared.raft.sole_member.set_sole_term(sole_term, self.driver.committed());
-            // Publish the commit index in this process before other members learn of it. As soon as
-            // they know it, they may confirm a lease to a client. A question about this lease must
-            // then wait here until the entry that granted it is applied.
-            self.shared.raft.set_committed(self.driver.committed());
-            let Some(written) = self.execute(effects, host)? else { return Ok(()) };
-            self.driver.step(Input::Persisted(written));
-        }
+        let effects = self.driver.drain();
+        let sole_term = self.driver.sole_term().filter(|_| !self.driver.has_peers());
+        self.shared.raft.sole_member.set_sole_term(sole_term, self.driver.committed());
+        // Publish the commit index in this process before other members learn of it. As soon as
+        // they know it, they may confirm a lease to a client. A question about this lease must
+        // then wait here until the entry that granted it is applied.
+        self.shared.raft.set_committed(self.driver.committed());
+        self.execute(effects, host)
     }
 
     /// Tells the consensus core the time, and the ticks that this step has slept through.
@@ -250,10 +250,8 @@ impl Raft {
             .map(|(id, _)| *id)
     }
 
-    /// Executes effects. If log writes were finished at once, returns the number of the last one.
-    fn execute(&mut self, effects: Vec<Effect>, host: &dyn Host) -> Result<Option<u64>, Fault> {
+    fn execute(&mut self, effects: Vec<Effect>, host: &dyn Host) -> Result<(), Fault> {
         let mut received = None;
-        let mut written = None;
         for effect in effects {
             host.observe(Observed::Effect(&effect));
             match effect {
@@ -269,7 +267,8 @@ impl Raft {
                     self.unrecorded_since = None;
                     let received = snapshot.and_then(|_| received.take());
                     let write = LogWrite { number, entries, hard_state, received, must_sync, then };
-                    written = self.persist(write, host).or(written);
+                    self.slow_log.began(number, self.shared.clock.now());
+                    host.send(Message::Log(ToLog::Write(write)));
                 }
                 Effect::Apply(entries) => {
                     if let Some(last) = entries.last() {
@@ -295,6 +294,7 @@ impl Raft {
                     self.role_changed(RaftView { term, leader, is_leader }, lost_leader);
                     host.send(Message::Duties(ToDuties::RoleChanged));
                 }
+                Effect::Fetch(fetch) => host.send(Message::Fetch(fetch)),
                 Effect::WantSnapshot { to } => self.prepare_snapshot(to, host),
                 Effect::SendSnapshot(message) => self.send_snapshot(message, host),
                 Effect::LostEntries { first, last } => {
@@ -310,20 +310,7 @@ impl Raft {
                 }
             }
         }
-        Ok(written)
-    }
-
-    /// Passes a write to the log. A member without peers may wait for it: it has no heartbeats that
-    /// could be delayed and no replication that could run in parallel, and switching to another
-    /// thread and back takes about a third as long as a sync (decision 0023).
-    fn persist(&mut self, write: LogWrite, host: &dyn Host) -> Option<u64> {
-        let is_alone = self.driver.sole_term().is_some() && !self.driver.has_peers();
-        if is_alone && write.received.is_none() {
-            return host.write_now(write);
-        }
-        self.slow_log.began(write.number, self.shared.clock.now());
-        host.send(Message::Log(ToLog::Write(write)));
-        None
+        Ok(())
     }
 
     fn role_changed(&mut self, view: RaftView, lost_leader: bool) {

@@ -5,7 +5,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
 
 use apply::Frozen;
 use bytes::Bytes;
@@ -18,8 +17,9 @@ use wal::snap::SnapStore;
 use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::{Message, ToApply, ToLog, ToRaft, ToSnapshots};
+use crate::options::Options;
 use crate::shared::Shared;
-use crate::steps::purge::purge_files;
+use crate::steps::purge::Purge;
 use crate::steps::snap_file;
 
 /// Writes snapshots, makes snapshots for followers, and deletes old files. Encoding a large v2
@@ -32,7 +32,7 @@ pub struct Snapshots {
     newest: LogIndex,
     /// Index and size in bytes of the last `.snap` file that this step has written.
     saved: (LogIndex, u64),
-    purge_at: Instant,
+    purge: Purge,
 }
 
 impl Snapshots {
@@ -43,7 +43,7 @@ impl Snapshots {
             jobs: VecDeque::new(),
             newest,
             saved: (newest, 0),
-            purge_at: shared.clock.now() + shared.tuning.purge_interval,
+            purge: Purge::new(shared.tuning.purge_interval, shared.clock.now()),
         }
     }
 
@@ -57,6 +57,17 @@ impl Snapshots {
         self.saved = (frozen.index, snapshot.data.len() as u64);
         host.send(Message::Raft(ToRaft::SnapshotRecord(Box::new(record))));
         Ok(())
+    }
+
+    /// Returns the options with `--max-wals` raised to the segments that followers may still need.
+    fn purge_options(&self) -> Options {
+        let (mut options, first) = (self.shared.options.clone(), self.shared.raft.first_index());
+        if options.max_wals > 0 {
+            // If the directory cannot be listed, the purge reports that.
+            let needed = wal::segments_from(options.disk.as_ref(), &options.paths.wal, first.0);
+            options.max_wals = options.max_wals.max(needed.unwrap_or(0) as u64);
+        }
+        options
     }
 
     /// Releases the entries and files that the checkpoint replaces.
@@ -87,13 +98,12 @@ impl Step for Snapshots {
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
-        let now = self.shared.clock.now();
-        if now >= self.purge_at {
-            purge_files(&self.shared.options, self.newest);
-            self.purge_at = now + self.shared.tuning.purge_interval;
-        }
         let fault = Fault::during("save snapshot");
-        match self.jobs.pop_front() {
+        let job = self.jobs.pop_front();
+        if matches!(job, Some(ToSnapshots::Recorded | ToSnapshots::Installed(_))) {
+            self.purge.plan(self.shared.clock.now());
+        }
+        match job {
             None => {}
             Some(ToSnapshots::Save(frozen)) => self.save(&frozen, host).map_err(fault)?,
             Some(ToSnapshots::Recorded) => self.release(host).map_err(fault)?,
@@ -104,7 +114,8 @@ impl Step for Snapshots {
             }
             Some(ToSnapshots::Installed(index)) => self.newest = self.newest.max(index),
         }
-        Ok(if self.jobs.is_empty() { Next::At(self.purge_at) } else { Next::Again })
+        let purge_at = self.purge.run(&self.purge_options(), self.newest, self.shared.clock.now());
+        Ok(if self.jobs.is_empty() { purge_at.map_or(Next::Idle, Next::At) } else { Next::Again })
     }
 }
 

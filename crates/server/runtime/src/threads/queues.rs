@@ -14,6 +14,7 @@ use crate::threads::mailbox::Mailbox;
 pub(crate) struct Queues {
     pub(crate) raft: Inbox,
     pub(crate) log: Queue<ToLog>,
+    pub(crate) fetch: Queue<consensus::Fetch>,
     pub(crate) apply: Queue<ToApply>,
     pub(crate) flush: Queue<ToFlush>,
     pub(crate) snapshots: Queue<ToSnapshots>,
@@ -29,6 +30,7 @@ impl Queues {
     /// Makes all steps end, the log after raft. Later messages are dropped.
     pub(crate) fn close(&self) {
         self.raft.stop();
+        self.fetch.close();
         self.apply.close();
         self.flush.close();
         self.snapshots.close();

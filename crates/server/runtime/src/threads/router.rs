@@ -33,6 +33,7 @@ impl Host for Router {
         match message {
             Message::Raft(message) => queues.raft.control(message),
             Message::Log(message) => queues.log.push(message),
+            Message::Fetch(message) => queues.fetch.push(message),
             Message::Apply(message) => queues.apply.push(message),
             Message::Flush(message) => queues.flush.push(message),
             Message::Snapshots(message) => queues.snapshots.push(message),

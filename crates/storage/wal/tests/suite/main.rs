@@ -7,5 +7,6 @@ mod crash;
 mod damage;
 mod format;
 mod lifecycle;
+mod lookup;
 mod snap_files;
 mod support;

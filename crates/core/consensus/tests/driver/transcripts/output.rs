@@ -111,6 +111,7 @@ fn effect(effect: &Effect) -> Option<String> {
         }
         Effect::ReadDropped { requests } => format!("drops {} read(s)", requests.len()),
         Effect::Rejected { reason, .. } => format!("rejects the proposal: {reason:?}"),
+        Effect::Fetch(it) => format!("reads {} to {} for n{}", it.first, it.last, it.to.0),
         Effect::WantSnapshot { to } => format!("needs a snapshot for n{}", to.0),
         Effect::LostEntries { first, last } => format!("has lost entries {first} to {last}"),
         Effect::RegainedEntries { last } => format!("has regained the entries up to {last}"),

@@ -2,20 +2,26 @@
 
 use types::{LogIndex, limits};
 
+/// A snapshot is due after this part of the largest log, if the v2 tree is small.
+const LOG_PARTS: u64 = 8;
+/// With a larger tree, it is due after so many times the size of the tree.
+const LOG_PER_TREE: u64 = 4;
+
 /// What is known about the last snapshot.
 #[derive(Default)]
 pub(super) struct SnapshotTrigger {
     /// Number of applied entries between two snapshots.
     every: u64,
-    /// Size of the log in memory above which a snapshot is due earlier.
+    /// Growth of the log in bytes after which a snapshot is due, however large the v2 tree is.
     log_bytes_max: u64,
     last: LogIndex,
     /// Size of the last `.snap` file that this member wrote.
     last_bytes: u64,
     is_running: bool,
     is_demanded: bool,
-    /// The smallest size that the log in memory has had since the last snapshot began.
-    least_log_bytes: u64,
+    /// The last known size of the log, and by how much it has grown since the last snapshot began.
+    log_bytes: u64,
+    grown_bytes: u64,
 }
 
 impl SnapshotTrigger {
@@ -23,20 +29,19 @@ impl SnapshotTrigger {
         Self { every, log_bytes_max, last, ..Self::default() }
     }
 
-    /// Returns whether a snapshot must begin: none is running, and enough entries were applied or
-    /// the log in memory has grown too large.
+    /// Returns whether a snapshot must begin: none is running, and enough entries or bytes were
+    /// added to the log. A start reads all of them into memory.
     pub(super) fn begin(&mut self, applied: LogIndex, log_bytes: u64) -> bool {
         let since = applied.0.saturating_sub(self.last.0);
         let is_due = since > self.every
             && is_worth_it(self.last_bytes, log_bytes, since / self.every.max(1));
-        // A snapshot may be unable to shrink the log for a while, for example because a follower
-        // needs the entries. So another snapshot starts only when the log has grown further.
-        self.least_log_bytes = self.least_log_bytes.min(log_bytes);
-        let is_large = log_bytes > self.log_bytes_max
-            && log_bytes - self.least_log_bytes > self.log_bytes_max / 4;
+        self.grown_bytes += log_bytes.saturating_sub(self.log_bytes);
+        self.log_bytes = log_bytes;
+        let (least, most) = (self.log_bytes_max / LOG_PARTS, self.log_bytes_max);
+        let is_large = self.grown_bytes > (LOG_PER_TREE * self.last_bytes).clamp(least, most);
         let begins = (is_due || is_large || self.is_demanded) && !self.is_running;
         if begins {
-            (self.is_running, self.is_demanded, self.least_log_bytes) = (true, false, log_bytes);
+            (self.is_running, self.is_demanded, self.grown_bytes) = (true, false, 0);
         }
         begins
     }
@@ -72,7 +77,7 @@ mod tests {
 
     #[test]
     fn one_snapshot_runs_at_a_time() {
-        let mut trigger = SnapshotTrigger::new(10, 1_000, LogIndex(5));
+        let mut trigger = SnapshotTrigger::new(10, 8_000, LogIndex(5));
         assert!(!trigger.begin(LogIndex(15), 0) && trigger.begin(LogIndex(16), 0));
         assert!(!trigger.begin(LogIndex(40), 0));
         trigger.advance(LogIndex(50));
@@ -81,12 +86,16 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_stays_large_must_grow_before_the_next_snapshot() {
-        let large = 1_001;
-        let mut trigger = SnapshotTrigger::new(10, 1_000, LogIndex(0));
-        assert!(trigger.begin(LogIndex(1), large));
-        trigger.ended(LogIndex(1), 0);
-        assert!(!trigger.begin(LogIndex(2), large + 1) && trigger.begin(LogIndex(3), 2 * large));
+    fn a_snapshot_is_due_after_enough_bytes_for_the_size_of_the_tree() {
+        for (tree_bytes, due_after) in [(0, 1_000), (500, 2_000), (1 << 20, 8_000)] {
+            let mut trigger = SnapshotTrigger::new(10, 8_000, LogIndex(0));
+            assert!(trigger.begin(LogIndex(1), 5_000));
+            trigger.ended(LogIndex(1), tree_bytes);
+            // The log was truncated in between.
+            assert!(!trigger.begin(LogIndex(2), 100));
+            assert!(!trigger.begin(LogIndex(3), 100 + due_after));
+            assert!(trigger.begin(LogIndex(4), 101 + due_after));
+        }
     }
 
     #[test]

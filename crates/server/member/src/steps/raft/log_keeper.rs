@@ -1,8 +1,8 @@
-//! Delays the truncation of the in-memory log while followers catch up after a snapshot.
+//! Decides when the log is truncated, after which a follower that is behind needs a snapshot.
 //!
 //! Never:      reads a clock.
-//! Invariants: the entries after a follower's snapshot stay in memory until it has caught up,
-//!             unless they use too much memory. Otherwise the follower would need another snapshot,
+//! Invariants: the entries after a follower's snapshot stay in the log until it has caught up,
+//!             unless they take too much room. Otherwise the follower would need another snapshot,
 //!             and under steady load would never catch up.
 //! Source:     peer-protocol.md 6: etcd does not truncate the log during a transfer and for 30 s
 //!             after it.
@@ -10,19 +10,31 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use types::{LogIndex, NodeId};
+use types::{LogIndex, NodeId, limits};
 
 /// Time limit for creating and sending a snapshot to a follower. After this time the log may be
 /// truncated, even if the leader never learns how the transfer ended.
 const TRANSFER_MAX: Duration = Duration::from_secs(900);
 
+/// How much of the log is kept.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Retention {
+    /// How long a follower may take to fetch the rest of the log after it has received a snapshot.
+    pub(crate) catch_up: Duration,
+    /// A snapshot truncates the log only after more entries than this, as in etcd, or if the log
+    /// has more than `bytes`. The snapshots in between only shorten the next start.
+    pub(crate) entries: u64,
+    pub(crate) bytes: u64,
+}
+
 /// Which followers still need the log, and the truncation that waits for them.
 #[derive(Debug, Default)]
 pub(crate) struct LogKeeper {
-    /// How long a follower may take to fetch the rest of the log after it has received a snapshot.
-    catch_up: Duration,
-    /// The size above which the log is truncated even if a follower needs it.
-    bytes_max: u64,
+    retention: Retention,
+    /// The last snapshot that has truncated the log, or with which the log began.
+    truncating_snapshot: LogIndex,
+    /// Whether the last snapshot leaves the log alone.
+    is_early: bool,
     /// For each follower that gets a snapshot: the time until which the log is kept for it.
     needed: BTreeMap<NodeId, Instant>,
     /// The follower for which a snapshot is being created.
@@ -32,8 +44,8 @@ pub(crate) struct LogKeeper {
 }
 
 impl LogKeeper {
-    pub(crate) fn new(catch_up: Duration, bytes_max: u64) -> Self {
-        Self { catch_up, bytes_max, ..Self::default() }
+    pub(crate) fn new(retention: Retention, snapshot: LogIndex) -> Self {
+        Self { retention, truncating_snapshot: snapshot, ..Self::default() }
     }
 
     /// Records that a snapshot for this follower is being created.
@@ -56,19 +68,31 @@ impl LogKeeper {
 
     /// Records that sending a snapshot to this follower has ended, with or without success.
     pub(crate) fn sent(&mut self, to: NodeId, now: Instant) {
-        self.needed.insert(to, now + self.catch_up);
+        self.needed.insert(to, now + self.retention.catch_up);
     }
 
-    /// Requests that the log be truncated up to this index as soon as no follower needs it.
+    /// Records that a snapshot was saved while the log had `log_bytes`.
+    pub(crate) fn saved(&mut self, index: LogIndex, log_bytes: u64) {
+        let entries = index.0.saturating_sub(self.truncating_snapshot.0);
+        self.is_early = entries <= self.retention.entries && log_bytes <= self.retention.bytes;
+        if !self.is_early {
+            self.truncating_snapshot = index;
+        }
+    }
+
+    /// Requests that the log be truncated up to this index as soon as no follower needs it, unless
+    /// the last snapshot came too early for that.
     pub(crate) fn put_off(&mut self, index: LogIndex) {
-        self.put_off = self.put_off.max(Some(index));
+        if !self.is_early {
+            self.put_off = self.put_off.max(Some(index));
+        }
     }
 
     /// Returns the index up to which the log may be truncated now, if truncation was requested. If
     /// the log has grown too large (`log_bytes`), it is truncated even if a follower needs it.
     pub(crate) fn due(&mut self, now: Instant, log_bytes: u64) -> Option<LogIndex> {
         self.put_off?;
-        if !self.needed.is_empty() && log_bytes <= self.bytes_max {
+        if !self.needed.is_empty() && log_bytes <= limits::RAFT_LOG_KEPT_MAX_BYTES {
             self.needed.retain(|_, until| *until > now);
             if !self.needed.is_empty() {
                 return None;
@@ -83,12 +107,13 @@ mod tests {
     use super::*;
 
     const CATCH_UP: Duration = Duration::from_secs(30);
-    const BYTES_MAX: u64 = 1_000;
+    const RETENTION: Retention = Retention { catch_up: CATCH_UP, entries: 10, bytes: 1_000 };
+    const BYTES_MAX: u64 = limits::RAFT_LOG_KEPT_MAX_BYTES;
     const INDEX: LogIndex = LogIndex(9);
 
     #[test]
     fn the_log_stays_until_the_last_follower_has_caught_up() {
-        let (mut keeper, start) = (LogKeeper::new(CATCH_UP, BYTES_MAX), Instant::now());
+        let (mut keeper, start) = (LogKeeper::new(RETENTION, LogIndex(0)), Instant::now());
         let due = |keeper: &mut LogKeeper, at: Instant| keeper.due(at, 0);
         assert_eq!(due(&mut keeper, start), None);
         keeper.put_off(INDEX);
@@ -113,8 +138,20 @@ mod tests {
     }
 
     #[test]
+    fn early_snapshots_leave_the_log_alone() {
+        let mut keeper = LogKeeper::new(RETENTION, LogIndex(5));
+        for (index, bytes, truncates) in
+            [(9, 0, false), (15, 1_000, false), (16, 0, true), (20, 0, false), (21, 1_001, true)]
+        {
+            keeper.saved(LogIndex(index), bytes);
+            keeper.put_off(INDEX);
+            assert_eq!(keeper.due(Instant::now(), bytes).is_some(), truncates, "{index}");
+        }
+    }
+
+    #[test]
     fn a_large_log_shrinks_even_if_a_follower_needs_it() {
-        let (mut keeper, start) = (LogKeeper::new(CATCH_UP, BYTES_MAX), Instant::now());
+        let (mut keeper, start) = (LogKeeper::new(RETENTION, LogIndex(0)), Instant::now());
         keeper.sending(NodeId(1), start);
         keeper.put_off(INDEX);
         assert_eq!(keeper.due(start, BYTES_MAX), None);

@@ -1,0 +1,52 @@
+//! What is remembered of the entries that are only in the log's files.
+//!
+//! Invariants: both lists ascend, and are empty or begin at or before the first such entry.
+
+use std::collections::VecDeque;
+
+/// The terms and the approximate sizes of evicted entries.
+#[derive(Default)]
+pub(super) struct Evicted {
+    /// The first index of each term, and the term.
+    terms: VecDeque<(u64, u64)>,
+    /// Some indexes, and the offsets at which their entries begin.
+    marks: VecDeque<(u64, u64)>,
+}
+
+impl Evicted {
+    /// Adds the next entry. Its offset is kept if the last kept one is `spacing_bytes` away.
+    pub(super) fn push(&mut self, index: u64, term: u64, offset: u64, spacing_bytes: u64) {
+        if self.terms.back().is_none_or(|&(_, last)| last != term) {
+            self.terms.push_back((index, term));
+        }
+        if self.marks.back().is_none_or(|&(_, last)| offset - last >= spacing_bytes) {
+            self.marks.push_back((index, offset));
+        }
+    }
+
+    /// Forgets the entries before `first`.
+    pub(super) fn begin_at(&mut self, first: u64) {
+        for list in [&mut self.terms, &mut self.marks] {
+            list.drain(..place(list, first));
+        }
+    }
+
+    pub(super) fn term(&self, index: u64) -> u64 {
+        self.terms.get(place(&self.terms, index)).map_or(0, |&(_, term)| term)
+    }
+
+    /// Returns the offset of this entry, or of one shortly before it.
+    pub(super) fn offset(&self, index: u64) -> u64 {
+        self.marks.get(place(&self.marks, index)).map_or(0, |&(_, offset)| offset)
+    }
+
+    /// Returns the first entry that is known to begin at or after `offset`.
+    pub(super) fn index_from(&self, offset: u64) -> Option<u64> {
+        self.marks.get(self.marks.partition_point(|&(_, at)| at < offset)).map(|&(index, _)| index)
+    }
+}
+
+/// Returns the place of the last item at or before `index`.
+fn place(list: &VecDeque<(u64, u64)>, index: u64) -> usize {
+    list.partition_point(|&(first, _)| first <= index).saturating_sub(1)
+}

@@ -1,0 +1,73 @@
+//! Finds the snapshot at which a member starts, and opens the log there.
+//!
+//! Invariants: it is the newest snapshot that has a file, and a record at or below the commit index.
+//! Source:     disk-formats.md 4.
+
+use std::sync::Arc;
+
+use backend::UncheckedEngine;
+use proto::raftpb::Snapshot;
+use wal::snap::SnapStore;
+use wal::{Replay, Wal, WalError};
+
+use super::{
+    BootError, Contradiction, from_database, mismatch, newest_snapshot, start_of, wal_options,
+};
+use crate::options::Options;
+
+/// The open log, what it holds, and the snapshot that this follows.
+pub(super) struct OpenLog {
+    pub(super) wal: Wal,
+    pub(super) replay: Replay,
+    pub(super) snapshot: Option<Snapshot>,
+}
+
+/// Opens the log. Also returns the database, which a received one may have replaced.
+pub(super) fn open(
+    options: &Options,
+    snaps: &SnapStore,
+    mut database: UncheckedEngine,
+) -> Result<(OpenLog, UncheckedEngine), BootError> {
+    if let Some(log) = open_at_newest_file(options, snaps)? {
+        return Ok((log, database));
+    }
+    let (disk, dir) = (options.disk.as_ref(), &options.paths.wal);
+    let mut snapshot = newest_snapshot(disk, dir, snaps)?;
+    if let Some(record) = from_database::record_without_tree(options, &database, snapshot.as_ref())?
+    {
+        database = from_database::supply_snapshot(options, snaps, database, record)?;
+        snapshot = newest_snapshot(disk, dir, snaps)?;
+    }
+    let log = open_at(options, snapshot).map_err(|error| match error {
+        WalError::SegmentNotFound { .. } => mismatch(options, Contradiction::BeginsLater),
+        error => error.into(),
+    })?;
+    Ok((log, database))
+}
+
+/// The usual case, in which the log is read only once: the newest file belongs to the newest
+/// record. In any other case the search meets the same damage again, and reports it.
+fn open_at_newest_file(options: &Options, snaps: &SnapStore) -> Result<Option<OpenLog>, WalError> {
+    let snapshot = match snaps.names()?.last().map(|name| snaps.load(name)) {
+        Some(Ok(snapshot)) if !snapshot.data.is_empty() => Some(snapshot),
+        Some(_) => return Ok(None),
+        None => None,
+    };
+    let log = match open_at(options, snapshot) {
+        Ok(log) => log,
+        // A sync that has failed must not be tried again.
+        Err(error @ WalError::Io { .. }) => return Err(error),
+        Err(_) => return Ok(None),
+    };
+    let Replay { snapshot, hard_state, newest_record, .. } = &log.replay;
+    Ok((snapshot.index == *newest_record && snapshot.index <= hard_state.commit).then_some(log))
+}
+
+fn open_at(options: &Options, snapshot: Option<Snapshot>) -> Result<OpenLog, WalError> {
+    let (disk, start) = (Arc::clone(&options.disk), start_of(snapshot.as_ref()));
+    let (wal, replay) = Wal::open(disk, &options.paths.wal, start, wal_options(options))?;
+    if replay.repaired {
+        tracing::warn!("cut a torn record off the end of the log; the file was copied to .broken");
+    }
+    Ok(OpenLog { wal, replay, snapshot })
+}

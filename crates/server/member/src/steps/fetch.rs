@@ -1,0 +1,59 @@
+//! The step that reads entries from the log's files for followers that are behind.
+//!
+//! Never:      stops the member: a follower whose entries cannot be read gets a snapshot.
+//! Source:     docs/decisions/0066.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use consensus::Input;
+use types::{NodeId, with_causes};
+use wal::Lookup;
+
+use super::{Fault, Next, Step};
+use crate::host::Host;
+use crate::shared::Shared;
+
+/// Limit for the followers whose positions in the files are kept; then all are forgotten.
+const LOOKUPS_MAX: usize = 16;
+
+/// Serves raft's requests in turns. There is at most one for each follower.
+pub struct Fetch {
+    shared: Arc<Shared>,
+    requests: VecDeque<consensus::Fetch>,
+    lookups: BTreeMap<NodeId, Lookup>,
+}
+
+impl Fetch {
+    pub(super) fn new(shared: &Arc<Shared>) -> Self {
+        Self { shared: Arc::clone(shared), requests: VecDeque::new(), lookups: BTreeMap::new() }
+    }
+}
+
+impl Step for Fetch {
+    type Message = consensus::Fetch;
+
+    fn receive(&mut self, request: consensus::Fetch) {
+        if self.requests.is_empty() && self.lookups.len() > LOOKUPS_MAX {
+            self.lookups.clear();
+        }
+        self.requests.push_back(request);
+    }
+
+    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+        let Some(request) = self.requests.pop_front() else { return Ok(Next::Idle) };
+        let consensus::Fetch { to, first, last, settled } = request;
+        let (disk, dir) = (self.shared.options.disk.as_ref(), &self.shared.options.paths.wal);
+        match self.lookups.entry(to).or_default().read(disk, dir, first.0..=last.0, settled.0) {
+            Ok(None) => self.requests.push_back(request),
+            Ok(Some(entries)) => host.send(Input::Fetched(request, entries).into()),
+            Err(error) => {
+                let error = with_causes(&error);
+                tracing::warn!(%to, %first, error, "cannot read the log for a follower, which \
+                    gets a snapshot instead");
+                host.send(Input::Fetched(request, Vec::new()).into());
+            }
+        }
+        Ok(if self.requests.is_empty() { Next::Idle } else { Next::Again })
+    }
+}

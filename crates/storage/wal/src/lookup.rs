@@ -1,0 +1,198 @@
+//! Finds committed entries in a log that is being written.
+//!
+//! An index can occur in several records, of which the last one counts. So the records are first
+//! scanned up to an entry behind which none of the wanted ones can have been overwritten.
+//!
+//! Owns:       the positions of some entries, and where the scan continues.
+//! Never:      locks or writes; relies on a byte behind the entry that ends the scan.
+//! Invariants: the entries that follow a mark in its segment are the valid ones, up to the index of
+//!             the next mark.
+
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use disk::{Disk, OpenMode};
+use proto::raftpb::Entry;
+
+use crate::WalError;
+use crate::reader::{Next, RecordReader, Segment};
+use crate::record::Kind;
+use crate::replay::{decoded, kind_of, list_segments, open_listed};
+
+/// Distance in bytes between two entries whose positions are kept.
+const MARK_SPACING_BYTES: u64 = 256 << 10;
+/// Limit for the kept positions, enough for 4 GiB. Older entries are found by a new scan.
+const MARKS_MAX: usize = 16_384;
+/// Size in bytes after which a call stops scanning.
+const SCAN_STEP_BYTES: u64 = 4 << 20;
+
+/// Where to continue reading.
+#[derive(Clone, Copy, Debug, Default)]
+struct Position {
+    sequence: u64,
+    offset: u64,
+    crc: u32,
+}
+
+/// Reads ranges of entries. It is fastest if each range follows the one before.
+#[derive(Debug, Default)]
+pub struct Lookup {
+    /// Indexes and the positions before their records, ascending.
+    marks: VecDeque<(u64, Position)>,
+    scanned: Position,
+    /// Index and term of the last scanned entry.
+    last: (u64, u64),
+    /// The lowest index that the scan covers; `None` before it has begun.
+    covers_from: Option<u64>,
+}
+
+/// The segments of a log.
+struct Files<'a> {
+    disk: &'a dyn Disk,
+    dir: &'a Path,
+    listed: Vec<(String, u64, u64)>,
+}
+
+impl Lookup {
+    /// Returns the entries with these indexes, or `None` if it must be called again to scan on.
+    ///
+    /// `settled` is the term of a committed and durable entry at or after the last of them, and
+    /// must not fall between calls.
+    ///
+    /// # Errors
+    /// The entries are not in the log, a segment is damaged, or the file system fails. The next
+    /// call then begins anew.
+    pub fn read(
+        &mut self,
+        disk: &dyn Disk,
+        dir: &Path,
+        indexes: RangeInclusive<u64>,
+        settled: u64,
+    ) -> Result<Option<Vec<Entry>>, WalError> {
+        let files = Files { disk, dir, listed: list_segments(disk, dir)? };
+        let result = self.try_read(&files, indexes.into_inner(), settled);
+        result.inspect_err(|_| *self = Self::default())
+    }
+
+    fn try_read(
+        &mut self,
+        files: &Files<'_>,
+        (first, last): (u64, u64),
+        settled: u64,
+    ) -> Result<Option<Vec<Entry>>, WalError> {
+        let segment = files.listed.iter().rfind(|(_, _, index)| *index <= first);
+        let &(_, sequence, index) = segment.ok_or_else(|| files.lacks(first))?;
+        if self.covers_from.is_none_or(|from| first < from) || self.scanned.sequence < sequence {
+            let scanned = Position { sequence, ..Position::default() };
+            *self = Self { scanned, covers_from: Some(index), ..Self::default() };
+        }
+        let is_settled = |(index, term): (u64, u64)| index >= last && term == settled;
+        if !is_settled(self.last) {
+            self.scan(files, is_settled)?;
+            if !is_settled(self.last) {
+                return Ok(None);
+            }
+        }
+        let mut entries = Vec::new();
+        let mut next = first;
+        while next <= last {
+            self.read_run(files, next..=last, &mut entries)?;
+            next = first + entries.len() as u64;
+        }
+        Ok(Some(entries))
+    }
+
+    /// Scans until `is_done`, the end of a segment, or for one step.
+    fn scan(
+        &mut self,
+        files: &Files<'_>,
+        is_done: impl Fn((u64, u64)) -> bool,
+    ) -> Result<(), WalError> {
+        let began = self.scanned;
+        let segment = files.open(began.sequence, self.last.0)?;
+        let mut reader = RecordReader::resume(&segment, began.offset, began.crc, u64::MAX)?;
+        while !is_done(self.last) && self.scanned.offset - began.offset < SCAN_STEP_BYTES {
+            let Some(Entry { index, term, .. }) = next_entry(&mut reader)? else {
+                self.scanned = Position { sequence: began.sequence + 1, ..Position::default() };
+                break;
+            };
+            let at = self.scanned;
+            let is_near = |(_, mark): &(u64, Position)| {
+                mark.sequence == at.sequence && at.offset - mark.offset < MARK_SPACING_BYTES
+            };
+            if index.checked_sub(1) != Some(self.last.0) || !self.marks.back().is_some_and(is_near)
+            {
+                self.marks.truncate(self.marks.partition_point(|(marked, _)| *marked < index));
+                self.marks.push_back((index, at));
+            }
+            if self.marks.len() > MARKS_MAX {
+                self.marks.pop_front();
+                self.covers_from = self.marks.front().map(|(index, _)| *index);
+            }
+            self.last = (index, term);
+            self.scanned = Position { offset: reader.offset(), crc: reader.crc(), ..at };
+        }
+        Ok(())
+    }
+
+    /// Adds the wanted entries up to the next mark, at least one.
+    fn read_run(
+        &self,
+        files: &Files<'_>,
+        wanted: RangeInclusive<u64>,
+        entries: &mut Vec<Entry>,
+    ) -> Result<(), WalError> {
+        let (first, last) = wanted.into_inner();
+        let after = self.marks.partition_point(|(index, _)| *index <= first);
+        let mark = after.checked_sub(1).map(|place| self.marks[place]);
+        let (marked, at) = mark.ok_or_else(|| files.lacks(first))?;
+        let last = self.marks.get(after).map_or(last, |(next, _)| last.min(next - 1));
+        let segment = files.open(at.sequence, first)?;
+        let mut reader = RecordReader::resume(&segment, at.offset, at.crc, u64::MAX)?;
+        for index in marked..=last {
+            let entry = next_entry(&mut reader)?.filter(|entry| entry.index == index);
+            let entry = entry.ok_or_else(|| files.lacks(index))?;
+            entries.extend((index >= first).then_some(entry));
+        }
+        Ok(())
+    }
+}
+
+impl Files<'_> {
+    /// Opens the segment in which the entry at `index` is expected.
+    fn open(&self, sequence: u64, index: u64) -> Result<Segment, WalError> {
+        let listed = self.listed.iter().find(|(_, number, _)| *number == sequence);
+        let opened = open_listed(self.disk, self.dir, listed.cloned().as_slice(), OpenMode::Read);
+        opened?.pop().ok_or_else(|| self.lacks(index))
+    }
+
+    fn lacks(&self, index: u64) -> WalError {
+        WalError::SegmentNotFound { dir: self.dir.into(), index }
+    }
+}
+
+/// Returns the next entry; `None` at the proper end of the segment.
+fn next_entry(reader: &mut RecordReader<'_>) -> Result<Option<Entry>, WalError> {
+    loop {
+        match reader.next()? {
+            Next::Record(record, at) if kind_of(reader, &record, at)? == Kind::Entry => {
+                return decoded(reader, at, Entry::decode(record.data)).map(Some);
+            }
+            Next::Record(..) => {}
+            Next::End => return Ok(None),
+            Next::Torn | Next::EndWithRest => {
+                return Err(WalError::corrupt(reader.path(), reader.offset(), "a record", "a gap"));
+            }
+        }
+    }
+}
+
+/// Returns how many segments a [`Lookup`] needs for the entries from `index` on.
+///
+/// # Errors
+/// Those of the file system.
+pub fn segments_from(disk: &dyn Disk, dir: &Path, index: u64) -> Result<usize, WalError> {
+    let listed = list_segments(disk, dir)?;
+    Ok(listed.len() - listed.iter().rposition(|(_, _, first)| *first <= index).unwrap_or(0))
+}
