@@ -7,6 +7,7 @@
 //!             stopped by a signal ends itself with the same signal.
 //! Source:     reference/server-config.md 1 and 11.
 
+mod allocator;
 mod check_config;
 mod commands;
 mod local_cluster;
@@ -26,11 +27,8 @@ use logging::{Format, Record, Sink};
 use serde_json::Value;
 use types::with_causes;
 
-/// Each request allocates memory dozens of times; decision 0021 compares allocators.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> ExitCode {
+    allocator::prepare();
     let words: Vec<OsString> = std::env::args_os().collect();
     if let Some(code) = commands::run_if_named(&words) {
         return code;
@@ -120,6 +118,7 @@ fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note], format
             return End::Code(ExitCode::FAILURE);
         }
     };
+    allocator::supervise(&config.data_dir);
     match startup::run(config, owner) {
         Ok(exit) => end(sink, exit),
         Err(error) => {

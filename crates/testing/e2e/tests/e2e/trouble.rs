@@ -15,6 +15,8 @@ mod descriptors;
 mod discovery;
 #[cfg(feature = "real")]
 mod disk_full;
+#[cfg(feature = "real")]
+mod freed_memory;
 mod idle_watchers;
 mod large_data;
 mod leader_lost;

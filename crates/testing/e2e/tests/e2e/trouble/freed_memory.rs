@@ -1,0 +1,43 @@
+//! Tests that a member gives back the memory that it no longer needs.
+
+use std::time::Duration;
+
+use e2e::v3::Client;
+use e2e::{Etcd, eventually};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, TxnResponse};
+
+use super::{Place, api};
+
+const VALUE_KIB: usize = 512;
+/// The number of times that one reply contains the value.
+const COPIES: usize = 100;
+/// Much less than the allocator takes to notice by itself, in a member without requests.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Returns a number from the status of the process.
+fn status(etcd: &Etcd, name: &str) -> usize {
+    let text = std::fs::read_to_string(format!("/proc/{}/status", etcd.id())).expect("a process");
+    let line = text.lines().find_map(|line| line.strip_prefix(name)).expect("the field");
+    line.split_whitespace().next().and_then(|it| it.parse().ok()).expect("a number")
+}
+
+#[test]
+fn an_idle_member_returns_the_memory_of_a_large_reply() {
+    let place = Place::new("freed");
+    let etcd = place.single("f").start();
+    let pages = std::fs::read_to_string(format!("/proc/{}/smaps_rollup", etcd.id())).expect("sums");
+    let huge = pages.lines().find_map(|line| line.strip_prefix("AnonHugePages:"));
+    assert_eq!(huge.map(str::trim), Some("0 kB"), "a small member has no huge pages");
+    let client = Client::new(etcd.client());
+    api::put(&client, "k", vec![b'v'; VALUE_KIB * 1024]).expect("a put");
+    let (before_kib, reply_kib) = (status(&etcd, "VmRSS:"), COPIES * VALUE_KIB);
+    let get = Request::RequestRange(RangeRequest { key: "k".into(), ..RangeRequest::default() });
+    let success = vec![RequestOp { request: Some(get) }; COPIES];
+    let request = TxnRequest { success, ..TxnRequest::default() };
+    client.unary::<TxnResponse>("/etcdserverpb.KV/Txn", &request).expect("a transaction");
+    assert!(status(&etcd, "VmHWM:") > before_kib + reply_kib / 2, "the reply took no memory");
+    eventually("the memory is returned", PATIENCE, || {
+        (status(&etcd, "VmRSS:") < before_kib + reply_kib / 4).then_some(())
+    });
+}
