@@ -40,6 +40,9 @@ pub enum Priority {
     /// them go on until the watchdog's next check, and then finds their work in one batch. Threads
     /// are reserved for urgent tasks, of which at most [`URGENT_THREADS`] may ever block.
     Urgent,
+    /// Like a normal task, but goes before those that wait unless one of them has woken it. For a
+    /// task that prepares what a normal one sends, and that stops when that one falls behind.
+    Early,
     /// Runs in the order in which tasks were woken.
     Normal,
 }
@@ -119,8 +122,13 @@ impl std::fmt::Debug for Executor {
 /// Starts a normal task beside the caller: on its executor, or else on its `tokio` runtime. Without
 /// either, the future is dropped.
 pub fn spawn(future: impl Future<Output = ()> + Send + 'static) {
+    spawn_with(Priority::Normal, future);
+}
+
+/// Like [`spawn`], with a priority that counts on an executor.
+pub fn spawn_with(priority: Priority, future: impl Future<Output = ()> + Send + 'static) {
     if let Some(pool) = Pool::current() {
-        pool.spawn(Priority::Normal, future).detach();
+        pool.spawn(priority, future).detach();
     } else if let Ok(runtime) = tokio::runtime::Handle::try_current() {
         runtime.spawn(future);
     }

@@ -133,7 +133,8 @@ impl<T> Scheduler<T> {
     /// Adds a task that was woken.
     pub(crate) fn push(&mut self, task: T, priority: Priority, cause: Cause) -> Option<Call> {
         match (priority, cause) {
-            (Priority::Normal, _) => self.normal.push_back(task),
+            (Priority::Early, Cause::Other) => self.normal.push_front(task),
+            (Priority::Early | Priority::Normal, _) => self.normal.push_back(task),
             (Priority::Urgent, Cause::Batch) => self.behind.push_back(task),
             (Priority::Urgent, Cause::Event | Cause::Other) => self.ahead.push_back(task),
         }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::Priority::{Normal, Urgent};
+use crate::Priority::{Early, Normal, Urgent};
 
 /// Returns a scheduler whose worker 0 was woken by an event, and runs a normal task.
 fn running(cores: usize) -> Scheduler<u32> {
@@ -28,11 +28,17 @@ fn rest_of_the_tasks(scheduler: &mut Scheduler<u32>) -> Vec<u32> {
 #[test]
 fn one_thread_runs_all_that_follows_from_an_event() {
     let mut scheduler = running(8);
-    let woken = [(Urgent, Cause::Batch), (Normal, Cause::Other), (Urgent, Cause::Other)];
+    let woken = [
+        (Urgent, Cause::Batch),
+        (Normal, Cause::Other),
+        (Urgent, Cause::Other),
+        (Early, Cause::Batch),
+        (Early, Cause::Other),
+    ];
     for (task, (priority, cause)) in (1..).zip(woken) {
         assert_eq!(scheduler.push(task, priority, cause), None);
     }
-    assert_eq!(rest_of_the_tasks(&mut scheduler), [3, 2, 1]);
+    assert_eq!(rest_of_the_tasks(&mut scheduler), [3, 5, 2, 4, 1]);
     assert!(!scheduler.needs_checks());
 }
 

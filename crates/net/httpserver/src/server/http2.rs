@@ -62,6 +62,8 @@ type Open<S> = h2::server::Connection<TurnSocket<S>, Bytes>;
 
 struct Connection<S, F, C> {
     state: State<S>,
+    /// The socket that `h2` has, to flush it.
+    socket: S,
     /// Starts a call.
     start: F,
     calls: FuturesUnordered<C>,
@@ -83,7 +85,7 @@ pub(crate) fn serve<S, C: Call>(
     route: impl Fn(Request<Received>) -> C + Unpin,
 ) -> impl Serving
 where
-    S: AsyncRead + AsyncWrite + Unpin,
+    S: AsyncRead + AsyncWrite + Clone + Unpin,
 {
     Connection::new(socket, limits, move |request, reply| {
         let (request, unread) = body::receive(request);
@@ -99,7 +101,7 @@ pub(crate) trait Serving: Future<Output = Result<(), h2::Error>> + Unpin {
 
 impl<S, F, C> Connection<S, F, C>
 where
-    S: AsyncRead + AsyncWrite + Unpin,
+    S: AsyncRead + AsyncWrite + Clone + Unpin,
     F: Fn(Request<RecvStream>, SendResponse<Bytes>) -> C,
     C: Future<Output = ()>,
 {
@@ -119,15 +121,46 @@ where
             // No frame waits inside `h2` for long (see the module's description), so no limit is
             // needed.
             .data_frame_budget(usize::MAX)
-            .handshake(TurnSocket::new(socket, Arc::clone(&turn)));
+            .handshake(TurnSocket::new(socket.clone(), Arc::clone(&turn)));
         Self {
             state: State::Handshake(Box::new(handshake)),
+            socket,
             start,
             calls: FuturesUnordered::new(),
             turn,
             keep_alive,
             is_stopping: false,
         }
+    }
+
+    fn take_turn(&mut self, context: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
+        self.turn.begin();
+        self.poll_calls(context);
+        let before = self.calls.len();
+        let mut served = self.poll_socket(context);
+        if served.is_pending() && self.calls.len() > before {
+            // New calls run while their requests are still in the processor's cache.
+            self.poll_calls(context);
+            let before = self.calls.len();
+            served = self.poll_socket(context);
+            if self.calls.len() > before {
+                context.waker().wake_by_ref();
+            }
+        }
+        if served.is_ready() {
+            return served;
+        }
+        if self.keep_alive.poll_dead(context, self.turn.last_received()).is_pending() {
+            return Poll::Pending;
+        }
+        tracing::debug!("client does not answer a ping");
+        if let State::Open(connection) = &mut self.state {
+            connection.abrupt_shutdown(Reason::NO_ERROR);
+            // If there is room to write, this tells the client why the connection closes. A client
+            // that has disconnected reads nothing.
+            drop(self.poll_socket(context));
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// Reads and writes the socket, and starts the calls that have arrived.
@@ -166,7 +199,7 @@ where
 
 impl<S, F, C> Serving for Connection<S, F, C>
 where
-    S: AsyncRead + AsyncWrite + Unpin,
+    S: AsyncRead + AsyncWrite + Clone + Unpin,
     F: Fn(Request<RecvStream>, SendResponse<Bytes>) -> C + Unpin,
     C: Future<Output = ()>,
 {
@@ -180,41 +213,21 @@ where
 
 impl<S, F, C> Future for Connection<S, F, C>
 where
-    S: AsyncRead + AsyncWrite + Unpin,
+    S: AsyncRead + AsyncWrite + Clone + Unpin,
     F: Fn(Request<RecvStream>, SendResponse<Bytes>) -> C + Unpin,
     C: Future<Output = ()>,
 {
     type Output = Result<(), h2::Error>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = &mut *self;
-        this.turn.begin();
-        this.poll_calls(context);
-        let before = this.calls.len();
-        let mut served = this.poll_socket(context);
-        if served.is_pending() && this.calls.len() > before {
-            // New calls run while their requests are still in the processor's cache.
-            this.poll_calls(context);
-            let before = this.calls.len();
-            served = this.poll_socket(context);
-            if this.calls.len() > before {
-                context.waker().wake_by_ref();
+        let served = self.take_turn(context);
+        match Pin::new(&mut self.socket).poll_flush(context) {
+            Poll::Ready(Err(error)) if served.is_pending() => {
+                tracing::debug!(%error, "client connection ended");
+                Poll::Ready(Ok(()))
             }
+            _ => served,
         }
-        if served.is_ready() {
-            return served;
-        }
-        if this.keep_alive.poll_dead(context, this.turn.last_received()).is_pending() {
-            return Poll::Pending;
-        }
-        tracing::debug!("client does not answer a ping");
-        if let State::Open(connection) = &mut this.state {
-            connection.abrupt_shutdown(Reason::NO_ERROR);
-            // If there is room to write, this tells the client why the connection closes. A client
-            // that has disconnected reads nothing.
-            drop(this.poll_socket(context));
-        }
-        Poll::Ready(Ok(()))
     }
 }
 
@@ -223,10 +236,14 @@ mod tests {
     use http::Response;
     use http_body_util::combinators::BoxBody;
     use http_body_util::{BodyExt as _, Full};
-    use tokio::io::AsyncWriteExt;
+    use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::UnixStream;
 
     use super::*;
+    use crate::server::socket::Socket;
     use crate::server::{Answer, PREFACE, ResponseBody};
+    use crate::{ConnectionSlot, Input};
 
     type Page = BoxBody<Bytes, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -240,6 +257,14 @@ mod tests {
     /// write its last frame either.
     const ANSWER_BYTES: usize = 60_000;
 
+    /// Empty settings, and the request headers of `GET http://a/` in a HEADERS frame.
+    const REQUEST: &[u8] = b"\0\0\0\x04\0\0\0\0\0\0\0\x06\x01\x05\0\0\0\x01\x82\x86\x84\x41\x01a";
+
+    fn socket<S>(stream: S) -> Socket<S> {
+        let input = Input::http2(PREFACE.to_vec(), ConnectionSlot::unlimited());
+        Socket::new(input, None, None, stream, Arc::default())
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_client_that_neither_reads_nor_answers_pings_is_disconnected() {
         let (ours, mut theirs) = tokio::io::duplex(1024);
@@ -247,14 +272,39 @@ mod tests {
             let body = Full::new(vec![0; ANSWER_BYTES].into()).map_err(Into::into).boxed();
             Box::pin(async { Ok(Response::new(body)) })
         };
-        // The request headers of `GET http://a/` in a HEADERS frame.
-        let headers = b"\0\0\x06\x01\x05\0\0\0\x01\x82\x86\x84\x41\x01a";
-        let opening = [PREFACE, b"\0\0\0\x04\0\0\0\0\0", headers].concat();
-        theirs.write_all(&opening).await.unwrap();
+        theirs.write_all(REQUEST).await.unwrap();
         let limits = Limits::default();
         let begun = tokio::time::Instant::now();
-        serve(ours, &limits, route).await.unwrap();
+        serve(socket(ours), &limits, route).await.unwrap();
         let patience = limits.ping_interval + limits.ping_timeout;
         assert_eq!(begun.elapsed().as_secs(), patience.as_secs());
+    }
+
+    #[tokio::test]
+    async fn a_response_and_its_trailers_leave_in_one_write() {
+        // Each read of this socket returns what one write has sent.
+        let (ours, theirs) =
+            socketpair(AddressFamily::Unix, SockType::SeqPacket, None, SockFlag::SOCK_NONBLOCK)
+                .unwrap();
+        let open = |end: std::os::fd::OwnedFd| UnixStream::from_std(end.into()).unwrap();
+        let (ours, mut theirs) = (open(ours), open(theirs));
+        let route = |_| -> Answer<Page> {
+            let trailers = async { Some(Ok(http::HeaderMap::new())) };
+            let body = Full::new(vec![7; 5000].into()).with_trailers(trailers);
+            Box::pin(async { Ok(Response::new(body.map_err(Into::into).boxed())) })
+        };
+        theirs.write_all(REQUEST).await.unwrap();
+        let (limits, mut written) = (Limits::default(), Vec::with_capacity(ANSWER_BYTES));
+        let read = async {
+            while written.len() < 5000 {
+                written.clear();
+                theirs.read_buf(&mut written).await.unwrap();
+            }
+        };
+        tokio::select! {
+            ended = serve(socket(ours), &limits, route) => panic!("{ended:?}"),
+            () = read => {}
+        }
+        assert_ne!(written.last(), Some(&7), "the write ends with the body");
     }
 }

@@ -24,11 +24,8 @@ use crate::refusals::note_http2_error;
 /// being answered. A client that sends more is treated as disconnected: as long as unread data
 /// remains, the server cannot see whether the client has closed the connection.
 const AHEAD_MAX_BYTES: usize = 16 * 1024;
-/// A write of more than this many bytes is passed to the operating system at once, together with
-/// the bytes held back before.
-const HELD_WRITE_BYTES: usize = 4096;
-/// Maximum number of written bytes that are held back until a flush or a large write. A write that
-/// would exceed this number is passed to the operating system at once.
+/// Maximum number of written bytes that are held back until a flush. A write that would exceed
+/// this number is passed to the operating system at once, together with the bytes held back.
 const HELD_MAX_BYTES: usize = 16 * 1024;
 
 /// A connection after it has switched from HTTP to another protocol.
@@ -43,6 +40,12 @@ pub type Upgrade = Box<dyn FnOnce(Box<dyn Duplex>) -> BoxFuture<'static, ()> + S
 /// waits for the lock, because hyper and that code run in the same task.
 pub(crate) struct Socket<S> {
     inner: Arc<Mutex<Buffered<S>>>,
+}
+
+impl<S> Clone for Socket<S> {
+    fn clone(&self) -> Self {
+        Self { inner: Arc::clone(&self.inner) }
+    }
 }
 
 impl<S> Socket<S> {
@@ -220,7 +223,7 @@ impl<S: AsyncWrite + Unpin> Buffered<S> {
     }
 
     fn poll_write(&mut self, context: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        if buf.len() <= HELD_WRITE_BYTES && self.held.len() + buf.len() <= HELD_MAX_BYTES {
+        if self.held.len() + buf.len() <= HELD_MAX_BYTES {
             self.held.extend_from_slice(buf);
             self.took(buf);
             return Poll::Ready(Ok(buf.len()));

@@ -57,7 +57,8 @@ pub(crate) fn open(call: Call, requests: Requests) -> Replies {
         checks: WatchChecks::new(call.parties()),
         call,
     };
-    executor::spawn(session.run(requests, progress_interval));
+    // An event then leaves in one write with the response to the request that caused it.
+    executor::spawn_with(executor::Priority::Early, session.run(requests, progress_interval));
     Replies { received, charge: None }
 }
 

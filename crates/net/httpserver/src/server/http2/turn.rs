@@ -1,4 +1,5 @@
-//! Limits how much is read from an HTTP/2 connection before its calls run.
+//! Limits how much is read from an HTTP/2 connection before its calls run, and keeps the
+//! responses of one turn together.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -57,7 +58,9 @@ impl Turn {
     }
 }
 
-/// A socket that stops reading when [`TURN_BYTES`] have been read in one turn.
+/// A socket that stops reading when [`TURN_BYTES`] have been read in one turn. It ignores
+/// flushes: `h2` asks for one after each large frame, which would send the trailers of a response in
+/// a packet of their own. The connection flushes at the end of its turn.
 pub(super) struct TurnSocket<S> {
     socket: S,
     turn: Arc<Turn>,
@@ -108,8 +111,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TurnSocket<S> {
         self.socket.is_write_vectored()
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_flush(context)
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
