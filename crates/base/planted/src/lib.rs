@@ -89,8 +89,8 @@ pub enum Bug {
     DisarmedWithoutSpace,
     /// A learner is promoted before it has caught up.
     EarlyPromotion,
-    /// A leader answers a follower's read at once, before it has committed an entry in its term.
-    EarlyReadAnswer,
+    /// A leader answers a follower's read at once, but with no more than the follower has.
+    FollowersReadIndex,
 }
 
 impl Bug {

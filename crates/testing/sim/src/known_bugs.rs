@@ -47,7 +47,7 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::RetentionIgnored, "made up", "none", "retention"),
     KnownBug(Bug::DisarmedWithoutSpace, "made up", "small quota", "quota alarm"),
     KnownBug(Bug::EarlyPromotion, "made up", "lagging learner", "promotion"),
-    KnownBug(Bug::EarlyReadAnswer, "made up", "leader change", "linearizability"),
+    KnownBug(Bug::FollowersReadIndex, "made up", "lagging member", "linearizability"),
 ];
 
 impl KnownBug {

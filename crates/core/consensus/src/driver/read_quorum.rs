@@ -61,20 +61,25 @@ impl Driver {
         answer.set_msg_type(MessageType::MsgReadIndexResp);
         (answer.from, answer.to, answer.term) = (self.id.0, request.from, raft.term);
         (answer.index, answer.entries) = (raft.raft_log.committed, request.entries);
+        if Bug::FollowersReadIndex.is_on()
+            && let Some(progress) = raft.prs().get(answer.to)
+        {
+            answer.index = answer.index.min(progress.matched);
+        }
         raft.msgs.push(answer);
     }
 
     /// Whether this member leads, knows all that was committed, and is a quorum with `follower`.
     fn is_quorum_with(&self, follower: u64) -> bool {
         let raft = &self.node.raft;
-        if !self.leads() || !(raft.commit_to_current_term() || Bug::EarlyReadAnswer.is_on()) {
+        if !self.leads() || !raft.commit_to_current_term() {
             return false;
         }
         // A member that has restarted may have lost its term with its log. It counts again when it
         // has acknowledged an append.
         let is_known = raft.prs().get(follower).is_some_and(|progress| progress.matched > 0);
         let pair = [self.id.0, follower].into_iter().collect();
-        (is_known || Bug::EarlyReadAnswer.is_on()) && raft.prs().has_quorum(&pair)
+        is_known && raft.prs().has_quorum(&pair)
     }
 
     /// Passes a request for a read index to raft. If that starts a round of heartbeats, drops those
