@@ -22,7 +22,7 @@ fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
         let mut members: Vec<Member> = (0..MEMBERS).map(spawn).collect();
         let at = eventually("a leader", PATIENCE, || members.iter().position(Member::is_leader));
         let (mut leader, followers) = (members.remove(at), members);
-        // The leader sends a heartbeat before it confirms a read.
+        // A leader that was paused sends its late heartbeats no later than its answer to a read.
         let hear_heartbeats = || {
             for follower in &followers {
                 Caller::new(follower.etcd.client()).ok("kv/range", r#"{"key":`k`}"#);
