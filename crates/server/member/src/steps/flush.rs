@@ -5,6 +5,8 @@
 
 mod defragment;
 mod schedule;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 

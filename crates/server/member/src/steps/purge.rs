@@ -139,7 +139,8 @@ mod tests {
     #[test]
     fn segments_lose_their_names_then_shrink_in_steps_and_no_timer_stays() {
         let (disk, paths) = (simdisk::SimDisk::new(0).disk(), disk::Paths::new("/".as_ref(), None));
-        [&paths.snap, &paths.wal].map(|dir| disk.create_dir_all(dir).unwrap());
+        disk.create_dir_all(&paths.snap).unwrap();
+        disk.create_dir_all(&paths.wal).unwrap();
         let files = [0, 1, 2].map(|number| {
             let path = paths.wal.join(format!("{number:016x}-{number:016x}.wal"));
             let file = disk.open(&path, disk::OpenMode::CreateNew).unwrap();

@@ -1,0 +1,153 @@
+//! Counts the commits of `Apply` and `Flush` together, under virtual time.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use membership::{ClusterVersion, Member};
+use prost::Message as _;
+use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
+use proto::raftpb::Entry;
+use types::{ClusterId, NodeId};
+
+use crate::boot::{self, Founding};
+use crate::clock::Clock;
+use crate::host::Host;
+use crate::message::{ApplyJob, Message, ToApply};
+use crate::steps::{Attributes, Next, Setup, Step, Steps};
+use crate::{Options, Tuning};
+
+struct Surroundings {
+    now: Mutex<Instant>,
+    sent: Mutex<Vec<Message>>,
+}
+
+impl Host for Surroundings {
+    fn send(&self, message: Message) {
+        self.sent.lock().unwrap().push(message);
+    }
+}
+
+impl Clock for Surroundings {
+    fn now(&self) -> Instant {
+        *self.now.lock().unwrap()
+    }
+
+    fn since_epoch(&self) -> Duration {
+        Duration::from_secs(1)
+    }
+}
+
+struct Pair {
+    host: Arc<Surroundings>,
+    steps: Steps,
+    /// What `Flush` has asked for.
+    next: Next,
+    wake_ups: u64,
+    index: u64,
+}
+
+impl Pair {
+    /// Returns the steps after their first commit.
+    fn new(tuning: Tuning, quota_bytes: i64) -> Self {
+        let (disk, paths) = (simdisk::SimDisk::new(0).disk(), disk::Paths::new("/".as_ref(), None));
+        let options = Options::alone(disk, paths, ClusterVersion::new(3, 5));
+        let options = Options { quota_bytes, ..options };
+        let members = vec![Member { id: NodeId(1), ..Member::default() }];
+        let founding = Founding { local: NodeId(1), cluster_id: ClusterId(1), members };
+        let booted = boot::open(&options, Some(&founding)).unwrap();
+        let host = Arc::new(Surroundings { now: Instant::now().into(), sent: Mutex::default() });
+        let duties = duties::Settings { v2_enabled: false, v2_expires: false };
+        let attributes = Attributes { name: "m".into(), client_urls: Vec::new() };
+        let setup = Setup { options, tuning, duties, attributes, clock: Arc::clone(&host) as _ };
+        let (steps, ()) = Steps::new(booted, setup, |_| (Arc::clone(&host) as _, ()));
+        let mut pair = Self { host, steps, next: Next::Idle, wake_ups: 0, index: 0 };
+        pair.wake();
+        pair.pass(Duration::from_secs(1));
+        assert_eq!((pair.commits(), pair.next), (1, Next::Idle));
+        Self { wake_ups: 0, ..pair }
+    }
+
+    fn wake(&mut self) {
+        self.wake_ups += 1;
+        self.next = Next::Again;
+        while self.next == Next::Again {
+            self.next = self.steps.flush.run(&*self.host).unwrap();
+        }
+    }
+
+    fn pass(&mut self, time: Duration) {
+        let end = self.host.now() + time;
+        while let Next::At(at) = self.next
+            && at <= end
+        {
+            *self.host.now.lock().unwrap() = at;
+            self.wake();
+        }
+        *self.host.now.lock().unwrap() = end;
+    }
+
+    fn put(&mut self, bytes: usize) {
+        self.index += 1;
+        let put =
+            PutRequest { key: "k".into(), value: vec![7; bytes].into(), ..Default::default() };
+        let header = Some(RequestHeader { id: self.index, ..RequestHeader::default() });
+        let request = InternalRaftRequest { header, put: Some(put), ..Default::default() };
+        let data = request.encode_to_vec().into();
+        let entries = vec![Entry { term: 1, index: self.index, data, ..Entry::default() }];
+        self.steps.apply.receive(ToApply::Job(ApplyJob::Entries(entries.into_iter())));
+        self.steps.apply.run(&*self.host).unwrap();
+        let sent = std::mem::take(&mut *self.host.sent.lock().unwrap());
+        for message in sent {
+            if let Message::Flush(message) = message {
+                self.steps.flush.receive(message);
+                self.wake();
+            }
+        }
+    }
+
+    fn commits(&self) -> u64 {
+        self.steps.shared.stats.commits.total().0
+    }
+}
+
+#[test]
+fn commits_follow_volume_age_flags_and_quota_and_then_nothing_wakes() {
+    let (default, second) = (Tuning::default(), Duration::from_secs(1));
+    let interval = Tuning { flush_interval: second, flush_pause: second, ..default };
+    // Tuning, quota, number and size of the puts, milliseconds between them, and the commits.
+    let cases = [
+        (default, 0, (1, 10), 1, 1),
+        (default, 0, (300, 4096), 33, 2),
+        (default, 0, (600, 4096), 3, 3),
+        (default, 0, (30, 400_000), 10, 4),
+        (interval, 0, (30, 400_000), 10, 2),
+        (interval, 0, (99, 10), 100, 10),
+        (Tuning { flush_rows: 10, ..default }, 0, (100, 10), 1, 10),
+        (default, 1, (10, 10), 200, 10),
+    ];
+    for (case, (tuning, quota, (count, bytes), millis, commits)) in cases.into_iter().enumerate() {
+        let mut pair = Pair::new(tuning, quota);
+        for _ in 0..count {
+            pair.put(bytes);
+            pair.pass(Duration::from_millis(millis));
+        }
+        pair.pass(tuning.flush_interval);
+        assert_eq!((pair.commits() - 1, pair.next), (commits, Next::Idle), "case {case}");
+        assert!(pair.wake_ups <= 3 * commits, "case {case}: {} wake-ups", pair.wake_ups);
+        assert_eq!(pair.steps.shared.state.read().overlay.active().ops(), 0, "case {case}");
+    }
+}
+
+#[test]
+fn the_size_includes_a_write_before_and_after_its_commit() {
+    let mut pair = Pair::new(Tuning::default(), 0);
+    let before = pair.steps.shared.state.sizes().in_use_bytes;
+    pair.put(100_000);
+    for commits in [1, 2] {
+        let sizes = pair.steps.shared.state.sizes();
+        assert_eq!(pair.commits(), commits);
+        assert!((95_000..130_000).contains(&(sizes.in_use_bytes - before)), "{sizes:?}");
+        assert!(sizes.total_bytes >= sizes.in_use_bytes);
+        pair.pass(Duration::from_secs(5));
+    }
+}
