@@ -19,6 +19,7 @@ use crate::create::{Metas, open_locked, read_metas};
 use crate::error::BoltError;
 use crate::merge::{Moves, Op, PageWrites, Tx};
 use crate::meta::{Meta, NO_FREELIST};
+use crate::node::Node;
 use crate::page::{ITEM_BUCKET, PageId, is_page_size};
 use crate::pageset::PageSet;
 use crate::space::{DoubleFree, Space};
@@ -31,11 +32,9 @@ const FILE_BYTES_MIN: u64 = 32 << 10;
 /// A file up to this size in bytes grows to the next power of two. A larger file grows by this
 /// number of bytes. As in bbolt, the file length therefore changes rarely.
 const FILE_GROWTH_BYTES: u64 = 16 << 20;
-/// Maximum number of bytes in one write to the file. Up to this size, adjacent pages are written
-/// together.
-const WRITE_BYTES_MAX: usize = 1 << 20;
-/// Copying a page of this size to its neighbours costs more than a write of its own.
-const LONE_PAGE_BYTES: usize = 32 << 10;
+/// Adjacent pages are written together until they have this many bytes. Their buffer then stays in
+/// the processor's cache.
+const WRITE_BYTES: usize = 128 << 10;
 /// A large commit is synced in parts of this size, because a sync of the log waits behind each.
 const SYNC_BYTES: usize = 2 << 20;
 
@@ -159,6 +158,8 @@ pub struct Bolt {
     stored_freelist: Option<(PageId, u64)>,
     pub(crate) file_bytes: u64,
     no_sync: bool,
+    /// The buffer for encoding pages. It is kept because new memory costs page faults.
+    chunk: Vec<u8>,
     pub(crate) failed: bool,
 }
 
@@ -215,6 +216,7 @@ impl Bolt {
             stored_freelist,
             file_bytes,
             no_sync,
+            chunk: Vec::new(),
             failed: false,
         }
     }
@@ -323,8 +325,9 @@ impl Bolt {
             self.space.release_after(page, count, txid);
         }
         self.grow()?;
+        let mut sum_change = writes.freed_sum;
         if !writes.pages.is_empty() {
-            self.write_pages(writes.pages)?;
+            sum_change ^= self.write_pages(writes.pages)?;
             self.sync()?;
         }
         let meta = Meta {
@@ -332,7 +335,7 @@ impl Bolt {
             freelist: NO_FREELIST,
             high_water: self.space.high_water,
             txid,
-            tree_sum: self.meta.tree_sum.map(|sum| sum ^ writes.sum_change),
+            tree_sum: self.meta.tree_sum.map(|sum| sum ^ sum_change),
             ..self.meta
         };
         let slot = 1 - self.slot;
@@ -364,37 +367,35 @@ impl Bolt {
         Ok(())
     }
 
-    fn write_pages(&self, mut writes: Vec<(PageId, Vec<u8>)>) -> Result<(), BoltError> {
+    /// Encodes and writes pages. Returns their checksums, combined by XOR.
+    fn write_pages(&mut self, mut writes: Vec<(PageId, Node)>) -> Result<u32, BoltError> {
         writes.sort_unstable_by_key(|(page, _)| *page);
-        let (mut offset, mut unsynced) = (0, 0);
-        let mut chunk: Vec<u8> = Vec::new();
-        for (page, bytes) in writes {
+        let (mut offset, mut unsynced, mut sum) = (0, 0, 0);
+        for (page, node) in writes {
             assert!(page >= FIRST_PAGE, "page {page} is a meta");
             let start = self.store.offset(page);
-            let adjacent = offset + chunk.len() as u64 == start;
-            let fits =
-                bytes.len() < LONE_PAGE_BYTES && chunk.len() + bytes.len() <= WRITE_BYTES_MAX;
-            if chunk.is_empty() || !adjacent || !fits {
-                self.write_chunk(offset, &chunk)?;
-                unsynced += chunk.len();
+            if offset + self.chunk.len() as u64 != start || self.chunk.len() >= WRITE_BYTES {
+                unsynced += self.chunk.len();
+                self.write_chunk(offset)?;
                 if unsynced >= SYNC_BYTES {
                     self.sync()?;
                     unsynced = 0;
                 }
                 offset = start;
-                chunk = bytes;
-            } else {
-                chunk.extend_from_slice(&bytes);
             }
+            sum ^= node.encode_into(page, self.store.page_size, &mut self.chunk);
         }
-        self.write_chunk(offset, &chunk)
+        self.write_chunk(offset)?;
+        self.chunk.shrink_to(2 * WRITE_BYTES);
+        Ok(sum)
     }
 
-    fn write_chunk(&self, offset: u64, chunk: &[u8]) -> Result<(), BoltError> {
-        if chunk.is_empty() {
-            return Ok(());
+    fn write_chunk(&mut self, offset: u64) -> Result<(), BoltError> {
+        if !self.chunk.is_empty() {
+            self.store.io(self.store.file.write_at(offset, &self.chunk))?;
+            self.chunk.clear();
         }
-        self.store.io(self.store.file.write_at(offset, chunk))
+        Ok(())
     }
 }
 

@@ -30,10 +30,11 @@ pub(crate) type Op = (Bytes, Option<Bytes>);
 /// What a transaction writes.
 #[derive(Default)]
 pub(crate) struct PageWrites {
-    /// The numbers of new pages, with their contents.
-    pub(crate) pages: Vec<(PageId, Vec<u8>)>,
-    /// The checksums of the new and of the freed pages, combined by XOR.
-    pub(crate) sum_change: u32,
+    /// The numbers of new pages, with their contents. They are encoded only when they are written,
+    /// so that a commit needs no second copy of its rows.
+    pub(crate) pages: Vec<(PageId, Node)>,
+    /// The checksums of the freed pages, combined by XOR.
+    pub(crate) freed_sum: u32,
 }
 
 /// Pages that a transaction writes at another position although their rows do not change.
@@ -133,7 +134,7 @@ impl Tx<'_> {
         let Some(nodes) = self.merge_tree(root, ops, ITEM_BUCKET)? else { return Ok(root) };
         Ok(match self.finish(nodes)? {
             Root::Page(page) => page,
-            Root::Leaf(items) => self.write(&Node::leaf(items)),
+            Root::Leaf(items) => self.write(Node::leaf(items)),
         })
     }
 
@@ -144,7 +145,7 @@ impl Tx<'_> {
         if let Some(value) = inline_bucket(&items, sequence, self.store.page_size) {
             return value;
         }
-        let root = self.write(&Node::leaf(items));
+        let root = self.write(Node::leaf(items));
         Bytes::copy_from_slice(&bucket_header(root, sequence))
     }
 
@@ -341,7 +342,7 @@ impl Tx<'_> {
     fn settle(&mut self, slot: Slot) -> Child {
         match slot {
             Slot::Kept(child) => child,
-            Slot::New(node) => Child { key: node.first_key(), page: self.write(&node) },
+            Slot::New(node) => Child { key: node.first_key(), page: self.write(node) },
         }
     }
 
@@ -358,7 +359,7 @@ impl Tx<'_> {
             Some(Body::Leaf(items)) => Root::Leaf(items),
             Some(Body::Branch(children)) => match children.as_slice() {
                 [only] => Root::Page(self.skip_lone_branches(only.page)?),
-                _ => Root::Page(self.write(&Node::branch(children))),
+                _ => Root::Page(self.write(Node::branch(children))),
             },
         })
     }
@@ -368,34 +369,33 @@ impl Tx<'_> {
     /// below one.
     fn skip_lone_branches(&mut self, mut id: PageId) -> Result<PageId, BoltError> {
         loop {
-            let made = self.writes.pages.iter().position(|(page, _)| *page == id);
-            let page = match made {
-                Some(at) => Page::parse(Bytes::copy_from_slice(&self.writes.pages[at].1))
-                    .map_err(|fault| self.store.fault(id, fault))?,
-                None => self.store.page(id, self.limit)?,
-            };
+            if let Some(at) = self.writes.pages.iter().position(|(page, _)| *page == id) {
+                let node = &self.writes.pages[at].1;
+                let Body::Branch(children) = &node.body else { return Ok(id) };
+                let [only] = children.as_slice() else { return Ok(id) };
+                self.space.release_after(id, node.run_len(self.store.page_size), self.txid);
+                id = only.page;
+                self.writes.pages.remove(at);
+                continue;
+            }
+            let page = self.store.page(id, self.limit)?;
             if page.kind != Kind::Branch || page.count() != 1 {
                 return Ok(id);
-            }
-            if let Some(at) = made {
-                self.writes.pages.remove(at);
             }
             self.free(&page);
             id = page.child(0).map_err(|fault| self.store.fault(id, fault))?;
         }
     }
 
-    fn write(&mut self, node: &Node) -> PageId {
+    fn write(&mut self, node: Node) -> PageId {
         let page_size = self.store.page_size;
         let id = self.space.allocate(node.run_len(page_size), self.txid, self.pinned);
-        let page = node.encode(id, page_size);
-        self.writes.sum_change ^= checksum::stored(&page);
-        self.writes.pages.push((id, page));
+        self.writes.pages.push((id, node));
         id
     }
 
     fn free(&mut self, page: &Page) {
-        self.writes.sum_change ^= checksum::stored(page.bytes());
+        self.writes.freed_sum ^= checksum::stored(page.bytes());
         self.space.release_after(page.header.id, page.run_len(), self.txid);
     }
 }

@@ -281,22 +281,30 @@ impl Node {
     /// Encodes the node as the page with number `id`. The result is padded with zeros to complete
     /// pages.
     pub(crate) fn encode(&self, id: PageId, page_size: usize) -> Vec<u8> {
-        let run = self.run_len(page_size);
+        let mut out = Vec::new();
+        self.encode_into(id, page_size, &mut out);
+        out
+    }
+
+    /// Like [`Node::encode`], but appends to `out`. Returns the checksum of the page.
+    pub(crate) fn encode_into(&self, id: PageId, page_size: usize, out: &mut Vec<u8>) -> u32 {
+        let (start, len) = (out.len(), self.bytes().next_multiple_of(page_size));
         let (flags, count) = match &self.body {
             Body::Leaf(items) => (FLAG_LEAF, items.len()),
             Body::Branch(children) => (FLAG_BRANCH, children.len()),
         };
         let count = u16::try_from(count).expect("`cut` bounds the elements of a page");
-        let overflow = u32::try_from(run - 1).expect("keys and values are below 4 GiB together");
-        let mut out = Vec::with_capacity(self.bytes().next_multiple_of(page_size));
+        let overflow =
+            u32::try_from(len / page_size - 1).expect("keys and values are below 4 GiB together");
+        out.reserve(len);
         out.extend_from_slice(&Header { id, flags, count, overflow }.encode());
         match &self.body {
-            Body::Leaf(items) => encode_items(items, GAP_BYTES, &mut out),
-            Body::Branch(children) => encode_children(children, &mut out),
+            Body::Leaf(items) => encode_items(items, GAP_BYTES, out),
+            Body::Branch(children) => encode_children(children, out),
         }
-        out.resize(out.len().next_multiple_of(page_size), 0);
-        checksum::seal(&mut out);
-        out
+        out.resize(start + len, 0);
+        checksum::seal(&mut out[start..]);
+        checksum::stored(&out[start..])
     }
 
     /// Encodes the items of a small bucket as a page without padding, which is stored inside the

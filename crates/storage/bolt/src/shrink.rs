@@ -16,6 +16,7 @@ use crate::engine::{Bolt, file_bytes_for};
 use crate::error::BoltError;
 use crate::freeset::Choice;
 use crate::merge::{Moves, PageWrites};
+use crate::node::Node;
 use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, PageId};
 use crate::pageset::PageSet;
 use crate::space::TailState;
@@ -139,8 +140,7 @@ impl Bolt {
         let (root, writes) = self.merge_moves(&tail.buckets, tail.moves())?;
         // A large value needs adjacent pages, and there may be no such gap before `bound`. The
         // value would then be moved to a new end of the file again and again.
-        let end =
-            |(page, bytes): &(PageId, Vec<u8>)| page + (bytes.len() / self.store.page_size) as u64;
+        let end = |(page, node): &(PageId, Node)| page + node.run_len(self.store.page_size);
         if writes.pages.iter().any(|write| end(write) > tail.range.start) {
             self.space = before;
             return Ok(0);

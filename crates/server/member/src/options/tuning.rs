@@ -18,14 +18,13 @@ pub struct Tuning {
     /// When this many changed rows wait, a commit starts before the interval is over. When twice as
     /// many wait, no more entries are applied until a commit has taken them.
     pub flush_rows: usize,
-    /// Rows of this size are worth a commit before the interval is over. They wait in memory, and
-    /// a commit needs as much again.
+    /// Rows of this size are worth a commit before the interval is over. They wait in memory.
     pub flush_bytes: usize,
     /// Maximum number of entries that are applied while the replicated state is locked once.
     pub apply_entries: usize,
     /// How long the log is kept for a follower that has received a snapshot.
     pub follower_catch_up: Duration,
-    /// How long after a start, a snapshot or a full segment the old log segments and snapshot files are deleted.
+    /// How long after a start or a snapshot the old log segments and snapshot files are deleted.
     pub purge_interval: Duration,
     /// Maximum number of responses that wait on a watch stream.
     pub watch_responses: usize,
