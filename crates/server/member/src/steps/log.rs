@@ -46,23 +46,7 @@ impl Log {
         Self { shared: Arc::clone(shared), wal, snaps, jobs: Vec::new(), unsynced: None }
     }
 
-    /// Writes and syncs at once. Returns the number of the write, in place of sending it to raft.
-    ///
-    /// # Errors
-    /// As [`Step::run`].
-    ///
-    /// # Panics
-    /// If the step is not idle.
-    pub fn write_now(&mut self, write: LogWrite, host: &dyn Host) -> Result<Option<u64>, Fault> {
-        assert!(self.jobs.is_empty() && self.unsynced.is_none(), "earlier writes come first");
-        let written = self.write([ToLog::Write(write)]);
-        written.and_then(|written| self.sync(written, host)).map_err(Fault::during("write log"))
-    }
-
-    fn write(
-        &mut self,
-        jobs: impl IntoIterator<Item = ToLog>,
-    ) -> Result<(Group, Instant), WalError> {
+    fn write(&mut self, jobs: Vec<ToLog>) -> Result<(Group, Instant), WalError> {
         let mut group = Group::default();
         for job in jobs {
             match job {

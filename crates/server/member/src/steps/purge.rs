@@ -58,7 +58,7 @@ impl Purge {
                     self.deleted.push_back((file, now + READERS_GRACE));
                 }
             };
-            if let Err(error) = purge_once(options, recorded, keep) {
+            if let Err(error) = purge_files(options, recorded, keep) {
                 tracing::warn!(error = with_causes(&error), "failed to purge files");
                 self.deleted.truncate(before);
                 self.due = Some(now + RETRY_PAUSE);
@@ -81,13 +81,7 @@ impl Purge {
     }
 }
 
-pub(crate) fn purge_files(options: &Options, recorded: LogIndex) {
-    if let Err(error) = purge_once(options, recorded, drop) {
-        tracing::warn!(error = with_causes(&error), "failed to purge files");
-    }
-}
-
-fn purge_once(
+fn purge_files(
     options: &Options,
     recorded: LogIndex,
     keep: impl FnMut(Arc<dyn BlockFile>),
@@ -131,7 +125,7 @@ mod tests {
             snaps.save(&snapshot).unwrap();
         }
         let options = Options::alone(disk.clone(), paths, membership::ClusterVersion::new(3, 5));
-        purge_once(&Options { max_snapshots: 1, ..options }, LogIndex(15), drop).unwrap();
+        purge_files(&Options { max_snapshots: 1, ..options }, LogIndex(15), drop).unwrap();
         assert_eq!(files.map(|it| disk.exists(&it).unwrap()), [false, true, true, true]);
         assert_eq!([0, 15].map(|index| snaps.count_from(index).unwrap()), [2, 2]);
     }
