@@ -143,3 +143,6 @@ impl Step for Duties {
         Ok(times.into_iter().flatten().min().map_or(Next::Idle, Next::At))
     }
 }
+
+#[cfg(test)]
+mod tests;
