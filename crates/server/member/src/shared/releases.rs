@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn strangers_cannot_fill_the_table() {
         let (releases, membership) = (Releases::default(), members(&[7]));
-        (1..5_000).for_each(|id| releases.record(NodeId(id), Release::Go([3, 5, 1])));
+        (1..5_000).for_each(|id| _ = releases.record(NodeId(id), Release::Go([3, 5, 1])));
         assert_eq!(releases.lock().peers.len(), PEERS_MAX);
         let only_member = Op::put(Bucket::V2Meta, ROW_KEY, "7 3.5.1\n");
         assert_eq!(releases.take_change(&membership), Some(only_member));
