@@ -57,11 +57,11 @@ fn a_load_is_measured_and_written() {
 #[test]
 fn updates_over_tls_are_measured_beside_their_floor() {
     let out = TempDir::new("compare-real");
-    let mut command = compare(&["--only", "cpu-30", "--floor", "--rounds", "1"]);
+    let mut command = compare(&["--only", "cpu-30", "--floor", "--rounds", "1", "--keys", "5"]);
     command.args(["--steady", "0.3", "--warm-up", "0", "--etch"]).arg(Program::Ours.path());
     let output = command.arg("--out").arg(out.path()).output().expect("run bench");
     assert!(output.status.success(), "{}", text(&output));
-    assert!(text(&output).contains("memory after 209 updates"), "{}", text(&output));
+    assert!(text(&output).contains("memory after 14 updates"), "{}", text(&output));
     let json = std::fs::read_to_string(out.join("compare.json")).expect("results");
     let json: serde_json::Value = serde_json::from_str(&json).expect("JSON");
     for figures in [&json["rows"][0]["contenders"][0], &json["rows"][0]["floor"]] {

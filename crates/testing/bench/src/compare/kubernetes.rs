@@ -24,7 +24,6 @@ use super::real::{self, Requests, Window};
 use super::rows::Work;
 use super::run::{Measured, Run};
 use super::server::Cluster;
-use super::updates::KEYS;
 use crate::floor::wire::VALUE_BYTES;
 use crate::numbers::{count, size};
 
@@ -36,13 +35,13 @@ const START_PAUSE: Duration = Duration::from_millis(250);
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/kube-public/configmaps";
 const EVENTS: &str = "/api/v1/namespaces/kube-public/events";
-/// The collections that the writes go to, in turn. [`KEYS`] is a multiple of their number.
+/// The collections that the writes go to, in turn.
 const TURNS: [&str; 5] = [LEASES, CONFIG_MAPS, EVENTS, LEASES, CONFIG_MAPS];
 
 /// Measures all servers.
 ///
 /// # Errors
-/// If there is no kube-apiserver, a server does not start, or a request fails.
+/// If there is no kube-apiserver, or a server does not start. Other failures are in the samples.
 pub(super) fn measure(run: &Run) -> Result<Measured> {
     let program = run.tools.kube_apiserver.as_ref().context("--kube-apiserver is missing")?;
     let mut notes = Vec::new();
@@ -69,7 +68,7 @@ fn load(run: &Run, program: &Path, cluster: &Cluster) -> Result<Window> {
     let window = run.generate(async || {
         let deadline = Instant::now() + START_PATIENCE;
         let client = loop {
-            match Client::connect(&own, address).await {
+            match Client::connect(&own, address, run.scale.updated_keys()).await {
                 Err(_) if Instant::now() < deadline && server.exit()?.is_none() => {
                     tokio::time::sleep(START_PAUSE).await;
                 }
@@ -112,32 +111,55 @@ fn command(program: &Path, at: SocketAddr, own: &Certificates, etcd: &Cluster) -
 struct Client {
     send: SendRequest<Bytes>,
     address: SocketAddr,
+    /// The number of requests that create the objects: a multiple of the length of [`TURNS`].
+    keys: u64,
     /// The number of events that the watcher has received.
     events: watch::Receiver<u64>,
 }
 
 impl Client {
     /// Connects, and fails unless the server is ready.
-    async fn connect(certificates: &Certificates, address: SocketAddr) -> Result<Self> {
+    async fn connect(certificates: &Certificates, address: SocketAddr, keys: u64) -> Result<Self> {
         let (send, connection) =
             h2::client::handshake(certificates.connect(address).await?).await?;
         tokio::task::spawn_local(connection);
         let (seen, events) = watch::channel(0);
-        let client = Self { send, address, events };
+        let client = Self { send, address, keys, events };
         for path in
             ["/readyz", "/api/v1/namespaces/kube-node-lease", "/api/v1/namespaces/kube-public"]
         {
             whole(client.request(Method::GET, path, None).await?).await?;
         }
-        let path = format!("{CONFIG_MAPS}?watch=true&labelSelector=bench");
-        let mut body = client.request(Method::GET, &path, None).await?;
-        tokio::task::spawn_local(async move {
-            while let Ok(Some(data)) = piece(&mut body).await {
-                let lines = data.iter().filter(|byte| **byte == b'\n').count();
-                seen.send_modify(|events| *events += count(lines));
-            }
-        });
+        let body = client.watch("").await?;
+        // If the task fails, the events are missing at the end.
+        tokio::task::spawn_local(client.clone().follow(body, seen));
         Ok(client)
+    }
+
+    async fn watch(&self, version: &str) -> Result<RecvStream> {
+        let path =
+            format!("{CONFIG_MAPS}?watch=true&labelSelector=bench&resourceVersion={version}");
+        self.request(Method::GET, &path, None).await
+    }
+
+    /// Counts the events. kube-apiserver ends a watch that falls behind; like an informer, this one
+    /// then goes on from its last event.
+    async fn follow(self, mut body: RecvStream, seen: watch::Sender<u64>) -> Result<()> {
+        let (mut bytes, mut version) = (Vec::new(), String::new());
+        loop {
+            let Some(data) = piece(&mut body).await? else {
+                bytes.clear();
+                body = self.watch(&version).await?;
+                continue;
+            };
+            bytes.extend_from_slice(&data);
+            while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
+                let event: Value = serde_json::from_slice(bytes.drain(..=end).as_slice())?;
+                let found = event["object"]["metadata"]["resourceVersion"].as_str();
+                found.context("the watch has failed")?.clone_into(&mut version);
+                seen.send_modify(|events| *events += 1);
+            }
+        }
     }
 
     /// Returns the body of a successful response.
@@ -162,8 +184,8 @@ impl Client {
 impl Requests for Client {
     async fn make(self, number: u64) -> Result<Duration> {
         let collection = collection(number);
-        let is_new = number < KEYS || collection == EVENTS;
-        let name = format!("object-{}", if is_new { number } else { number % KEYS });
+        let is_new = number < self.keys || collection == EVENTS;
+        let name = format!("object-{}", if is_new { number } else { number % self.keys });
         let mut object = content(collection, number);
         object["metadata"] = json!({"name": name, "labels": {"bench": "yes"}});
         let (method, path) = if is_new {
@@ -178,7 +200,11 @@ impl Requests for Client {
 
     async fn finish(mut self, requests: u64) -> Result<()> {
         let changes = count((0..requests).filter(|at| collection(*at) == CONFIG_MAPS).count());
-        let events = *self.events.wait_for(|events| *events >= changes).await?;
+        let events = *self
+            .events
+            .wait_for(|events| *events >= changes)
+            .await
+            .context("the watch has failed")?;
         ensure!(events == changes, "{events} events for {changes} changes");
         Ok(())
     }

@@ -38,7 +38,7 @@ have a CPU core each. Exits with an error if a request failed.
   --warm-up SECONDS  time before the measurement (default 1, quick 0.5)
   --idle SECONDS     idle time before memory is read (default 60, quick 10)
   --keys N           keys in the rows with many keys (default 1000000, quick 100000); below
-                     1000, also the number of services and templates
+                     1000, also the number of services and templates; below 200, of updated keys
   --kills N          leaders killed per server (default 10, quick 3)
   --out DIR          directory for the results (default target/bench/<time>)
   --list             print the rows and exit";
@@ -51,6 +51,10 @@ const KEYS_QUICK: u64 = 100_000;
 const LARGE_FACTOR: u64 = 5;
 /// Number of services in DNS, and of templates beside the one that changes.
 const SERVICES: u16 = 1000;
+/// Number of keys that the loads at a low rate update. Any number of them is a multiple of the step,
+/// which is the length of the cycle of writes to kube-apiserver.
+const UPDATED_KEYS: u64 = 200;
+const UPDATED_KEYS_STEP: u64 = 5;
 /// Upper limits of the options, so that every run ends in a reasonable time.
 const ROUNDS_MAX: u64 = 99;
 const SECONDS_MAX: f64 = 3600.0;
@@ -240,6 +244,11 @@ impl Scale {
     /// Returns the number of services in DNS, and of templates beside the one that changes.
     pub(super) fn services(&self) -> u16 {
         u16::try_from(self.keys).map_or(SERVICES, |keys| keys.min(SERVICES))
+    }
+
+    /// Returns the number of keys that the loads at a low rate update.
+    pub(super) fn updated_keys(&self) -> u64 {
+        self.keys.min(UPDATED_KEYS).next_multiple_of(UPDATED_KEYS_STEP)
     }
 
     /// Returns the length of the measured window of each load.

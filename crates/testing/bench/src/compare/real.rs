@@ -20,13 +20,16 @@ use super::results::Sample;
 use super::rows::Work;
 use super::run::{self, Measured, Run};
 use super::server::{Cluster, Settings};
-use super::updates::{KEYS, Updates};
+use super::updates::Updates;
 use crate::numbers::{float, whole};
 
 /// Number of members of the cluster.
 pub(super) const MEMBERS: usize = 3;
 /// An idle cluster is steady, so its window is this many times shorter.
 const IDLE_DIVISOR: u32 = 3;
+/// CPU time in ms per second from which requests queue. They then share wake-ups and syncs, which
+/// lowers the CPU time per request and raises the latency.
+const CROWDED_MS_PER_SECOND: f64 = 700.0;
 /// Maximum time for a request, and for the last events.
 pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -54,14 +57,15 @@ pub(super) struct Window {
 /// Measures all servers with `rate` gets and updates per second.
 ///
 /// # Errors
-/// If a server does not start, a request fails, or an answer or event is wrong.
+/// If a server does not start, or the floor fails. Other failures are in the samples.
 pub(super) fn measure(run: &Run, rate: u32) -> Result<Measured> {
-    let (warm_up, measured) = counts(run, rate);
+    let (keys, (warm_up, measured)) = (run.scale.updated_keys(), counts(run, rate));
     let mut notes =
-        vec![format!("memory after {} updates of {KEYS} keys", KEYS + warm_up + measured)];
+        vec![format!("memory after {} updates of {keys} keys", keys + warm_up + measured)];
     let load = |cluster: &Cluster| {
         run.generate(async || {
-            let updates = Updates::connect(cluster.certificates()?, &cluster.addresses()).await?;
+            let updates =
+                Updates::connect(cluster.certificates()?, &cluster.addresses(), keys).await?;
             Window::measure(run, updates, &cluster.pids(), rate).await
         })
     };
@@ -86,7 +90,7 @@ pub(super) fn measure(run: &Run, rate: u32) -> Result<Measured> {
 /// warning to `notes` if the figures of the device are disturbed.
 ///
 /// # Errors
-/// If the cluster or the load fails.
+/// If the cluster does not start or stop. A failed load is in the sample.
 pub(super) fn on_cluster(
     run: &Run,
     place: usize,
@@ -96,7 +100,10 @@ pub(super) fn on_cluster(
     let label = &run.contenders[place].label;
     let settings = Settings { tls: true, ..Settings::default() };
     let mut cluster = run.found_one(place, "real", MEMBERS, settings, run.server_affinity())?;
-    let window = load(&cluster).with_context(|| format!("load {label}"))?;
+    let window = match load(&cluster) {
+        Ok(window) => window,
+        Err(error) => return Ok(Sample::of_error(label, &error)),
+    };
     cluster.stop()?;
     Ok(window.sample(run, label, notes))
 }
@@ -112,13 +119,14 @@ impl Window {
         pids: &[u32],
         rate: u32,
     ) -> Result<Self> {
-        for number in 0..KEYS {
+        let keys = run.scale.updated_keys();
+        for number in 0..keys {
             tokio::time::timeout(PATIENCE, client.clone().make(number)).await??;
         }
         run::settle();
         let (warm_up, requests) = counts(run, rate);
-        let (first, end) = (KEYS + warm_up, KEYS + warm_up + requests);
-        pace(&client, KEYS..first, run.scale.warm_up()).await?;
+        let (first, end) = (keys + warm_up, keys + warm_up + requests);
+        pace(&client, keys..first, run.scale.warm_up()).await?;
         tokio::time::timeout(PATIENCE, client.clone().flush()).await??;
         run::settle();
         let length = run.scale.steady() / if rate == 0 { IDLE_DIVISOR } else { 1 };
@@ -144,6 +152,9 @@ impl Window {
         if self.requests > 0 {
             let warning = self.meter.device(self.requests, &mut self.figures);
             notes.extend(warning.map(|warning| format!("{label}: {warning}")));
+        }
+        if self.figures.get(&Figure::CpuMsPerSecond).is_some_and(|ms| *ms > CROWDED_MS_PER_SECOND) {
+            notes.push(format!("{label}: the core was nearly full, so requests queued"));
         }
         let sample = Sample { figures: self.figures, failed: 0 };
         run.say(&format!("{label}: {}", sample.line()));

@@ -85,6 +85,13 @@ pub(super) struct Sample {
 }
 
 impl Sample {
+    /// Prints the error of one server's round, and returns a sample without figures. It fails the
+    /// run at its end, but the figures of the other servers are kept.
+    pub(super) fn of_error(label: &str, error: &anyhow::Error) -> Self {
+        eprintln!("ERROR: {label}: {error:#}");
+        Self { figures: BTreeMap::new(), failed: 1 }
+    }
+
     /// Formats the main figures as a line of progress output.
     pub(super) fn line(&self) -> String {
         let shown = [

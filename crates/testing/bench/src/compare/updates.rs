@@ -3,7 +3,7 @@
 //!
 //! Owns:       one connection and one watcher per member.
 //! Invariants: request `n` goes to member `n % members`, and writes a value that begins with `n` to
-//!             key `n % KEYS`. So a key is read on another member than it was written on, and every
+//!             key `n % keys`. So a key is read on another member than it was written on, and every
 //!             answer and event has exactly one right content.
 
 use std::cell::Cell;
@@ -34,8 +34,6 @@ use crate::load::channel::{Channel, Failure, Head, Reply};
 use crate::load::message::frame;
 use crate::numbers::size;
 
-/// Number of keys. It is no multiple of the number of members.
-pub(super) const KEYS: u64 = 200;
 /// The start of all keys, and the end of their range.
 const PREFIX: &str = "/registry/pods/default/";
 const PREFIX_END: &str = "/registry/pods/default0";
@@ -46,6 +44,7 @@ pub(super) struct Updates(Rc<Shared>);
 
 struct Shared {
     members: Vec<Member>,
+    keys: u64,
     /// The revision of each key's last update. It is locked during a request for that key.
     revisions: Vec<Mutex<i64>>,
     /// Random bytes, so that no layer can compress the values.
@@ -67,21 +66,25 @@ impl Updates {
     ///
     /// # Errors
     /// If a member refuses the connection or the watcher.
-    pub(super) async fn connect(certificates: &Certificates, all: &[SocketAddr]) -> Result<Self> {
+    pub(super) async fn connect(
+        certificates: &Certificates,
+        all: &[SocketAddr],
+        keys: u64,
+    ) -> Result<Self> {
         let mut members = Vec::new();
         for address in all {
             let mut channel = certificates.channel(*address).await?;
             members.push(Member {
                 range: channel.head("/etcdserverpb.KV/Range")?,
                 txn: channel.head("/etcdserverpb.KV/Txn")?,
-                events: start_watcher(&mut channel).await?,
+                events: start_watcher(&mut channel, keys).await?,
                 channel,
             });
         }
         let mut value = vec![0; VALUE_BYTES];
         SmallRng::seed_from_u64(1).fill_bytes(&mut value);
-        let revisions = (0..KEYS).map(|_| Mutex::new(0)).collect();
-        Ok(Self(Rc::new(Shared { members, revisions, value, compacted: Cell::new(1) })))
+        let revisions = (0..keys).map(|_| Mutex::new(0)).collect();
+        Ok(Self(Rc::new(Shared { members, keys, revisions, value, compacted: Cell::new(1) })))
     }
 
     fn value(&self, number: u64) -> Bytes {
@@ -92,11 +95,11 @@ impl Updates {
 impl Requests for Updates {
     async fn make(self, number: u64) -> Result<Duration> {
         let member = &self.0.members[size(number) % self.0.members.len()];
-        let mut revision = self.0.revisions[size(number % KEYS)].lock().await;
-        let get = RangeRequest { key: key(number), ..RangeRequest::default() };
+        let mut revision = self.0.revisions[size(number % self.0.keys)].lock().await;
+        let get = RangeRequest { key: key(number % self.0.keys), ..RangeRequest::default() };
         let got: RangeResponse = member.call(&member.range, frame(&get)).await?;
         let found = decode(got.kvs.first()).map(|pair| (pair.mod_revision, pair.value));
-        let expected = number.checked_sub(KEYS).map(|last| (*revision, self.value(last)));
+        let expected = number.checked_sub(self.0.keys).map(|last| (*revision, self.value(last)));
         ensure!(found == expected, "get {number} has not found the last update of its key");
         let update = frame(&update(get, *revision, self.value(number)));
         let sent = Instant::now();
@@ -143,8 +146,8 @@ fn decode(pair: Option<&StoredKeyValue>) -> Option<KeyValue> {
     KeyValue::decode(&*pair?.0).ok()
 }
 
-fn key(number: u64) -> Bytes {
-    format!("{PREFIX}pod-{:04}", number % KEYS).into()
+fn key(index: u64) -> Bytes {
+    format!("{PREFIX}pod-{index:04}").into()
 }
 
 /// Returns a put of `value` if the key is still at `revision`, and otherwise the get.
@@ -163,7 +166,10 @@ fn update(get: RangeRequest, revision: i64, value: Bytes) -> TxnRequest {
     }
 }
 
-async fn start_watcher(channel: &mut Channel) -> Result<watch::Receiver<Result<u64, String>>> {
+async fn start_watcher(
+    channel: &mut Channel,
+    keys: u64,
+) -> Result<watch::Receiver<Result<u64, String>>> {
     let head = channel.head("/etcdserverpb.Watch/Watch")?;
     let (mut reply, mut requests) = channel.begin(&head).await.map_err(failed)?;
     let (key, range_end) = (PREFIX.into(), PREFIX_END.into());
@@ -180,7 +186,7 @@ async fn start_watcher(channel: &mut Channel) -> Result<watch::Receiver<Result<u
                 for event in next(&mut reply).await?.events {
                     count += 1;
                     ensure!(
-                        is_right(&event, start + count.cast_signed()),
+                        is_right(&event, keys, start + count.cast_signed()),
                         "event {count} is wrong"
                     );
                     seen.send_modify(|seen| *seen = Ok(count));
@@ -202,19 +208,21 @@ async fn next(reply: &mut Reply) -> Result<WatchResponse> {
 }
 
 /// Whether an event has this revision, the value of an update, and the value of the one before.
-fn is_right(event: &Event, revision: i64) -> bool {
+fn is_right(event: &Event, keys: u64, revision: i64) -> bool {
     let number = |pair: KeyValue| {
         let number = u64::from_le_bytes(*pair.value.first_chunk()?);
-        (pair.value.len() == VALUE_BYTES && pair.key == key(number)).then_some(number)
+        (pair.value.len() == VALUE_BYTES && pair.key == key(number % keys)).then_some(number)
     };
     let pair = decode(event.kv.as_ref()).filter(|pair| pair.mod_revision == revision);
     let previous = decode(event.prev_kv.as_ref()).and_then(number);
-    pair.and_then(number).is_some_and(|number| previous == number.checked_sub(KEYS))
+    pair.and_then(number).is_some_and(|number| previous == number.checked_sub(keys))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const KEYS: u64 = 200;
 
     #[test]
     fn an_event_needs_its_revision_and_both_values() {
@@ -241,7 +249,7 @@ mod tests {
         for (number, bytes, previous, revision, expected) in cases {
             let prev_kv = previous.map(|number| pair(number, VALUE_BYTES));
             let event = Event { kv: Some(pair(number, bytes)), prev_kv, ..Event::default() };
-            assert_eq!(is_right(&event, revision), expected, "{number} {bytes} {previous:?}");
+            assert_eq!(is_right(&event, KEYS, revision), expected, "{number} {bytes} {previous:?}");
         }
     }
 }

@@ -43,7 +43,7 @@ const PURGE_PAUSE: Duration = Duration::from_millis(50);
 /// Measures all servers during these kinds of work, once: a second round would find nothing to do.
 ///
 /// # Errors
-/// If a server does not start, a request fails, or no segment is purged.
+/// If the disk cannot be measured. The failures of servers are in the samples.
 pub(super) fn measure(run: &Run, kinds: &[Upkeep]) -> Result<Vec<Measured>> {
     let empty = |kind: &Upkeep| Measured {
         work: Work::Upkeep(*kind),
@@ -55,7 +55,8 @@ pub(super) fn measure(run: &Run, kinds: &[Upkeep]) -> Result<Vec<Measured>> {
         let mut filled = None;
         for (kind, measured) in kinds.iter().zip(&mut all) {
             let label = format!("{kind:?} of {}", contender.label);
-            let (sample, took) = one(run, place, *kind, &mut filled).context(label.clone())?;
+            let (sample, took) = one(run, place, *kind, &mut filled)
+                .unwrap_or_else(|error| (Sample::of_error(&label, &error), Duration::ZERO));
             run.say(&format!("{label}, {took:.1?}: {}", sample.line()));
             measured.samples[place].push(sample);
             let note = measured.note.get_or_insert_with(|| "floor: the disk alone".to_owned());
