@@ -1,6 +1,6 @@
 //! The allocator, and the thread that keeps its memory close to what the member holds.
 //!
-//! Owns:       whether the process gets transparent huge pages; the thread `memory`.
+//! Owns:       the process's setting for transparent huge pages; the thread `memory`.
 //! Uses:       `mimalloc`, the process's CPU clock.
 //! Never:      wakes by the wall clock unless the process has just worked.
 //! Source:     docs/decisions/0021-allocator-and-instructions.md.
@@ -8,8 +8,6 @@
 use std::convert::Infallible;
 use std::ffi::{CString, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
-use std::path::Path;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use nix::sys::prctl;
@@ -28,31 +26,27 @@ const ROUND: Duration = Duration::from_millis(1100);
 /// With less CPU time in a round, the process calls the allocator too rarely for it to notice that
 /// memory is due.
 const QUIET: Duration = Duration::from_millis(20);
-/// With more CPU time in a round, page faults and misses of the TLB limit the throughput.
-const BUSY: Duration = Duration::from_millis(500);
-/// From this size on, the unused parts of huge pages are a small share of the memory.
-const LARGE_BYTES: u64 = 128 << 20;
-
-/// The variable by which the program tells itself that it was the one that turned huge pages off.
-/// Its value is the name of the process.
+/// The variable by which the program tells itself that it was started again. Its value is the name
+/// of the process, which that start has changed.
 const RELOADED: &str = "ETCH_RELOADED";
-
-/// Whether the operator allows huge pages.
-static MAY_USE_HUGE_PAGES: OnceLock<bool> = OnceLock::new();
 
 /// Turns huge pages off. Call it before the process has any effect or a second thread.
 ///
 /// Rust's runtime allocates before `main`, which may have taken two huge pages, 4 MiB. Only a new
 /// program image gives them back, so this function may start the program again, in the same process.
-pub(crate) fn prepare() {
-    let name = std::env::var_os(RELOADED);
-    MAY_USE_HUGE_PAGES.get_or_init(|| name.is_some() || prctl::get_thp_disable() == Ok(false));
+pub(crate) fn refuse_huge_pages() {
     let is_off = prctl::set_thp_disable(true).is_ok();
-    if let Some(name) = name {
+    if let Some(name) = std::env::var_os(RELOADED) {
         let _ = CString::new(name.into_vec()).map(|name| prctl::set_name(&name));
-    } else if is_off && proc_bytes("/proc/self/smaps_rollup", "AnonHugePages:") > 0 {
+    } else if is_off && has_huge_pages() {
         reload();
     }
+}
+
+fn has_huge_pages() -> bool {
+    let sums = std::fs::read_to_string("/proc/self/smaps_rollup").unwrap_or_default();
+    let size = sums.lines().find_map(|line| line.strip_prefix("AnonHugePages:"));
+    size.is_some_and(|size| size.trim() != "0 kB")
 }
 
 /// Returns only if the program cannot be started again.
@@ -71,10 +65,8 @@ fn reload() -> Option<Infallible> {
     execve(c"/proc/self/exe", &words, &variables.collect::<Option<Vec<_>>>()?).ok()
 }
 
-/// Starts the thread `memory`. If the database in `data_dir` is large, it is loaded into huge pages.
-pub(crate) fn supervise(data_dir: &Path) {
-    let database = std::fs::metadata(data_dir.join("member/snap/db"));
-    want_huge_pages(database.is_ok_and(|file| file.len() >= LARGE_BYTES));
+/// Starts the thread `memory`, which returns freed memory whenever the process has become quiet.
+pub(crate) fn supervise() {
     if let Err(error) = std::thread::Builder::new().name("memory".to_owned()).spawn(run) {
         tracing::warn!(%error, "an idle member will return freed memory late");
     }
@@ -92,8 +84,6 @@ fn run() {
             let before = cpu_time();
             std::thread::sleep(ROUND);
             let used = cpu_time().saturating_sub(before);
-            let is_large = || proc_bytes("/proc/self/status", "RssAnon:") >= LARGE_BYTES;
-            want_huge_pages(used >= BUSY && is_large());
             quiet_rounds = if used < QUIET { quiet_rounds + 1 } else { 0 };
         }
         return_freed_memory();
@@ -109,21 +99,6 @@ fn return_freed_memory() {
     }
 }
 
-/// Decides about later page faults; huge pages that exist stay. A kernel without them refuses.
-fn want_huge_pages(are_wanted: bool) {
-    if MAY_USE_HUGE_PAGES.get() == Some(&true) {
-        let _ = prctl::set_thp_disable(!are_wanted);
-    }
-}
-
 fn cpu_time() -> Duration {
     ClockId::CLOCK_PROCESS_CPUTIME_ID.now().map_or(Duration::ZERO, Duration::from)
-}
-
-/// Reads a size in KiB from a file in `/proc`, and returns it in bytes; 0 if it is missing.
-fn proc_bytes(path: &str, name: &str) -> u64 {
-    let text = std::fs::read_to_string(path).unwrap_or_default();
-    let field = text.lines().find_map(|line| line.strip_prefix(name));
-    let kib = field.and_then(|field| field.split_whitespace().next()?.parse::<u64>().ok());
-    kib.unwrap_or(0) << 10
 }

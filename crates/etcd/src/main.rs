@@ -28,7 +28,7 @@ use serde_json::Value;
 use types::with_causes;
 
 fn main() -> ExitCode {
-    allocator::prepare();
+    allocator::refuse_huge_pages();
     let words: Vec<OsString> = std::env::args_os().collect();
     if let Some(code) = commands::run_if_named(&words) {
         return code;
@@ -118,7 +118,7 @@ fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note], format
             return End::Code(ExitCode::FAILURE);
         }
     };
-    allocator::supervise(&config.data_dir);
+    allocator::supervise();
     match startup::run(config, owner) {
         Ok(exit) => end(sink, exit),
         Err(error) => {

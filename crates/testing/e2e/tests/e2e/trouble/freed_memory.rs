@@ -12,8 +12,10 @@ use super::{Place, api};
 const VALUE_KIB: usize = 512;
 /// The number of times that one reply contains the value.
 const COPIES: usize = 100;
-/// Much less than the allocator takes to notice by itself, in a member without requests.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Enough work for the member to look at its memory afterwards, however fast it is.
+const REPLIES: usize = 4;
+/// Less than the 10 s after which an unused thread ends, which makes the allocator return memory too.
+const PATIENCE: Duration = Duration::from_secs(7);
 
 /// Returns a number from the status of the process.
 fn status(etcd: &Etcd, name: &str) -> usize {
@@ -35,7 +37,9 @@ fn an_idle_member_returns_the_memory_of_a_large_reply() {
     let get = Request::RequestRange(RangeRequest { key: "k".into(), ..RangeRequest::default() });
     let success = vec![RequestOp { request: Some(get) }; COPIES];
     let request = TxnRequest { success, ..TxnRequest::default() };
-    client.unary::<TxnResponse>("/etcdserverpb.KV/Txn", &request).expect("a transaction");
+    for _ in 0..REPLIES {
+        client.unary::<TxnResponse>("/etcdserverpb.KV/Txn", &request).expect("a transaction");
+    }
     assert!(status(&etcd, "VmHWM:") > before_kib + reply_kib / 2, "the reply took no memory");
     eventually("the memory is returned", PATIENCE, || {
         (status(&etcd, "VmRSS:") < before_kib + reply_kib / 4).then_some(())
