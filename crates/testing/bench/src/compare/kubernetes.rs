@@ -130,7 +130,9 @@ impl Client {
         {
             whole(client.request(Method::GET, path, None).await?).await?;
         }
-        let body = client.watch("").await?;
+        // A watch from the latest version would need progress notifications, which kube-apiserver
+        // does not ask of an old etcd.
+        let body = client.watch("0").await?;
         // If the task fails, the events are missing at the end.
         tokio::task::spawn_local(client.clone().follow(body, seen));
         Ok(client)
@@ -145,7 +147,7 @@ impl Client {
     /// Counts the events. kube-apiserver ends a watch that falls behind; like an informer, this one
     /// then goes on from its last event.
     async fn follow(self, mut body: RecvStream, seen: watch::Sender<u64>) -> Result<()> {
-        let (mut bytes, mut version) = (Vec::new(), String::new());
+        let (mut bytes, mut version) = (Vec::new(), "0".to_owned());
         loop {
             let Some(data) = piece(&mut body).await? else {
                 bytes.clear();
