@@ -195,6 +195,7 @@ impl Pool {
         WORKER.with(|own| drop(own.set((Arc::clone(&self), worker))));
         self.reactor
             .get_or_init(|| runtime.block_on(poll_fn(|it| Poll::Ready(it.waker().clone()))));
+        let _sockets_and_timers = runtime.enter();
         loop {
             let mut state = self.lock();
             if state.is_stopped {
@@ -210,8 +211,7 @@ impl Pool {
                     } else {
                         Cause::Other
                     });
-                    // This gives the task tokio's sockets and timers, and its budget for one turn.
-                    self.handle.block_on(async { task.run() });
+                    task.run();
                 }
                 Order::Peek => {
                     CAUSE.set(Cause::Other);
