@@ -33,7 +33,7 @@ pub const RAFT_INFLIGHT_MAX_BYTES: u64 = 32 * 1024 * 1024;
 /// that wait in front of the log. Above it, proposals are refused with `too many requests`. A
 /// follower with so many committed entries to apply drops appends, which the leader then repeats.
 pub const RAFT_BACKLOG_MAX_BYTES: u64 = 512 * 1024 * 1024;
-/// Maximum size of the committed log entries that raft passes to the apply thread at once, in
+/// Maximum size of the committed log entries that raft passes to apply at once, in
 /// bytes.
 pub const RAFT_COMMITTED_PER_READY_MAX_BYTES: u64 = 16 * 1024 * 1024;
 /// Maximum number of messages queued on one stream to a peer. Above it, messages are dropped, and
@@ -47,14 +47,13 @@ pub const OVERLAY_OPS_MAX: usize = 10_000;
 /// the flusher writes them to the file without waiting. Above twice this size, no entries are
 /// applied until it has done so.
 pub const OVERLAY_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Maximum number of client requests waiting for the raft thread; further requests are refused. The
-/// limit is high because a client runtime sends all requests of one iteration of its event loop
-/// together, and each of them may use a different stream.
+/// Maximum number of client requests waiting for raft; further requests are refused. The
+/// limit is high because raft lets all clients that are ready go first, and each may send many.
 pub const INBOX_CLIENT_MAX: usize = 16_384;
-/// Size in bytes of the entries from peers that wait for the raft thread, at which further messages
+/// Size in bytes of the entries from peers that wait for raft, at which further messages
 /// with entries are dropped.
 pub const INBOX_PEER_MAX_BYTES: usize = 256 * 1024 * 1024;
-/// Size in bytes at which the raft thread stops taking client requests from its queue. It processes
+/// Size in bytes at which raft stops taking client requests from its queue. It processes
 /// the requests taken so far before it takes more.
 pub const INBOX_BATCH_MAX_BYTES: usize = 512 * 1024;
 /// Maximum number of entries applied before the write lock on the state is released.
@@ -92,7 +91,7 @@ pub const REPLY_READ_BYTES_MAX: usize = i32::MAX as usize;
 /// A plain delete of more keys is carried out in steps of this many, between which others write.
 pub const DELETE_AT_ONCE_KEYS: usize = 1000;
 /// Number of threads per processor core for long reads; if all are busy, further reads wait. With
-/// more threads, the raft thread could get too little processor time, and the member could lose its
+/// more threads, raft could get too little processor time, and the member could lose its
 /// leadership.
 pub const READ_THREADS_PER_CORE: usize = 2;
 /// Maximum number of v3 watchers of one member; further watchers are refused with `etcdserver: too
@@ -158,7 +157,7 @@ pub const V2_WATCHER_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// they are queued. A stream with more events is closed.
 pub const V2_WATCHER_BURST_MAX: usize = 1024;
 /// Maximum number of v2 events that watchers still receive after this member skipped them by
-/// installing a snapshot from the leader. Sending them delays the apply thread by some tenths of a
+/// installing a snapshot from the leader. Sending them delays apply by some tenths of a
 /// second at most. If more events were skipped, the watchers are disconnected and must watch again.
 pub const V2_MISSED_EVENTS_MAX: u64 = 100_000;
 /// Maximum number of events of the v2 history that are read from one view of the database. Reading

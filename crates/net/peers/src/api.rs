@@ -90,7 +90,7 @@ pub enum StepError {
     /// sender retries later.
     #[error("cannot process message to mismatch member")]
     Mismatch,
-    /// The queue of the raft thread is full, and the message was dropped.
+    /// The queue of raft is full, and the message was dropped.
     #[error("raft inbox is full")]
     Busy,
     /// The message was not passed to raft for another reason, given as text.
@@ -119,7 +119,7 @@ pub struct PeerReply {
 }
 
 /// The member, as used by the transport. Only [`PeerApi::extra`] may wait: most methods are called on
-/// threads that serve connections, and `unreachable` also on the raft thread inside `send`.
+/// threads that serve connections, and `unreachable` also inside `send`.
 /// `unreachable` and `snapshot_sent` must not add or remove peers.
 pub trait PeerApi: Send + Sync + 'static {
     /// Processes a received message.

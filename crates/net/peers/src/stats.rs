@@ -135,7 +135,7 @@ pub struct PeerStats {
     pub receive_failures: Counter,
     /// Messages dropped because the queue to the peer was full.
     pub dropped_outgoing: Counter,
-    /// Messages from the peer that were dropped because the queue of the raft thread was full.
+    /// Messages from the peer that were dropped because the queue of raft was full.
     pub dropped_incoming: Counter,
     pub snapshots_sent: Counter,
     pub snapshot_send_failures: Counter,

@@ -46,7 +46,7 @@ pub struct Start {
     pub network: peers::Network,
     /// Sizes of batches and queues.
     pub tuning: Tuning,
-    /// The runtime for what is rare: snapshots, probes and calls to peers.
+    /// The runtime for what is rare: snapshots, the pipeline and calls to peers.
     pub runtime: tokio::runtime::Handle,
 }
 

@@ -19,7 +19,7 @@ use crate::BackupError;
 use crate::rows::{CONSISTENT_INDEX, Rows, TERM};
 
 /// How long to keep trying to copy the database of a busy member. A copy succeeds only if it fits between two commits
-/// of the database, which happen every 100 ms.
+/// of the database, which can follow each other after 100 ms.
 const COPY_PATIENCE: Duration = Duration::from_secs(30);
 /// How long to wait for the next commit of the member's database, so that the copy can start right
 /// after it.

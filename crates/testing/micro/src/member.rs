@@ -125,7 +125,7 @@ impl Member {
         self.puts(std::slice::from_ref(request)).pop().expect("a put has a reply")
     }
 
-    /// Puts that arrive together, as the raft thread takes them from its queue.
+    /// Puts that arrive together, as raft takes them from its queue.
     pub(crate) fn puts(&mut self, requests: &[Bytes]) -> Vec<Vec<u8>> {
         let proposals = requests.iter().map(|request| {
             let put = PutRequest::decode(request.clone()).expect("requests of cases are whole");

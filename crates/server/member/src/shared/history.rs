@@ -113,7 +113,7 @@ mod tests {
             EngineError::Bolt(bolt::BoltError::Io { path: "/db".into(), source: refused() });
         let HistoryFault(text) = fault(&engine);
         assert_eq!(text, format!("access database /db: {}", refused()));
-        // The apply thread reports a database error in this form.
+        // Apply reports a database error in this form.
         let fault = apply::Fault::from(HistoryFault(text.clone()));
         assert_eq!(fault.to_string(), format!("read database: read key history: {text}"));
     }

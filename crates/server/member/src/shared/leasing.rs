@@ -2,7 +2,7 @@
 //!
 //! Owns:       `lease::Deadlines`, `lease::Revokes`, their clock, and the renewals that wait until
 //!             an expired lease is revoked.
-//! Uses:       the role that the raft thread has published.
+//! Uses:       the role that raft has published.
 //! Never:      proposes a request; waits.
 //! Invariants: the deadlines belong to one term. Each use first discards them unless this member
 //!             still leads that term, so no caller that knows about a change of the role sees

@@ -3,7 +3,7 @@
 //! Never:      retries a failed write.
 //! Invariants: writes happen in the order of their messages; whatever depends on a write follows
 //!             its sync.
-//! Source:     docs/decisions/0023.
+//! Source:     docs/decisions/0067.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -123,7 +123,7 @@ impl Running {
         (0..count).for_each(|number| self.put(&format!("{prefix}{number}")));
     }
 
-    /// Commits the applied entries to the database file, as a running member does every 100 ms.
+    /// Commits the applied entries to the database file, as a running member does from time to time.
     fn flush(&mut self) {
         let mut changes = Overlay::new();
         changes.extend(std::mem::take(&mut self.pending));

@@ -3,15 +3,15 @@
 //!
 //! Owns:       the term that this member leads as the only member; the latest term whose first
 //!             entry was applied.
-//! Invariants: the raft thread records a second member before any message can tell that member that
+//! Invariants: raft records a second member before any message can tell that member that
 //!             it belongs to the cluster.
-//! Source:     docs/decisions/0023.
+//! Source:     docs/decisions/0064.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use types::{LogIndex, Term};
 
-/// What is known about this member being the only one. The raft and apply threads write it, and any
+/// What is known about this member being the only one. The steps `Raft` and `Apply` write it, and any
 /// thread may read it.
 #[derive(Debug, Default)]
 pub(crate) struct SoleMember {
@@ -26,7 +26,7 @@ pub(crate) struct SoleMember {
 
 impl SoleMember {
     /// Records the term that this member leads as the only member of its cluster (`None` if it does
-    /// not), and raft's commit index. Called by the raft thread.
+    /// not), and raft's commit index. Called by raft.
     pub(crate) fn set_sole_term(&self, term: Option<Term>, committed: LogIndex) {
         let term = term.map_or(0, |term| term.0);
         if self.sole_term.load(Ordering::SeqCst) != term {
@@ -35,7 +35,7 @@ impl SoleMember {
         }
     }
 
-    /// Called by the apply thread when it has applied the first entry of this term. By then it has
+    /// Called by apply when it has applied the first entry of this term. By then it has
     /// applied everything from earlier terms.
     pub(crate) fn term_begun(&self, term: Term) {
         self.begun_term.store(term.0, Ordering::SeqCst);

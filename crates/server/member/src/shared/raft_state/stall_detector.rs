@@ -1,7 +1,7 @@
-//! Detects whether the raft thread was delayed. If it was not, this member can trust its own view
+//! Detects whether raft was delayed. If it was not, this member can trust its own view
 //! of its role.
 //!
-//! Owns:       the time of the raft thread's last tick, and how often the thread was delayed.
+//! Owns:       the time of raft's last tick, and how often it was delayed.
 //! Never:      sends requests to other members; `requests::renew_lease` asks them when the raft
 //!             thread was delayed.
 //! Invariants: after a delay, this member does not trust its role until other members have
@@ -11,16 +11,16 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// If the raft thread does not run for more than this many ticks, it counts as delayed. By then the
+/// If raft does not run for more than this many ticks, it counts as delayed. By then the
 /// other members may be about to elect a new leader.
 const MISSED_TICKS_MAX: u32 = 3;
 
-/// Records the regular ticks of the raft thread.
+/// Records the regular ticks of raft.
 #[derive(Debug)]
 pub(crate) struct StallDetector {
     origin: Instant,
     last_ms: AtomicU64,
-    /// How often the raft thread was delayed.
+    /// How often raft was delayed.
     stalls: AtomicU64,
     /// The value of `stalls` when other members last confirmed the role of this member.
     confirmed: AtomicU64,
@@ -32,7 +32,7 @@ impl StallDetector {
         Self { origin, last_ms: zero(), stalls: zero(), confirmed: zero() }
     }
 
-    /// Called by the raft thread at every tick. Returns whether the thread was delayed before this
+    /// Called by raft at every tick. Returns whether it was delayed before this
     /// tick.
     pub(crate) fn record_tick(&self, now: Instant, tick: Duration) -> bool {
         let now_ms = self.millis(now);
@@ -46,7 +46,7 @@ impl StallDetector {
         is_late
     }
 
-    /// Records that the raft thread leaves out the ticks up to `last` on purpose.
+    /// Records that raft leaves out the ticks up to `last` on purpose.
     pub(crate) fn excuse_until(&self, last: Instant) {
         self.last_ms.fetch_max(self.millis(last), Ordering::AcqRel);
     }

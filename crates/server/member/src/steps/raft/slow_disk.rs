@@ -2,7 +2,7 @@
 //!
 //! Never:      reads a clock.
 //! Source:     in etcd the raft loop waits for each write, so a leader whose disk hangs sends no
-//!             heartbeats and is replaced. Here the raft thread continues, and must transfer the
+//!             heartbeats and is replaced. Here raft continues, and must transfer the
 //!             leadership itself.
 
 use std::collections::VecDeque;
@@ -16,7 +16,7 @@ const STUCK_MIN: Duration = Duration::from_secs(5);
 /// at least for this time.
 const SLOW_MIN: Duration = Duration::from_secs(1);
 
-/// The log writes that the wal thread has not finished yet.
+/// The log writes that the step `Log` has not finished yet.
 #[derive(Debug, Default)]
 pub(crate) struct SlowLog {
     under_way: VecDeque<(u64, Instant)>,

@@ -10,7 +10,7 @@ use super::{Acknowledged, assert_no_panic};
 use crate::h2;
 
 /// Number of concurrent calls per connection. The calls of all connections together are more than
-/// fit into the queue of the raft thread.
+/// fit into the queue of raft.
 const CALLS: u32 = 3000;
 const CONNECTIONS: u32 = 3;
 const PATIENCE: Duration = Duration::from_secs(30);
