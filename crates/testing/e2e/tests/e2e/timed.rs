@@ -1,4 +1,5 @@
-//! How soon a cluster with default settings works again after it has lost a member.
+//! How soon a cluster with default settings works again after it has lost a member, and how often
+//! its threads wake.
 //!
 //! Uses:       the load of `faults`, on loopback addresses.
 //! Invariants: these tests demand speed, so they run one by one, on a machine with nothing else
@@ -9,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use e2e::{Cluster, Program, eventually, v3};
 use nix::sys::signal::Signal;
+use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
 
-use crate::calls::PATIENCE;
+use crate::calls::{self, PATIENCE};
 use crate::faults::load::{self, Load};
 use crate::leases::client::Holder;
 
@@ -82,8 +84,8 @@ fn a_paused_leader_is_replaced_in_time_and_its_leases_expire() {
     let paused = Instant::now();
     cluster.member_mut(leader).signal(Signal::SIGSTOP);
     let hasty = v3::Client::new(server).with_patience(ELECTION_TIMEOUT / 4);
-    let put = proto::etcdserverpb::PutRequest { key: "k".into(), ..Default::default() };
-    let _: proto::etcdserverpb::PutResponse =
+    let put = PutRequest { key: "k".into(), ..Default::default() };
+    let _: PutResponse =
         eventually("a write", PATIENCE, || hasty.unary("/etcdserverpb.KV/Put", &put).ok());
     let gap = paused.elapsed();
     assert!(gap <= 6 * ELECTION_TIMEOUT, "no write for {gap:?}");
@@ -92,4 +94,36 @@ fn a_paused_leader_is_replaced_in_time_and_its_leases_expire() {
     eventually("the end of the key", PATIENCE, || (holder.count("leased") == Ok(0)).then_some(()));
     let lived = paused.elapsed() - gap;
     assert!(lived <= TTL + 2 * ELECTION_TIMEOUT + LATE_MAX, "the lease lived {lived:?} longer");
+}
+
+#[test]
+fn a_get_and_a_put_wake_few_threads() {
+    const PAIRS: u64 = 300;
+    /// Their eleven messages to members need a wake-up each. A thread per step would need over 40.
+    const WAKE_UPS_MAX: u64 = 18;
+    // The number of sleeps in a sync depends on the disk.
+    let cluster = calls::start("timed-wake", &[Program::Ours; 3], &[("unsafe-no-fsync", "true")]);
+    let follower = (cluster.wait_leader(PATIENCE) + 1) % 3;
+    let client = v3::Client::new(cluster.member(follower).client());
+    let all_wake_ups = || cluster.members().iter().map(|member| wake_ups(member.id())).sum::<u64>();
+    let put = PutRequest { key: "k".into(), value: vec![7; 4096].into(), ..Default::default() };
+    let get = RangeRequest { key: "k".into(), ..Default::default() };
+    let before = all_wake_ups();
+    for _ in 0..PAIRS {
+        let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put).expect("a put");
+        let _: RangeResponse = client.unary("/etcdserverpb.KV/Range", &get).expect("a get");
+    }
+    let each = all_wake_ups().saturating_sub(before) / PAIRS;
+    assert!((1..=WAKE_UPS_MAX).contains(&each), "{each} wake-ups for a put and a get");
+}
+
+/// Returns how often the threads of a process have gone to sleep.
+fn wake_ups(process: u32) -> u64 {
+    let threads = std::fs::read_dir(format!("/proc/{process}/task")).expect("a process");
+    let of_thread = |thread: std::fs::DirEntry| {
+        let status = std::fs::read_to_string(thread.path().join("status")).ok()?;
+        let count = status.lines().find_map(|it| it.strip_prefix("voluntary_ctxt_switches:"))?;
+        count.trim().parse::<u64>().ok()
+    };
+    threads.flatten().filter_map(of_thread).sum()
 }
