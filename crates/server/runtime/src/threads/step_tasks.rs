@@ -21,7 +21,7 @@ use crate::threads::router::Router;
 /// A step that has more to do lets other tasks run after this time.
 const TURN_MAX: Duration = Duration::from_millis(1);
 /// While writes of the log usually take less, other tasks may wait for them.
-const BRIEF_WRITE: Duration = Duration::from_millis(1);
+const BRIEF_WRITE: Duration = Duration::from_millis(2);
 
 /// Starts the task of a step. It ends when the member stops.
 pub(crate) fn spawn<S: Step<Message: Send> + Send + 'static>(
