@@ -5,15 +5,11 @@
 //! Never:      wakes by the wall clock unless the process has just worked.
 //! Source:     docs/decisions/0021-allocator-and-instructions.md.
 
-use std::convert::Infallible;
-use std::ffi::{CString, OsString};
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::time::Duration;
 
 use nix::sys::prctl;
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, ClockNanosleepFlags, clock_nanosleep};
-use nix::unistd::execve;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -26,43 +22,10 @@ const ROUND: Duration = Duration::from_millis(1100);
 /// With less CPU time in a round, the process calls the allocator too rarely for it to notice that
 /// memory is due.
 const QUIET: Duration = Duration::from_millis(20);
-/// The variable by which the program tells itself that it was started again. Its value is the name
-/// of the process, which that start has changed.
-const RELOADED: &str = "ETCH_RELOADED";
 
-/// Turns huge pages off. Call it before the process has any effect or a second thread.
-///
-/// Rust's runtime allocates before `main`, which may have taken two huge pages, 4 MiB. Only a new
-/// program image gives them back, so this function may start the program again, in the same process.
+/// Turns huge pages off, also on a system that gives them to all processes. An old kernel may refuse.
 pub(crate) fn refuse_huge_pages() {
-    let is_off = prctl::set_thp_disable(true).is_ok();
-    if let Some(name) = std::env::var_os(RELOADED) {
-        let _ = CString::new(name.into_vec()).map(|name| prctl::set_name(&name));
-    } else if is_off && has_huge_pages() {
-        reload();
-    }
-}
-
-fn has_huge_pages() -> bool {
-    let sums = std::fs::read_to_string("/proc/self/smaps_rollup").unwrap_or_default();
-    let size = sums.lines().find_map(|line| line.strip_prefix("AnonHugePages:"));
-    size.is_some_and(|size| size.trim() != "0 kB")
-}
-
-/// Returns only if the program cannot be started again.
-fn reload() -> Option<Infallible> {
-    let words = std::env::args_os().map(|word| CString::new(word.into_vec()).ok());
-    let words = words.collect::<Option<Vec<_>>>()?;
-    // If a loader or an emulator runs the program, `/proc/self/exe` is not the program.
-    let given = std::fs::read("/proc/self/cmdline").ok()?;
-    if !words.iter().flat_map(|word| word.as_bytes_with_nul()).eq(&given) {
-        return None;
-    }
-    let name = OsString::from_vec(prctl::get_name().ok()?.into_bytes());
-    let variables = std::env::vars_os().chain([(RELOADED.into(), name)]);
-    let variables = variables
-        .map(|(name, value)| CString::new([name.as_bytes(), b"=", value.as_bytes()].concat()).ok());
-    execve(c"/proc/self/exe", &words, &variables.collect::<Option<Vec<_>>>()?).ok()
+    let _ = prctl::set_thp_disable(true);
 }
 
 /// Starts the thread `memory`, which returns freed memory whenever the process has become quiet.
