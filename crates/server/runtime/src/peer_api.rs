@@ -3,7 +3,6 @@
 pub(crate) mod cluster;
 pub(crate) mod hash;
 pub(crate) mod leases;
-pub(crate) mod removed_ids;
 pub(crate) mod status;
 pub(crate) mod timed_sink;
 
@@ -24,7 +23,7 @@ use crate::handle::Handle;
 use crate::requests::promotion;
 use crate::threads::queues::Queues;
 use crate::threads::removal::{Removal, Step};
-use removed_ids::RemovedIds;
+use crate::threads::removed_ids::RemovedIds;
 use timed_sink::TimedSink;
 
 /// The functions of this member that its peers can call.

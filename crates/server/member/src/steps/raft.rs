@@ -190,7 +190,7 @@ impl Raft {
     /// Returns when this step must run again.
     fn sleep(&mut self) -> Instant {
         self.is_awake = false;
-        let tick = self.ticker.sleep(self.driver.quiet_ticks());
+        let tick = self.ticker.plan_wake_up(self.driver.quiet_ticks());
         self.shared.raft.stall_detector.excuse_until(tick - self.shared.options.timing.tick);
         let held = self.driver.deadline().map(|at| self.origin + at);
         let settled = self.leader_changed_at.map(|since| since + 3 * self.election_timeout);

@@ -8,10 +8,10 @@ use member::{Host, Shared};
 use peers::Transport;
 use tokio::sync::{Notify, mpsc};
 
-use crate::peer_api::removed_ids::RemovedIds;
 use crate::threads::pinned_body::PinnedBody;
 use crate::threads::queues::Queues;
 use crate::threads::removal::{self, Removal};
+use crate::threads::removed_ids::RemovedIds;
 use crate::threads::stop::Stop;
 
 /// The host of a member that runs on threads.

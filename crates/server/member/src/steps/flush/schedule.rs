@@ -64,7 +64,8 @@ mod tests {
         let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);
         // The last commit has ended at 1,000.
-        let cases: [(&[(Urgency, u64)], Option<u64>); 7] = [
+        type Changes<'a> = &'a [(Urgency, u64)];
+        let cases: [(Changes<'_>, Option<u64>); 7] = [
             (&[], None),
             (&[(Urgency::None, 1_010)], None),
             (&[(Later, 2_000), (Later, 3_000)], Some(7_000)),

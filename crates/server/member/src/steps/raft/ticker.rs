@@ -23,7 +23,7 @@ impl Ticker {
     }
 
     /// Returns the time of the first tick to wake for, if the next `quiet` ones need not be on time.
-    pub(super) fn sleep(&mut self, quiet: usize) -> Instant {
+    pub(super) fn plan_wake_up(&mut self, quiet: usize) -> Instant {
         self.asleep_for = u32::try_from(quiet).unwrap_or(0).saturating_sub(LATE_TICKS_MAX);
         self.next + self.asleep_for * self.length
     }
@@ -70,9 +70,9 @@ mod tests {
             (9, 700, 5_000, (6, 3)),
         ] {
             let mut ticker = Ticker::new(start, Duration::from_millis(100));
-            assert_eq!(ticker.sleep(quiet), at(planned));
+            assert_eq!(ticker.plan_wake_up(quiet), at(planned));
             assert_eq!((ticker.take_slept(at(woken)), ticker.take_due(at(woken))), ticks);
-            assert!(ticker.sleep(0) > at(woken));
+            assert!(ticker.plan_wake_up(0) > at(woken));
         }
     }
 }
