@@ -43,8 +43,9 @@ pub struct ForcedCluster {
 /// `etcdctl backup` of etcd 3.4 renumbers the entries in the log but not the applied index in the
 /// database. Such a gap is filled with empty entries.
 ///
-/// The requests of the current term count as committed too: a member that was killed may have
-/// acknowledged them before it recorded its commit index (decision 0065).
+/// The requests behind the commit index count as committed too, whatever their term: a member that
+/// was killed may have acknowledged them before it recorded that index (decision 0065). It records
+/// the commit of a configuration change at once, so the first such change ends them.
 #[must_use]
 pub fn force_new_cluster(
     id: NodeId,
@@ -55,8 +56,7 @@ pub fn force_new_cluster(
     consistent_index: LogIndex,
 ) -> ForcedCluster {
     let known = hard_state.commit.max(consistent_index.0);
-    let may_be_committed =
-        |entry: &&Entry| entry.term == hard_state.term && entry.entry_type == EntryType::Normal;
+    let may_be_committed = |entry: &&Entry| entry.entry_type == EntryType::Normal;
     let unknown = entries.iter().filter(|entry| entry.index > known).take_while(may_be_committed);
     let commit = unknown.last().map_or(known, |entry| entry.index);
     entries.retain(|entry| entry.index <= commit);
@@ -190,10 +190,11 @@ mod tests {
     }
 
     #[test]
-    fn survivor_removes_the_others_and_drops_what_was_not_committed() {
+    fn survivor_removes_the_others_and_drops_a_change_that_was_not_committed() {
         let (mut entries, _) = new_cluster(&[member(1, "a"), member(2, "b"), member(3, "c")]);
         let normal = |index, term| Entry { index, term, ..Entry::default() };
-        entries.extend([normal(4, 2), normal(5, 2), normal(6, 2), normal(7, 3)]);
+        let change = Entry { index: 6, term: 2, ..entries[0].clone() };
+        entries.extend([normal(4, 2), normal(5, 2), change, normal(7, 3)]);
         let hard_state = HardState { term: 3, vote: 2, commit: 4 };
         let forced = force_new_cluster(
             NodeId(2),
@@ -215,7 +216,8 @@ mod tests {
         let normal = |index| Entry { index, term: 2, ..Entry::default() };
         let change = Entry { index: 5, term: 2, ..entries[0].clone() };
         entries.extend([normal(3), normal(4), change, normal(6)]);
-        let (state, none) = (HardState { term: 2, vote: 1, commit: 2 }, ConfState::default());
+        // The member has seen a later term since.
+        let (state, none) = (HardState { term: 3, vote: 1, commit: 2 }, ConfState::default());
         let forced = force_new_cluster(NodeId(1), state, LogIndex(0), entries, &none, LogIndex(0));
         assert_eq!((forced.kept.len(), forced.hard_state.commit), (4, 5));
     }

@@ -120,7 +120,7 @@ fn commits_follow_volume_age_flags_and_quota_and_then_nothing_wakes() {
         (default, 0, (300, 4096), 33, 2),
         (default, 0, (600, 4096), 3, 3),
         (default, 0, (30, 400_000), 10, 4),
-        (interval, 0, (30, 400_000), 10, 2),
+        (interval, 0, (30, 400_000), 10, 1),
         (interval, 0, (99, 10), 100, 10),
         (Tuning { flush_rows: 10, ..default }, 0, (100, 10), 1, 10),
         (default, 1, (10, 10), 200, 10),

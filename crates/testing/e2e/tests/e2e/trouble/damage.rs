@@ -172,8 +172,9 @@ fn one_damaged_meta_page_of_two() {
 
 /// Size in bytes of the large values that fill the log.
 const LARGE_BYTES: usize = 1_400_000;
-/// Number of the large values. Together, they fill three log segments of 64 MB.
-const LARGE_COUNT: usize = 100;
+/// Number of the large values. They reach into a third log segment of 64 MB, and the last of the
+/// snapshots, which follow each other after 32 MiB, lies in the second.
+const LARGE_COUNT: usize = 94;
 
 #[test]
 fn segments_of_the_log_that_are_missing() {
@@ -190,10 +191,10 @@ fn segments_of_the_log_that_are_missing() {
     assert_eq!(etcd.terminate(), Exit::Signal(15));
     let stopped = StoppedMember { place, spec, acknowledged };
     let segments = files(&stopped.spec.data_dir().join("member/wal"), "wal");
-    assert!(segments.len() >= 3, "{segments:?}");
-    // The test removes the first, a middle or the last log segment. Without that segment, the log
-    // ends before the state of the database.
-    for missing in [0, 1, segments.len() - 1] {
+    assert_eq!(segments.len(), 3, "{segments:?}");
+    // Without the second segment the log begins after the snapshot, and without the third it ends
+    // before the state of the database.
+    for missing in [1, 2] {
         let name = segments[missing].file_name().expect("a name");
         let moved = stopped.place.directory.join("moved.wal");
         std::fs::rename(&segments[missing], &moved).expect("move segment away");
@@ -202,6 +203,8 @@ fn segments_of_the_log_that_are_missing() {
         assert_eq!(exit, Exit::Code(1), "without {name:?}: {log}");
         std::fs::rename(&moved, &segments[missing]).expect("move segment back");
     }
+    // The snapshot has made the first segment unnecessary.
+    remove(&segments[0]);
     let etcd = stopped.spec.start();
     stopped.acknowledged.assert_all_on(etcd.client());
 }
