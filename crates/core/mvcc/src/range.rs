@@ -246,13 +246,16 @@ impl RangeCursor {
         // `current_revision` of the store.
         let is_newest = self.read_revision >= store.current_revision.max(self.header_revision);
         let sees_delete = store.unfinished_delete().is_some_and(|at| at <= self.read_revision);
+        let takes_pairs = self.shape == Shape::Full
+            && matches!(self.order, Order::Natural)
+            && !self.filters.any();
         let mut last = None;
         let mut visited = 0;
         for entry in entries.by_ref().take(keys_max) {
             if sees_delete && store.is_being_deleted(entry.key()) && entry.latest().is_some() {
                 // The key only lacks its tombstone.
             } else if is_newest {
-                self.visit_newest(entry);
+                self.visit_newest(entry, takes_pairs);
             } else if let Some(position) = entry.visible_at(self.read_revision) {
                 self.visit(entry, position);
             }
@@ -361,13 +364,12 @@ impl RangeCursor {
 
     /// Visits a key at the current revision, where only the latest pair matters.
     #[inline]
-    fn visit_newest(&mut self, entry: &KeyEntry) {
+    fn visit_newest(&mut self, entry: &KeyEntry, takes_pairs: bool) {
         let Some(latest) = entry.latest() else { return };
-        let takes_all = self.shape == Shape::Full
-            && matches!(self.order, Order::Natural)
-            && !self.filters.any()
-            && !self.only_counts();
-        if takes_all && let Some(pair) = latest.whole() {
+        if takes_pairs
+            && !self.only_counts()
+            && let Some(pair) = latest.whole()
+        {
             self.count.add_one();
             self.items.push(Item { source: Source::Ready(pair.clone()), rank: 0 });
         } else {

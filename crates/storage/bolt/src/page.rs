@@ -164,21 +164,14 @@ impl Page {
         u64::from(self.header.overflow) + 1
     }
 
-    fn word(&self, at: usize) -> Result<u32, Fault> {
-        u32_at(&self.bytes, at).ok_or_else(|| Fault::new(at, "an element", "end of page"))
-    }
-
     fn span(&self, index: usize) -> Result<(u32, Span), Fault> {
         let at = HEADER_BYTES + index * ELEMENT_BYTES;
-        let (flags, at_pos) = match self.kind {
-            Kind::Leaf => (self.word(at)?, at + 4),
-            Kind::Branch => (0, at),
-        };
-        let position = self.word(at_pos)?;
-        let key_bytes = self.word(at_pos + 4)?;
-        let value_bytes = match self.kind {
-            Kind::Leaf => self.word(at_pos + 8)?,
-            Kind::Branch => 0,
+        let element = self.bytes.get(at..).and_then(<[u8]>::first_chunk::<ELEMENT_BYTES>);
+        let element = element.ok_or_else(|| Fault::new(at, "an element", "end of page"))?;
+        let word = |number: usize| u32_at(element, 4 * number).unwrap_or(0);
+        let (flags, position, key_bytes, value_bytes) = match self.kind {
+            Kind::Leaf => (word(0), word(1), word(2), word(3)),
+            Kind::Branch => (0, word(0), word(1), 0),
         };
         let start = at as u64 + u64::from(position);
         let middle = start + u64::from(key_bytes);

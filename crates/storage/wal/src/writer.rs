@@ -57,8 +57,8 @@ pub struct Wal {
     appender: Appender,
     /// Running checksum of all records, including the queued ones.
     crc: u32,
-    /// Buffer for the fields of an entry that come before its data.
-    entry_head: Vec<u8>,
+    /// Buffer for a hard state, or for the fields of an entry that come before its data.
+    fields: Vec<u8>,
     /// Bytes of records written since the log was opened.
     written: u64,
     /// Whether something was written since the last sync.
@@ -224,14 +224,17 @@ impl Wal {
     ) -> Result<(), WalError> {
         self.check_usable()?;
         for entry in entries {
-            self.entry_head.clear();
-            entry.encode_head_into(&mut self.entry_head);
-            let parts = [&self.entry_head[..], &entry.data];
+            self.fields.clear();
+            entry.encode_head_into(&mut self.fields);
+            let parts = [&self.fields[..], &entry.data];
             self.crc = record::put_record(self.appender.queue(), self.crc, Kind::Entry, &parts);
             self.last_index = entry.index;
         }
         if let Some(state) = hard_state.filter(|state| !state.is_empty()) {
-            self.put(Kind::State, &state.encode());
+            self.fields.clear();
+            state.encode_into(&mut self.fields);
+            let parts = [&self.fields[..]];
+            self.crc = record::put_record(self.appender.queue(), self.crc, Kind::State, &parts);
             self.hard_state = *state;
         }
         Ok(())
@@ -311,7 +314,7 @@ impl Wal {
             segments,
             appender,
             crc: end.crc,
-            entry_head: Vec::new(),
+            fields: Vec::new(),
             written: 0,
             dirty: false,
             metadata: end.metadata,
