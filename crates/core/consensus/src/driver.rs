@@ -206,11 +206,11 @@ impl Driver {
         self.flush_reads();
         self.observe();
         self.widen_rounds();
-        self.release_notices();
+        self.release_held();
         while !self.snapshots.is_persisting() && self.node.has_ready() {
             self.handle_ready();
             self.observe();
-            self.release_notices();
+            self.release_held();
         }
         self.record_commit();
         self.release_apply();

@@ -26,7 +26,7 @@ struct LastAppend {
 impl Outbox {
     pub(super) fn push(&mut self, mut message: Message) {
         if message.message_type == MessageType::App {
-            let bytes = message.entries.iter().map(|entry| entry.data.len() as u64).sum();
+            let bytes = entry_bytes(&message);
             let new = LastAppend { to: message.to, position: self.messages.len(), bytes };
             match self.last_appends.iter_mut().find(|last| last.to == message.to) {
                 Some(last)
@@ -47,7 +47,12 @@ impl Outbox {
     }
 }
 
-fn continues(earlier: &Message, later: &Message) -> bool {
+pub(super) fn entry_bytes(append: &Message) -> u64 {
+    append.entries.iter().map(|entry| entry.data.len() as u64).sum()
+}
+
+/// Whether the entries of `later` directly follow those of `earlier`.
+pub(super) fn continues(earlier: &Message, later: &Message) -> bool {
     earlier.term == later.term && earlier.index + earlier.entries.len() as u64 == later.index
 }
 

@@ -4,11 +4,13 @@
 //!
 //! Owns:       what a leader has told each follower and when; the notices that it holds back; what
 //!             a follower has acknowledged.
-//! Never:      changes a message. It only drops some, which the network may do too, and has raft
-//!             make them again.
+//! Never:      changes a message. It only drops or delays some, which the network may do too, and
+//!             has raft make them again.
 //! Invariants: a notice is held for at most [`NOTICE_DELAY_MAX`], and not at all from a follower
 //!             that waits for it; a follower hears from its leader at least every 1.5 ticks.
 //! Source:     docs/decisions/0065.
+
+mod turns;
 
 use super::*;
 use proto::raftpb::MessageType;
@@ -44,6 +46,7 @@ struct Follower {
     commits_on_read: bool,
     /// How many more heartbeats appends may replace.
     heartbeats_to_skip: u8,
+    turn: turns::Turn,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -62,7 +65,6 @@ struct Moment {
     recent: Duration,
     commit: u64,
     last_index: u64,
-    /// Whether another append is likely within [`NOTICE_DELAY_MAX`].
     is_busy: bool,
 }
 
@@ -75,11 +77,16 @@ impl Pacing {
         self.appended = Some((now, self.appended.map_or(PAUSE_MAX, average)));
     }
 
-    /// Returns when the first held notice is due.
+    /// Whether another append is likely within [`NOTICE_DELAY_MAX`].
+    fn is_busy(&self) -> bool {
+        self.appended.is_some_and(|(_, pause)| pause <= NOTICE_DELAY_MAX)
+    }
+
+    /// Returns when the first held message is due.
     pub(super) fn deadline(&self) -> Option<Duration> {
         let due = |follower: &Follower| match follower.notice {
             Notice::HeldUntil(at) => Some(at),
-            Notice::None | Notice::Released => None,
+            Notice::None | Notice::Released => follower.turn.deadline(),
         };
         self.followers.values().filter_map(due).min()
     }
@@ -123,6 +130,7 @@ impl Follower {
         let told = match message.message_type {
             MessageType::App => {
                 (self.appended_at, self.notice) = (Some(moment.now), Notice::None);
+                self.turn.note_sent(message, moment.now);
                 message.commit.min(message.index + message.entries.len() as u64)
             }
             MessageType::Heartbeat => message.commit,
@@ -141,8 +149,13 @@ impl Follower {
 }
 
 impl Driver {
-    /// Drops those of a leader's messages that are not needed, or not yet.
+    /// Takes out those of a leader's messages that are not needed, or not yet.
     pub(super) fn pace(&mut self, messages: &mut Vec<Message>) {
+        self.take_turns(messages);
+        self.drop_needless(messages);
+    }
+
+    fn drop_needless(&mut self, messages: &mut Vec<Message>) {
         let Some(tick) = self.tick_length else { return };
         let (raft, may_hold) = (&self.node.raft, self.may_hold_back());
         let moment = Moment {
@@ -150,7 +163,7 @@ impl Driver {
             recent: tick / 2,
             commit: raft.raft_log.committed,
             last_index: raft.raft_log.last_index(),
-            is_busy: self.pacing.appended.is_some_and(|(_, pause)| pause <= NOTICE_DELAY_MAX),
+            is_busy: self.pacing.is_busy(),
         };
         messages.retain(|message| {
             let Some(progress) = raft.prs().get(message.to) else { return true };
@@ -169,8 +182,14 @@ impl Driver {
         !self.is_stopping && raft.lead_transferee.is_none() && !raft.has_pending_conf()
     }
 
-    /// Has raft make the notices again that may be held no longer.
-    pub(super) fn release_notices(&mut self) {
+    /// Sends the appends that may be held no longer, and has raft make such notices again.
+    pub(super) fn release_held(&mut self) {
+        let mut appends = Vec::new();
+        self.end_waiting(0, &mut appends);
+        if !appends.is_empty() {
+            self.drop_needless(&mut appends);
+            self.send(appends);
+        }
         let may_hold = self.may_hold_back();
         for (&id, follower) in &mut self.pacing.followers {
             let Notice::HeldUntil(at) = follower.notice else { continue };
@@ -194,6 +213,7 @@ impl Driver {
         if let Some(follower) = self.pacing.followers.get_mut(&message.from) {
             // Only raft-rs puts its commit index into an acknowledgement.
             follower.commits_on_read = message.commit > 0;
+            follower.turn.note_acknowledged(message.index, self.now);
         }
         self.deliver(message);
     }

@@ -263,7 +263,7 @@ impl Driver {
         late
     }
 
-    fn send(&mut self, mut messages: Vec<Message>) {
+    pub(super) fn send(&mut self, mut messages: Vec<Message>) {
         if messages.is_empty() {
             return;
         }

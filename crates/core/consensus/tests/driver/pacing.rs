@@ -69,6 +69,13 @@ impl Timed {
         self.cost(|net| net.read(id, request))
     }
 
+    /// Returns the follower that has the last entry, and the one that waits for it.
+    fn turns(&mut self) -> (u64, u64) {
+        let [two, three] = [2, 3].map(|id| self.net.peer(id).driver.status().last_index);
+        assert_ne!(two, three);
+        if two > three { (2, 3) } else { (3, 2) }
+    }
+
     fn is_current(&mut self, id: u64) -> bool {
         self.net.peer(id).applied == self.net.peer(1).applied
     }
@@ -76,12 +83,20 @@ impl Timed {
 
 #[test]
 fn messages_and_log_writes_of_a_get_and_an_update() {
-    // The pause between requests in ms, the member that gets them, and the messages of an update.
-    for (pause, id, messages) in [(33, 1, 6), (33, 2, 7), (3, 1, 4), (3, 2, 6)] {
+    // The pause between requests in ms, the members that get them in turn, and the cost of three.
+    for (pause, ids, expected) in [
+        (33, [1, 1, 1], (24, 9)),
+        (33, [2, 2, 2], (27, 9)),
+        (3, [1, 1, 1], (12, 6)),
+        (3, [2, 2, 2], (20, 7)),
+        (3, [1, 2, 3], (18, 7)),
+    ] {
         let mut timed = Timed::new(&[1, 2, 3]);
-        let costs = (0..20).map(|_| [timed.wait(pause), timed.get(id), timed.update(id)]);
-        assert_eq!(Vec::from_iter(costs)[19], [(0, 0), (2, 0), (messages, 3)], "{pause} {id}");
-        assert!(timed.is_current(id) && timed.net.read_floor.is_empty());
+        let mut three = || ids.map(|id| [timed.wait(pause), timed.get(id), timed.update(id)]);
+        let costs = Vec::from_iter((0..10).map(|_| three()))[9];
+        let sum = costs.as_flattened().iter().fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1));
+        assert_eq!(sum, expected, "{pause} {ids:?}: {costs:?}");
+        assert!(timed.is_current(ids[2]) && timed.net.read_floor.is_empty());
     }
 }
 
@@ -95,28 +110,78 @@ fn a_sole_member_records_the_commit_index_with_the_entry() {
 }
 
 #[test]
-fn a_commit_index_is_held_for_5_ms_at_most() {
+fn a_commit_index_is_held_for_5_ms_at_most_and_an_append_for_10() {
     let mut timed = Timed::busy();
+    let (asked, spare) = timed.turns();
     assert_eq!(timed.net.peer(1).driver.deadline(), Some(timed.now + Duration::from_millis(5)));
-    assert_eq!((timed.wait(4), timed.is_current(2)), ((0, 0), false));
-    assert_eq!((timed.wait(1), timed.is_current(2)), ((2, 0), true));
+    assert_eq!((timed.wait(4), timed.is_current(asked)), ((0, 0), false));
+    assert_eq!((timed.wait(1), timed.is_current(asked)), ((1, 0), true));
+    // The spare follower has waited for a commit index since the update before.
+    assert_eq!((timed.wait(1), timed.is_current(spare)), ((0, 0), false));
+    assert_eq!((timed.wait(1), timed.is_current(spare)), ((2, 1), true));
     assert_eq!(timed.net.peer(1).driver.deadline(), None);
 }
 
 #[test]
-fn a_follower_that_reads_learns_the_commit_index_at_once() {
+fn a_follower_that_reads_gets_what_was_held_at_once() {
     let mut timed = Timed::busy();
-    assert_eq!((timed.get(2), timed.is_current(2)), ((2, 0), true));
-    // Go's raft leaves the commit index out of an acknowledgement, and needs the notice.
-    let status = timed.net.peer(3).driver.status();
+    let (asked, spare) = timed.turns();
+    assert_eq!((timed.get(spare), timed.is_current(spare)), ((4, 1), true));
+    assert_eq!((timed.get(asked), timed.is_current(asked)), ((2, 0), true));
+}
+
+#[test]
+fn a_follower_of_go_that_reads_gets_the_commit_notice() {
+    let mut timed = Timed::busy();
+    let (from, _) = timed.turns();
+    // Go's raft leaves the commit index out of an acknowledgement.
+    let status = timed.net.peer(from).driver.status();
     let (message_type, term, index) = (MessageType::AppResp, status.term.0, status.last_index.0);
-    let of_go = Message { message_type, from: 3, to: 1, term, index, ..Message::default() };
+    let of_go = Message { message_type, from, to: 1, term, index, ..Message::default() };
     timed.net.deliver(of_go, false);
-    timed.net.read(3, 1_000);
+    timed.net.read(from, 1_000);
     let question = timed.net.wire.pop_front().unwrap();
     timed.net.deliver(question, false);
     let sent = Vec::from_iter(timed.net.wire.iter().map(|it| (it.message_type, it.commit)));
     assert_eq!(sent, [(MessageType::ReadIndexResp, 0), (MessageType::App, index)]);
+}
+
+#[test]
+fn a_silent_follower_delays_one_commit() {
+    let mut timed = Timed::busy();
+    let (_, next) = timed.turns();
+    timed.net.cut.insert(next);
+    let before = timed.net.peer(1).applied;
+    timed.update(1);
+    assert_eq!(timed.net.peer(1).applied, before);
+    timed.wait(10);
+    for committed in 1..10 {
+        assert_eq!(timed.net.peer(1).applied, before + committed);
+        timed.update(1);
+    }
+}
+
+#[test]
+fn followers_that_answer_slowly_get_each_entry_at_once() {
+    let mut timed = Timed::busy();
+    for request in 1_000..1_040 {
+        timed.net.propose(1, request, "put");
+        timed.wait(4);
+    }
+    assert_eq!(timed.update(1), (4, 3));
+}
+
+#[test]
+fn of_five_voters_two_followers_get_each_entry_at_once() {
+    let mut timed = Timed::new(&[1, 2, 3, 4, 5]);
+    let costs = Vec::from_iter((0..20).map(|_| [timed.wait(3), timed.update(1)]));
+    assert_eq!(costs[19], [(0, 0), (4, 3)]);
+}
+
+#[test]
+fn a_large_entry_waits_for_no_turn() {
+    let mut timed = Timed::busy();
+    assert_eq!(timed.cost(|net| net.propose(1, 1_000, &"v".repeat(64 * 1024))), (4, 3));
 }
 
 #[test]

@@ -1,0 +1,142 @@
+//! Lets followers take turns while appends follow each other quickly.
+//!
+//! A quorum gets each entry at once. The other voters get it with the next one, and then sync and
+//! acknowledge both together.
+//!
+//! Owns:       the append that waits for each follower; how fast each follower acknowledges.
+//! Invariants: an append waits for at most [`DELAY_MAX`], and only while a quorum that is idle and
+//!             fast has all entries; appends to one follower keep their order.
+//! Source:     docs/decisions/0065.
+
+use super::*;
+use crate::driver::flow::{continues, entry_bytes};
+
+/// Longest time for which an append waits, including the time of a notice that it replaces.
+const DELAY_MAX: Duration = Duration::from_millis(10);
+/// A follower that usually takes longer to acknowledge takes no turns: a commit, or a read on that
+/// follower, would wait too long for it.
+const ANSWER_TIME_MAX: Duration = Duration::from_millis(3);
+/// An append of this size does not wait: its bytes cost more than a message and a sync.
+const WAITING_BYTES_MAX: u64 = 64 * 1024;
+
+/// What waits for one follower, and whether others may wait while it gets an entry.
+#[derive(Default)]
+pub(super) struct Turn {
+    waiting: Option<Waiting>,
+    /// The last index of the append that is being timed, and when it was sent.
+    timed: Option<(u64, Duration)>,
+    /// Moving average of the time from an append to its acknowledgement.
+    answer_time: Duration,
+}
+
+struct Waiting {
+    append: Message,
+    bytes: u64,
+    until: Duration,
+}
+
+impl Turn {
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        self.waiting.as_ref().map(|waiting| waiting.until)
+    }
+
+    pub(super) fn note_sent(&mut self, append: &Message, now: Duration) {
+        if let Some(last) = append.entries.last() {
+            self.timed.get_or_insert((last.index, now));
+        }
+    }
+
+    pub(super) fn note_acknowledged(&mut self, index: u64, now: Duration) {
+        if let Some((_, sent)) = self.timed.take_if(|(timed, _)| *timed <= index) {
+            // A single slow answer must not make the follower look slow.
+            let took = now.saturating_sub(sent).min(2 * ANSWER_TIME_MAX);
+            self.answer_time = (7 * self.answer_time + took) / 8;
+        }
+    }
+
+    /// Whether the follower is likely to acknowledge the waiting append well before the others
+    /// would get theirs.
+    fn is_fast(&self, progress: &Progress) -> bool {
+        let is_idle = self.waiting.as_ref().is_some_and(|it| it.append.index <= progress.matched);
+        is_idle && self.answer_time <= ANSWER_TIME_MAX
+    }
+}
+
+impl Follower {
+    /// Adds an append to the waiting one. If that one is full or ends elsewhere, the new one takes
+    /// its place, and that one is returned.
+    fn keep_waiting(&mut self, mut append: Message, now: Duration) -> Option<Message> {
+        let bytes = entry_bytes(&append);
+        if let Some(waiting) = &mut self.turn.waiting
+            && waiting.bytes < WAITING_BYTES_MAX
+            && continues(&waiting.append, &append)
+        {
+            waiting.append.entries.append(&mut append.entries);
+            waiting.append.commit = append.commit;
+            waiting.bytes += bytes;
+            return None;
+        }
+        let until = match std::mem::take(&mut self.notice) {
+            Notice::None => now + DELAY_MAX,
+            Notice::HeldUntil(at) => at - NOTICE_DELAY_MAX + DELAY_MAX,
+            Notice::Released => now,
+        };
+        self.turn.waiting.replace(Waiting { append, bytes, until }).map(|earlier| earlier.append)
+    }
+
+    fn is_due(&self, progress: &Progress, now: Duration) -> bool {
+        self.turn.waiting.as_ref().is_some_and(|Waiting { bytes, until, .. }| {
+            *until <= now
+                || self.told < self.waits_for
+                || progress.state != ProgressState::Replicate
+                || self.turn.answer_time > ANSWER_TIME_MAX
+                || *bytes >= WAITING_BYTES_MAX
+        })
+    }
+}
+
+impl Driver {
+    /// Takes out the appends that can wait, and puts in those whose turn has come.
+    pub(super) fn take_turns(&mut self, messages: &mut Vec<Message>) {
+        let raft = &self.node.raft;
+        let (voters, now) = (raft.prs().conf().voters(), self.now);
+        let may_begin = self.pacing.is_busy() && self.may_hold_back();
+        let followers = &mut self.pacing.followers;
+        let mut has_new_entries = false;
+        messages.retain_mut(|message| {
+            let Some(follower) = followers.get_mut(&message.to) else { return true };
+            let begins = may_begin && !message.entries.is_empty() && voters.contains(message.to);
+            let waits = begins || follower.turn.waiting.is_some();
+            if message.message_type != MessageType::App || !waits {
+                return true;
+            }
+            has_new_entries |= !message.entries.is_empty();
+            let earlier = follower.keep_waiting(std::mem::take(message), now);
+            earlier.map(|earlier| *message = earlier).is_some()
+        });
+        let fast_needed = if has_new_entries { voters.ids().len() / 2 } else { 0 };
+        self.end_waiting(fast_needed, messages);
+    }
+
+    /// Adds the waiting appends that are due to `messages`. Then adds those that have waited
+    /// longest, until `fast_needed` fast followers are among their receivers.
+    pub(super) fn end_waiting(&mut self, mut fast_needed: usize, messages: &mut Vec<Message>) {
+        let (may_hold, now, progresses) = (self.may_hold_back(), self.now, self.node.raft.prs());
+        loop {
+            let waiting = self.pacing.followers.iter_mut().filter_map(|(id, follower)| {
+                let (progress, index) =
+                    (progresses.get(*id)?, follower.turn.waiting.as_ref()?.append.index);
+                let can_wait = may_hold && !follower.is_due(progress, now);
+                Some(((can_wait, index), follower.turn.is_fast(progress), follower))
+            });
+            let Some(((can_wait, _), is_fast, follower)) = waiting.min_by_key(|it| it.0) else {
+                return;
+            };
+            if can_wait && fast_needed == 0 {
+                return;
+            }
+            fast_needed = fast_needed.saturating_sub(usize::from(is_fast));
+            messages.extend(follower.turn.waiting.take().map(|waiting| waiting.append));
+        }
+    }
+}
