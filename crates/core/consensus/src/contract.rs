@@ -7,6 +7,7 @@
 //!             `must_sync`).
 //! Source:     raft-library.md 3.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -53,6 +54,16 @@ impl Default for ByteLimits {
             in_flight_bytes: limits::RAFT_INFLIGHT_MAX_BYTES,
         }
     }
+}
+
+/// What a leader must know to hold messages back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Delays {
+    /// The time between two ticks.
+    pub tick: Duration,
+    /// The number of pauses between appends whose average says whether a message can wait for the
+    /// next append. A burst of fewer appends is replicated without delay.
+    pub averaged_pauses: NonZeroU32,
 }
 
 /// The state that a member recovers from disk when it starts.

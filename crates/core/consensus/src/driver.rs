@@ -27,7 +27,7 @@ use crate::jitter::Jitter;
 use crate::log::MemoryLog;
 use crate::reads::ReadRounds;
 use crate::translate;
-use crate::{ByteLimits, Effect, Input, Options, Recovered, Role, StartError, Status};
+use crate::{ByteLimits, Delays, Effect, Input, Options, Recovered, Role, StartError, Status};
 
 mod acknowledged;
 mod client_requests;
@@ -90,8 +90,8 @@ pub struct Driver {
     far_behind: Vec<u64>,
     /// The followers with an unanswered [`Effect::Fetch`].
     fetching: BTreeSet<u64>,
-    /// The time between two ticks; `None` while no message may be delayed.
-    tick_length: Option<Duration>,
+    /// `None` while no message may be delayed.
+    delays: Option<Delays>,
     now: Duration,
     is_stopping: bool,
     pacing: pacing::Pacing,
@@ -124,8 +124,8 @@ impl Driver {
 
     /// Lets a leader hold messages back that a later one may replace. From now on the caller must
     /// report [`Input::Time`] before other inputs, and drain at each [`Driver::deadline`].
-    pub fn allow_delays(&mut self, tick_length: Duration) {
-        self.tick_length = Some(tick_length);
+    pub fn allow_delays(&mut self, delays: Delays) {
+        self.delays = Some(delays);
     }
 
     /// Returns the [`Input::Time`] at which a message that is held back must be sent.

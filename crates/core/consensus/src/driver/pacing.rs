@@ -12,13 +12,16 @@
 
 mod turns;
 
+use std::num::NonZeroU32;
+
 use super::*;
 use proto::raftpb::MessageType;
 use raft::{Progress, ProgressState};
 
 /// Longest time for which a commit notice waits for the next append to take its place.
 const NOTICE_DELAY_MAX: Duration = Duration::from_millis(5);
-/// A longer pause between two appends counts as this long, so that it is soon forgotten.
+/// The average pause between two appends counts as at most this long. One longer pause ends the
+/// holding back for the append that follows it.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// Limit for the heartbeats in a row that appends replace. The transport of a follower learns from
 /// heartbeats whose machine it must watch.
@@ -30,6 +33,8 @@ pub(super) struct Pacing {
     followers: BTreeMap<u64, Follower>,
     /// When the leader last appended entries, and the moving average of the pauses before that.
     appended: Option<(Duration, Duration)>,
+    /// Whether another append is likely within [`NOTICE_DELAY_MAX`].
+    is_busy: bool,
     /// The highest index that this member has acknowledged as a follower.
     acknowledged: u64,
 }
@@ -69,17 +74,13 @@ struct Moment {
 }
 
 impl Pacing {
-    /// Records that the leader has appended entries.
-    pub(super) fn note_append(&mut self, now: Duration) {
-        let average = |(before, usual): (Duration, Duration)| {
-            (3 * usual + now.saturating_sub(before).min(PAUSE_MAX)) / 4
-        };
-        self.appended = Some((now, self.appended.map_or(PAUSE_MAX, average)));
-    }
-
-    /// Whether another append is likely within [`NOTICE_DELAY_MAX`].
-    fn is_busy(&self) -> bool {
-        self.appended.is_some_and(|(_, pause)| pause <= NOTICE_DELAY_MAX)
+    /// Records that the leader has appended entries. The average is over about `pauses` pauses.
+    pub(super) fn note_append(&mut self, now: Duration, pauses: NonZeroU32) {
+        let (before, usual) = self.appended.unwrap_or((Duration::ZERO, PAUSE_MAX));
+        let pause = now.saturating_sub(before);
+        let usual = (((pauses.get() - 1) * usual + pause) / pauses.get()).min(PAUSE_MAX);
+        self.appended = Some((now, usual));
+        self.is_busy = usual <= NOTICE_DELAY_MAX && pause <= PAUSE_MAX;
     }
 
     /// Returns when the first held message is due.
@@ -156,14 +157,14 @@ impl Driver {
     }
 
     fn drop_needless(&mut self, messages: &mut Vec<Message>) {
-        let Some(tick) = self.tick_length else { return };
+        let Some(Delays { tick, .. }) = self.delays else { return };
         let (raft, may_hold) = (&self.node.raft, self.may_hold_back());
         let moment = Moment {
             now: self.now,
             recent: tick / 2,
             commit: raft.raft_log.committed,
             last_index: raft.raft_log.last_index(),
-            is_busy: self.pacing.is_busy(),
+            is_busy: self.pacing.is_busy,
         };
         messages.retain(|message| {
             let Some(progress) = raft.prs().get(message.to) else { return true };

@@ -88,7 +88,7 @@ impl Driver {
         let (queued, pending) = (self.node.raft.msgs.len(), self.node.raft.pending_read_count());
         self.deliver(request);
         let (raft, rounds) = (&mut self.node.raft, &mut self.read_quorum);
-        if self.tick_length.is_none() || raft.pending_read_count() <= pending {
+        if self.delays.is_none() || raft.pending_read_count() <= pending {
             return;
         }
         rounds.keep(pending);

@@ -214,8 +214,8 @@ impl Driver {
         }
         self.node.mut_store().append(&entries);
         if self.leads() {
-            if !entries.is_empty() && self.tick_length.is_some() {
-                self.pacing.note_append(self.now);
+            if let Some(delays) = self.delays.filter(|_| !entries.is_empty()) {
+                self.pacing.note_append(self.now, delays.averaged_pauses);
             }
             self.limit_appends_in_flight();
         }

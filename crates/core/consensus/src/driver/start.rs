@@ -63,7 +63,7 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         limits: ByteLimits::default(),
         far_behind: Vec::new(),
         fetching: BTreeSet::new(),
-        tick_length: None,
+        delays: None,
         now: Duration::ZERO,
         is_stopping: false,
         pacing: pacing::Pacing::default(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use consensus::Input;
+use consensus::{Delays, Input};
 use proto::raftpb::{ConfChangeType, Message, MessageType};
 use types::NodeId;
 
@@ -19,8 +19,13 @@ struct Timed {
 
 impl Timed {
     fn new(ids: &[u64]) -> Self {
+        Self::averaging(ids, 4)
+    }
+
+    fn averaging(ids: &[u64], pauses: u32) -> Self {
         let mut net = Net::founded(ids, 5);
-        net.peers.values_mut().for_each(|peer| peer.driver.allow_delays(TICK));
+        let delays = Delays { tick: TICK, averaged_pauses: pauses.try_into().unwrap() };
+        net.peers.values_mut().for_each(|peer| peer.driver.allow_delays(delays));
         net.elect(1);
         net.tick(1);
         let mut timed = Self { net, now: Duration::ZERO, requests: 0 };
@@ -83,21 +88,35 @@ impl Timed {
 
 #[test]
 fn messages_and_log_writes_of_a_get_and_an_update() {
-    // The pause between requests in ms, the members that get them in turn, and the cost of three.
+    // The pause between requests in ms, the members that get them in turn, and the cost of twelve.
     for (pause, ids, expected) in [
-        (33, [1, 1, 1], (24, 9)),
-        (33, [2, 2, 2], (27, 9)),
-        (3, [1, 1, 1], (12, 6)),
-        (3, [2, 2, 2], (20, 7)),
-        (3, [1, 2, 3], (18, 7)),
+        (33, [1, 1, 1], (96, 36)),
+        (33, [2, 2, 2], (108, 36)),
+        (3, [1, 1, 1], (48, 24)),
+        (3, [2, 2, 2], (78, 27)),
+        (3, [1, 2, 3], (72, 28)),
     ] {
         let mut timed = Timed::new(&[1, 2, 3]);
-        let mut three = || ids.map(|id| [timed.wait(pause), timed.get(id), timed.update(id)]);
-        let costs = Vec::from_iter((0..10).map(|_| three()))[9];
-        let sum = costs.as_flattened().iter().fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1));
-        assert_eq!(sum, expected, "{pause} {ids:?}: {costs:?}");
+        let requests = ids.into_iter().cycle().take(36);
+        let costs = requests.flat_map(|id| [timed.wait(pause), timed.get(id), timed.update(id)]);
+        let sum = Vec::from_iter(costs)[72..].iter().fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1));
+        assert_eq!(sum, expected, "{pause} {ids:?}");
         assert!(timed.is_current(ids[2]) && timed.net.read_floor.is_empty());
     }
+}
+
+#[test]
+fn only_a_lasting_load_is_held_back_and_a_pause_ends_that() {
+    let mut timed = Timed::averaging(&[1, 2, 3], 256);
+    let mut reaches_all = |pause| {
+        timed.wait(pause);
+        timed.update(1);
+        timed.is_current(2) && timed.is_current(3)
+    };
+    assert!((0..350).all(|_| reaches_all(0)));
+    assert!(!(0..650).map(|_| reaches_all(1)).skip(50).any(|it| it));
+    assert_eq!([21, 1].map(&mut reaches_all), [true, false]);
+    assert_eq!([1_500, 1].map(&mut reaches_all), [true, true]);
 }
 
 #[test]
@@ -190,7 +209,9 @@ fn a_leader_that_stops_or_hands_over_holds_nothing_back() {
         let mut timed = Timed::busy();
         timed.net.step(1, input);
         let commit = timed.net.peer(1).applied;
-        assert_eq!(timed.net.wire.iter().filter(|it| it.commit == commit).count(), 2);
+        let is_told = |id| timed.net.wire.iter().any(|it| (it.to, it.commit) == (id, commit));
+        assert!(is_told(2) && is_told(3));
+        assert_eq!(timed.net.peer(1).driver.deadline(), None);
     }
 }
 

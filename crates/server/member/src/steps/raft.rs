@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use backend::View;
-use consensus::{Driver, Effect, Input, RejectReason, Role};
+use consensus::{Delays, Driver, Effect, Input, RejectReason, Role};
 use proto::raftpb;
 use types::{EtcdError, LogIndex, NodeId};
 use wal::WalSnapshot;
@@ -134,7 +134,7 @@ impl Raft {
     pub(super) fn new(shared: &Arc<Shared>, waiters: RaftEnd, mut driver: Driver) -> Self {
         let (now, tick) = (shared.clock.now(), shared.options.timing.tick);
         driver.set_limits(shared.memory().raft);
-        driver.allow_delays(tick);
+        driver.allow_delays(Delays { tick, averaged_pauses: shared.tuning.averaged_pauses });
         let retention = Retention {
             catch_up: shared.tuning.follower_catch_up,
             entries: shared.options.snapshot_count,

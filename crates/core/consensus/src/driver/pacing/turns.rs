@@ -100,7 +100,7 @@ impl Driver {
     pub(super) fn take_turns(&mut self, messages: &mut Vec<Message>) {
         let raft = &self.node.raft;
         let (voters, now) = (raft.prs().conf().voters(), self.now);
-        let may_begin = self.pacing.is_busy() && self.may_hold_back();
+        let may_begin = self.pacing.is_busy && self.may_hold_back();
         let followers = &mut self.pacing.followers;
         let mut has_new_entries = false;
         messages.retain_mut(|message| {
