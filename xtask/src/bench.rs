@@ -1,4 +1,4 @@
-//! Builds the programs and `bench` with profile `dist`, as for a release, and compares servers.
+//! Builds the programs and `bench` as README does, and compares servers.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let build = Command::new(&cargo)
-        .args(["build", "--quiet", "--profile", "dist"])
+        .args(["build", "--quiet", "--release"])
         .args(["--bin", "etcd", "--bin", "etcdctl", "--bin", "bench"])
         .current_dir(crate::workspace())
         .status()
@@ -19,7 +19,7 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     // The command runs in the current directory of the user, because relative paths among the
     // arguments refer to it.
     let status = Command::new(cargo)
-        .args(["run", "--quiet", "--profile", "dist", "--package", "bench", "--bin", "bench", "--"])
+        .args(["run", "--quiet", "--release", "--package", "bench", "--bin", "bench", "--"])
         .arg("compare")
         .args(arguments)
         .status()

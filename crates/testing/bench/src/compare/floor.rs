@@ -13,7 +13,7 @@ use tokio::sync::{Mutex, oneshot, watch};
 
 use super::certificates::{Certificates, Stream};
 use super::child::Running;
-use super::real::{MEMBERS, PATIENCE, Requests, Window};
+use super::real::{AFFINITY, MEMBERS, PATIENCE, Requests, Window};
 use super::run::Run;
 use crate::floor::wire::{Kind, Message};
 use crate::numbers::size;
@@ -34,7 +34,7 @@ pub(super) fn measure(run: &Run, rate: u32) -> Result<Window> {
     let start = |host: &Ipv4Addr| {
         let mut command = Command::new(&run.generator);
         command.args(["floor-member", &host.to_string(), &hosts[0].to_string()]).arg(&directory);
-        Running::start("the floor", run.server_affinity(), command, &directory.join("log"), None)
+        Running::start("the floor", AFFINITY, command, &directory.join("log"), None)
     };
     let members = hosts.iter().map(start).collect::<Result<Vec<_>>>()?;
     let pids: Vec<u32> = members.iter().map(Running::id).collect();

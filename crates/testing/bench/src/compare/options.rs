@@ -15,7 +15,8 @@ usage: cargo xtask bench [OPTION]...     (builds the programs in release mode)
 
 Starts etch and each baseline with the same flags and with fsync, runs the same loads on them in
 turn, prints a table of medians and ratios, and writes compare.json. The generator and the servers
-have a CPU core each. Exits with an error if a request failed.
+have a CPU core each, but in the groups real and kubernetes the servers may use all cores. Exits with
+an error if a request failed.
 
   --baseline PATH    a Go etcd server to compare with, such as /usr/bin/etcd. May be repeated;
                      the better one counts. Without it, only etch is measured. With another etch

@@ -16,6 +16,7 @@ use super::figures::Figure;
 use super::floor;
 use super::latencies::Latencies;
 use super::meter::Meter;
+use super::pin::Affinity;
 use super::results::Sample;
 use super::rows::Work;
 use super::run::{self, Measured, Run};
@@ -25,11 +26,14 @@ use crate::numbers::{float, whole};
 
 /// Number of members of the cluster.
 pub(super) const MEMBERS: usize = 3;
+/// Members may use all cores, as on a machine of their own. One core would be full at 300 requests a
+/// second, and would hide what it costs to wake a thread on another.
+pub(super) const AFFINITY: Affinity = Affinity::Anywhere;
 /// An idle cluster is steady, so its window is this many times shorter.
 const IDLE_DIVISOR: u32 = 3;
-/// CPU time in ms per second from which requests queue. They then share wake-ups and syncs, which
-/// lowers the CPU time per request and raises the latency.
-const CROWDED_MS_PER_SECOND: f64 = 700.0;
+/// CPU time in ms per second and core from which requests queue. They then share wake-ups and syncs,
+/// which lowers the CPU time per request and raises the latency.
+const CROWDED_MS_PER_SECOND: f64 = 600.0;
 /// Maximum time for a request, and for the last events.
 pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -99,7 +103,7 @@ pub(super) fn on_cluster(
 ) -> Result<Sample> {
     let label = &run.contenders[place].label;
     let settings = Settings { tls: true, ..Settings::default() };
-    let mut cluster = run.found_one(place, "real", MEMBERS, settings, run.server_affinity())?;
+    let mut cluster = run.found_one(place, "real", MEMBERS, settings, AFFINITY)?;
     let window = match load(&cluster) {
         Ok(window) => window,
         Err(error) => return Ok(Sample::of_error(label, &error)),
@@ -153,8 +157,9 @@ impl Window {
             let warning = self.meter.device(self.requests, &mut self.figures);
             notes.extend(warning.map(|warning| format!("{label}: {warning}")));
         }
-        if self.figures.get(&Figure::CpuMsPerSecond).is_some_and(|ms| *ms > CROWDED_MS_PER_SECOND) {
-            notes.push(format!("{label}: the core was nearly full, so requests queued"));
+        let crowded = CROWDED_MS_PER_SECOND * float(run.cores.count as u64);
+        if self.figures.get(&Figure::CpuMsPerSecond).is_some_and(|ms| *ms > crowded) {
+            notes.push(format!("{label}: the cores were nearly full, so requests queued"));
         }
         let sample = Sample { figures: self.figures, failed: 0 };
         run.say(&format!("{label}: {}", sample.line()));
