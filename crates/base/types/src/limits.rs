@@ -129,7 +129,8 @@ pub const WATCH_CATCH_UP_WATCHERS: usize = 512;
 /// Number of the latest revisions that are kept in memory for watchers that are slightly behind.
 /// Older revisions are read from the database.
 pub const WATCH_RECENT_REVISIONS: usize = 4096;
-/// Maximum size in bytes of the latest revisions that are kept in memory for watchers.
+/// Maximum size in bytes of the latest revisions that are kept in memory while a watcher is behind.
+/// Otherwise far fewer are kept.
 pub const WATCH_RECENT_BYTES: usize = 16 * 1024 * 1024;
 /// Maximum number of applied revisions that wait to be sent to watchers. Above it, all watchers get
 /// their events from the stored history instead.
