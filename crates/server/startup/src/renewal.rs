@@ -21,7 +21,7 @@ const DAY_SECONDS: f64 = 86_400.0;
 /// From so many days before a certificate expires, there is a warning every day.
 const WARN_DAYS: f64 = 30.0;
 
-/// The files of all TLS settings. One thread looks at them, because that blocks, and because a task
+/// The files of all TLS settings, and the keys of tokens. One thread looks at them, because that blocks, and because a task
 /// would wake several threads each time.
 static FILES: LazyLock<Files> = LazyLock::new(|| {
     if let Err(error) = std::thread::Builder::new().name("tls-files".into()).spawn(watch_files) {
@@ -154,14 +154,4 @@ fn watch_files() {
 fn stamp(path: &Path) -> Stamp {
     let data = std::fs::metadata(path);
     data.map(|it| (it.ino(), it.len(), it.ctime(), it.ctime_nsec())).unwrap_or_default()
-}
-
-/// Repeats a check of files until the runtime ends.
-pub(crate) fn regularly<F: Future + Send>(mut check: impl FnMut() -> F + Send + 'static) {
-    tokio::spawn(async move {
-        loop {
-            tokio::time::sleep(INTERVAL).await;
-            check().await;
-        }
-    });
 }
