@@ -135,10 +135,10 @@ impl Follower {
                 message.commit.min(message.index + message.entries.len() as u64)
             }
             MessageType::Heartbeat => message.commit,
-            MessageType::ReadIndexResp => {
-                self.waits_for = self.waits_for.max(message.index);
-                let commits = self.commits_on_read && progress.matched >= message.index;
-                if commits { message.index } else { 0 }
+            MessageType::ReadIndexResp
+                if self.commits_on_read && progress.matched >= message.index =>
+            {
+                message.index
             }
             _ => return,
         };
@@ -152,6 +152,12 @@ impl Follower {
 impl Driver {
     /// Takes out those of a leader's messages that are not needed, or not yet.
     pub(super) fn pace(&mut self, messages: &mut Vec<Message>) {
+        // What a read needs leaves with its index, so that the follower wakes once for both.
+        for answer in messages.iter().filter(|it| it.message_type == MessageType::ReadIndexResp) {
+            if let Some(follower) = self.pacing.followers.get_mut(&answer.to) {
+                follower.waits_for = follower.waits_for.max(answer.index);
+            }
+        }
         self.take_turns(messages);
         self.drop_needless(messages);
     }

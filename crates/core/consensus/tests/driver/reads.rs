@@ -53,6 +53,24 @@ fn reads_before_the_first_commit_wait_for_it() {
 }
 
 #[test]
+fn a_follower_that_has_acknowledged_waits_for_the_first_commit_too() {
+    let mut net = Net::founded(&[1, 2, 3], 5);
+    net.slow_disks.extend([2, 3]);
+    net.step(1, Input::Campaign);
+    net.settle();
+    net.slow_disks = [1, 3].into();
+    net.settle();
+    let status = net.peer(1).driver.status();
+    assert!(status.progress[1].1.matched == status.last_index && status.commit < status.last_index);
+    net.read(2, 1);
+    net.settle();
+    assert!(net.seen.reads.is_empty(), "the leader's commit index may be too low");
+    net.slow_disks.clear();
+    net.settle();
+    assert_eq!(net.seen.reads.len(), 1);
+}
+
+#[test]
 fn lost_rounds_are_sent_again() {
     let mut net = Net::founded(&[1, 2, 3], 5);
     net.elect(1);
