@@ -112,8 +112,31 @@ pub(crate) fn open_listed(
     listed.iter().map(open).collect()
 }
 
+/// Opens and reads the log after the snapshot `start`. `claim` gets the segments before they are
+/// read.
+pub(crate) fn open_and_replay(
+    disk: &dyn Disk,
+    dir: &Path,
+    start: &WalSnapshot,
+    mode: OpenMode,
+    claim: impl Fn(&[Segment]) -> Result<(), WalError>,
+) -> Result<(Vec<Segment>, Replay, End), WalError> {
+    let read = |segments: Vec<Segment>| {
+        claim(&segments)?;
+        replay(dir, &segments, start).map(|(replay, end)| (segments, replay, end))
+    };
+    match read(open_segments(disk, dir, start.index, mode)?) {
+        // The record can be in an earlier segment: a crash interrupted the installation of a
+        // received snapshot, and the member then got the entries up to its index instead.
+        Err(WalError::SnapshotNotFound { .. }) => {
+            read(open_listed(disk, dir, &list_segments(disk, dir)?, mode)?)
+        }
+        result => result,
+    }
+}
+
 /// Restores the state of a member from the log after the snapshot `start`.
-pub(crate) fn replay(
+fn replay(
     dir: &Path,
     segments: &[Segment],
     start: &WalSnapshot,

@@ -157,12 +157,12 @@ impl Wal {
         start: WalSnapshot,
         options: Options,
     ) -> Result<(Self, Replay), WalError> {
-        let segments = replay::open_segments(&*disk, dir, start.index, OpenMode::ReadWrite)?;
-        for segment in &segments {
-            lock(&segment.file, &segment.path)?;
-        }
-        remove_stale_next_segments(&*disk, dir)?;
-        let (mut replay, end) = replay::replay(dir, &segments, &start)?;
+        let claim = |segments: &[Segment]| {
+            segments.iter().try_for_each(|segment| lock(&segment.file, &segment.path))?;
+            remove_stale_next_segments(&*disk, dir)
+        };
+        let (segments, mut replay, end) =
+            replay::open_and_replay(&*disk, dir, &start, OpenMode::ReadWrite, claim)?;
         let tail = segments.last().expect("at least one segment was opened");
         if end.tail != Tail::Clean {
             keep_broken_copy(&*disk, tail)?;
@@ -182,8 +182,8 @@ impl Wal {
     /// running, the error may be temporary, because the member has just deleted a segment or is
     /// writing a record; a retry then works.
     pub fn read(disk: &dyn Disk, dir: &Path, start: WalSnapshot) -> Result<Replay, WalError> {
-        let segments = replay::open_segments(disk, dir, start.index, OpenMode::Read)?;
-        replay::replay(dir, &segments, &start).map(|(replay, _)| replay)
+        let read = replay::open_and_replay(disk, dir, &start, OpenMode::Read, |_| Ok(()));
+        read.map(|(_, replay, _)| replay)
     }
 
     /// Returns the snapshot records at or below the commit index, oldest first. Takes no lock and

@@ -128,6 +128,27 @@ fn opening_at_a_snapshot_skips_what_is_before() {
     assert_eq!(replay.entries.len(), 5);
 }
 
+/// A crash can keep the record of a received snapshot and lose its commit index. The member then
+/// gets the entries instead, and the record becomes valid when they are committed.
+#[test]
+fn a_snapshot_record_is_found_in_a_segment_before_its_entry() {
+    let sim = fresh(1);
+    let mut wal = filled(&sim, 2);
+    wal.save_snapshot(&snapshot(20, 1)).unwrap();
+    drop(wal);
+    let (mut wal, _) = open(&sim, SMALL).unwrap();
+    for index in 3..=22 {
+        wal.append(&[entry(1, index, vec![7; 300])], Some(&state(1, 1, index))).unwrap();
+        wal.flush(true).unwrap();
+    }
+    drop(wal);
+    let read = Wal::read(&*sim.disk(), dir(), snapshot(20, 1)).unwrap();
+    let (_wal, opened) = Wal::open(sim.disk(), dir(), snapshot(20, 1), SMALL).unwrap();
+    for replay in [read, opened] {
+        assert_eq!(Vec::from_iter(replay.entries.iter().map(|entry| entry.index)), [21, 22]);
+    }
+}
+
 #[test]
 fn wrong_starts_are_refused() {
     let sim = fresh(1);
