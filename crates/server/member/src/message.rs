@@ -137,9 +137,9 @@ pub enum ApplyJob {
     Install(Box<Snapshot>),
     /// Delete those of the rows that the compaction at this revision removes; answered with
     /// [`ToCompact::Continue`].
-    CompactRows(HistoryRows, Revision),
+    CompactRows(HistoryRows, Revision, Generation),
     /// Record that the compaction at this revision is finished; answered likewise.
-    CompactFinish(Revision),
+    CompactFinish(Revision, Generation),
     /// Register watchers of the v2 tree.
     V2Watch(Vec<V2Registration>),
 }
@@ -185,12 +185,20 @@ pub enum ToSnapshots {
     Installed(LogIndex),
 }
 
+/// The number of snapshots that have replaced the database since the start. Apply skips the jobs of
+/// a compaction that were made for an earlier database: the new one may still have older rows, and
+/// deleting a tombstone before those would bring its key back.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Generation(pub u64);
+
 /// A message to the step that deletes compacted rows.
 pub enum ToCompact {
     /// A compaction at this revision was applied.
     Schedule(Revision),
     /// A start or a snapshot has brought this compaction, which may have deleted rows already.
     Resume(Revision),
+    /// A snapshot has replaced the database. The compaction in progress begins again.
+    Replaced(Generation),
     /// Another step has done what this one had asked for.
     Continue,
 }

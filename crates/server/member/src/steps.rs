@@ -6,6 +6,8 @@ mod apply;
 mod compact;
 mod duties;
 mod fetch;
+#[cfg(test)]
+mod fixture;
 mod flush;
 mod log;
 mod publish;

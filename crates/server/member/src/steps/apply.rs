@@ -23,7 +23,7 @@ use types::{LogIndex, Revision};
 
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
-use crate::message::{ApplyJob, HistoryRows, Message, ToApply, ToCompact, ToFlush};
+use crate::message::{ApplyJob, Generation, HistoryRows, Message, ToApply, ToCompact, ToFlush};
 use crate::shared::Shared;
 use crate::shared::history::OverlayHistory;
 use crate::shared::state::Published;
@@ -52,6 +52,7 @@ pub struct Apply {
     /// them for long.
     events: Vec<(Revision, Vec<Event>)>,
     snapshots: SnapshotTrigger,
+    generation: Generation,
     v2_watchers: V2Watchers,
     /// The last applied index for which raft was woken.
     reported: LogIndex,
@@ -135,6 +136,7 @@ impl Apply {
                 shared.memory().raft.log_bytes,
                 snapshot_index,
             ),
+            generation: Generation::default(),
             v2_watchers: V2Watchers::new(leave, shared.closing()),
             reported: LogIndex(0),
             alarm_proposed_at: None,
@@ -155,12 +157,17 @@ impl Apply {
             }
             ApplyJob::Entries(entries) => self.entries(entries, host)?,
             ApplyJob::Install(snapshot) => self.begin_install(snapshot, host),
-            ApplyJob::CompactRows(rows, at) => {
+            ApplyJob::CompactRows(.., generation) | ApplyJob::CompactFinish(_, generation)
+                if generation != self.generation =>
+            {
+                host.send(Message::Compact(ToCompact::Continue));
+            }
+            ApplyJob::CompactRows(rows, at, _) => {
                 self.compact_rows(&rows, at);
                 self.ask_for_commit(false, host);
                 host.send(Message::Compact(ToCompact::Continue));
             }
-            ApplyJob::CompactFinish(at) => {
+            ApplyJob::CompactFinish(at, _) => {
                 self.compact_finish(at);
                 host.send(Message::Compact(ToCompact::Continue));
             }

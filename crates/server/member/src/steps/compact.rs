@@ -15,7 +15,7 @@ use types::{Bucket, RevKey, Revision};
 
 use super::{Fault, Next, Step};
 use crate::host::Host;
-use crate::message::{ApplyJob, CaptureFor, HistoryRows, Message, ToCompact};
+use crate::message::{ApplyJob, CaptureFor, Generation, HistoryRows, Message, ToCompact};
 use crate::shared::Shared;
 
 /// How often a compaction checks whether the reads that it waits for have ended.
@@ -42,6 +42,7 @@ pub struct Compact {
     uncommitted_bytes: usize,
     /// Up to this revision, rows may have been deleted before they could be hashed.
     resumed: Revision,
+    generation: Generation,
 }
 
 /// What a compaction does next.
@@ -68,6 +69,7 @@ impl Compact {
             hash: None,
             uncommitted_bytes: 0,
             resumed: Revision::ZERO,
+            generation: Generation::default(),
         }
     }
 
@@ -115,7 +117,7 @@ impl Compact {
         Ok(if rows.is_empty() {
             then
         } else {
-            self.ask(host, ApplyJob::CompactRows(rows, at), then)
+            self.ask(host, ApplyJob::CompactRows(rows, at, self.generation), then)
         })
     }
 }
@@ -129,6 +131,9 @@ impl Step for Compact {
             ToCompact::Resume(revision) => {
                 self.resumed = revision;
                 self.scheduled.push_back(revision);
+            }
+            ToCompact::Replaced(generation) => {
+                (self.generation, self.stage) = (generation, Stage::CommitStart);
             }
             ToCompact::Continue => self.is_waiting = false,
         }
@@ -164,7 +169,7 @@ impl Step for Compact {
                         .compaction_hashes
                         .add(hash.reply(), is_compared && hash.is_comparable());
                 }
-                self.ask(host, ApplyJob::CompactFinish(at), Stage::CommitEnd)
+                self.ask(host, ApplyJob::CompactFinish(at, self.generation), Stage::CommitEnd)
             }
             // Otherwise a restart could resume a compaction that the client was told is done.
             Stage::CommitEnd => self.ask(host, CaptureFor::Compaction, Stage::Report),
@@ -237,6 +242,82 @@ mod tests {
     use types::Op;
 
     use super::*;
+    use crate::message::{ToApply, ToFlush};
+    use crate::steps::{Steps, fixture};
+
+    /// Commits what was applied, and returns the revisions of the rows in the database.
+    fn commit(steps: &mut Steps, host: &dyn Host) -> Vec<i64> {
+        steps.flush.receive(ToFlush::Hurry);
+        while steps.flush.run(host).unwrap() == Next::Again {}
+        let view = steps.shared.state.view();
+        let all = Batch::read(view.as_ref(), RevKey::default(), Revision(9), 9).unwrap();
+        all.rows.iter().map(|row| row.0.main.0).collect()
+    }
+
+    /// Runs the compaction until it has made a job for apply; `None` when it is over.
+    fn next_job(steps: &mut Steps, host: &fixture::Surroundings) -> Option<ToApply> {
+        loop {
+            *host.now.lock().unwrap() += Duration::from_secs(1);
+            let next = steps.compact.run(host).unwrap();
+            let sent = std::mem::take(&mut *host.sent.lock().unwrap());
+            if sent.is_empty() && next == Next::Idle {
+                return None;
+            }
+            for message in sent {
+                match message {
+                    Message::Apply(job @ ToApply::Job(_)) => return Some(job),
+                    Message::Compact(message) => steps.compact.receive(message),
+                    Message::Flush(message @ ToFlush::Capture(_)) => {
+                        steps.flush.receive(message);
+                        commit(steps, host);
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn after_a_snapshot_the_oldest_rows_are_still_deleted_first() {
+        use proto::etcdserverpb::{
+            CompactionRequest, DeleteRangeRequest, InternalRaftRequest as Request, PutRequest,
+        };
+        let tuning = crate::Tuning::default();
+        let (host, mut steps) = fixture::start(tuning, |it| it.compaction.batch_rows = 1);
+        let apply = |steps: &mut Steps, message| {
+            steps.apply.receive(message);
+            while steps.apply.run(&*host).unwrap() == Next::Again {}
+        };
+        let put = |key: &'static str| {
+            let put = Some(PutRequest { key: key.into(), ..Default::default() });
+            Request { put, ..Default::default() }
+        };
+        let delete_range = Some(DeleteRangeRequest { key: "k".into(), ..Default::default() });
+        let compaction = Some(CompactionRequest { revision: 5, ..Default::default() });
+        let delete = Request { delete_range, ..Default::default() };
+        let compact = Request { compaction, ..Default::default() };
+        for (index, request) in (1..).zip([put("k"), put("k"), delete, put("other"), compact]) {
+            apply(&mut steps, fixture::entry(index, request));
+        }
+        let first = next_job(&mut steps, &host).unwrap();
+        let received = steps.shared.state.view();
+        apply(&mut steps, first);
+        let mut job = next_job(&mut steps, &host);
+
+        // The snapshot brings back the row of the first job, and overtakes the second job.
+        let data = steps.shared.state.read().machine.v2().to_json().into();
+        let metadata = proto::raftpb::SnapshotMetadata { index: 5, term: 1, ..Default::default() };
+        let snapshot = Box::new(proto::raftpb::Snapshot { data, metadata });
+        apply(&mut steps, ToApply::Job(ApplyJob::Install(snapshot)));
+        apply(&mut steps, ToApply::Replaced(received));
+        while let Some(next) = job {
+            apply(&mut steps, next);
+            let rows = commit(&mut steps, &*host);
+            assert!([2, 3, 4, 5].ends_with(&rows), "a restart would find {rows:?}");
+            job = next_job(&mut steps, &host);
+        }
+        assert_eq!(commit(&mut steps, &*host), [5]);
+    }
 
     #[test]
     fn a_batch_of_large_rows_ends_by_its_size() {

@@ -53,6 +53,8 @@ impl Apply {
         self.snapshots.advance(index);
         host.send(Message::Snapshots(ToSnapshots::Installed(index)));
         host.send(Message::Flush(ToFlush::Resume));
+        self.generation.0 += 1;
+        host.send(Message::Compact(ToCompact::Replaced(self.generation)));
         if let Some(revision) = restored.resume_compaction {
             // The sender had not finished this compaction.
             host.send(Message::Compact(ToCompact::Resume(revision)));

@@ -101,7 +101,7 @@ impl Apply {
             }),
             Some(ApplyJob::CompactRows(..)) => is_full,
             Some(ApplyJob::Install(_)) => true,
-            Some(ApplyJob::CompactFinish(_) | ApplyJob::V2Watch(_)) | None => false,
+            Some(ApplyJob::CompactFinish(..) | ApplyJob::V2Watch(_)) | None => false,
         };
         delete.blocks_jobs
     }

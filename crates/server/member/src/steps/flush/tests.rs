@@ -1,41 +1,15 @@
 //! Counts the commits of `Apply` and `Flush` together, under virtual time.
 
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
-use membership::{ClusterVersion, Member};
-use prost::Message as _;
-use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
-use proto::raftpb::Entry;
-use types::{ClusterId, NodeId};
+use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
 
-use crate::boot::{self, Founding};
-use crate::clock::Clock;
-use crate::host::Host;
-use crate::message::{ApplyJob, Message, ToApply};
-use crate::steps::{Attributes, Next, Setup, Step, Steps};
-use crate::{Options, Tuning};
-
-struct Surroundings {
-    now: Mutex<Instant>,
-    sent: Mutex<Vec<Message>>,
-}
-
-impl Host for Surroundings {
-    fn send(&self, message: Message) {
-        self.sent.lock().unwrap().push(message);
-    }
-}
-
-impl Clock for Surroundings {
-    fn now(&self) -> Instant {
-        *self.now.lock().unwrap()
-    }
-
-    fn since_epoch(&self) -> Duration {
-        Duration::from_secs(1)
-    }
-}
+use crate::Tuning;
+use crate::clock::Clock as _;
+use crate::message::Message;
+use crate::steps::fixture::{self, Surroundings};
+use crate::steps::{Next, Step, Steps};
 
 struct Pair {
     host: Arc<Surroundings>,
@@ -49,17 +23,7 @@ struct Pair {
 impl Pair {
     /// Returns the steps after their first commit.
     fn new(tuning: Tuning, quota_bytes: i64) -> Self {
-        let (disk, paths) = (simdisk::SimDisk::new(0).disk(), disk::Paths::new("/".as_ref(), None));
-        let options = Options::alone(disk, paths, ClusterVersion::new(3, 5));
-        let options = Options { quota_bytes, ..options };
-        let members = vec![Member { id: NodeId(1), ..Member::default() }];
-        let founding = Founding { local: NodeId(1), cluster_id: ClusterId(1), members };
-        let booted = boot::open(&options, Some(&founding)).unwrap();
-        let host = Arc::new(Surroundings { now: Instant::now().into(), sent: Mutex::default() });
-        let duties = duties::Settings { v2_enabled: false, v2_expires: false };
-        let attributes = Attributes { name: "m".into(), client_urls: Vec::new() };
-        let setup = Setup { options, tuning, duties, attributes, clock: Arc::clone(&host) as _ };
-        let (steps, ()) = Steps::new(booted, setup, |_| (Arc::clone(&host) as _, ()));
+        let (host, steps) = fixture::start(tuning, |options| options.quota_bytes = quota_bytes);
         let mut pair = Self { host, steps, next: Next::Idle, wake_ups: 0, index: 0 };
         pair.wake();
         pair.pass(Duration::from_secs(1));
@@ -90,11 +54,8 @@ impl Pair {
         self.index += 1;
         let put =
             PutRequest { key: "k".into(), value: vec![7; bytes].into(), ..Default::default() };
-        let header = Some(RequestHeader { id: self.index, ..RequestHeader::default() });
-        let request = InternalRaftRequest { header, put: Some(put), ..Default::default() };
-        let data = request.encode_to_vec().into();
-        let entries = vec![Entry { term: 1, index: self.index, data, ..Entry::default() }];
-        self.steps.apply.receive(ToApply::Job(ApplyJob::Entries(entries.into_iter())));
+        let request = InternalRaftRequest { put: Some(put), ..Default::default() };
+        self.steps.apply.receive(fixture::entry(self.index, request));
         self.steps.apply.run(&*self.host).unwrap();
         let sent = std::mem::take(&mut *self.host.sent.lock().unwrap());
         for message in sent {
