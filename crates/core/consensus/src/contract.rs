@@ -61,8 +61,8 @@ impl Default for ByteLimits {
 pub struct Delays {
     /// The time between two ticks.
     pub tick: Duration,
-    /// The number of pauses between appends whose average says whether a message can wait for the
-    /// next append. A burst of fewer appends is replicated without delay.
+    /// Messages are held back while the average pause between appends is short. This is the number
+    /// of pauses in that average, so a burst of fewer appends is replicated without delay.
     pub averaged_pauses: NonZeroU32,
 }
 

@@ -21,8 +21,8 @@ const DAY_SECONDS: f64 = 86_400.0;
 /// From so many days before a certificate expires, there is a warning every day.
 const WARN_DAYS: f64 = 30.0;
 
-/// The files of all TLS settings, and the keys of tokens. One thread looks at them, because that blocks, and because a task
-/// would wake several threads each time.
+/// The files of all TLS settings, and the key files for tokens. One thread checks them all: a check
+/// blocks, and a task would wake several threads each time.
 static FILES: LazyLock<Files> = LazyLock::new(|| {
     if let Err(error) = std::thread::Builder::new().name("tls-files".into()).spawn(watch_files) {
         tracing::error!(%error, "failed to start the thread that notices renewed certificates");

@@ -24,7 +24,7 @@ struct LastAppend {
 }
 
 impl Outbox {
-    pub(super) fn push(&mut self, mut message: Message) {
+    pub(super) fn push(&mut self, message: Message) {
         if message.message_type == MessageType::App {
             let bytes = entry_bytes(&message);
             let new = LastAppend { to: message.to, position: self.messages.len(), bytes };
@@ -33,9 +33,7 @@ impl Outbox {
                     if (last.bytes + bytes <= RAFT_MESSAGE_SIZE_MAX_BYTES || bytes == 0)
                         && continues(&self.messages[last.position], &message) =>
                 {
-                    let merged = &mut self.messages[last.position];
-                    merged.entries.append(&mut message.entries);
-                    merged.commit = message.commit;
+                    merge(&mut self.messages[last.position], message);
                     last.bytes += bytes;
                     return;
                 }
@@ -45,6 +43,12 @@ impl Outbox {
         }
         self.messages.push(message);
     }
+}
+
+/// Adds an append to the earlier one that it [`continues`].
+pub(super) fn merge(earlier: &mut Message, mut later: Message) {
+    earlier.entries.append(&mut later.entries);
+    earlier.commit = later.commit;
 }
 
 pub(super) fn entry_bytes(append: &Message) -> u64 {

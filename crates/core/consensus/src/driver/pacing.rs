@@ -4,8 +4,8 @@
 //!
 //! Owns:       what a leader has told each follower and when; the notices that it holds back; what
 //!             a follower has acknowledged.
-//! Never:      changes a message. It only drops or delays some, which the network may do too, and
-//!             has raft make them again.
+//! Never:      does what a network could not: it drops messages, delays them, and joins appends
+//!             that follow each other.
 //! Invariants: a notice is held for at most [`NOTICE_DELAY_MAX`], and not at all from a follower
 //!             that waits for it; a follower hears from its leader at least every 1.5 ticks.
 //! Source:     docs/decisions/0065.
@@ -20,8 +20,8 @@ use raft::{Progress, ProgressState};
 
 /// Longest time for which a commit notice waits for the next append to take its place.
 const NOTICE_DELAY_MAX: Duration = Duration::from_millis(5);
-/// The average pause between two appends counts as at most this long. One longer pause ends the
-/// holding back for the append that follows it.
+/// After a longer pause, the next append is sent to all followers at once. Also the upper limit of
+/// the average pause, so that a long idle time is soon forgotten.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// Limit for the heartbeats in a row that appends replace. The transport of a follower learns from
 /// heartbeats whose machine it must watch.
@@ -152,7 +152,8 @@ impl Follower {
 impl Driver {
     /// Takes out those of a leader's messages that are not needed, or not yet.
     pub(super) fn pace(&mut self, messages: &mut Vec<Message>) {
-        // What a read needs leaves with its index, so that the follower wakes once for both.
+        // A follower that gets a read index also needs the entries up to it. Sending both together
+        // wakes it only once.
         for answer in messages.iter().filter(|it| it.message_type == MessageType::ReadIndexResp) {
             if let Some(follower) = self.pacing.followers.get_mut(&answer.to) {
                 follower.waits_for = follower.waits_for.max(answer.index);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use consensus::{Delays, Input};
+use consensus::{Delays, Effect, Input};
 use proto::raftpb::{ConfChangeType, Message, MessageType};
 use types::NodeId;
 
@@ -88,7 +88,8 @@ impl Timed {
 
 #[test]
 fn messages_and_log_writes_of_a_get_and_an_update() {
-    // The pause between requests in ms, the members that get them in turn, and the cost of twelve.
+    // The pause between requests in ms, the members that get them in turn, and the messages and log
+    // writes that twelve requests cost together.
     for (pause, ids, expected) in [
         (33, [1, 1, 1], (96, 36)),
         (33, [2, 2, 2], (108, 36)),
@@ -150,6 +151,20 @@ fn a_follower_that_reads_gets_what_was_held_at_once() {
 }
 
 #[test]
+fn a_read_index_and_the_entries_that_it_needs_are_sent_together() {
+    let mut timed = Timed::busy();
+    let (_, spare) = timed.turns();
+    timed.net.read(spare, 1_000);
+    let question = timed.net.wire.pop_front().unwrap();
+    let leader = &mut timed.net.peer(1).driver;
+    leader.step(Input::Message(question));
+    let effects = leader.drain();
+    let [Effect::Send(sent)] = &effects[..] else { panic!("{effects:?}") };
+    let types = Vec::from_iter(sent.iter().map(|it| it.message_type));
+    assert_eq!(types, [MessageType::ReadIndexResp, MessageType::App]);
+}
+
+#[test]
 fn a_follower_of_go_that_reads_gets_the_commit_notice() {
     let mut timed = Timed::busy();
     let (from, _) = timed.turns();
@@ -205,12 +220,16 @@ fn a_large_entry_waits_for_no_turn() {
 
 #[test]
 fn a_leader_that_stops_or_hands_over_holds_nothing_back() {
-    for input in [Input::Stop, Input::TransferLeader(NodeId(2))] {
+    for (input, receivers) in
+        [(Input::Stop, &[2, 3][..]), (Input::TransferLeader(NodeId(2)), &[2, 2, 3])]
+    {
         let mut timed = Timed::busy();
         timed.net.step(1, input);
         let commit = timed.net.peer(1).applied;
-        let is_told = |id| timed.net.wire.iter().any(|it| (it.to, it.commit) == (id, commit));
-        assert!(is_told(2) && is_told(3));
+        let told = timed.net.wire.iter().filter(|it| it.commit == commit).map(|it| it.to);
+        let mut told = Vec::from_iter(told);
+        told.sort_unstable();
+        assert_eq!(told, receivers);
         assert_eq!(timed.net.peer(1).driver.deadline(), None);
     }
 }

@@ -202,7 +202,7 @@ where
                 if size > V2_BODY_SMALL_BYTES && room.is_none() {
                     room = Some(reserve_memory(largest, idle).await?);
                     deadline = Some(Instant::now() + Duration::from_secs(V2_BODY_SECONDS));
-                    // Growing step by step would take twice the memory that was reserved.
+                    // One allocation: a buffer that grows by doubling would exceed the reservation.
                     all.reserve(usize::try_from(largest).unwrap_or(0).saturating_sub(all.len()));
                 }
                 if first.is_empty() && all.is_empty() {

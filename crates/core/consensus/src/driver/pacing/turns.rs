@@ -9,9 +9,10 @@
 //! Source:     docs/decisions/0065.
 
 use super::*;
-use crate::driver::flow::{continues, entry_bytes};
+use crate::driver::flow::{continues, entry_bytes, merge};
 
-/// Longest time for which an append waits, including the time of a notice that it replaces.
+/// Longest time for which an append waits. If a commit notice was already waiting, the time counts
+/// from when that began to wait.
 const DELAY_MAX: Duration = Duration::from_millis(10);
 /// A follower that usually takes longer to acknowledge takes no turns: a commit, or a read on that
 /// follower, would wait too long for it.
@@ -19,11 +20,11 @@ const ANSWER_TIME_MAX: Duration = Duration::from_millis(3);
 /// An append of this size does not wait: its bytes cost more than a message and a sync.
 const WAITING_BYTES_MAX: u64 = 64 * 1024;
 
-/// What waits for one follower, and whether others may wait while it gets an entry.
+/// The append that waits for one follower, and how fast that follower acknowledges.
 #[derive(Default)]
 pub(super) struct Turn {
     waiting: Option<Waiting>,
-    /// The last index of the append that is being timed, and when it was sent.
+    /// Last index and send time of the append whose acknowledgement is being timed.
     timed: Option<(u64, Duration)>,
     /// Moving average of the time from an append to its acknowledgement.
     answer_time: Duration,
@@ -54,8 +55,7 @@ impl Turn {
         }
     }
 
-    /// Whether the follower is likely to acknowledge the waiting append well before the others
-    /// would get theirs.
+    /// Whether the follower has acknowledged all earlier appends, and usually does so quickly.
     fn is_fast(&self, progress: &Progress) -> bool {
         let is_idle = self.waiting.as_ref().is_some_and(|it| it.append.index <= progress.matched);
         is_idle && self.answer_time <= ANSWER_TIME_MAX
@@ -63,16 +63,15 @@ impl Turn {
 }
 
 impl Follower {
-    /// Adds an append to the waiting one. If that one is full or ends elsewhere, the new one takes
-    /// its place, and that one is returned.
-    fn keep_waiting(&mut self, mut append: Message, now: Duration) -> Option<Message> {
+    /// Makes `append` wait, merged with the waiting append if possible. Otherwise returns the append
+    /// that waited before, which must be sent now.
+    fn keep_waiting(&mut self, append: Message, now: Duration) -> Option<Message> {
         let bytes = entry_bytes(&append);
         if let Some(waiting) = &mut self.turn.waiting
             && waiting.bytes < WAITING_BYTES_MAX
             && continues(&waiting.append, &append)
         {
-            waiting.append.entries.append(&mut append.entries);
-            waiting.append.commit = append.commit;
+            merge(&mut waiting.append, append);
             waiting.bytes += bytes;
             return None;
         }
@@ -96,7 +95,7 @@ impl Follower {
 }
 
 impl Driver {
-    /// Takes out the appends that can wait, and puts in those whose turn has come.
+    /// Removes the appends that can wait from `messages`, and adds those that must be sent now.
     pub(super) fn take_turns(&mut self, messages: &mut Vec<Message>) {
         let raft = &self.node.raft;
         let (voters, now) = (raft.prs().conf().voters(), self.now);
@@ -118,8 +117,8 @@ impl Driver {
         self.end_waiting(fast_needed, messages);
     }
 
-    /// Adds the waiting appends that are due to `messages`. Then adds those that have waited
-    /// longest, until `fast_needed` fast followers are among their receivers.
+    /// Moves waiting appends to `messages`: first all that are due, then the oldest, until
+    /// `fast_needed` of them go to fast followers.
     pub(super) fn end_waiting(&mut self, mut fast_needed: usize, messages: &mut Vec<Message>) {
         let (may_hold, now, progresses) = (self.may_hold_back(), self.now, self.node.raft.prs());
         loop {
