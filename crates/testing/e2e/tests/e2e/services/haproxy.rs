@@ -105,22 +105,23 @@ fn a_stop_loses_no_request_and_the_dead_get_none_after_the_bound() {
     wait_for(&watch, r#""add""#, INSTANCES.len());
 
     let (requests, is_over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
-    let deadlines = std::thread::scope(|scope| {
+    // The living instances must outlast the clients, whose last requests may wait for the rate limit.
+    let (deadlines, _living) = std::thread::scope(|scope| {
         let _end = SetAtEnd(&is_over);
         for _ in 0..4 {
             scope.spawn(|| load((host, 8000).into(), &requests, &is_over));
         }
         wait_all_serve(&requests);
-        let (deadlines, _living) = cause_trouble(&mut site, host, runs);
+        let (deadlines, living) = cause_trouble(&mut site, host, runs);
         let enough = requests.lock().unwrap().len() + 50;
         eventually("requests", PATIENCE, || {
             (requests.lock().unwrap().len() > enough).then_some(())
         });
         is_over.store(true, Ordering::Relaxed);
-        let living = format!("{host}:8005\n{host}:8001\n");
-        assert_eq!(site.output("etcdctl service list web"), living);
+        let listed = format!("{host}:8005\n{host}:8001\n");
+        assert_eq!(site.output("etcdctl service list web"), listed);
         assert_eq!(watch.log().matches(r#""add""#).count(), INSTANCES.len(), "{}", watch.log());
-        deadlines
+        (deadlines, living)
     });
 
     let requests = requests.into_inner().unwrap();
