@@ -91,6 +91,8 @@ pub enum Bug {
     EarlyPromotion,
     /// A leader answers a follower's read at once, but with no more than the follower has.
     FollowersReadIndex,
+    /// Rows are committed to the database while the log write of their entries is deferred.
+    RowsBeforeLog,
 }
 
 impl Bug {

@@ -30,7 +30,9 @@ use crate::translate;
 use crate::{ByteLimits, Delays, Effect, Input, Options, Recovered, Role, StartError, Status};
 
 mod acknowledged;
+mod apply_queue;
 mod client_requests;
+mod deferred;
 mod fetch;
 mod flow;
 mod install;
@@ -60,7 +62,7 @@ pub struct Driver {
     leader_proposals: Vec<(Term, RequestId, Bytes)>,
     conf_changes: VecDeque<client_requests::Change>,
     writes: ready::Writes,
-    apply: ready::ApplyQueue,
+    apply: apply_queue::ApplyQueue,
     snapshots: install::Snapshots,
     /// Votes for this member that arrived before this member's log was durable.
     held_votes: Vec<eraftpb::Message>,
@@ -94,6 +96,7 @@ pub struct Driver {
     delays: Option<Delays>,
     now: Duration,
     is_stopping: bool,
+    deferred: deferred::Deferred,
     pacing: pacing::Pacing,
     read_quorum: read_quorum::ReadQuorum,
 }
@@ -122,16 +125,25 @@ impl Driver {
         start::start(&options, recovered)
     }
 
-    /// Lets a leader hold messages back that a later one may replace. From now on the caller must
-    /// report [`Input::Time`] before other inputs, and drain at each [`Driver::deadline`].
+    /// Lets a leader hold messages back, and a follower writes. From now on the caller must report
+    /// [`Input::Time`] before other inputs, drain at each [`Driver::deadline`], and heed
+    /// [`Driver::write_before_store`].
     pub fn allow_delays(&mut self, delays: Delays) {
         self.delays = Some(delays);
     }
 
-    /// Returns the [`Input::Time`] at which a message that is held back must be sent.
+    /// Returns the [`Input::Time`] at which a message or a write that is held back is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
-        self.pacing.deadline().into_iter().chain(self.read_quorum.deadline()).min()
+        let all = [self.pacing.deadline(), self.read_quorum.deadline(), self.deferred.deadline()];
+        all.into_iter().flatten().min()
+    }
+
+    /// Returns the number of the last write whose entries are applied without waiting for it, or 0.
+    /// The caller must not store what it has applied before that write is durable.
+    #[must_use]
+    pub fn write_before_store(&self) -> u64 {
+        self.apply.last_unwritten_number()
     }
 
     /// Returns how many of the next ticks need not be on time. The caller must make up for those
@@ -213,6 +225,7 @@ impl Driver {
             self.release_held();
         }
         self.record_commit();
+        self.end_deferral_if_due();
         self.release_apply();
         self.ask_for_entries();
         self.ask_for_snapshot();

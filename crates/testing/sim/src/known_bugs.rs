@@ -48,6 +48,7 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::DisarmedWithoutSpace, "made up", "small quota", "quota alarm"),
     KnownBug(Bug::EarlyPromotion, "made up", "lagging learner", "promotion"),
     KnownBug(Bug::FollowersReadIndex, "made up", "lagging member", "linearizability"),
+    KnownBug(Bug::RowsBeforeLog, "made up", "crash", "start"),
 ];
 
 impl KnownBug {

@@ -2,7 +2,7 @@
 //! behind.
 //!
 //! Owns:       which followers wait for such a read.
-//! Invariants: only applied entries are evicted, so they are durable and are never overwritten; an
+//! Invariants: only entries that are applied and durable are evicted, so none is overwritten; an
 //!             entry from the files is sent only if it has the term that the log remembers.
 //! Source:     docs/decisions/0066.
 
@@ -15,7 +15,7 @@ const SLOW_FOLLOWER_TAILS: u64 = 8;
 
 impl Driver {
     pub(super) fn evict(&mut self) {
-        let (applied, tail_bytes) = (self.apply.applied(), self.limits.tail_bytes);
+        let (applied, tail_bytes) = (self.apply.settled(), self.limits.tail_bytes);
         let mut last = self.node.store().index_leaving_before(applied, tail_bytes);
         if last <= self.node.store().last_evicted() {
             return;
@@ -50,7 +50,7 @@ impl Driver {
                     to: NodeId(to),
                     first: LogIndex(first),
                     last: LogIndex(log.end_of_chunk(first, self.limits.tail_bytes)),
-                    settled: Term(raft.raft_log.term(self.apply.applied()).unwrap_or(0)),
+                    settled: Term(raft.raft_log.term(self.apply.settled()).unwrap_or(0)),
                 }));
             }
         }

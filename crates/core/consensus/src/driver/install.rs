@@ -228,10 +228,10 @@ impl Driver {
     }
 
     /// Drops the log up to `index`, and more if the rest is too large, but never entries
-    /// that are not applied yet.
+    /// that are not applied or not durable yet.
     pub(super) fn compact(&mut self, index: LogIndex) {
         let light = self.node.store().index_leaving(self.limits.log_bytes / 2);
-        let index = index.0.max(light).min(self.apply.applied());
+        let index = index.0.max(light).min(self.apply.settled());
         self.node.mut_store().compact(index);
     }
 }

@@ -131,7 +131,7 @@ impl Follower {
         let told = match message.message_type {
             MessageType::App => {
                 (self.appended_at, self.notice) = (Some(moment.now), Notice::None);
-                self.turn.note_sent(message, moment.now);
+                self.turn.note_sent(message, progress, moment.now);
                 message.commit.min(message.index + message.entries.len() as u64)
             }
             MessageType::Heartbeat => message.commit,
@@ -157,6 +157,7 @@ impl Driver {
         for answer in messages.iter().filter(|it| it.message_type == MessageType::ReadIndexResp) {
             if let Some(follower) = self.pacing.followers.get_mut(&answer.to) {
                 follower.waits_for = follower.waits_for.max(answer.index);
+                follower.turn.note_read();
             }
         }
         self.take_turns(messages);

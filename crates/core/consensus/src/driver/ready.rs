@@ -1,19 +1,16 @@
 //! Converts a `Ready` of raft-rs to effects, in the order that keeps the log safe.
 //!
-//! Owns:       the writes that are not durable yet and the committed entries that are not yet
-//!             passed to apply.
+//! Owns:       the writes that are not durable yet.
 //! Uses:       raft-rs's asynchronous ready path.
 //! Never:      calls `advance` or `advance_append`, which count this member's own entries as
 //!             durable at once.
 //! Invariants: entries are in the in-memory log before raft-rs drops them; acknowledgements and
-//!             votes are sent only after the write they depend on; entries passed to apply stay
-//!             within a window above the applied index.
+//!             votes are sent only after the write they depend on.
 //! Source:     raft-library.md 3 and 4 (traps 3 and 4), raft thesis 10.2.1.
 
 use super::*;
 use proto::raftpb::{HardState, MessageType};
 use raft::Ready;
-use types::limits;
 
 /// Writes that were passed to the caller and are not durable yet.
 pub(super) struct Writes {
@@ -84,7 +81,7 @@ impl Writes {
         self.outstanding.is_empty()
     }
 
-    fn is_ballot_durable(&self) -> bool {
+    pub(super) fn is_ballot_durable(&self) -> bool {
         self.ballot_number <= self.durable
     }
 
@@ -123,81 +120,6 @@ impl Writes {
     }
 }
 
-/// Committed entries that wait until they fit into the window above the applied index.
-pub(super) struct ApplyQueue {
-    entries: VecDeque<Entry>,
-    applied: u64,
-    released: u64,
-    /// Indexes of the configuration changes that were passed to the caller for applying, and that
-    /// the caller has not accepted or refused yet.
-    unanswered: BTreeSet<u64>,
-}
-
-impl ApplyQueue {
-    /// Creates an empty queue for the entries after index `applied`.
-    pub(super) fn new(applied: u64) -> Self {
-        Self { entries: VecDeque::new(), applied, released: applied, unanswered: BTreeSet::new() }
-    }
-
-    /// Last index that the caller has applied.
-    pub(super) fn applied(&self) -> u64 {
-        self.applied
-    }
-
-    /// Drops the entries that wait to be applied, because a snapshot will replace them.
-    pub(super) fn replace_by_snapshot(&mut self) {
-        self.entries.clear();
-    }
-
-    /// Continues after a snapshot, which contains everything up to `index`.
-    pub(super) fn jump_to(&mut self, index: u64) {
-        self.applied = index;
-        self.released = self.released.max(index);
-        self.unanswered.retain(|&unanswered| unanswered > index);
-    }
-
-    /// Records that the caller has accepted or refused the configuration change at `index`; returns
-    /// false when no such answer was expected.
-    pub(super) fn answered(&mut self, index: u64) -> bool {
-        self.unanswered.remove(&index)
-    }
-
-    /// Whether the caller still has to accept or refuse a configuration change.
-    fn awaits_answer(&self) -> bool {
-        !self.unanswered.is_empty()
-    }
-
-    fn advance(&mut self, index: u64) {
-        assert!(
-            index <= self.released,
-            "applied {index}, but only entries up to {} were released",
-            self.released
-        );
-        if let Some(&first) = self.unanswered.first() {
-            assert!(
-                index < first,
-                "applied {index} before the configuration change at {first} \
-                was answered"
-            );
-        }
-        self.applied = index;
-    }
-
-    /// Removes and returns the entries that fit into the window above the applied index.
-    fn release(&mut self) -> Vec<Entry> {
-        let window_end = self.applied + limits::APPLIED_LAG_MAX;
-        let count = self.entries.partition_point(|entry| entry.index <= window_end);
-        let released: Vec<Entry> = self.entries.drain(..count).collect();
-        for entry in &released {
-            self.released = entry.index;
-            if entry.entry_type != raftpb::EntryType::Normal {
-                self.unanswered.insert(entry.index);
-            }
-        }
-        released
-    }
-}
-
 impl Driver {
     pub(super) fn handle_ready(&mut self) {
         let mut ready = self.node.ready();
@@ -231,10 +153,11 @@ impl Driver {
                     self.writes.removal_number = number;
                 }
             }
-            self.apply.entries.push_back(entry);
+            self.apply.queue(entry);
         }
         self.write(&ready, entries, snapshot, then);
         self.node.advance_append_async(ready);
+        self.report_applied();
         if self.writes.is_idle() {
             // Nothing has to be written and no earlier write is pending, so raft-rs can forget this
             // `Ready` at once.
@@ -284,6 +207,9 @@ impl Driver {
     ) {
         // Raft asks for a sync if there are entries, a snapshot, a new term or a new vote.
         if !ready.must_sync() && self.writes.removal_number != ready.number() {
+            if !then.is_empty() {
+                self.end_deferral();
+            }
             return match self.writes.outstanding.back_mut() {
                 Some(write) => write.then.append(&mut then),
                 None => self.send(then),
@@ -302,10 +228,11 @@ impl Driver {
         let start = first.or(entries.first().map(|entry| entry.index));
         let end = entries.last().map(|entry| entry.index).or(first);
         self.writes.push(ready.number(), start.zip(end));
-        self.effects.push(Effect::Persist {
+        let hard_state = self.writes.record(state);
+        self.persist(Effect::Persist {
             number: ready.number(),
             entries: entries.into_iter().map(translate::entry_out).collect(),
-            hard_state: self.writes.record(state),
+            hard_state,
             snapshot: snapshot.map(|s| translate::snapshot_out(s).metadata),
             must_sync: true,
             then,
@@ -329,10 +256,12 @@ impl Driver {
         // No write has this number: it would have recorded the commit index.
         let number = self.writes.last_ready;
         self.writes.push(number, None);
-        self.effects.push(Effect::Persist {
+        let state = translate::hard_state_out(&self.node.raft.hard_state());
+        let hard_state = self.writes.record(state);
+        self.persist(Effect::Persist {
             number,
             entries: Vec::new(),
-            hard_state: self.writes.record(translate::hard_state_out(&self.node.raft.hard_state())),
+            hard_state,
             snapshot: None,
             must_sync: false,
             then: Vec::new(),
@@ -363,11 +292,18 @@ impl Driver {
     pub(super) fn applied(&mut self, index: LogIndex) {
         if index.0 > self.apply.applied() {
             self.apply.advance(index.0);
-            self.node.advance_apply_to(index.0);
-            self.evict();
+            self.report_applied();
             if self.asked_to_lead.is_some() && !self.apply.awaits_answer() {
                 self.lead_if_asked();
             }
+        }
+    }
+
+    /// Tells raft what is applied. It does not accept an entry that is not durable yet.
+    fn report_applied(&mut self) {
+        if self.apply.settled() > self.node.raft.raft_log.applied {
+            self.node.advance_apply_to(self.apply.settled());
+            self.evict();
         }
     }
 }

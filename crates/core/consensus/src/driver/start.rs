@@ -47,7 +47,7 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         leader_proposals: Vec::new(),
         conf_changes: VecDeque::new(),
         writes: ready::Writes::new(hard_state),
-        apply: ready::ApplyQueue::new(recovered.snapshot.index),
+        apply: apply_queue::ApplyQueue::new(recovered.snapshot.index),
         snapshots: install::Snapshots::default(),
         held_votes: Vec::new(),
         removed: false,
@@ -66,6 +66,7 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         delays: None,
         now: Duration::ZERO,
         is_stopping: false,
+        deferred: deferred::Deferred::default(),
         pacing: pacing::Pacing::default(),
         read_quorum: read_quorum::ReadQuorum::default(),
     })

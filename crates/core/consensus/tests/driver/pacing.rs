@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use consensus::{Delays, Effect, Input};
-use proto::raftpb::{ConfChangeType, Message, MessageType};
+use proto::raftpb::{ConfChangeType, Entry, Message, MessageType};
 use types::NodeId;
 
 use crate::harness::{Event, Net};
@@ -95,7 +95,7 @@ fn messages_and_log_writes_of_a_get_and_an_update() {
         (33, [2, 2, 2], (108, 36)),
         (3, [1, 1, 1], (48, 24)),
         (3, [2, 2, 2], (78, 27)),
-        (3, [1, 2, 3], (72, 28)),
+        (3, [1, 2, 3], (68, 24)),
     ] {
         let mut timed = Timed::new(&[1, 2, 3]);
         let requests = ids.into_iter().cycle().take(36);
@@ -146,8 +146,45 @@ fn a_commit_index_is_held_for_5_ms_at_most_and_an_append_for_10() {
 fn a_follower_that_reads_gets_what_was_held_at_once() {
     let mut timed = Timed::busy();
     let (asked, spare) = timed.turns();
-    assert_eq!((timed.get(spare), timed.is_current(spare)), ((4, 1), true));
+    assert_eq!((timed.get(spare), timed.is_current(spare)), ((3, 0), true));
     assert_eq!((timed.get(asked), timed.is_current(asked)), ((2, 0), true));
+}
+
+#[test]
+fn entries_that_a_read_has_fetched_are_written_within_5_ms_or_when_something_waits() {
+    let ends: [fn(&mut Timed, u64) -> (usize, usize); 4] = [
+        |timed, _| timed.wait(1),
+        |timed, id| timed.update(id),
+        |timed, id| timed.cost(|net| net.step(id, Input::Stop)),
+        |timed, id| timed.cost(|net| (0..40).for_each(|_| net.step(id, Input::Tick))),
+    ];
+    for end in ends {
+        let mut timed = Timed::busy();
+        let (_, spare) = timed.turns();
+        timed.get(spare);
+        assert_eq!(timed.wait(4), (0, 0));
+        let peer = timed.net.peer(spare);
+        let (applied, last) = (peer.applied, |log: &[Entry]| log.last().unwrap().index);
+        assert!(last(&peer.durable.entries) < applied && peer.driver.write_before_store() > 0);
+        end(&mut timed, spare);
+        assert!(last(&timed.net.peer(spare).durable.entries) >= applied);
+    }
+}
+
+#[test]
+fn a_follower_that_falls_silent_after_a_read_delays_one_commit() {
+    let mut timed = Timed::busy();
+    let (_, next) = timed.turns();
+    timed.get(next);
+    timed.net.cut.insert(next);
+    timed.update(1);
+    timed.update(1);
+    timed.wait(10);
+    for _ in 0..10 {
+        let before = timed.net.peer(1).applied;
+        timed.update(1);
+        assert_eq!(timed.net.peer(1).applied, before + 1);
+    }
 }
 
 #[test]

@@ -175,6 +175,7 @@ impl Raft {
         // they know it, they may confirm a lease to a client. A question about this lease must
         // then wait here until the entry that granted it is applied.
         self.shared.raft.set_committed(self.driver.committed());
+        self.shared.raft.set_write_before_store(self.driver.write_before_store());
         self.execute(effects, host)
     }
 

@@ -28,6 +28,9 @@ pub(super) struct Turn {
     timed: Option<(u64, Duration)>,
     /// Moving average of the time from an append to its acknowledgement.
     answer_time: Duration,
+    /// The last of the committed entries that a read has fetched. The follower may defer their write.
+    fetched: u64,
+    is_reading: bool,
 }
 
 struct Waiting {
@@ -41,10 +44,24 @@ impl Turn {
         self.waiting.as_ref().map(|waiting| waiting.until)
     }
 
-    pub(super) fn note_sent(&mut self, append: &Message, now: Duration) {
-        if let Some(last) = append.entries.last() {
+    pub(super) fn note_sent(&mut self, append: &Message, progress: &Progress, now: Duration) {
+        let Some(last) = append.entries.last() else { return };
+        let is_fetched = std::mem::take(&mut self.is_reading) && last.index <= append.commit;
+        if is_fetched && self.is_idle_before(append, progress) {
+            self.fetched = last.index;
+        } else {
             self.timed.get_or_insert((last.index, now));
         }
+    }
+
+    /// Records that the follower gets a read index, and with it the append that waits.
+    pub(super) fn note_read(&mut self) {
+        self.is_reading = self.waiting.is_some();
+    }
+
+    /// Whether no acknowledgement that a commit needed is missing.
+    fn is_idle_before(&self, append: &Message, progress: &Progress) -> bool {
+        append.index <= progress.matched.max(self.fetched)
     }
 
     pub(super) fn note_acknowledged(&mut self, index: u64, now: Duration) {
@@ -55,10 +72,10 @@ impl Turn {
         }
     }
 
-    /// Whether the follower has acknowledged all earlier appends, and usually does so quickly.
+    /// Whether the follower is idle, and usually acknowledges quickly.
     fn is_fast(&self, progress: &Progress) -> bool {
-        let is_idle = self.waiting.as_ref().is_some_and(|it| it.append.index <= progress.matched);
-        is_idle && self.answer_time <= ANSWER_TIME_MAX
+        self.waiting.as_ref().is_some_and(|waiting| self.is_idle_before(&waiting.append, progress))
+            && self.answer_time <= ANSWER_TIME_MAX
     }
 }
 
