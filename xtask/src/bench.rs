@@ -9,7 +9,7 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let build = Command::new(&cargo)
         .args(["build", "--quiet", "--release"])
-        .args(["--bin", "etcd", "--bin", "etcdctl", "--bin", "bench"])
+        .args(["--bin", "etcd", "--bin", "etcdctl", "--bin", "etcdutl", "--bin", "bench"])
         .current_dir(crate::workspace())
         .status()
         .context("run cargo")?;

@@ -12,6 +12,7 @@ const FILES: &[&str] = &[
     "browse.proto",
     "election.proto",
     "health.proto",
+    "history.proto",
     "lease.proto",
     "lock.proto",
     "membership.proto",

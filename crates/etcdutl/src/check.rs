@@ -50,7 +50,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         ));
     };
     let target = match call.flags.string("to").as_str() {
-        "etch" => Release::Etch,
+        "etch" => Release::Etch(membership::Etch::this(false)),
         minor => Release::parse_go(&format!("{minor}.0"))
             .filter(|_| TARGETS.contains(&minor))
             .ok_or_else(|| Stop::error(FAILED, format!("--to is one of {}", TARGETS.join(", "))))?,

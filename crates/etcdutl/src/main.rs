@@ -7,6 +7,7 @@
 //! Invariants: results go to standard output, everything else to standard error.
 //! Source:     etcdctl-v3.md 11; docs/guides/v2-and-v3.md.
 
+mod archive;
 mod backup_command;
 mod check;
 mod completion;
@@ -42,6 +43,7 @@ static PROGRAM: Program = Program {
     .or("simple")],
     commands: &[
         snapshot::COMMAND,
+        archive::COMMAND,
         recover::COMMAND,
         defrag::COMMAND,
         hashkv::COMMAND,

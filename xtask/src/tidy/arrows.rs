@@ -51,6 +51,8 @@ const CORE_EXTRA: &[(&str, &[&str])] = &[
     // `mvcc` and `apply`: stored key-value pairs and entries are protobuf; HashKV uses CRC-32C.
     ("mvcc", &["prost", "crc32c"]),
     ("apply", &["prost"]),
+    // `authors`: its rows use the varints of protobuf.
+    ("authors", &["prost"]),
     // `auth`: rows are protobuf; entries have a hash in Base64 or, from etcd 3.4, a clear password.
     ("auth", &["prost", "base64", "bcrypt"]),
     // `browse`: searches are regular expressions.

@@ -27,10 +27,13 @@ const SOURCE: &str = "registry+https://github.com/rust-lang/crates.io-index";
 const DUPLICATES: &[(&str, &str)] = &[
     ("base64", "bcrypt"),
     ("bitflags", "protobuf-build of raft's build script"),
+    ("block-buffer", "md-5 of object_store"),
     ("cpufeatures", "chacha20 of proptest's rand"),
     ("crypto-common", "cipher of bcrypt"),
+    ("digest", "md-5 of object_store"),
     ("getrandom", "raft's rand, tempfile of prost-build"),
     ("hashbrown", "petgraph of prost-build"),
+    ("itertools", "object_store"),
     ("logos", "protox-parse beside prost-reflect"),
     ("logos-codegen", "logos"),
     ("logos-derive", "logos"),

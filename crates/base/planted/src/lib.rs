@@ -93,6 +93,12 @@ pub enum Bug {
     FollowersReadIndex,
     /// Rows are committed to the database while the log write of their entries is deferred.
     RowsBeforeLog,
+    /// The archive goes on behind a segment that the store has refused.
+    FailedSegmentSkipped,
+    /// The archive is marked as complete without asking a quorum.
+    UnconfirmedMark,
+    /// Retention deletes a base of the archive in favour of one that is not complete.
+    ExpiryTrustsUnfinishedBase,
 }
 
 impl Bug {

@@ -9,6 +9,7 @@
 
 use bytes::Bytes;
 use prost::Message as _;
+use prost::encoding::decode_varint;
 
 use crate::etcdserverpb::InternalRaftRequest;
 use crate::raftpb::DecodeError;
@@ -17,6 +18,9 @@ use crate::v2_request::V2Request;
 
 /// Number of the field of `InternalRaftRequest` that contains a v2 request.
 const V2_FIELD: u32 = 2;
+/// The two wire types that requests use.
+const VARINT: u64 = 0;
+const DELIMITED: u64 = 2;
 
 /// The request in a normal log entry.
 #[derive(Clone, Debug, PartialEq)]
@@ -57,6 +61,25 @@ pub fn decode_payload(data: &Bytes) -> Result<EntryPayload, DecodeError> {
         Ok(request) => Ok(EntryPayload::V2(request)),
         Err(error) => Err(DecodeError::NotARequest { v3, v2: error.to_string() }),
     }
+}
+
+/// Returns the number and the content of each field of a request that has a length, as messages and
+/// texts do, up to the first malformed one.
+pub fn delimited_fields(mut data: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        while !data.is_empty() {
+            let (tag, number) = (decode_varint(&mut data).ok()?, decode_varint(&mut data).ok()?);
+            match tag & 7 {
+                VARINT => {}
+                DELIMITED => {
+                    let content = data.split_off(..usize::try_from(number).ok()?)?;
+                    return Some((u32::try_from(tag >> 3).ok()?, content));
+                }
+                _ => break,
+            }
+        }
+        None
+    })
 }
 
 /// Whether field 2 of the data is the name of a v2 method, such as `PUT`. These names are not valid

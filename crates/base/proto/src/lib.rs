@@ -11,6 +11,7 @@ pub mod codec;
 pub mod entry;
 pub mod raftpb;
 pub mod raw;
+pub mod stamp;
 mod stored;
 pub mod v2_request;
 

@@ -12,6 +12,9 @@ pub enum Bucket {
     AuthRoles,
     AuthUsers,
     Cluster,
+    /// A bucket that etcd does not have, with the time and the author of each change
+    /// (docs/format/authors.md).
+    Authors,
     /// A bucket that etcd does not have, with one row for each node of the v2 tree
     /// (docs/format/v2-rows.md).
     V2,
@@ -30,12 +33,13 @@ pub enum Bucket {
 
 impl Bucket {
     /// All buckets, in the order in which the database file contains them.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Alarm,
         Self::Auth,
         Self::AuthRoles,
         Self::AuthUsers,
         Self::Cluster,
+        Self::Authors,
         Self::V2,
         Self::V2Events,
         Self::V2Meta,
@@ -55,6 +59,7 @@ impl Bucket {
             Self::AuthRoles => b"authRoles",
             Self::AuthUsers => b"authUsers",
             Self::Cluster => b"cluster",
+            Self::Authors => b"etchAuthors",
             Self::V2 => b"etchV2",
             Self::V2Events => b"etchV2Events",
             Self::V2Meta => b"etchV2Meta",

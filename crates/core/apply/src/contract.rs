@@ -77,6 +77,8 @@ pub struct Settings {
     pub store: mvcc::Limits,
     /// The highest cluster version that this server supports. The member stops at a higher one.
     pub server_version: ClusterVersion,
+    /// `--record-authors`: whether the stamps of entries are stored.
+    pub records_authors: bool,
 }
 
 impl Settings {
@@ -281,6 +283,8 @@ pub struct Frozen {
     pub index: LogIndex,
     /// Term of the last applied entry.
     pub term: Term,
+    /// Revision of the key-value store.
+    pub revision: Revision,
     /// The v2 tree, which also contains the members.
     pub v2: v2store::Store,
     /// The configuration of raft.

@@ -3,7 +3,7 @@
 //! Owns:       [`Machine`]: the key-value store, leases, users, alarms, v2 tree, members, cluster
 //!             version, and the index of the last entry applied to the database.
 //! Uses:       `mvcc`, `lease`, `v2store`, `membership`, `proto` (decoding of entries), `types`,
-//!             `auth`, `gojson`.
+//!             `auth`, `authors`, `gojson`.
 //! Never:      I/O, clocks, randomness, threads; changed rows are returned as values, and old
 //!             values are read through `mvcc::History`.
 //! Invariants: the same entries give the same rows, replies and hashes on every member; no entry is
@@ -26,6 +26,7 @@ mod kv;
 mod large_delete;
 mod leases;
 mod restore;
+mod stamps;
 mod state_hash;
 mod system;
 mod users;
@@ -40,6 +41,7 @@ pub use large_delete::Continued;
 pub use machine::Machine;
 pub use request::is_known_entry;
 pub use restore::{V2_ROWS_DIFFER, collect_run, read_run};
+pub use stamps::StampRows;
 pub use v2::has_v2_data;
 
 #[cfg(test)]

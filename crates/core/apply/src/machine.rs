@@ -44,6 +44,7 @@ pub struct Machine {
     pub(crate) v2: v2store::Store,
     /// The history of v2 events in the database.
     pub(crate) v2_events: v2store::EventLog,
+    pub(crate) authors: authors::Log,
     /// The last entry that was passed to the state machine. During a replay, this is the last
     /// replayed entry.
     pub(crate) applied: Position,
@@ -83,11 +84,18 @@ impl Machine {
                 applied.request_id = RequestId(request.id);
                 applied.kind = (stage == Stage::New).then(|| RequestKind::of_v2(&request));
                 self.apply_v2(stage, entry, &request, &mut applied)?;
+                if self.settings.records_authors && !applied.v2_events.is_empty() {
+                    self.stamp_events(entry, &request, &mut applied);
+                }
             }
             EntryPayload::V3(request) => {
                 applied.request_id = request_id(&request);
                 let had_delete = self.kv.unfinished_delete().is_some();
+                let revision = self.kv.current_revision();
                 let reply = self.apply_v3(stage, entry, &request, history, &mut applied)?;
+                if self.settings.records_authors && self.kv.current_revision() != revision {
+                    self.stamp_revision(entry, identity(&request).name, &mut applied);
+                }
                 applied.reply = Some(Reply::V3(reply));
                 if self.kv.unfinished_delete().is_some() && !had_delete {
                     self.delete_began(&mut applied);
@@ -99,8 +107,8 @@ impl Machine {
     }
 
     /// Returns the rows that must be part of every commit to the database: the index and term of
-    /// the last entry in the database, the position of the v2 rows, and the state of the v2
-    /// history.
+    /// the last entry in the database, the position of the v2 rows, the state of the v2 history,
+    /// and the newest stamps.
     #[must_use]
     pub fn meta_ops(&self) -> Vec<Op> {
         let v2 = V2Position {
@@ -111,6 +119,7 @@ impl Machine {
         };
         let mut ops = meta_ops(self.consistent.index, self.consistent.term, v2);
         ops.push(self.v2_events.state_op(&self.v2));
+        ops.extend(self.authors.open_rows());
         ops
     }
 
@@ -124,6 +133,7 @@ impl Machine {
         Some(Frozen {
             index: self.consistent.index,
             term: self.consistent.term,
+            revision: self.kv.current_revision(),
             v2: self.v2.clone(),
             conf_state: self.conf_state.clone(),
             membership: self.cluster.members().clone(),

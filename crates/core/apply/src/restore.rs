@@ -24,6 +24,7 @@ use crate::machine::{Machine, Position};
 use crate::position::{
     CONF_STATE, CONSISTENT_INDEX, STORAGE_VERSION, TERM, bad_row, lease_key, read_number,
 };
+use crate::stamps::StampRows;
 use crate::v2::{self, StoredTree};
 
 const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
@@ -75,7 +76,10 @@ impl Machine {
                 v2::rebuild(source, &settings, tree, &mut restored)?
             }
         };
+        let (revision, v2_index) = (kv.current_revision().0, trust.v2.then(|| v2.index()));
+        let (rows, ops) = (StampRows(source), &mut restored.ops);
         let mut machine = Self {
+            authors: authors::Log::restore(&rows, revision.cast_unsigned(), v2_index, ops)?,
             held: None,
             kv,
             leases,

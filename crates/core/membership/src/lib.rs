@@ -17,12 +17,14 @@ pub mod v2_tree;
 
 mod change;
 mod error;
+mod kinds;
 mod member;
 mod release;
 mod version;
 
 pub use change::Change;
 pub use error::MembershipError;
+pub use kinds::Kind;
 pub use member::{MAX_LEARNERS_DEFAULT, Member, Membership};
-pub use release::{Release, announced_version, is_v2_write};
+pub use release::{Etch, Release, announced_version, is_v2_write};
 pub use version::ClusterVersion;

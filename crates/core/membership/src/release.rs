@@ -9,15 +9,56 @@ use proto::entry::{EntryPayload, decode_payload};
 use proto::raftpb::{Entry, EntryType};
 use proto::v2_request::V2Request;
 
-use crate::{ClusterVersion, v2_tree};
+use crate::{ClusterVersion, Kind, v2_tree};
 
 /// The program that a member runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Release {
-    /// This program.
-    Etch,
-    /// Go etcd with these major, minor and patch numbers. etch 0.1 looks like Go etcd 3.5.
+    /// This program, or another version of it.
+    Etch(Etch),
+    /// Go etcd with these major, minor and patch numbers. etch before 0.3 looks like Go etcd 3.5.
     Go([u16; 3]),
+}
+
+/// What a member that runs etch says about itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Etch {
+    /// The major, minor and patch numbers of its version.
+    pub version: [u16; 3],
+    /// Whether it has `--archive-url`.
+    pub archives: bool,
+}
+
+impl Etch {
+    /// Describes this program.
+    #[must_use]
+    pub fn this(archives: bool) -> Self {
+        Self { version: parse_version(env!("CARGO_PKG_VERSION")).unwrap_or_default(), archives }
+    }
+
+    /// Parses what `Display` writes: a version, and words for what the member does. Unknown words
+    /// are ignored, and a malformed version counts as the oldest.
+    #[must_use]
+    pub fn parse(text: &str) -> Self {
+        let mut words = text.split(' ');
+        let version = words.next().and_then(parse_version).unwrap_or_default();
+        Self { version, archives: words.any(|word| word == ARCHIVES) }
+    }
+}
+
+impl fmt::Display for Etch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [major, minor, patch] = self.version;
+        write!(f, "{major}.{minor}.{patch}")?;
+        if self.archives { write!(f, " {ARCHIVES}") } else { Ok(()) }
+    }
+}
+
+const ARCHIVES: &str = "archive";
+
+fn parse_version(version: &str) -> Option<[u16; 3]> {
+    let mut numbers = version.split(['.', '-', '+']).map_while(|part| part.parse().ok());
+    Some([numbers.next()?, numbers.next()?, numbers.next()?])
 }
 
 impl Release {
@@ -25,15 +66,14 @@ impl Release {
     /// `+build`.
     #[must_use]
     pub fn parse_go(version: &str) -> Option<Self> {
-        let mut numbers = version.split(['.', '-', '+']).map_while(|part| part.parse().ok());
-        Some(Self::Go([numbers.next()?, numbers.next()?, numbers.next()?]))
+        parse_version(version).map(Self::Go)
     }
 
     /// Returns the major and minor version of Go etcd; `None` for etch.
     #[must_use]
     pub fn go_minor(self) -> Option<ClusterVersion> {
         match self {
-            Self::Etch => None,
+            Self::Etch(_) => None,
             Self::Go([major, minor, _]) => Some(ClusterVersion::new(major, minor)),
         }
     }
@@ -44,27 +84,36 @@ impl Release {
         self.go_minor().is_none_or(ClusterVersion::has_v2)
     }
 
+    /// Whether this release can apply all entries that this program may write.
+    #[must_use]
+    pub fn can_apply_all(self) -> bool {
+        self.go_minor().is_none_or(|it| it == ClusterVersion::V3_5) && Kind::are_all_known_to(self)
+    }
+
+    /// Whether the member writes an archive when it is its turn.
+    #[must_use]
+    pub fn archives(self) -> bool {
+        matches!(self, Self::Etch(etch) if etch.archives)
+    }
+
     /// Whether this release can apply the entry. A malformed entry counts as one that it can,
     /// because it stops all releases alike.
     #[must_use]
     pub fn can_apply(self, entry: &Entry) -> bool {
-        let Some(release) = self.go_minor() else { return true };
-        let supports =
-            |version: &str| ClusterVersion::parse(version).is_none_or(|it| it <= release);
+        let go = self.go_minor();
+        let supports = |version: &str| {
+            go.zip(ClusterVersion::parse(version)).is_none_or(|(own, wanted)| wanted <= own)
+        };
         if entry.entry_type != EntryType::Normal {
             return true;
         }
         match decode_payload(&entry.data) {
             Ok(EntryPayload::Empty) | Err(_) => true,
-            Ok(EntryPayload::V2(_)) if release > ClusterVersion::V3_6 => false,
-            Ok(EntryPayload::V2(it)) if !is_about_cluster(&it) => release.has_v2(),
+            Ok(EntryPayload::V2(_)) if go > Some(ClusterVersion::V3_6) => false,
+            Ok(EntryPayload::V2(it)) if !is_about_cluster(&it) => self.has_v2(),
             Ok(EntryPayload::V2(it)) => it.path != v2_tree::VERSION_PATH || supports(&it.val),
             Ok(EntryPayload::V3(it)) => {
-                let is_from_3_5 = it.cluster_version_set.is_some()
-                    || it.cluster_member_attr_set.is_some()
-                    || it.downgrade_info_set.is_some()
-                    || it.auth_status.is_some();
-                (!is_from_3_5 || release >= ClusterVersion::V3_5)
+                Kind::of(&entry.data).is_none_or(|kind| kind.is_known_to(Some(self)))
                     && it.cluster_version_set.is_none_or(|set| supports(&set.ver))
             }
         }
@@ -74,7 +123,7 @@ impl Release {
 impl fmt::Display for Release {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Etch => f.write_str("etch"),
+            Self::Etch(etch) => write!(f, "etch {etch}"),
             Self::Go([major, minor, patch]) => write!(f, "etcd {major}.{minor}.{patch}"),
         }
     }
@@ -135,7 +184,7 @@ mod tests {
         ];
         for (data, minors) in cases {
             let entry = Entry { data: data.into(), ..Entry::default() };
-            assert!(Release::Etch.can_apply(&entry));
+            assert!(Release::Etch(Etch::this(false)).can_apply(&entry));
             for minor in 4..=7 {
                 let can = Release::Go([3, minor, 1]).can_apply(&entry);
                 assert_eq!(can, minors.contains(&minor), "3.{minor}: {entry:?}");
@@ -149,6 +198,16 @@ mod tests {
         for (minor, expected) in [(4, "3.5.33"), (5, "3.5.33"), (6, "3.6.14"), (8, "3.8.0")] {
             assert_eq!(announced_version("3.5.33", Some(ClusterVersion::new(3, minor))), expected);
         }
+    }
+
+    #[test]
+    fn etch_names_its_version_and_whether_it_archives() {
+        for etch in [true, false].map(Etch::this) {
+            assert_eq!(Etch::parse(&etch.to_string()), etch);
+            assert!(Release::Etch(etch).can_apply_all());
+        }
+        assert_eq!(Etch::parse("1.2.3-rc1 x archive"), Etch { version: [1, 2, 3], archives: true });
+        assert!(!Release::Etch(Etch::parse("?")).can_apply_all());
     }
 
     #[test]

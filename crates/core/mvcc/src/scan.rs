@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use types::Revision;
+use types::{KeyRange, RevKey, Revision};
 
 use crate::latest::Latest;
 use crate::store::Store;
@@ -30,6 +30,31 @@ impl Store {
         let mut entries = self.index.range(Bound::Included(from), until);
         entries.by_ref().take(keys_max).filter_map(|entry| self.live(entry)).for_each(visit);
         entries.next().map(|entry| entry.key().to_vec())
+    }
+
+    /// Passes to `visit` the changes before `before` that [`Store::changes_of`] would return, for
+    /// the next `keys_max` keys of a range that follow `after`: the key, the revision, and whether
+    /// it is a delete. `visit` returns whether it wants older changes of that key. Returns the last
+    /// key, if more may follow. Tombstones that a large delete has not written yet are missing.
+    pub fn visit_changes(
+        &self,
+        range: &KeyRange,
+        (after, keys_max): (Option<&[u8]>, usize),
+        before: RevKey,
+        visit: &mut dyn FnMut(&[u8], RevKey, bool) -> bool,
+    ) -> Option<Vec<u8>> {
+        let mut last = None;
+        for (count, entry) in (1..=keys_max).zip(self.entries(range, after)) {
+            last = (count == keys_max).then(|| entry.key().to_vec());
+            let Some(newest) = entry.newest_at(before.main) else { continue };
+            let oldest = entry.newest_at(self.compacted_revision).unwrap_or(0);
+            let changes = (oldest..=newest).rev().map(|position| entry.change(position));
+            changes
+                .filter(|change| change.revision() < before)
+                .filter(|change| !change.is_tombstone() || change.main >= self.compacted_revision)
+                .all(|change| visit(entry.key(), change.revision(), change.is_tombstone()));
+        }
+        last
     }
 
     /// Returns up to `changes_max` changes of a key before a revision, newest first. Of the changes

@@ -139,7 +139,7 @@ impl Findings {
 
     fn check_files(&mut self, files: &Files, target: Release) {
         let can_apply = |entry: &&Entry| match target {
-            Release::Etch => apply::is_known_entry(entry),
+            Release::Etch(_) => apply::is_known_entry(entry),
             Release::Go(_) => target.can_apply(entry),
         };
         let remedy = match target.go_minor().filter(|it| *it >= ClusterVersion::V3_5) {
@@ -199,12 +199,20 @@ mod tests {
             (Facts { alarms: vec![corrupt], ..at(4) }, &[0, 4, 5, 6, 7], "a has the alarm CORRUPT"),
             (with_member(Seen::Version("3.4.23".into())), &[6, 7], "\"m\" (a) runs etcd 3.4"),
             (with_member(Seen::Silent("refused".into())), &[0, 4, 5, 6, 7], "answer (refused)"),
-            (with_files(Files { entries: vec![unknown], ..Files::default() }), &[0], "index 9"),
+            (
+                with_files(Files { entries: vec![unknown], ..Files::default() }),
+                &[0, 4, 5, 6, 7],
+                "index 9",
+            ),
             (with_files(Files { storage_version, entries: vec![] }), &[6], "--target-version 3.6"),
         ];
         for (facts, stopped, text) in cases {
             for minor in [0, 4, 5, 6, 7] {
-                let target = if minor == 0 { Release::Etch } else { Release::Go([3, minor, 0]) };
+                let target = if minor == 0 {
+                    Release::Etch(membership::Etch::this(false))
+                } else {
+                    Release::Go([3, minor, 0])
+                };
                 let obstacles = of(&facts, target).obstacles;
                 assert_eq!(
                     obstacles.len(),

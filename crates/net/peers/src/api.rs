@@ -27,6 +27,8 @@ pub struct Options {
     pub cluster_id: ClusterId,
     /// Version to send in the header `X-Server-Version`, e.g. `3.5.12`.
     pub version: String,
+    /// Whether this member has an archive, which it tells its peers.
+    pub archives: bool,
     /// The election timeout, from which the timeout for connecting is derived.
     pub election_timeout: Duration,
     /// The URLs at which other members reach this one, to send in the header `X-PeerURLs`.
@@ -75,7 +77,8 @@ impl Options {
     ) -> Self {
         let network = Network::default();
         let version = version.into();
-        Self { local_id, cluster_id, version, election_timeout, local_peer_urls, network }
+        let archives = false;
+        Self { local_id, cluster_id, version, archives, election_timeout, local_peer_urls, network }
     }
 }
 

@@ -3,14 +3,14 @@
 //! Source: peer-protocol.md 3.
 
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
-use membership::Release;
+use membership::{Etch, Release};
 use types::{ClusterId, NodeId};
 
 use crate::api::Options;
 
 pub(crate) const SERVER_FROM: HeaderName = HeaderName::from_static("x-server-from");
 pub(crate) const SERVER_VERSION: HeaderName = HeaderName::from_static("x-server-version");
-/// Only etch sends this header, with its own version.
+/// Only etch sends this header, with its own version and what it does; see [`Etch`].
 pub(crate) const ETCH_VERSION: HeaderName = HeaderName::from_static("x-etch-version");
 pub(crate) const MIN_CLUSTER_VERSION: HeaderName = HeaderName::from_static("x-min-cluster-version");
 pub(crate) const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
@@ -59,13 +59,13 @@ pub(crate) fn head(start: &str, headers: &HeaderMap) -> Vec<u8> {
 /// Adds the headers that name the program of this member.
 pub(crate) fn name_release(options: &Options, headers: &mut HeaderMap) {
     headers.insert(SERVER_VERSION, value(&options.version));
-    headers.insert(ETCH_VERSION, HeaderValue::from_static(env!("CARGO_PKG_VERSION")));
+    headers.insert(ETCH_VERSION, value(&Etch::this(options.archives).to_string()));
 }
 
 /// Returns the program that a peer names in a request or in its response to a stream request.
 pub(crate) fn release(headers: &HeaderMap) -> Option<Release> {
     if headers.contains_key(ETCH_VERSION) {
-        return Some(Release::Etch);
+        return Some(Release::Etch(Etch::parse(&text(headers, &ETCH_VERSION))));
     }
     Release::parse_go(&text(headers, &SERVER_VERSION))
 }

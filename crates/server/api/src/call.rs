@@ -7,6 +7,7 @@ use auth::Authorizer;
 use bytes::Bytes;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
+use proto::stamp::{Author, Cause};
 use runtime::access::{self, Checks, User, Verdict};
 use runtime::{Handle, ProposeReply};
 use types::{EtcdError, Revision};
@@ -31,6 +32,10 @@ pub struct Caller {
     pub authorization: Option<Bytes>,
     /// The common names in the client's verified certificate chain, its own first.
     pub certificate_names: Option<Arc<[String]>>,
+    /// The same names for the record of authors, also where they make nobody a user.
+    pub shown_names: Option<Arc<[String]>>,
+    /// Whether the metadata `etch-cause` is `revert`.
+    pub is_revert: bool,
     /// The client's address, or `None` on a Unix socket.
     pub address: Option<SocketAddr>,
     /// Whether the call must fail if the member has no leader, and no election brings one.
@@ -54,6 +59,19 @@ pub enum V2Access {
 }
 
 impl Caller {
+    /// Returns the author of what this client changes as this user, or as none.
+    #[inline]
+    #[must_use]
+    pub fn author<'a>(&'a self, user: Option<&'a str>) -> Author<'a> {
+        let certificate = || self.shown_names.as_ref()?.first().map(String::as_str);
+        Author {
+            cause: if self.is_revert { Cause::Revert } else { Cause::Client },
+            address: self.address.map(|address| address.ip()),
+            name: user.or_else(certificate).unwrap_or_default(),
+            is_certificate: user.is_none(),
+        }
+    }
+
     pub(crate) fn token(&self) -> Option<&[u8]> {
         let token = self.token.as_ref().or(self.authorization.as_ref())?;
         Some(token.strip_prefix(b"Bearer ").unwrap_or(token))
@@ -118,6 +136,11 @@ impl Call {
         &self.api.handle
     }
 
+    /// Returns the author of this call, whose user [`Call::authorize`] has identified.
+    pub(crate) fn author(&self) -> Author<'_> {
+        self.caller.author(self.checks.user().map(|user| &*user.name))
+    }
+
     /// Returns the header of a response that refers to this revision.
     pub(crate) fn header(&self, revision: Revision) -> ResponseHeader {
         reply::header(self.handle(), revision, self.handle().term())
@@ -173,8 +196,9 @@ impl Call {
             let (username, auth_revision) = user.unwrap_or_default();
             let header = RequestHeader { id: id.0, username, auth_revision };
             prost::encoding::message::encode(HEADER_FIELD, &header, &mut encoded);
+            let stamp_bytes = self.handle().stamp(&mut encoded, &self.author());
             let data = Bytes::from(encoded);
-            let outcome = self.handle().propose_encoded(id, data.clone()).await;
+            let outcome = self.handle().propose_encoded(id, data.clone(), stamp_bytes).await;
             // An entry with one of these errors had no effect.
             if !matches!(outcome, Err(EtcdError::AuthOldRevision | EtcdError::UserEmpty))
                 || self.checks.is_current(self.parties())
@@ -194,7 +218,8 @@ impl Call {
         let mut request = InternalRaftRequest::default();
         fill(&mut request);
         let name_bytes = self.checks.user().map_or(0, |user| user.name.len());
-        let mut encoded = Vec::with_capacity(request.encoded_len() + HEADER_MAX_BYTES + name_bytes);
+        let trailer_bytes = HEADER_MAX_BYTES + name_bytes + self.author().field_max_bytes();
+        let mut encoded = Vec::with_capacity(request.encoded_len() + trailer_bytes);
         request.encode_raw(&mut encoded);
         encoded
     }

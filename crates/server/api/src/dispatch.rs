@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use runtime::{Handle, Trail};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use types::{EtcdError, limits};
@@ -15,6 +16,7 @@ use crate::method::{Access, Handler, Method, OnLearner};
 use crate::passwords::{self, Passwords};
 use crate::root;
 use crate::services::browse::Browsing;
+use crate::services::load::{Load, StreamMeter, count_call};
 use crate::services::snapshot::SnapshotSlots;
 use crate::tokens::TokenIssuer;
 
@@ -51,6 +53,8 @@ pub struct Api {
     pub(crate) passwords: Passwords,
     pub(crate) snapshots: Arc<SnapshotSlots>,
     pub(crate) browsing: Browsing,
+    /// Counts who is busy.
+    pub load: Load,
     member_list_warning: Once,
 }
 
@@ -68,8 +72,16 @@ impl Api {
     pub fn new(handle: Handle, options: Options) -> Arc<Self> {
         let passwords = Passwords::new(options.bcrypt_cost);
         let (snapshots, browsing) = (SnapshotSlots::new(), Browsing::default());
-        let member_list_warning = Once::new();
-        Arc::new(Self { handle, options, passwords, snapshots, browsing, member_list_warning })
+        let (load, member_list_warning) = (Load::default(), Once::new());
+        Arc::new(Self {
+            handle,
+            options,
+            passwords,
+            snapshots,
+            browsing,
+            load,
+            member_list_warning,
+        })
     }
 
     /// The member whose services these are.
@@ -135,16 +147,33 @@ impl PendingCall {
             Handler::Unary(handler) | Handler::Waiting(handler) => {
                 let request = requests.first().await?;
                 Trail::note_request(request.len());
-                return handler(call, request).await;
+                if !call.api.load.is_on() {
+                    return handler(call, request).await;
+                }
+                return Box::pin(async {
+                    let answer = handler(call, request.clone()).await;
+                    count_call(call, method, &request, answer.as_ref().ok());
+                    answer
+                })
+                .await;
             }
             Handler::ServerStream(handler) => {
                 let request = requests.first().await?;
+                if call.api.load.is_on() {
+                    count_call(call, method, &request, None);
+                }
                 handler(call.clone(), request).await?
             }
-            Handler::BidiStream(handler) => handler(call.clone(), requests.take_all()),
+            Handler::BidiStream(handler) => {
+                let meter = StreamMeter::new(call, method);
+                let counted = requests.take_all().inspect_ok(move |it| meter.count(1, it.len(), 0));
+                handler(call.clone(), counted.boxed())
+            }
         };
+        let meter = StreamMeter::new(call, method);
+        let sent = Box::new(move |bytes| meter.count(0, 0, bytes));
         let interrupt = interrupted(call.handle().clone(), call.caller.needs_leader, *deadline);
-        Ok(Answer::Many(Responses::new(batches, Box::pin(interrupt))))
+        Ok(Answer::Many(Responses::new(batches, Box::pin(interrupt), sent)))
     }
 }
 

@@ -31,5 +31,6 @@ pub use error::Error;
 pub use messages::{Answer, Batch, LargeResponse, PREFIX_BYTES, Requests, Responses, descriptors};
 pub use method::{Method, Shape};
 pub use services::browse::SAMPLE_INTERVAL;
+pub use services::load::{Load, Traffic};
 pub use table::METHODS;
 pub use tokens::{JwtIssuer, TokenIssuer};

@@ -248,11 +248,17 @@ pub struct Responses {
     open: Option<(Stream<Batch>, BoxFuture<'static, Error>)>,
     /// The error that follows the last batch.
     error: Option<Error>,
+    /// Gets the size of each batch.
+    sent: Box<dyn Fn(usize) + Send>,
 }
 
 impl Responses {
-    pub(crate) fn new(batches: Stream<Batch>, interrupt: BoxFuture<'static, Error>) -> Self {
-        Self { open: Some((batches, interrupt)), error: None }
+    pub(crate) fn new(
+        batches: Stream<Batch>,
+        interrupt: BoxFuture<'static, Error>,
+        sent: Box<dyn Fn(usize) + Send>,
+    ) -> Self {
+        Self { open: Some((batches, interrupt)), error: None, sent }
     }
 
     /// Returns the responses that are ready, at least one. Nothing follows an error.
@@ -273,6 +279,7 @@ impl Responses {
                 Poll::Pending => break,
             }
         }
+        (self.sent)(batch.encoded_len());
         Poll::Ready(if batch.count == 0 { self.error.take().map(Err) } else { Some(Ok(batch)) })
     }
 }
@@ -313,8 +320,11 @@ mod tests {
         let failure = Err(Error::new(GrpcCode::Internal, "end"));
         let batches = sizes.map(|bytes| put(bytes).into_batch()).into_iter();
         let batches = batches.chain([Ok(Batch::default()), failure]);
-        let mut responses =
-            Responses::new(stream::iter(batches).boxed(), std::future::pending().boxed());
+        let mut responses = Responses::new(
+            stream::iter(batches).boxed(),
+            std::future::pending().boxed(),
+            Box::new(drop),
+        );
         let mut next = || std::future::poll_fn(|it| responses.poll_batch(it)).now_or_never();
         for expected in [&sizes[..3], &sizes[3..]] {
             let expected: Vec<_> = expected.iter().map(|it| put(*it).encode_to_vec()).collect();

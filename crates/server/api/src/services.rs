@@ -1,11 +1,13 @@
 //! The handlers of all methods, one module for each service or large method.
 
+pub(crate) mod archive;
 pub(crate) mod browse;
 pub(crate) mod cluster;
 pub(crate) mod election;
 pub(crate) mod health;
 pub(crate) mod kv;
 pub(crate) mod lease;
+pub(crate) mod load;
 pub(crate) mod lock;
 pub(crate) mod login;
 pub(crate) mod maintenance;

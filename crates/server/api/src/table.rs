@@ -133,6 +133,16 @@ pub static METHODS: &[Method] = methods! {
         Members              Waiting      User       Refused browse::members          ["etch/members"]
         Samples              Unary        User       Refused browse::samples          ["etch/samples"]
     }
+    "etch.History" {
+        Changes              Waiting      Store      Refused browse::changes          ["etch/changes"]
+        Moment               Unary        Store      Refused browse::moment           ["etch/moment"]
+    }
+    "etch.Archive" {
+        Status               Unary        User       Served  archive::status          ["etch/archive"]
+    }
+    "etch.Load" {
+        Top                  Waiting      Root       Served  load::top                ["etch/top"]
+    }
     "grpc.health.v1.Health" {
         Check                Unary        Anyone     Refused health::check            []
         Watch                ServerStream Anyone     Refused health::watch            []
@@ -168,7 +178,9 @@ mod tests {
 
     #[test]
     fn learners_serve_the_same_methods_as_in_etcd() {
-        let of_etcd = METHODS.iter().filter(|row| !row.service.starts_with("grpc.reflection"));
+        let is_added =
+            |name: &str| name.starts_with("grpc.reflection") || name.starts_with("etch.");
+        let of_etcd = METHODS.iter().filter(|row| !is_added(row.service));
         let served = of_etcd.filter(|row| row.on_learner == OnLearner::Served);
         assert_eq!(served.map(|row| row.name).collect::<Vec<_>>(), ["Range", "Status", "Snapshot"]);
     }

@@ -208,6 +208,8 @@ impl Reader<'_> {
                 listen_urls: self.urls("listen-console-urls")?,
                 writes: parse_bool(self.text("console-write")),
             },
+            archive: crate::archive::Archive::read(self, notes)?,
+            records_authors: self.switch("record-authors")?,
             dns: crate::dns::Dns::read(self, notes)?,
             reuses_ports: self.switch("socket-reuse-port")?,
             peer_links: crate::PeerLinks::read(self)?,
@@ -478,6 +480,7 @@ fn effective(reader: &Reader<'_>, config: &Config) -> Vec<(&'static str, String)
     let flags = flags::all().filter(|flag| match flag.group {
         Group::Hidden => flag.status == Status::Gate && reader.is_given(flag.name),
         Group::Discovery => discovers,
+        Group::Archive => config.archive.is_some(),
         Group::Dns => config.dns.is_some(),
         _ => true,
     });

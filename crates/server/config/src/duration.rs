@@ -1,5 +1,16 @@
 //! Durations in Go's format: `300ms`, `1h30m`, `1.5s`, `-2us`, `0`.
 
+/// Parses a duration that is not negative, as Go writes it, or with whole days in front: `7d`, `1d12h`.
+#[must_use]
+pub fn parse_with_days(text: &str) -> Option<std::time::Duration> {
+    let (days, rest) = match text.split_once('d') {
+        Some((days, rest)) => (days.parse::<u32>().ok()?, if rest.is_empty() { "0" } else { rest }),
+        None => (0, text),
+    };
+    let rest = std::time::Duration::from_nanos(parse_nanos(rest)?.try_into().ok()?);
+    Some(std::time::Duration::from_secs(u64::from(days) * 86_400) + rest)
+}
+
 /// Parses a duration and returns nanoseconds; `None` when it is invalid or exceeds 64 bits.
 #[must_use]
 pub fn parse_nanos(text: &str) -> Option<i64> {

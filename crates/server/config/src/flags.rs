@@ -8,6 +8,7 @@
 
 mod dns;
 mod hidden;
+mod history;
 mod security;
 mod table;
 
@@ -89,6 +90,8 @@ pub enum Group {
     Storage,
     /// Limits and APIs for clients.
     Clients,
+    /// The archive of all changes.
+    Archive,
     /// Answers to DNS questions.
     Dns,
     /// Finding the members of a new cluster.
@@ -111,11 +114,12 @@ pub enum Group {
 
 impl Group {
     /// The sections in the order of the help, with their titles.
-    pub const LISTED: [(Self, &'static str); 11] = [
+    pub const LISTED: [(Self, &'static str); 12] = [
         (Self::Member, "Member"),
         (Self::Clustering, "Clustering"),
         (Self::Discovery, "Discovery"),
         (Self::Storage, "Storage"),
+        (Self::Archive, "Archive"),
         (Self::Clients, "Clients"),
         (Self::Dns, "DNS"),
         (Self::Security, "Security"),
@@ -128,7 +132,12 @@ impl Group {
 
 /// Returns all flags. Those of one group are in the order of the help.
 pub fn all() -> impl Iterator<Item = &'static Flag> {
-    table::LISTED.iter().chain(security::SECURITY).chain(dns::DNS).chain(hidden::HIDDEN)
+    table::LISTED
+        .iter()
+        .chain(security::SECURITY)
+        .chain(dns::DNS)
+        .chain(history::HISTORY)
+        .chain(hidden::HIDDEN)
 }
 
 /// Returns the flag with this name.

@@ -23,6 +23,7 @@ pub mod storage;
 pub mod url;
 pub mod version;
 
+pub mod archive;
 pub mod bootstrap;
 pub mod console;
 pub mod datadir;

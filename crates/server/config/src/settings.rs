@@ -93,6 +93,10 @@ pub struct Config {
     pub listen_metrics_urls: Vec<EndpointUrl>,
     /// The flags of the console.
     pub console: crate::console::Console,
+    /// `--archive-url` with its settings.
+    pub archive: Option<crate::archive::Archive>,
+    /// `--record-authors`.
+    pub records_authors: bool,
     /// `--listen-dns` with its settings.
     pub dns: Option<crate::dns::Dns>,
     /// `--socket-reuse-port`.

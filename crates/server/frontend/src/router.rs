@@ -229,16 +229,18 @@ impl Router {
 
     /// Returns what the connection tells about the client.
     fn caller(&self) -> Caller {
-        let certificate_names = match &self.security {
-            Security::Proved(names) if self.context.client_cert_auth => Some(Arc::clone(&names.0)),
-            Security::Proved(_) | Security::Encrypted | Security::Plain => None,
+        let shown_names = match &self.security {
+            Security::Proved(names) => Some(Arc::clone(&names.0)),
+            Security::Encrypted | Security::Plain => None,
         };
+        let certificate_names =
+            shown_names.as_ref().filter(|_| self.context.client_cert_auth).cloned();
         let v2 = match (self.context.v2_enabled, self.context.v2_needs_v3_root) {
             (false, _) => V2Access::Off,
             (true, true) => V2Access::ForV3Root,
             (true, false) => V2Access::Open,
         };
-        Caller { certificate_names, address: self.remote, v2, ..Caller::default() }
+        Caller { certificate_names, shown_names, address: self.remote, v2, ..Caller::default() }
     }
 
     /// Adds the client's address and certificate names to the request, for checking its
@@ -307,27 +309,12 @@ impl Router {
 
     async fn answer_http(
         &self,
-        mut parts: Parts,
+        parts: Parts,
         body: DrainedBody<RequestBody>,
     ) -> Response<ReplyBody> {
         let path = parts.uri.path();
         if path == "/v2" || path.starts_with("/v2/") {
-            if self.handle.is_v2_auth_on() {
-                self.name_client(&mut parts);
-            } else if self.context.v2_needs_v3_root
-                && self.handle.auth_revision().is_some()
-                && parts.method != Method::OPTIONS
-                && let Err(error) = Box::pin(self.require_v3_root(&parts.headers)).await
-            {
-                return v2http::refuse_without_root(&parts.method, &error).map(ReplyBody::from);
-            }
-            let write = V2Write::begin(&parts.method, self.remote, self.grpc.observers.slow);
-            let reply = pin!(v2http::respond(&self.handle, &self.context, parts, body));
-            let reply = match &write {
-                Some(write) => write.trail.follow(reply).await,
-                None => reply.await,
-            };
-            return reply.map(ReplyBody::from);
+            return self.answer_v2(parts, body).await;
         }
         if self.context.gateway_enabled && json_gateway::method_path(path).is_some() {
             let access = &self.context.access;
@@ -337,6 +324,41 @@ impl Router {
         }
         drop(body);
         let reply = Box::pin(http::respond(&self.handle, &self.context, parts)).await;
+        reply.map(ReplyBody::from)
+    }
+
+    async fn answer_v2(
+        &self,
+        mut parts: Parts,
+        body: DrainedBody<RequestBody>,
+    ) -> Response<ReplyBody> {
+        let has_auth = self.handle.is_v2_auth_on();
+        let needs_root =
+            !has_auth && self.context.v2_needs_v3_root && self.handle.auth_revision().is_some();
+        if has_auth {
+            self.name_client(&mut parts);
+        } else if needs_root
+            && parts.method != Method::OPTIONS
+            && let Err(error) = Box::pin(self.require_v3_root(&parts.headers)).await
+        {
+            return v2http::refuse_without_root(&parts.method, &error).map(ReplyBody::from);
+        }
+        // A request whose password is checked and wrong changes nothing.
+        let login = parts.headers.get(header::AUTHORIZATION).filter(|_| has_auth || needs_root);
+        let user = login.and_then(|it| api::credentials::parse(it.as_bytes()));
+        let (user, caller) = (user.map(|(name, _)| http::path::text(name)), self.caller());
+        let author = caller.author(user.as_deref());
+        let load = Some(&self.grpc.api.load).filter(|load| load.is_on());
+        let counted = load.map(|load| Box::new(v2http::Counted::begin(load, &parts)));
+        let write = V2Write::begin(&parts.method, self.remote, self.grpc.observers.slow);
+        let reply = pin!(v2http::respond(&self.handle, &self.context, (parts, &author), body));
+        let reply = match &write {
+            Some(write) => write.trail.follow(reply).await,
+            None => reply.await,
+        };
+        if let Some(counted) = counted {
+            counted.end(&author, &reply);
+        }
         reply.map(ReplyBody::from)
     }
 

@@ -383,6 +383,7 @@ fn assemble(
 
 fn settings_of(options: &Options, metadata: Metadata) -> Settings {
     Settings {
+        records_authors: options.policies.records_authors,
         local: metadata.node_id,
         cluster_id: metadata.cluster_id,
         max_learners: options.max_learners,

@@ -11,6 +11,11 @@ pub trait Clock: Send + Sync {
     /// Returns the wall-clock time since the Unix epoch. It may jump in both directions.
     fn since_epoch(&self) -> Duration;
 
+    /// Returns the wall-clock time in milliseconds.
+    fn unix_ms(&self) -> u64 {
+        millis(self.since_epoch())
+    }
+
     /// Returns the wall-clock time in nanoseconds.
     fn unix_ns(&self) -> i64 {
         i64::try_from(self.since_epoch().as_nanos()).unwrap_or(i64::MAX)

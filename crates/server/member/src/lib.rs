@@ -25,6 +25,7 @@ mod watch;
 pub use clock::{Clock, SystemClock};
 pub use feed::{Change, Feed};
 pub use host::{Host, Observed};
+pub use options::archive::{ArchiveOptions, ArchivePace};
 pub use options::memory_budget::MemoryBudget;
 pub use options::tuning::Tuning;
 pub use options::{CompactionBudget, Options, Paths, Policies, Timing};

@@ -6,7 +6,8 @@
 //!  peers <--> raft <--> log <--> snapshots <-- flush <--> compact
 //!              ^ |       |                        ^           ^
 //!   duties ----' '-----> apply <------------------+-----------'
-//!                          '--> publish --> catch-up
+//!                          |--> publish --> catch-up
+//!                          '--> archive <--> bases
 //! ```
 //!
 //! Invariants: the queues need no limits of their own. Raft limits uncommitted and unapplied
@@ -25,7 +26,7 @@ use membership::Member;
 use mvcc::HashReply;
 use proto::raftpb::{self, ConfState, Entry, HardState, Snapshot};
 use tokio::sync::oneshot;
-use types::{EtcdError, LogIndex, NodeId, RevKey, Revision, V2Error};
+use types::{EtcdError, LogIndex, NodeId, Op, RevKey, Revision, V2Error};
 use v2store::{Search, WatcherId};
 use wal::WalSnapshot;
 
@@ -58,6 +59,11 @@ pub enum Message {
     V2Search(ToV2Search),
     /// To [`Scrub`](crate::steps::Scrub): the answer to [`ToLog::Scrub`].
     Scrub(ToScrub),
+    /// To [`Archive`](crate::steps::Archive): entries wait, an answer has come, or the leader has
+    /// changed.
+    Archive,
+    /// To [`Bases`](crate::steps::Bases): the history has changed, or a commit is captured.
+    Bases,
     /// To the transport.
     Peers(ToPeers),
     /// To the driver, for the step `Duties`.
@@ -135,9 +141,9 @@ pub enum ApplyJob {
     Entries(std::vec::IntoIter<Entry>),
     /// Install a received snapshot. Its file and its record in the log are durable.
     Install(Box<Snapshot>),
-    /// Delete those of the rows that the compaction at this revision removes; answered with
-    /// [`ToCompact::Continue`].
-    CompactRows(HistoryRows, Revision, Generation),
+    /// Delete those of the rows that the compaction at this revision removes, and make these changes
+    /// to their stamps; answered with [`ToCompact::Continue`].
+    CompactRows(HistoryRows, Vec<Op>, Revision, Generation),
     /// Record that the compaction at this revision is finished; answered likewise.
     CompactFinish(Revision, Generation),
     /// Register watchers of the v2 tree.
@@ -171,7 +177,12 @@ pub enum CaptureFor {
     Compaction,
     /// A client that saves the database.
     Backup(oneshot::Sender<Arc<dyn View>>),
+    /// A base of the archive.
+    Archive(oneshot::Sender<Captured>),
 }
+
+/// The state at a commit, and the database after it.
+pub type Captured = (Box<Frozen>, Arc<dyn View>);
 
 /// A message to the step that makes snapshots.
 pub enum ToSnapshots {

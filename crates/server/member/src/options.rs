@@ -1,5 +1,6 @@
 //! Validated settings of a member.
 
+pub(crate) mod archive;
 pub(crate) mod memory_budget;
 pub(crate) mod tuning;
 
@@ -81,6 +82,8 @@ pub struct Policies {
     pub compaction_hash_check: Option<Duration>,
     /// `--auto-promote`.
     pub promotes_learners: bool,
+    /// `--record-authors`.
+    pub records_authors: bool,
 }
 
 /// The default writes nothing to the log, as tools need it.
@@ -97,6 +100,7 @@ impl Default for Policies {
             hash_check: None,
             compaction_hash_check: None,
             promotes_learners: false,
+            records_authors: false,
         }
     }
 }
@@ -136,6 +140,8 @@ pub struct Options {
     pub compaction: CompactionBudget,
     /// What the member does by itself as time passes.
     pub policies: Policies,
+    /// The archive, if there is one.
+    pub archive: Option<archive::ArchiveOptions>,
     /// `--max-learners`.
     pub max_learners: usize,
     /// `--unsafe-no-fsync`.
@@ -180,6 +186,7 @@ impl Options {
             warning_apply_duration: Duration::from_secs(1),
             compaction: CompactionBudget::default(),
             policies: Policies::default(),
+            archive: None,
             max_learners: membership::MAX_LEARNERS_DEFAULT,
             no_sync: false,
             strict_reconfig_check: true,

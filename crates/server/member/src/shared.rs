@@ -1,5 +1,6 @@
 //! What the steps publish for requests. Each part guards its own fields.
 
+pub mod archiving;
 pub(crate) mod changed_keys;
 pub(crate) mod changes;
 pub mod compaction_hashes;
@@ -11,12 +12,14 @@ pub mod raft_state;
 pub mod readers;
 pub mod releases;
 pub(crate) mod request_id;
+pub mod stamps;
 pub mod state;
 pub mod stats;
 
 use std::sync::{Arc, OnceLock};
 
 use planted::Bug;
+use proto::stamp::{self, Author};
 use tokio::sync::watch;
 use types::{NodeId, RequestId};
 
@@ -24,6 +27,7 @@ use crate::clock::{Clock, Stopwatch};
 use crate::options::Options;
 use crate::options::memory_budget::MemoryBudget;
 use crate::options::tuning::Tuning;
+use crate::shared::archiving::Archiving;
 use crate::shared::changed_keys::ChangedKeys;
 use crate::shared::changes::Changes;
 use crate::shared::compaction_hashes::CompactionHashes;
@@ -65,6 +69,8 @@ pub struct Shared {
     pub quota: Quota,
     /// The programs that the other members run.
     pub releases: Releases,
+    /// How far the archive has come.
+    pub archiving: Archiving,
     /// The values for metrics.
     pub stats: Arc<Stats>,
     pub(crate) watch: WatchHub,
@@ -97,6 +103,9 @@ impl Shared {
         let releases = Releases::restore(state.view().as_ref(), machine.membership());
         drop(published);
         Self {
+            archiving: Archiving::new(
+                options.archive.as_ref().map(|it| it.pace).unwrap_or_default(),
+            ),
             waiters,
             readers: Arc::new(Readers::new(Arc::clone(&clock))),
             leasing,
@@ -129,6 +138,17 @@ impl Shared {
     #[inline]
     pub fn next_id(&self) -> RequestId {
         self.ids.next()
+    }
+
+    /// Appends the time and the author to an encoded request, unless authors are not recorded.
+    /// Returns the number of bytes that this has added.
+    #[inline]
+    pub fn stamp(&self, request: &mut Vec<u8>, author: &Author<'_>) -> usize {
+        let before = request.len();
+        if self.options.policies.records_authors {
+            stamp::append(request, self.clock.unix_ms(), author);
+        }
+        request.len() - before
     }
 
     /// Whether the state is known to have everything that was ever acknowledged, so that a

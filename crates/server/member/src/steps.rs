@@ -3,6 +3,9 @@
 //! another step.
 
 mod apply;
+mod archive;
+mod asker;
+mod bases;
 mod compact;
 mod duties;
 mod fetch;
@@ -25,6 +28,8 @@ use std::time::Instant;
 use types::with_causes;
 
 pub use self::apply::Apply;
+pub use self::archive::Archive;
+pub use self::bases::Bases;
 pub use self::compact::Compact;
 pub use self::duties::{Attributes, Duties};
 pub use self::fetch::Fetch;
@@ -110,6 +115,8 @@ pub struct Steps {
     pub catch_up: CatchUp,
     pub v2_search: V2Search,
     pub scrub: Scrub,
+    /// Only with an archive.
+    pub archive: Option<(Archive, Bases)>,
 }
 
 /// The settings with which a member runs.
@@ -151,7 +158,10 @@ impl Steps {
         }
         let Booted { settings, snapshot_index, .. } = booted;
         let adopted = booted.found.is_adopted();
+        let archive = shared.options.archive.as_ref();
         let steps = Self {
+            archive: archive
+                .map(|it| (Archive::new(&shared, it, &host), Bases::new(&shared, it, &host))),
             raft: Raft::new(&shared, raft_end, driver),
             log: Log::new(&shared, wal, snaps.clone()),
             fetch: Fetch::new(&shared),

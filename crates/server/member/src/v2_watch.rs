@@ -11,6 +11,7 @@
 //!             disconnected, never left waiting.
 //! Source:     api-v2.md 3; docs/decisions/0014-v2-watchers-and-snapshots.md.
 
+pub mod changes;
 pub mod history;
 mod line;
 pub(crate) mod notice;

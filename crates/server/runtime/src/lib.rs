@@ -15,10 +15,11 @@ mod threads;
 
 pub use handle::{Handle, Status};
 pub use member::requests::access;
+pub use member::shared::archiving::ArchiveStatus;
 pub use member::shared::history::{OverlayHistory, ViewSource};
 pub use member::shared::stats::{self, Stats};
 pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};
-pub use member::{Change, Feed};
+pub use member::{ArchiveOptions, ArchivePace, Change, Feed};
 pub use member::{CompactionBudget, Leadership, Options, Paths, Policies, Timing, Tuning, boot};
 pub use member::{SharedEvents, WatchCharge, WatchItem, WatchStats, WatchStream};
 pub use membership::Release;

@@ -4,6 +4,7 @@ mod hand_over;
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
 use executor::{Executor, Task};
 use member::boot::Booted;
@@ -22,6 +23,9 @@ use crate::threads::removal::Removal;
 use crate::threads::router::Router;
 use crate::threads::stop::{Stop, StopReason};
 use crate::threads::{step_tasks, step_threads};
+
+/// How long a stop waits for the store to take the last entries. The next writer adds what it lacks.
+const ARCHIVE_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Everything that is needed to start a member.
 pub struct Start {
@@ -56,6 +60,8 @@ pub struct Node {
     api: Arc<NodeApi>,
     tasks: Vec<Task<()>>,
     threads: Vec<JoinHandle<()>>,
+    /// The threads that may be waiting for the store of the archive.
+    archivers: Vec<JoinHandle<()>>,
 }
 
 impl Drop for Node {
@@ -76,7 +82,11 @@ impl Node {
         let (version, timeout) =
             (options.server_version.clone(), options.timing.election_timeout());
         let transport = peers::Options::new(local, cluster_id, version, timeout, peer_urls);
-        let transport = peers::Options { network: start.network, ..transport };
+        let transport = peers::Options {
+            network: start.network,
+            archives: options.archive.is_some(),
+            ..transport
+        };
         let calls = CallPool::new(Arc::clone(&transport.network.connector));
         let duties =
             duties::Settings { v2_enabled: start.v2_enabled, v2_expires: start.v2_expires };
@@ -103,6 +113,11 @@ impl Node {
             step_threads::spawn("fetch", steps.fetch, |it| &it.fetch, &router)?,
             step_threads::spawn("scrub", steps.scrub, |it| &it.scrub, &router)?,
         ];
+        let mut archivers = Vec::new();
+        if let Some((archive, bases)) = steps.archive {
+            archivers.push(step_threads::spawn("archive", archive, |it| &it.archive, &router)?);
+            archivers.push(step_threads::spawn("bases", bases, |it| &it.bases, &router)?);
+        }
         let tasks = vec![
             step_tasks::spawn_log(steps.log, &router),
             step_tasks::spawn(steps.apply, |it| &it.apply, &router),
@@ -111,7 +126,7 @@ impl Node {
             step_tasks::spawn_raft(steps.raft, &router),
         ];
         runtime.spawn(questions::answer_all(handle.clone(), asked));
-        Ok(Self { handle, api, tasks, threads })
+        Ok(Self { handle, api, tasks, threads, archivers })
     }
 
     /// Returns the handle through which other crates use this member.
@@ -137,6 +152,10 @@ impl Node {
             }
         });
         drop(joined.await);
+        let deadline = Instant::now() + ARCHIVE_PATIENCE;
+        while !self.archivers.iter().all(JoinHandle::is_finished) && Instant::now() < deadline {
+            tokio::time::sleep(ARCHIVE_PATIENCE / 500).await;
+        }
         self.handle.transport().stop().await;
         self.handle.stop().reason().unwrap_or(StopReason::Requested)
     }

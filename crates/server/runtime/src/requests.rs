@@ -1,5 +1,6 @@
 //! What clients ask of a member, with the time limits, retries and forwarding of each request.
 
+pub(crate) mod changes;
 pub(crate) mod leases;
 pub(crate) mod maintenance;
 pub(crate) mod member_changes;

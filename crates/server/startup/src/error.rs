@@ -42,6 +42,9 @@ pub enum StartError {
     /// The keys of `--auth-token` cannot be used.
     #[error("load the keys of --auth-token")]
     TokenKeys(#[from] api::jwt::KeyError),
+    /// The settings for the store of the archive are wrong.
+    #[error("--archive-url: {0}")]
+    Archive(archive::StoreError),
     /// `--initial-cluster` does not match the settings of this member.
     #[error(transparent)]
     Cluster(#[from] config::bootstrap::BootstrapError),
@@ -134,6 +137,7 @@ impl StartError {
             | Self::TokenKeyFile { .. }
             | Self::TokenKeys(_)
             | Self::ClusterFile(_)
+            | Self::Archive(_)
             | Self::Boot(_)
             | Self::NoRepair(_)
             | Self::System { .. } => false,

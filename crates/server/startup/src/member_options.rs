@@ -10,9 +10,11 @@ use frontend::grpc::GrpcOptions;
 use frontend::{ConsoleDns, ConsoleOptions, Limits};
 use osdisk::OsDisk;
 use runtime::{
-    CompactionBudget, HistoryLimits, Options, Paths, Policies, StoreLimits, Timing, Tuning,
+    ArchiveOptions, ArchivePace, CompactionBudget, HistoryLimits, Options, Paths, Policies,
+    StoreLimits, Timing, Tuning,
 };
 
+use crate::error::StartError;
 use crate::memory;
 
 /// Limit for the threads that restore the state at a start.
@@ -20,10 +22,11 @@ const START_THREADS_MAX: usize = 8;
 /// Size of a log segment, as in etcd.
 const SEGMENT_BYTES: u64 = 64_000_000;
 
-pub(crate) fn options_of(config: &Config) -> Options {
+pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
     let ticks = usize::try_from(config.election_ticks()).unwrap_or(usize::MAX);
     let timing = Timing { tick: Duration::from_millis(config.heartbeat_ms), election_ticks: ticks };
-    Options {
+    Ok(Options {
+        archive: archive_of(config)?,
         disk: Arc::new(OsDisk) as Arc<dyn Disk>,
         paths: Paths::new(Path::new(&config.data_dir), config.wal_dir.as_deref()),
         timing,
@@ -59,6 +62,7 @@ pub(crate) fn options_of(config: &Config) -> Options {
             scrub_bytes_per_second: config.storage.scrub_bytes_per_second,
             hash_check: config.storage.hash_check,
             compaction_hash_check: config.storage.compaction_hash_check,
+            records_authors: config.records_authors,
             promotes_learners: config.promotes_learners,
         },
         max_learners: usize::try_from(config.max_learners).unwrap_or(usize::MAX),
@@ -69,7 +73,19 @@ pub(crate) fn options_of(config: &Config) -> Options {
         seed: seed(),
         segment_bytes: SEGMENT_BYTES,
         start_threads: start_threads(),
-    }
+    })
+}
+
+/// Sends no request: a store that is away must not keep a member from starting.
+fn archive_of(config: &Config) -> Result<Option<ArchiveOptions>, StartError> {
+    let Some(archive) = &config.archive else { return Ok(None) };
+    Ok(Some(ArchiveOptions {
+        url: archive.location.to_string(),
+        store: stores::open(&archive.location).map_err(StartError::Archive)?,
+        sealer: archive::Sealer(archive.recipients.clone()),
+        retention: archive.retention,
+        pace: ArchivePace::default(),
+    }))
 }
 
 pub(crate) fn tuning_of(Config { storage, .. }: &Config) -> Tuning {

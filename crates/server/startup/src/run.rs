@@ -93,7 +93,7 @@ async fn serve(config: Config) -> Result<Exit, StartError> {
     let peers = ports::for_peers(&config)?;
     let clients = ports::for_clients(&config)?;
     let dns = dns_port::open(&config)?;
-    let options = options_of(&config);
+    let options = options_of(&config)?;
     let PeerLinks { read_timeout, write_timeout, detects_lost_host } = config.peer_links;
     let network = Network {
         connector: Arc::new(Dialer::to_peers(&config)?),

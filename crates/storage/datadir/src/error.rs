@@ -45,6 +45,12 @@ pub enum BackupError {
     /// A log entry cannot be applied.
     #[error("{}", types::with_causes(.0))]
     State(#[from] apply::Fault),
+    /// An archive cannot be read.
+    #[error(transparent)]
+    Archive(#[from] archive::Error),
+    /// A base of an archive has rows of this bucket.
+    #[error("the archive has a bucket {0}, which only a later version of etch knows")]
+    UnknownBucket(String),
     /// The v2 tree in a snapshot file cannot be read.
     #[error("v2 tree of snapshot {index}: {reason}")]
     BadTree {

@@ -10,11 +10,12 @@
 //!
 //! Reading order: `rows` (reads a database), `past` (reads snapshot and log), `tree` (builds the v2 tree from either),
 //! `place` (writes a new directory), `owner`; then the commands `restore`, `v2` (backup), `recover`, `defrag`,
-//! `storage_version`, `inspect`.
+//! `storage_version`, `inspect`, `from_archive`, `saved`.
 
 mod database;
 pub mod defrag;
 mod error;
+pub mod from_archive;
 mod inspect;
 mod owner;
 mod past;
@@ -23,6 +24,7 @@ pub mod recover;
 mod replay;
 pub mod restore;
 mod rows;
+mod saved;
 mod snapshot_file;
 pub mod storage_version;
 mod tree;
@@ -33,5 +35,6 @@ pub use inspect::{Inspection, inspect};
 pub use owner::{disk_for_copy, disk_for_member};
 pub use past::Past;
 pub use rows::hash_kv;
+pub use saved::Saved;
 pub use snapshot_file::SnapshotSummary;
 pub use tree::{Owner, V2State};

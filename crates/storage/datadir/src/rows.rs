@@ -19,7 +19,7 @@ use crate::BackupError;
 
 pub(crate) const CONSISTENT_INDEX: &[u8] = b"consistent_index";
 pub(crate) const TERM: &[u8] = b"term";
-const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
+pub(crate) const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
 /// The highest revision that a server accepts in a database.
 const REVISION_MAX: i64 = i64::MAX >> 1;

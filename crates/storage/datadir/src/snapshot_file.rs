@@ -1,4 +1,4 @@
-//! Summarizes a file of `snapshot save`, which is a database followed by its SHA-256.
+//! Summarizes, checks and completes a file of `snapshot save`, which is a database followed by its SHA-256.
 //!
 //! Source:     disk-formats.md 8; what etcdctl 3.4.23 and etcdutl 3.5.1 print.
 
@@ -6,10 +6,54 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use bolt::Onlooker;
+use disk::{BlockFile, Disk, OpenMode};
 use osdisk::OsDisk;
+use sha2::{Digest as _, Sha256};
 use types::{Bucket, RevKey, Revision};
 
 use crate::error::BackupError;
+
+/// Size in bytes of one read.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// Turns a file whose first `length` bytes are a database into a durable snapshot file.
+pub(crate) fn append_hash(disk: &dyn Disk, path: &Path, length: u64) -> Result<(), BackupError> {
+    let written = disk.open(path, OpenMode::ReadWrite).and_then(|file| {
+        file.set_len(length)?;
+        file.write_at(length, &hash(file.as_ref(), length)?)?;
+        file.sync_data()
+    });
+    written.map_err(BackupError::io("write", path))
+}
+
+/// Compares a file with the checksum at its end, if it has one.
+pub(crate) fn check_hash(disk: &dyn Disk, path: &Path) -> Result<(), BackupError> {
+    let read = disk.open(path, OpenMode::Read).and_then(|file| {
+        let (length, mut expected) = (file.len()?, [0; 32]);
+        if !crate::restore::has_hash(length) {
+            return Ok(None);
+        }
+        file.read_exact_at(length - 32, &mut expected)?;
+        Ok(Some((expected, hash(file.as_ref(), length - 32)?)))
+    });
+    match read.map_err(BackupError::io("read", path))? {
+        Some((expected, found)) if expected != found => {
+            Err(BackupError::WrongHash { expected, found })
+        }
+        _ => Ok(()),
+    }
+}
+
+fn hash(file: &dyn BlockFile, length: u64) -> std::io::Result<[u8; 32]> {
+    let (mut sum, mut buffer) = (Sha256::new(), vec![0; CHUNK_BYTES]);
+    for offset in (0..length).step_by(CHUNK_BYTES) {
+        let chunk =
+            &mut buffer[..usize::try_from(length - offset).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
+        file.read_exact_at(offset, chunk)?;
+        sum.update(chunk);
+    }
+    Ok(sum.finalize().into())
+}
 
 /// What a snapshot file holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

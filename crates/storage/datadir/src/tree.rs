@@ -113,6 +113,7 @@ pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
 
 pub(crate) fn settings(local: NodeId, cluster_id: ClusterId) -> Settings {
     Settings {
+        records_authors: true,
         local,
         cluster_id,
         max_learners: usize::MAX,

@@ -15,10 +15,10 @@ use std::path::Path;
 use disk::{Disk, OpenMode};
 use proto::raftpb::Entry;
 
-use crate::WalError;
 use crate::reader::{Next, RecordReader, Segment};
 use crate::record::Kind;
 use crate::replay::{decoded, kind_of, list_segments, open_listed};
+use crate::{WalError, WalSnapshot};
 
 /// Distance in bytes between two entries whose positions are kept.
 const MARK_SPACING_BYTES: u64 = 256 << 10;
@@ -43,6 +43,8 @@ pub struct Lookup {
     scanned: Position,
     /// Index and term of the last scanned entry.
     last: (u64, u64),
+    /// The first index of each term among the marked entries, with that term.
+    terms: Vec<(u64, u64)>,
     /// The lowest index that the scan covers; `None` before it has begun.
     covers_from: Option<u64>,
 }
@@ -56,6 +58,7 @@ struct Files<'a> {
 
 impl Lookup {
     /// Returns the entries with these indexes, or `None` if it must be called again to scan on.
+    /// They may end early once their data has reached `bytes_max`.
     ///
     /// `settled` is the term of a committed and durable entry at or after the last of them, and
     /// must not fall between calls.
@@ -67,11 +70,11 @@ impl Lookup {
         &mut self,
         disk: &dyn Disk,
         dir: &Path,
-        indexes: RangeInclusive<u64>,
+        (indexes, bytes_max): (RangeInclusive<u64>, usize),
         settled: u64,
     ) -> Result<Option<Vec<Entry>>, WalError> {
         let files = Files { disk, dir, listed: list_segments(disk, dir)? };
-        let result = self.try_read(&files, indexes.into_inner(), settled);
+        let result = self.try_read(&files, indexes.into_inner(), bytes_max, settled);
         result.inspect_err(|_| *self = Self::default())
     }
 
@@ -79,6 +82,7 @@ impl Lookup {
         &mut self,
         files: &Files<'_>,
         (first, last): (u64, u64),
+        bytes_max: usize,
         settled: u64,
     ) -> Result<Option<Vec<Entry>>, WalError> {
         let segment = files.listed.iter().rfind(|(_, _, index)| *index <= first);
@@ -95,9 +99,11 @@ impl Lookup {
             }
         }
         let mut entries = Vec::new();
-        let mut next = first;
-        while next <= last {
+        let (mut next, mut bytes) = (first, 0);
+        while next <= last && bytes < bytes_max {
+            let before = entries.len();
             self.read_run(files, next..=last, &mut entries)?;
+            bytes += entries[before..].iter().map(|entry| entry.data.len()).sum::<usize>();
             next = first + entries.len() as u64;
         }
         Ok(Some(entries))
@@ -113,7 +119,8 @@ impl Lookup {
         let segment = files.open(began.sequence, self.last.0)?;
         let mut reader = RecordReader::resume(&segment, began.offset, began.crc, u64::MAX)?;
         while !is_done(self.last) && self.scanned.offset - began.offset < SCAN_STEP_BYTES {
-            let Some(Entry { index, term, .. }) = next_entry(&mut reader)? else {
+            let Some(Entry { index, term, .. }) = next_entry(&mut reader, |it| self.pass(it))?
+            else {
                 self.scanned = Position { sequence: began.sequence + 1, ..Position::default() };
                 break;
             };
@@ -130,10 +137,24 @@ impl Lookup {
                 self.marks.pop_front();
                 self.covers_from = self.marks.front().map(|(index, _)| *index);
             }
+            self.terms.truncate(self.terms.partition_point(|(first, _)| *first < index));
+            if self.terms.last().is_none_or(|(_, last)| *last != term) {
+                self.terms.push((index, term));
+            }
             self.last = (index, term);
             self.scanned = Position { offset: reader.offset(), crc: reader.crc(), ..at };
         }
         Ok(())
+    }
+
+    /// Forgets the entries so far if a snapshot from the leader has replaced them. They need not be
+    /// the committed ones, and nothing overwrites them.
+    fn pass(&mut self, snapshot: &WalSnapshot) {
+        let term = self.terms.iter().rfind(|(first, _)| *first <= snapshot.index);
+        if term.is_some_and(|(_, term)| *term != snapshot.term || self.last.0 < snapshot.index) {
+            self.marks.clear();
+            self.terms.clear();
+        }
     }
 
     /// Adds the wanted entries up to the next mark, at least one.
@@ -151,7 +172,7 @@ impl Lookup {
         let segment = files.open(at.sequence, first)?;
         let mut reader = RecordReader::resume(&segment, at.offset, at.crc, u64::MAX)?;
         for index in marked..=last {
-            let entry = next_entry(&mut reader)?.filter(|entry| entry.index == index);
+            let entry = next_entry(&mut reader, |_| {})?.filter(|entry| entry.index == index);
             let entry = entry.ok_or_else(|| files.lacks(index))?;
             entries.extend((index >= first).then_some(entry));
         }
@@ -172,12 +193,19 @@ impl Files<'_> {
     }
 }
 
-/// Returns the next entry; `None` at the proper end of the segment.
-fn next_entry(reader: &mut RecordReader<'_>) -> Result<Option<Entry>, WalError> {
+/// Returns the next entry; `None` at the proper end of the segment. `passed` gets the records of
+/// snapshots before it.
+fn next_entry(
+    reader: &mut RecordReader<'_>,
+    mut passed: impl FnMut(&WalSnapshot),
+) -> Result<Option<Entry>, WalError> {
     loop {
         match reader.next()? {
             Next::Record(record, at) if kind_of(reader, &record, at)? == Kind::Entry => {
                 return decoded(reader, at, Entry::decode(record.data)).map(Some);
+            }
+            Next::Record(record, at) if kind_of(reader, &record, at)? == Kind::Snapshot => {
+                passed(&decoded(reader, at, WalSnapshot::decode(&record.data))?);
             }
             Next::Record(..) => {}
             Next::End => return Ok(None),

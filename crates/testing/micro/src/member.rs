@@ -41,6 +41,7 @@ const BATCH: usize = 500;
 /// The settings of the state machine for all cases.
 pub(crate) fn settings() -> Settings {
     Settings {
+        records_authors: true,
         local: LOCAL,
         cluster_id: CLUSTER,
         max_learners: 1,

@@ -8,7 +8,7 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use types::{NodeId, RequestId};
 
 use crate::Violation;
-use crate::members::LogOnDisk;
+use crate::members::{EPOCH_US, LogOnDisk};
 use crate::notes::{AppliedNote, Note, StateNote};
 use crate::oracle::alarms;
 use crate::requests::{Answer, Request};
@@ -25,6 +25,7 @@ impl World {
         if index > 0 {
             self.oracles.restored(id, StateNote::of(machine))?;
         }
+        self.settings = Some(machine.settings().clone());
         machine.check_invariants();
         Ok(())
     }
@@ -82,6 +83,7 @@ impl World {
         });
         let is_first = index > self.oracles.committed_entries();
         self.oracles.revision_times.reached(note.revision, now_us);
+        self.oracles.archived.applied(&note.entry, (EPOCH_US + now_us) / 1_000);
         if is_first && !self.clients.has_issued(note.request) {
             self.judge_duty(&mut note)?;
         }

@@ -49,6 +49,9 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::EarlyPromotion, "made up", "lagging learner", "promotion"),
     KnownBug(Bug::FollowersReadIndex, "made up", "lagging member", "linearizability"),
     KnownBug(Bug::RowsBeforeLog, "made up", "crash", "start"),
+    KnownBug(Bug::FailedSegmentSkipped, "made up", "failing store", "archived entries"),
+    KnownBug(Bug::UnconfirmedMark, "made up", "partition or stall", "archived times"),
+    KnownBug(Bug::ExpiryTrustsUnfinishedBase, "made up", "failing store or crash", "archive retention"),
 ];
 
 impl KnownBug {

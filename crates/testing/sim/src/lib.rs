@@ -22,12 +22,14 @@ mod policies;
 mod process;
 mod schedule;
 mod service;
+mod store;
 
 mod oracle;
 pub mod recorded;
 mod requests;
 
 mod admin;
+mod archives;
 mod clients;
 mod damage;
 mod data_loss;

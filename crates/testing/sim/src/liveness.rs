@@ -6,9 +6,12 @@
 //! Never:      injects a fault.
 //! Invariants: at the end of a run, all members are equal, in memory and on disk.
 
+use authors::Selection;
 use duties::Retention;
 use member::Paths;
 use membership::Membership;
+use mvcc::HistoryFault;
+use proto::etch::{Change, ChangesRequest};
 use types::{NodeId, Revision};
 
 use crate::Violation;
@@ -37,6 +40,8 @@ impl World {
         self.settle(limit_us)?;
         self.judge_end()?;
         self.restart_everyone(limit_us)?;
+        self.judge_archive(true)?;
+        self.stats.add("gaps in the archive", self.spans().len().saturating_sub(1) as u64);
         self.stats.add("committed entries", self.oracles.committed_entries());
         if self.config.seed.is_multiple_of(4) {
             self.judge_end()?;
@@ -45,6 +50,7 @@ impl World {
             self.judge_end()?;
             self.probe_everywhere(limit_us)?;
             self.settle(limit_us)?;
+            self.judge_archive(true)?;
         }
         self.judge_end()
     }
@@ -112,6 +118,9 @@ impl World {
         if model.has_alarm() {
             return Some("an alarm is not disarmed");
         }
+        if self.is_archive_behind(membership) {
+            return Some("the archive is behind");
+        }
         let has_period = matches!(self.policies.retention, Some(Retention::Period(_)));
         (has_period && model.compacted() < model.revision()).then_some("history is not compacted")
     }
@@ -153,7 +162,7 @@ impl World {
     /// are undamaged and equal.
     fn judge_end(&self) -> Result<(), Violation> {
         let Some((_, membership)) = self.best_informed() else { return Ok(()) };
-        let mut hashes = Vec::new();
+        let (mut hashes, mut changes) = (Vec::new(), Vec::new());
         for (id, running) in self.processes(&membership) {
             running.state().machine.check_invariants();
             self.judge_contents(id, running)?;
@@ -165,7 +174,15 @@ impl World {
             let hash = hash.map_err(|stop| fault(id, &stop))?;
             let hash = hash.map_err(|error| fault(id, &error))?;
             hashes.push((hash.hash, hash.hash_revision, hash.compact_revision));
+            changes.push(changes_of(running).map_err(|error| fault(id, &error))?);
             self.judge_database(id)?;
+        }
+        changes.dedup();
+        if changes.len() != 1 || changes[0].iter().any(|change| change.unix_ms == 0) {
+            return Err(Violation::new(
+                "authors",
+                format!("they differ or are missing: {changes:?}"),
+            ));
         }
         hashes.dedup();
         if hashes.len() == 1 {
@@ -208,6 +225,17 @@ impl World {
         self.ids_up().into_iter().for_each(|id| self.power_loss(id));
         self.settle(limit_us)
     }
+}
+
+/// Returns the newest changes of all keys, with their authors.
+fn changes_of(running: &crate::process::Process) -> Result<Vec<Change>, HistoryFault> {
+    let (state, request) = (
+        &running.service.shared.state,
+        ChangesRequest { is_prefix: true, ..ChangesRequest::default() },
+    );
+    let mut selection = Selection::new(&request, state.read().machine.store().current_revision());
+    while selection.step(state.read().machine.store(), &|_| true) {}
+    Ok(selection.finish(state, &state.stamps())?.changes)
 }
 
 fn fault(id: NodeId, error: &dyn std::fmt::Display) -> Violation {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use member::boot::{self, BootError, Founding};
 use member::steps::{Attributes, Setup};
-use member::{Paths, Timing};
+use member::{ArchiveOptions, Paths, Timing};
 use proto::raftpb::Snapshot;
 use simdisk::SimDisk;
 use types::NodeId;
@@ -49,6 +49,7 @@ pub(crate) struct Member {
     pub(crate) clock_offset_us: i64,
     /// The quota of its present process; 0 is none.
     pub(crate) quota_bytes: i64,
+    pub(crate) archive: Option<ArchiveOptions>,
 }
 
 /// The content of a member's log on disk.
@@ -75,6 +76,7 @@ impl Member {
             may_be_damaged: false,
             clock_offset_us: (id.0 % 60_000).cast_signed(),
             quota_bytes: 0,
+            archive: None,
         }
     }
 
@@ -154,6 +156,7 @@ impl Member {
             seed: config.seed.wrapping_mul(0x9e37_79b9).wrapping_add(self.id.0 ^ (self.runs << 32)),
             segment_bytes: config.segment_bytes,
             policies: policies::of(config),
+            archive: self.archive.clone(),
             start_threads: 1,
         }
     }

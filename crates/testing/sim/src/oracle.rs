@@ -9,6 +9,7 @@
 mod acknowledged;
 pub(crate) mod alarms;
 mod applied_durable;
+mod archived;
 mod compaction_safety;
 mod election_safety;
 mod leader_completeness;
@@ -48,6 +49,7 @@ pub(crate) struct Oracles {
     pub(crate) leases: lease_lifetime::LeaseLifetimes,
     pub(crate) revision_times: retention::RevisionTimes,
     pub(crate) log_ends: promotion::LogEnds,
+    pub(crate) archived: archived::Archived,
     logs: log_book::LogBooks,
     elections: election_safety::ElectionSafety,
     matching: log_matching::LogMatching,
@@ -67,6 +69,7 @@ impl Oracles {
             leases: lease_lifetime::LeaseLifetimes::default(),
             revision_times: retention::RevisionTimes::default(),
             log_ends: promotion::LogEnds::default(),
+            archived: archived::Archived::default(),
             logs: log_book::LogBooks::default(),
             elections: election_safety::ElectionSafety::default(),
             matching: log_matching::LogMatching::default(),
@@ -145,6 +148,12 @@ impl Oracles {
         let StateNote { index, revision, hash } = state;
         self.hashes.check_revision(id, index, revision)?;
         hash.map_or(Ok(()), |hash| self.hashes.check(id, index, hash))
+    }
+
+    /// Checks a state that was restored from the archive.
+    pub(crate) fn restored_from_archive(&mut self, state: StateNote) -> Verdict {
+        let checked = self.restored(NodeId(0), state);
+        checked.map_err(|violation| Violation::new("restored state", violation.detail))
     }
 
     /// Checks a raft message that a member sends.

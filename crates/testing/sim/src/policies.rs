@@ -29,6 +29,7 @@ pub(crate) fn of(config: &Config) -> Policies {
         clears_quota_alarm: keeps_data && is_short && rng.random_ratio(1, 4),
         promotes_learners: keeps_data && rng.random_bool(0.7),
         checkpoints_leases: true,
+        records_authors: true,
         scrub_interval: Some(Duration::from_millis(config.scrub_ms)),
         scrub_bytes_per_second: 200_000,
         hash_check,

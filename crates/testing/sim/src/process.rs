@@ -35,12 +35,14 @@ pub(crate) enum Task {
     CatchUp,
     V2Search,
     Scrub,
+    Archive,
+    Bases,
     /// Serves the calls of clients.
     Requests,
 }
 
 impl Task {
-    pub(crate) const ALL: [Self; 13] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::Raft,
         Self::Log,
         Self::Fetch,
@@ -53,6 +55,8 @@ impl Task {
         Self::CatchUp,
         Self::V2Search,
         Self::Scrub,
+        Self::Archive,
+        Self::Bases,
         Self::Requests,
     ];
     pub(crate) const WRITERS: [Self; 3] = [Self::Log, Self::Flush, Self::Snapshots];
@@ -116,6 +120,8 @@ impl Process {
             Message::CatchUp => (Task::CatchUp, steps.catch_up.receive(())),
             Message::V2Search(message) => (Task::V2Search, steps.v2_search.receive(message)),
             Message::Scrub(message) => (Task::Scrub, steps.scrub.receive(message)),
+            Message::Archive => (Task::Archive, steps.archive.as_mut()?.0.receive(())),
+            Message::Bases => (Task::Bases, steps.archive.as_mut()?.1.receive(())),
             Message::Peers(_) | Message::Ask(_) | Message::Removed | Message::Damaged => {
                 return None;
             }
@@ -141,6 +147,8 @@ impl Process {
             Task::CatchUp => steps.catch_up.run(host),
             Task::V2Search => steps.v2_search.run(host),
             Task::Scrub => steps.scrub.run(host),
+            Task::Archive => steps.archive.as_mut().map_or(Ok(Next::Idle), |it| it.0.run(host)),
+            Task::Bases => steps.archive.as_mut().map_or(Ok(Next::Idle), |it| it.1.run(host)),
             Task::Requests => {
                 let waker = Arc::clone(&self.service.host).into();
                 self.calls.retain(|id, call| {
@@ -158,6 +166,7 @@ impl Process {
         steps.raft.finish(host)?;
         self.service.host.take_log_jobs().into_iter().for_each(|job| steps.log.receive(job));
         while steps.log.run(host)? == Next::Again {}
+        steps.archive.as_mut().map_or(Ok(()), |it| it.0.finish(host))?;
         steps.flush.finish(host)
     }
 

@@ -1,9 +1,12 @@
-//! The cluster is lost, and a new one is made from a saved database, as by `snapshot restore`.
+//! The cluster is lost, and a new one is made from the archive or from a saved database, as by
+//! `snapshot restore`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use backend::{BoltEngine, Engine as _};
 use datadir::restore::{Founders, Options, run_on};
 use member::boot::Founding;
+use simdisk::SimDisk;
 use types::with_causes;
 
 use crate::Violation;
@@ -15,6 +18,13 @@ impl World {
     pub(crate) fn restore_cluster(&mut self) -> Result<(), Violation> {
         let source = self.best_informed().and_then(|(process, _)| self.running(process));
         let Some(view) = source.map(|it| it.service.shared.state.view()) else { return Ok(()) };
+        let (spare, path) = (SimDisk::new(0).disk(), Path::new("/restored"));
+        let view = if self.restore_end_of_archive(spare.as_ref(), path)? {
+            self.stats.add("clusters restored from the archive", 1);
+            BoltEngine::open(spare.as_ref(), path, true).map_err(failed)?.view()
+        } else {
+            view
+        };
         let image = read_image(view.as_ref()).map_err(failed)?;
         let old: Vec<_> = self.members.values().map(|member| member.process()).collect();
         old.into_iter().for_each(|process| self.leave(process));

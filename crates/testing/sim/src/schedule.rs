@@ -82,6 +82,8 @@ pub(crate) enum Event {
     TransferLeader,
     /// The fault by which a member loses synced data begins or continues.
     DataLoss,
+    /// The archive is checked, and its store changes its behaviour.
+    Archive,
 }
 
 /// The queue of simulation events, and the current virtual time.

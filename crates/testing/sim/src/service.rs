@@ -20,6 +20,7 @@ use mvcc::kv::{KvView, Pair};
 use mvcc::lock_queue::{self, Place};
 use planted::Bug;
 use proto::etcdserverpb::RangeRequest;
+use proto::stamp::Author;
 use simdisk::SimDisk;
 use tokio::sync::oneshot;
 use types::{EtcdError, LeaseId, RequestId, Revision};
@@ -73,9 +74,15 @@ impl Service {
                 finished.await.map(|()| Answer::Done).map_err(fault)
             }
             _ => {
-                let mut reply = self.propose(id, request.encode(id)).await;
+                let mut data = Vec::from(request.encode(id));
+                self.shared.stamp(
+                    &mut data,
+                    &Author { name: &format!("c{}", id.0 % 3), ..Author::default() },
+                );
+                let data = Bytes::from(data);
+                let mut reply = self.propose(id, data.clone()).await;
                 if Bug::RepeatedProposal.is_on() && reply.is_err() {
-                    reply = self.propose(id, request.encode(id)).await;
+                    reply = self.propose(id, data).await;
                 }
                 match requests::answer(&reply?) {
                     // The write has taken effect if it is the one that reached the quota.

@@ -163,6 +163,10 @@ impl World {
         let may_stall = self.config.faults.stall_ms > 0 && !self.data_loss.is_under_way();
         if self.faults_last && may_stall && self.rng.random_bool(0.5) {
             self.stall(process.id, "fault: slow installation", &[Task::Apply]);
+            // It falls behind again, and so may get a second snapshot before it has installed this one.
+            if self.config.faults.partition_ms > 0 {
+                self.network.cut_off(&[process.id], self.members.keys().copied());
+            }
         }
         let is_told = !self.faults_last || self.rng.random_bool(0.9);
         self.snapshot_sent(sender, process.id, is_told)

@@ -14,7 +14,7 @@ use member::Policies;
 use member::boot::Founding;
 use member::message::{Message, ToRaft, ToSnapshots};
 use member::steps::{Fault, Next};
-use membership::Release;
+use membership::{Etch, Release};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -22,6 +22,7 @@ use simdisk::SimDisk;
 use types::NodeId;
 
 use crate::admin::Admin;
+use crate::archives::Archives;
 use crate::clients::Clients;
 use crate::data_loss::DataLoss;
 use crate::host::Output;
@@ -59,6 +60,9 @@ pub(crate) struct World {
     pub(crate) user_watcher: Option<UserWatcher>,
     pub(crate) admin: Admin,
     pub(crate) data_loss: DataLoss,
+    pub(crate) archives: Option<Archives>,
+    /// The settings of the state machine of the member that has started last.
+    pub(crate) settings: Option<apply::Settings>,
     pub(crate) trace: Trace,
     /// Whether the run is still in the phase in which faults are injected.
     pub(crate) faults_last: bool,
@@ -114,6 +118,8 @@ impl World {
             user_watcher: None,
             admin: Admin::default(),
             data_loss: DataLoss::new(config.seed),
+            archives: Archives::of(&config),
+            settings: None,
             trace: Trace::new(config.verbose),
             faults_last: true,
             clients_work: true,
@@ -161,6 +167,7 @@ impl World {
             self.schedule.after(50_000, Event::LeaseClient);
         }
         self.schedule.after(1_000, Event::Admin);
+        self.schedule.after(1_000, Event::Archive);
         self.plan_faults();
         self.run_until(self.config.safety_us)?;
         self.judge_liveness()
@@ -204,6 +211,7 @@ impl World {
             Event::Admin => self.admin_turn()?,
             Event::TransferLeader => self.transfer_fault()?,
             Event::DataLoss => self.data_loss_turn()?,
+            Event::Archive => self.archive_turn()?,
             Event::Crash => self.crash_fault()?,
             Event::Partition => self.partition_fault(),
             Event::DiskFault => self.disk_fault(),
@@ -249,9 +257,12 @@ impl World {
 
     /// Passes an input to raft at a member.
     pub(crate) fn post(&mut self, process: ProcessRun, input: Input) -> Result<(), Violation> {
+        let peer =
+            if let Input::Message(message) = &input { Some(NodeId(message.from)) } else { None };
+        let release = peer.map(|id| (id, Release::Etch(Etch::this(self.archive_of(id).is_some()))));
         let Some(running) = self.running(process) else { return Ok(()) };
-        if let Input::Message(message) = &input {
-            running.service.shared.releases.record(NodeId(message.from), Release::Etch);
+        if let Some((id, release)) = release {
+            running.service.shared.releases.record(id, release);
         }
         running.service.host.send(input.into());
         self.pass_on_output(process)
@@ -343,6 +354,7 @@ impl World {
             Task::Raft | Task::Log | Task::Requests => 100,
             Task::Fetch | Task::Apply | Task::Flush | Task::Duties => 800,
             Task::Snapshots => 2 * self.config.sync_us,
+            Task::Archive | Task::Bases => 20_000,
             Task::Compact | Task::Publish | Task::CatchUp | Task::V2Search | Task::Scrub => 8_000,
         };
         self.wake_within(process, task, longest_us);
@@ -387,6 +399,7 @@ impl World {
     pub(crate) fn boot(&mut self, id: NodeId) -> Result<(), Violation> {
         let Some(mut member) = self.members.remove(&id) else { return Ok(()) };
         member.quota_bytes = self.draw_quota();
+        member.archive = self.archive_of(id).cloned();
         // The start raises the commit index in the log to that of the database.
         let commit = member.read_log().ok().flatten().map_or(u64::MAX, |log| log.commit);
         let booted = member.boot(&self.config, self.schedule.now_us());

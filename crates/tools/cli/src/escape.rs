@@ -16,6 +16,22 @@ pub fn escape_lines(bytes: &[u8]) -> String {
     escape_except(bytes, &['\n', '\t'])
 }
 
+/// Returns bytes as one word of a shell's command line, in one line and without control characters.
+#[must_use]
+pub fn quote(bytes: &[u8]) -> String {
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:=,+@%".contains(byte);
+    let text = escape(bytes);
+    if !bytes.is_empty() && bytes.iter().all(is_plain) {
+        text
+    } else if text.as_bytes() == bytes {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    } else {
+        let spell =
+            |byte| if is_plain(byte) { char::from(*byte).into() } else { format!("\\x{byte:02x}") };
+        format!("$'{}'", bytes.iter().map(spell).collect::<String>())
+    }
+}
+
 fn escape_except(bytes: &[u8], kept: &[char]) -> String {
     let mut out = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

@@ -9,7 +9,7 @@
 //!
 //! Reading order: `grammar` (the types of the tables), `program` (finds the command), `parse`, `call` (the parsed flags
 //! and arguments), `environment`, `stop` (errors and exit codes), `output`; then `help`, `completion`, `man`, `table`,
-//! `progress`; `suggest` and `advice` (hints after an error), `escape`, `io_text`, `guard`.
+//! `progress`; `suggest` and `advice` (hints after an error), `escape`, `io_text`, `guard`, `time`.
 
 mod advice;
 mod call;
@@ -30,12 +30,13 @@ mod size;
 mod stop;
 mod suggest;
 mod table;
+mod time;
 
 pub use advice::{TlsFlags, connection_hint};
 pub use call::{Call, Flags};
 pub use completion::{SHELLS, script};
 pub use environment::Leftovers;
-pub use escape::{escape, escape_lines};
+pub use escape::{escape, escape_lines, quote};
 pub use grammar::{Action, Command, Flag, Kind};
 pub use guard::Guard;
 pub use io_text::{io_text, start_text, status_text};
@@ -46,4 +47,5 @@ pub use program::{Program, Request, Style};
 pub use progress::ProgressBar;
 pub use size::human_size;
 pub use stop::Stop;
-pub use table::table;
+pub use table::{columns, table};
+pub use time::{Clock, TIME_FORMS};

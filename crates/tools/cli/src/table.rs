@@ -34,6 +34,26 @@ pub fn table(heads: &[&str], rows: &[Vec<String>]) -> String {
     out
 }
 
+/// Formats a table without borders, whose cells are escaped and aligned to the left.
+#[must_use]
+pub fn columns(heads: &[&str], rows: &[Vec<String>]) -> String {
+    let escaped = |row: &Vec<String>| row.iter().map(|cell| escape(cell.as_bytes())).collect();
+    let heads = heads.iter().map(|head| head.to_uppercase()).collect();
+    let rows: Vec<Vec<String>> = std::iter::once(heads).chain(rows.iter().map(escaped)).collect();
+    let width = |column: usize| {
+        rows.iter().filter_map(|row| row.get(column)).map(|it| it.chars().count()).max()
+    };
+    // One long cell does not push all others aside.
+    let widths: Vec<usize> =
+        (0..rows[0].len()).map(|column| width(column).unwrap_or(0).min(80)).collect();
+    let line = |row: &Vec<String>| {
+        let cells: Vec<_> =
+            row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+        format!("{}\n", cells.join("  ").trim_end())
+    };
+    rows.iter().map(line).collect()
+}
+
 fn line(cells: impl Iterator<Item = String>) -> String {
     format!("| {} |\n", cells.collect::<Vec<_>>().join(" | "))
 }

@@ -6,6 +6,7 @@
 //! Invariants: if etcdutl 3.5 has a command, its texts and exit codes are the same here.
 //! Source:     etcdctl-v3.md 7.3 and 11.
 
+pub mod archive;
 mod backup_command;
 mod defrag;
 mod manual;

@@ -684,6 +684,492 @@ pub mod browse_client {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangesRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// Whether `key` is a prefix. Keys that the user may not read are left out.
+    #[prost(bool, tag = "2")]
+    pub is_prefix: bool,
+    /// Whether to look at the v2 tree. Revisions are then its indexes.
+    #[prost(bool, tag = "3")]
+    pub v2: bool,
+    /// Only changes after this revision.
+    #[prost(int64, tag = "4")]
+    pub after: i64,
+    /// Only changes before this place, which an earlier response has named as `next`.
+    #[prost(message, optional, tag = "5")]
+    pub before: ::core::option::Option<Place>,
+    /// Greatest number of changes; 0 for the most, which is 1,000.
+    #[prost(int64, tag = "6")]
+    pub limit: i64,
+}
+/// The position of a change among all changes.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Place {
+    #[prost(int64, tag = "1")]
+    pub revision: i64,
+    #[prost(int64, tag = "2")]
+    pub sub: i64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangesResponse {
+    /// May be empty although `next` is set.
+    #[prost(message, repeated, tag = "1")]
+    pub changes: ::prost::alloc::vec::Vec<Change>,
+    /// Where older changes may follow.
+    #[prost(message, optional, tag = "2")]
+    pub next: ::core::option::Option<Place>,
+    /// Of the changes up to this revision, only those remain whose values were current at it.
+    #[prost(int64, tag = "3")]
+    pub compacted_revision: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Change {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
+    /// `create`, `update` or `delete`.
+    #[prost(string, tag = "3")]
+    pub action: ::prost::alloc::string::String,
+    /// The first 256 bytes of the new value.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub value: ::prost::bytes::Bytes,
+    #[prost(int64, tag = "5")]
+    pub value_size: i64,
+    /// 0 if the time is unknown.
+    #[prost(int64, tag = "6")]
+    pub unix_ms: i64,
+    /// `client`, `expiry` or `revert`; empty if nothing is known about the author.
+    #[prost(string, tag = "7")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub user: ::prost::alloc::string::String,
+    /// The common name in the client's certificate, if there was no user.
+    #[prost(string, tag = "9")]
+    pub certificate: ::prost::alloc::string::String,
+    /// The IP address of the client.
+    #[prost(string, tag = "10")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MomentRequest {
+    #[prost(int64, tag = "1")]
+    pub unix_ms: i64,
+    #[prost(bool, tag = "2")]
+    pub v2: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MomentResponse {
+    /// 0 if the time lies before all revisions whose time is known.
+    #[prost(int64, tag = "1")]
+    pub revision: i64,
+    /// The time of `revision`; 0 for an empty store.
+    #[prost(int64, tag = "2")]
+    pub unix_ms: i64,
+    /// The time of the oldest revision that has one and is not compacted; 0 if there is none.
+    #[prost(int64, tag = "3")]
+    pub oldest_unix_ms: i64,
+    /// The number of revisions directly after `revision` whose time is unknown.
+    #[prost(int64, tag = "4")]
+    pub unknown: i64,
+    /// The number of revisions whose time contradicts the choice by more than 5 s.
+    #[prost(int64, tag = "5")]
+    pub disordered: i64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveStatusRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveStatusResponse {
+    /// `--archive-url`; empty if the member has none.
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+    /// Whether this member is the one that writes the archive now.
+    #[prost(bool, tag = "2")]
+    pub is_writer: bool,
+    #[prost(string, tag = "3")]
+    pub history: ::prost::alloc::string::String,
+    /// All that was acknowledged before this time can be restored; 0 if this member knows of none.
+    #[prost(int64, tag = "4")]
+    pub safe_unix_ms: i64,
+    #[prost(int64, tag = "5")]
+    pub safe_revision: i64,
+    /// The time of the newest complete base; 0 while there is none.
+    #[prost(int64, tag = "6")]
+    pub base_unix_ms: i64,
+    /// Why the last attempt has failed; empty after a success.
+    #[prost(string, tag = "7")]
+    pub error: ::prost::alloc::string::String,
+    /// The member's own time and revision.
+    #[prost(int64, tag = "8")]
+    pub unix_ms: i64,
+    #[prost(int64, tag = "9")]
+    pub revision: i64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TopRequest {
+    /// For how long to count, from 100 to 60,000.
+    #[prost(int64, tag = "1")]
+    pub duration_ms: i64,
+    /// How many levels of a key make its prefix; 0 for 2.
+    #[prost(int64, tag = "2")]
+    pub depth: i64,
+}
+/// Each list has at most 1,000 rows, the busiest first. A row named `(others)` has the rest.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TopResponse {
+    #[prost(int64, tag = "1")]
+    pub duration_ms: i64,
+    #[prost(message, repeated, tag = "2")]
+    pub users: ::prost::alloc::vec::Vec<Usage>,
+    #[prost(message, repeated, tag = "3")]
+    pub addresses: ::prost::alloc::vec::Vec<Usage>,
+    #[prost(message, repeated, tag = "4")]
+    pub methods: ::prost::alloc::vec::Vec<Usage>,
+    #[prost(message, repeated, tag = "5")]
+    pub prefixes: ::prost::alloc::vec::Vec<Usage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Usage {
+    /// Empty for requests without a user, an address or a key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub name: ::prost::bytes::Bytes,
+    #[prost(int64, tag = "2")]
+    pub requests: i64,
+    #[prost(int64, tag = "3")]
+    pub received_bytes: i64,
+    #[prost(int64, tag = "4")]
+    pub sent_bytes: i64,
+}
+/// Generated client implementations.
+pub mod history_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct HistoryClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> HistoryClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> HistoryClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            HistoryClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists changes of keys with their times and authors, newest first.
+        pub async fn changes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::GoCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/etch.History/Changes");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("etch.History", "Changes"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Finds the revision that was current at a time.
+        pub async fn moment(
+            &mut self,
+            request: impl tonic::IntoRequest<super::MomentRequest>,
+        ) -> std::result::Result<tonic::Response<super::MomentResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::GoCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/etch.History/Moment");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("etch.History", "Moment"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated client implementations.
+pub mod archive_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct ArchiveClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> ArchiveClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ArchiveClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ArchiveClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Tells up to when this member knows the data to be in the archive.
+        pub async fn status(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ArchiveStatusRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ArchiveStatusResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::GoCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/etch.Archive/Status");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("etch.Archive", "Status"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated client implementations.
+pub mod load_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct LoadClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> LoadClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> LoadClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            LoadClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Counts the requests to this member for a while.
+        pub async fn top(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TopRequest>,
+        ) -> std::result::Result<tonic::Response<super::TopResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::GoCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/etch.Load/Top");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("etch.Load", "Top"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SearchRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub key: ::prost::bytes::Bytes,

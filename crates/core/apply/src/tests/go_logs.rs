@@ -111,7 +111,7 @@ fn rows_tree_and_hash_are_those_of_go() {
             assert_eq!(found, Some(&value[..]), "{version:?} {bucket:?} {key:?}");
         }
         let is_ours = |bucket: &Bucket, key: &Bytes| {
-            matches!(bucket, Bucket::V2 | Bucket::V2Events | Bucket::V2Meta)
+            matches!(bucket, Bucket::Authors | Bucket::V2 | Bucket::V2Events | Bucket::V2Meta)
                 || (*bucket == Bucket::Meta && (key == "term" || key == "confState"))
         };
         for (bucket, key) in peer.rows.0.keys().filter(|(bucket, key)| !is_ours(bucket, key)) {

@@ -20,6 +20,7 @@ pub(super) const LOCAL: NodeId = NodeId(1);
 
 pub(super) fn settings() -> Settings {
     Settings {
+        records_authors: true,
         local: LOCAL,
         cluster_id: CLUSTER,
         max_learners: 1,

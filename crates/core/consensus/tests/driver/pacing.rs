@@ -152,7 +152,8 @@ fn a_follower_that_reads_gets_what_was_held_at_once() {
 
 #[test]
 fn entries_that_a_read_has_fetched_are_written_within_5_ms_or_when_something_waits() {
-    let ends: [fn(&mut Timed, u64) -> (usize, usize); 4] = [
+    type End = fn(&mut Timed, u64) -> (usize, usize);
+    let ends: [End; 4] = [
         |timed, _| timed.wait(1),
         |timed, id| timed.update(id),
         |timed, id| timed.cost(|net| net.step(id, Input::Stop)),

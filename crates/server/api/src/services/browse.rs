@@ -1,4 +1,4 @@
-//! The service `etch.Browse`: the reads on which the console is built.
+//! The services `etch.Browse` and `etch.History`: the reads on which the console is built.
 //!
 //! Owns:       the samples of the last hour; two threads for reads.
 //! Uses:       `browse` for pages of keys, `kubernetes` for objects, `runtime::Handle`.
@@ -6,6 +6,7 @@
 //! Invariants: each response has a bounded size, and each scan a bounded time.
 //! Source:     docs/reference/console-api.md.
 
+mod changes;
 mod keys;
 mod leases;
 mod members;
@@ -14,6 +15,7 @@ mod samples;
 mod values;
 mod worker;
 
+pub(crate) use changes::{changes, moment};
 pub(crate) use keys::{children, find, summary};
 pub(crate) use leases::{leases, locks};
 pub(crate) use members::members;

@@ -13,6 +13,7 @@ use crate::load::Note;
 
 /// The flags of the kind `Text` whose values are lists with commas.
 const LISTS: &[&str] = &[
+    "archive-recipient",
     "auth-token",
     "cipher-suites",
     "client-cert-allowed-cn",

@@ -25,6 +25,7 @@ pub(crate) fn read(caller: &mut Caller, name: &str, value: &HeaderValue) {
     match name {
         "token" if caller.token.is_none() => caller.token = Some(copy()),
         "authorization" if caller.authorization.is_none() => caller.authorization = Some(copy()),
+        "etch-cause" => caller.is_revert = value == "revert",
         "hasleader" => caller.needs_leader = value == "true",
         // The certificate is that of a JSON gateway, not that of the gateway's client.
         "grpcgateway-accept" => caller.certificate_names = None,

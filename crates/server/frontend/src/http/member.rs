@@ -7,6 +7,7 @@ use api::v2_users::V2Store;
 use membership::strict::Rule;
 use membership::{ClusterVersion, Member as ClusterMember, Release};
 use proto::etcdserverpb::{AlarmMember, RangeRequest};
+use proto::stamp::Author;
 use proto::v2_request::V2Request;
 use runtime::{Handle, V2Watch};
 use types::{ClusterId, EtcdError, LogIndex, NodeId, Term, V2Error};
@@ -75,6 +76,7 @@ pub(crate) trait Member: V2Store {
     fn propose_v2(
         &self,
         request: V2Request,
+        author: &Author<'_>,
     ) -> impl Future<Output = Result<Result<Event, V2Error>, EtcdError>> + Send;
     /// Waits until this member has applied every log entry that was committed before the call.
     fn linearize(&self) -> impl Future<Output = Result<(), EtcdError>> + Send;
@@ -189,8 +191,9 @@ impl Member for Handle {
     fn propose_v2(
         &self,
         request: V2Request,
+        author: &Author<'_>,
     ) -> impl Future<Output = Result<Result<Event, V2Error>, EtcdError>> + Send {
-        Self::propose_v2(self, request)
+        Self::propose_v2(self, request, author)
     }
 
     fn linearize(&self) -> impl Future<Output = Result<(), EtcdError>> + Send {

@@ -7,6 +7,7 @@ use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, h
 use bytes::Bytes;
 use http_body::Body;
 use httpserver::ClientProbe;
+use proto::stamp::Author;
 use proto::v2_request::V2Request;
 use runtime::V2Watch;
 use types::{EtcdError, V2Code, V2Error};
@@ -63,7 +64,7 @@ impl From<EtcdError> for Failure {
 pub(super) async fn answer<M, B>(
     member: &M,
     context: &HttpContext,
-    parts: &Parts,
+    (parts, author): (&Parts, &Author<'_>),
     key: &str,
     body: B,
 ) -> Answer
@@ -91,7 +92,9 @@ where
         parsed => parsed,
     };
     let mut reply = match allowed {
-        Ok(parsed) => carry_out(member, &context.metrics, parts, operation, parsed, began).await,
+        Ok(parsed) => {
+            carry_out(member, &context.metrics, (parts, author), operation, parsed, began).await
+        }
         Err(error) => error_reply(&error).into(),
     };
     set_cluster_id(reply.headers_mut(), member.cluster_id());
@@ -102,7 +105,7 @@ where
 async fn carry_out(
     member: &impl Member,
     metrics: &Metrics,
-    parts: &Parts,
+    (parts, author): (&Parts, &Author<'_>),
     operation: Operation,
     mut parsed: KeysRequest,
     began: Instant,
@@ -111,7 +114,7 @@ async fn carry_out(
     if !parsed.request.wait {
         metrics.v2_received(method);
     }
-    match execute(member, operation, &mut parsed.request).await {
+    match execute(member, operation, &mut parsed.request, author).await {
         Ok(Outcome::Event(event)) => {
             metrics.v2_succeeded(method, began.elapsed());
             event_reply(member, &event, parsed.no_value_on_success).into()
@@ -156,6 +159,7 @@ async fn execute(
     member: &impl Member,
     operation: Operation,
     request: &mut V2Request,
+    author: &Author<'_>,
 ) -> Result<Outcome, Failure> {
     let event = match operation {
         Operation::Get if request.quorum => {
@@ -172,7 +176,7 @@ async fn execute(
             return Ok(Outcome::Watch(member.v2_watch(watch).await??));
         }
         Operation::Get | Operation::Head => read(member, request),
-        Operation::Write => write(member, std::mem::take(request)).await,
+        Operation::Write => write(member, std::mem::take(request), author).await,
     };
     event.map(|event| Outcome::Event(Box::new(event)))
 }
@@ -183,7 +187,11 @@ fn read(member: &impl Member, request: &V2Request) -> Result<Event, Failure> {
 
 /// Proposes a v2 write to the raft log, unless the cluster may have members that stop when they
 /// find one.
-pub(super) async fn write(member: &impl Member, request: V2Request) -> Result<Event, Failure> {
+pub(super) async fn write(
+    member: &impl Member,
+    request: V2Request,
+    author: &Author<'_>,
+) -> Result<Event, Failure> {
     if let Some((other, release)) = member.member_without_v2() {
         return Err(Failure::TooNew(format!(
             "v2 writes are refused, because member {} runs {release}, which cannot apply them",
@@ -195,7 +203,7 @@ pub(super) async fn write(member: &impl Member, request: V2Request) -> Result<Ev
             "v2 writes need a cluster version of at most 3.5.0, this cluster is at {version}"
         )));
     }
-    Ok(member.propose_v2(request).await??)
+    Ok(member.propose_v2(request, author).await??)
 }
 
 fn event_reply(member: &impl Member, event: &Event, no_value: bool) -> Reply {

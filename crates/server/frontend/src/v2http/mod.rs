@@ -9,6 +9,7 @@
 //! Source:     api-v2.md 1 to 5, 8.
 
 mod auth;
+mod counted;
 pub(crate) mod form;
 mod keys;
 mod members;
@@ -23,6 +24,7 @@ use ::http::{HeaderMap, HeaderName, HeaderValue, Response};
 use bytes::Bytes;
 use http_body::Body;
 use http_body_util::{Either, Full};
+use proto::stamp::Author;
 use runtime::Handle;
 use types::error::GrpcCode;
 use types::{ClusterId, V2Code, V2Error};
@@ -33,6 +35,7 @@ use crate::http::{HttpContext, Preflight, preflight};
 
 use self::auth::check_root;
 pub use self::auth::{Auth, ClientAddress};
+pub(crate) use self::counted::Counted;
 pub(crate) use self::stats::{FollowerStats, OwnStats};
 pub use self::watch::{WatchAborted, WatchBody};
 
@@ -76,17 +79,17 @@ impl Answer {
     }
 }
 
-/// Answers a request for `/v2` or a path below it.
+/// Answers a request for `/v2` or a path below it, whose changes of keys get this author.
 pub async fn respond<B>(
     handle: &Handle,
     context: &HttpContext,
-    parts: Parts,
+    (parts, author): (Parts, &Author<'_>),
     body: B,
 ) -> Response<V2Body>
 where
     B: Body<Data = Bytes> + Unpin + Send,
 {
-    match answer(handle, context, &parts, body).await {
+    match answer(handle, context, (&parts, author), body).await {
         Answer::Whole(reply) => reply.map(|body| Either::Left(Full::new(body))),
         Answer::Watch(reply) => reply.map(Either::Right),
     }
@@ -103,7 +106,12 @@ pub(crate) fn refuse_without_root(method: &Method, error: &api::Error) -> Reply 
     reply::finish(method, keys::error_reply(&error))
 }
 
-async fn answer<M, B>(member: &M, context: &HttpContext, parts: &Parts, body: B) -> Answer
+async fn answer<M, B>(
+    member: &M,
+    context: &HttpContext,
+    (parts, author): (&Parts, &Author<'_>),
+    body: B,
+) -> Answer
 where
     M: Member,
     B: Body<Data = Bytes> + Unpin + Send,
@@ -115,7 +123,9 @@ where
     // The futures for all resources except keys are boxed. The future of a request is copied
     // several times and is as large as its largest variant.
     let reply = match Resource::of(&path).filter(|_| context.v2_enabled) {
-        Some(Resource::Keys(key)) => keys::answer(member, context, parts, key, body).await,
+        Some(Resource::Keys(key)) => {
+            keys::answer(member, context, (parts, author), key, body).await
+        }
         Some(Resource::Members(name)) => {
             match Box::pin(may_change_members(member, context, parts)).await {
                 Ok(()) => {

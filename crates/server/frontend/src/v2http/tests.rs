@@ -106,7 +106,15 @@ async fn send(member: &FakeMember, request: Request<Vec<u8>>) -> Reply {
     let (parts, body) = request.into_parts();
     let path = parts.uri.path();
     if path == "/v2" || path.starts_with("/v2/") {
-        whole(answer(member, &context(true), &parts, Full::new(Bytes::from(body))).await)
+        whole(
+            answer(
+                member,
+                &context(true),
+                (&parts, &Default::default()),
+                Full::new(Bytes::from(body)),
+            )
+            .await,
+        )
     } else {
         respond_as(member, &parts).await
     }
@@ -244,7 +252,7 @@ impl Body for Broken {
 async fn a_broken_body_writes_nothing() {
     let member = FakeMember::default();
     let (parts, _) = request("PUT", "/v2/keys/a", "").into_parts();
-    let reply = whole(answer(&member, &context(true), &parts, Broken).await);
+    let reply = whole(answer(&member, &context(true), (&parts, &Default::default()), Broken).await);
     assert_eq!(
         (reply.status().as_u16(), reply.headers()["x-etcd-index"].as_bytes()),
         (400, &b"0"[..])
@@ -259,7 +267,8 @@ async fn all_paths_are_404_while_v2_is_disabled() {
     for target in ["/v2/keys", "/v2/keys/a", "/v2/members", "/v2/machines", "/v2"] {
         let (parts, body) = request("PUT", target, "value=1").into_parts();
         let body = Full::new(Bytes::from(body));
-        let reply = whole(answer(&member, &context(false), &parts, body).await);
+        let reply =
+            whole(answer(&member, &context(false), (&parts, &Default::default()), body).await);
         assert_eq!(reply.status(), 404, "{target}");
         assert_eq!(reply.body().as_ref(), b"404 page not found\n");
     }

@@ -69,6 +69,7 @@ impl Setup {
             seed: 1,
             segment_bytes: 4 << 20,
             policies: runtime::Policies::default(),
+            archive: None,
             start_threads: 2,
         };
         let grpc = GrpcOptions {

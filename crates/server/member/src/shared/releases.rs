@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use backend::View;
 use duties::Versions;
-use membership::{ClusterVersion, Member, Membership, Release};
+use membership::{Etch, Kind, Member, Membership, Release};
 use types::{Bucket, NodeId, Op};
 
 const ROW_KEY: &[u8] = b"releases";
@@ -42,8 +42,9 @@ impl Releases {
         for (id, version) in
             String::from_utf8_lossy(&row).lines().filter_map(|it| it.split_once(' '))
         {
+            let etch = version.strip_prefix("etch ").map(|it| Release::Etch(Etch::parse(it)));
             if let (Ok(id), Some(release)) =
-                (u64::from_str_radix(id, 16), Release::parse_go(version))
+                (u64::from_str_radix(id, 16), etch.or_else(|| Release::parse_go(version)))
                 && membership.members.contains_key(&NodeId(id))
             {
                 releases.record(NodeId(id), release);
@@ -60,7 +61,7 @@ impl Releases {
             return true;
         }
         let before = known.peers.insert(id, release);
-        if before.unwrap_or(Release::Etch) != release {
+        if before != Some(release) {
             tracing::info!(peer = %id, %release, "learned the release of a peer");
             self.changed(&mut known);
         }
@@ -84,6 +85,18 @@ impl Releases {
         membership.members.values().find_map(|member| {
             known.peers.get(&member.id).filter(|it| !it.has_v2()).map(|it| (member, *it))
         })
+    }
+
+    /// Returns a member other than `local` that is not known to be able to apply a kind of entry.
+    pub fn unable<'a>(
+        &self,
+        kind: &Kind,
+        members: &'a Membership,
+        local: NodeId,
+    ) -> Option<&'a Member> {
+        let known = self.lock();
+        let mut others = members.members.values().filter(|member| member.id != local);
+        others.find(|member| !kind.is_known_to(known.peers.get(&member.id).copied()))
     }
 
     /// Returns the versions that decide which entries may be written.
@@ -117,8 +130,8 @@ impl Releases {
     }
 
     fn changed(&self, known: &mut Known) {
-        let is_limited = |it: &Release| it.go_minor().is_some_and(|it| it != ClusterVersion::V3_5);
-        self.any_limited.store(known.peers.values().any(is_limited), Ordering::Release);
+        let is_limited = known.peers.values().any(|release| !release.can_apply_all());
+        self.any_limited.store(is_limited, Ordering::Release);
         known.is_row_outdated = true;
     }
 
@@ -127,13 +140,13 @@ impl Releases {
     }
 }
 
-/// Builds the row: a line with ID and version for each peer that runs Go etcd.
+/// Builds the row: a line with ID and version for each peer.
 fn row(peers: &BTreeMap<NodeId, Release>) -> Op {
     let line = |(id, release): (&NodeId, &Release)| match release {
-        Release::Etch => None,
-        Release::Go([major, minor, patch]) => Some(format!("{id} {major}.{minor}.{patch}\n")),
+        Release::Etch(_) => format!("{id} {release}\n"),
+        Release::Go([major, minor, patch]) => format!("{id} {major}.{minor}.{patch}\n"),
     };
-    match peers.iter().filter_map(line).collect::<String>() {
+    match peers.iter().map(line).collect::<String>() {
         lines if lines.is_empty() => Op::delete(Bucket::V2Meta, ROW_KEY),
         lines => Op::put(Bucket::V2Meta, ROW_KEY, lines),
     }
@@ -156,20 +169,35 @@ mod tests {
     #[test]
     fn a_member_counts_until_it_is_removed_or_runs_another_release() {
         let (releases, mut membership) = (Releases::default(), members(&[0xa, 0xb]));
-        releases.record(NodeId(0xa), Release::Etch);
-        assert_eq!(releases.take_change(&membership), None);
+        let etch = Release::Etch(Etch { version: [0, 3, 0], archives: true });
+        let only_etch = Some(Op::put(Bucket::V2Meta, ROW_KEY, "a etch 0.3.0 archive\n"));
+        releases.record(NodeId(0xa), etch);
+        assert_eq!(releases.take_change(&membership), only_etch);
         for id in [0xa, 0xb] {
             releases.record(NodeId(id), Release::Go([3, 7, 1]));
         }
         let both = Op::put(Bucket::V2Meta, ROW_KEY, "a 3.7.1\nb 3.7.1\n");
         assert_eq!(releases.take_change(&membership), Some(both));
-        releases.record(NodeId(0xa), Release::Etch);
+        releases.record(NodeId(0xa), etch);
         assert_eq!(releases.without_v2(&membership).map(|it| it.0.id), Some(NodeId(0xb)));
         membership.members.remove(&NodeId(0xb));
         membership.removed.insert(NodeId(0xb));
         assert_eq!(releases.versions(&membership), Versions::default());
-        assert_eq!(releases.take_change(&membership), Some(Op::delete(Bucket::V2Meta, ROW_KEY)));
+        assert_eq!(releases.take_change(&membership), only_etch);
         assert!(!releases.any_limited());
+    }
+
+    #[test]
+    fn a_member_that_was_not_heard_from_can_apply_only_what_all_releases_can() {
+        let (releases, membership) = (Releases::default(), members(&[1, 2]));
+        // A put, and a request about a downgrade.
+        let kinds = [&[0x22, 0][..], &[0xb2, 0x51, 0]].map(|data| Kind::of(data).unwrap());
+        let unable = || kinds.map(|it| releases.unable(it, &membership, NodeId(1)).is_some());
+        assert_eq!(unable(), [false, true]);
+        releases.record(NodeId(2), Release::Go([3, 4, 23]));
+        assert_eq!(unable(), [false, true]);
+        releases.record(NodeId(2), Release::Etch(Etch::this(false)));
+        assert_eq!(unable(), [false, false]);
     }
 
     #[test]

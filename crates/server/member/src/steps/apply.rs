@@ -19,7 +19,7 @@ use consensus::Input;
 use mvcc::Event;
 use planted::Bug;
 use proto::raftpb::{ConfState, Entry, EntryType, Snapshot};
-use types::{LogIndex, Revision};
+use types::{LogIndex, Op, Revision};
 
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
@@ -162,8 +162,8 @@ impl Apply {
             {
                 host.send(Message::Compact(ToCompact::Continue));
             }
-            ApplyJob::CompactRows(rows, at, _) => {
-                self.compact_rows(&rows, at);
+            ApplyJob::CompactRows(rows, stamps, at, _) => {
+                self.compact_rows(&rows, stamps, at);
                 self.ask_for_commit(false, host);
                 host.send(Message::Compact(ToCompact::Continue));
             }
@@ -197,7 +197,7 @@ impl Apply {
     /// once. Returns how many it has applied, at least one.
     fn normal_chunk(&mut self, entries: &[Entry], host: &dyn Host) -> Result<usize, Fault> {
         let shared = &*self.shared;
-        let entries = entries.iter().take(shared.tuning.apply_entries);
+        let entries = &entries[..entries.len().min(shared.tuning.apply_entries)];
         let mut done = Vec::with_capacity(entries.len());
         let unfinished_delete = {
             let Published { machine, overlay } = &mut *shared.state.write();
@@ -232,6 +232,7 @@ impl Apply {
             if let Some(changed_keys) = shared.changed_keys.get() {
                 changed_keys.applied(&done, machine.store());
             }
+            self.feed_archive(&entries[..done.len()], host);
             machine.store().unfinished_delete()
         };
         if let Some(revision) = unfinished_delete {
@@ -243,6 +244,13 @@ impl Apply {
         let urgent = done.iter().any(|applied| applied.local.contains(&Local::FirstEntryOfTerm));
         self.pass_on_results(done, urgent, host);
         Ok(count)
+    }
+
+    /// Call it before the state is unlocked, so that the archive finds all entries that it sees applied.
+    fn feed_archive(&self, entries: &[Entry], host: &dyn Host) {
+        if self.shared.archiving.applied(entries) {
+            host.send(Message::Archive);
+        }
     }
 
     fn warn_if_slow(&self, entry: &Entry, took: Duration) {
@@ -278,6 +286,7 @@ impl Apply {
             overlay.extend(std::mem::take(&mut applied.ops));
             self.shared.state.copy_flags(self.shared.local, machine);
             host.observe(Observed::Applied(entry, &applied, machine));
+            self.feed_archive(std::slice::from_ref(entry), host);
             applied
         };
         // Raft accepts the next configuration change only when it knows that this one is applied.
@@ -285,13 +294,13 @@ impl Apply {
         Ok(())
     }
 
-    fn compact_rows(&self, rows: &HistoryRows, at: Revision) {
+    fn compact_rows(&self, rows: &HistoryRows, stamps: Vec<Op>, at: Revision) {
         let Shared { stats, clock, state, .. } = &*self.shared;
         let Published { machine, overlay } = &mut *state.write();
         let began = clock.now();
         let ops = machine.compact_step(rows, at);
         stats.compacted_rows.add(ops.len() as u64);
-        overlay.extend(ops);
+        overlay.extend(ops.into_iter().chain(stamps));
         let pause = clock.now() - began;
         stats.index_pauses.observe(pause);
         stats.compaction_pauses.observe(pause);

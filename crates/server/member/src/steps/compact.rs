@@ -7,16 +7,19 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use apply::StampRows;
+use authors::Pruner;
 use backend::{EngineError, View};
 use bytes::Bytes;
-use mvcc::CompactionHash;
+use mvcc::{CompactionHash, HistoryFault};
 use tokio::sync::watch;
-use types::{Bucket, RevKey, Revision};
+use types::{Bucket, Op, RevKey, Revision};
 
 use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::{ApplyJob, CaptureFor, Generation, HistoryRows, Message, ToCompact};
 use crate::shared::Shared;
+use crate::shared::history::{ViewSource, fault};
 
 /// How often a compaction checks whether the reads that it waits for have ended.
 const READERS_POLL: Duration = Duration::from_millis(10);
@@ -43,6 +46,7 @@ pub struct Compact {
     /// Up to this revision, rows may have been deleted before they could be hashed.
     resumed: Revision,
     generation: Generation,
+    pruner: Pruner,
 }
 
 /// What a compaction does next.
@@ -70,6 +74,7 @@ impl Compact {
             uncommitted_bytes: 0,
             resumed: Revision::ZERO,
             generation: Generation::default(),
+            pruner: Pruner::default(),
         }
     }
 
@@ -92,12 +97,14 @@ impl Compact {
         host: &dyn Host,
         from: RevKey,
         at: Revision,
-    ) -> Result<Stage, EngineError> {
+    ) -> Result<Stage, HistoryFault> {
         let view = self.shared.state.view();
         let rows_max = self.shared.options.compaction.batch_rows;
-        let Batch { rows, values, bytes, next } = Batch::read(view.as_ref(), from, at, rows_max)?;
-        let previous = finished_compaction(view.as_ref())?;
+        let batch = Batch::read(view.as_ref(), from, at, rows_max).map_err(|it| fault(&it))?;
+        let Batch { rows, values, bytes, next } = batch;
+        let previous = finished_compaction(view.as_ref()).map_err(|it| fault(&it))?;
         if from == RevKey::default() {
+            self.pruner = Pruner::default();
             self.hash = (previous < at).then(|| CompactionHash::new(at, previous));
         }
         // A snapshot may have replaced the database in the meantime.
@@ -114,11 +121,31 @@ impl Compact {
         }
         self.uncommitted_bytes += bytes;
         let then = next.map_or(Stage::RecordEnd, |next| Stage::Pause { next });
+        let stamps = self.prune_stamps(view.as_ref(), &rows, next, at)?;
         Ok(if rows.is_empty() {
             then
         } else {
-            self.ask(host, ApplyJob::CompactRows(rows, at, self.generation), then)
+            self.ask(host, ApplyJob::CompactRows(rows, stamps, at, self.generation), then)
         })
+    }
+
+    /// Returns the changes that remove the stamps of revisions which lose their last row, as far as
+    /// the batches have come with this one.
+    fn prune_stamps(
+        &mut self,
+        view: &dyn View,
+        rows: &HistoryRows,
+        next: Option<RevKey>,
+        at: Revision,
+    ) -> Result<Vec<Op>, HistoryFault> {
+        {
+            let published = self.shared.state.read();
+            let store = published.machine.store();
+            let kept = rows.iter().filter(|row| store.compaction_keeps(&row.2, row.0, at));
+            kept.for_each(|row| self.pruner.keep(row.0.main.0.cast_unsigned()));
+        }
+        let passed = next.map_or(at, |next| next.main).0.cast_unsigned();
+        self.pruner.prune_before(passed, &StampRows(&ViewSource { view, threads: 1 }))
     }
 }
 

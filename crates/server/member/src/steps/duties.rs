@@ -1,5 +1,5 @@
-//! The step that does what no client asks for. Each duty has a file; `asker`, `proposer` and
-//! `timer` are their tools.
+//! The step that does what no client asks for. Each duty has a file; `proposer` and `timer` are
+//! their tools.
 //!
 //! Invariants: a duty has a bounded number of proposals and questions under way, and one that is
 //!             off has no timer. Nor has one for which nothing can become due until the state changes:
@@ -7,7 +7,6 @@
 //!             [`REVIEW_PAUSE`] of a change.
 //! Source:     docs/decisions/0058-background-work-in-steps.md.
 
-mod asker;
 mod auto_compaction;
 mod auto_promotion;
 mod cluster;
@@ -25,11 +24,11 @@ use std::time::{Duration, Instant};
 use consensus::Driver;
 use tokio::sync::watch;
 
+use super::asker::Asker;
 use super::{Fault, Next, Step};
 use crate::host::Host;
-use crate::message::ToDuties;
+use crate::message::{Message, ToDuties};
 use crate::shared::Shared;
-use asker::Asker;
 use auto_compaction::AutoCompaction;
 use auto_promotion::AutoPromotion;
 use cluster::ClusterDuties;
@@ -73,7 +72,7 @@ impl Duties {
         attributes: Attributes,
     ) -> Self {
         let (now, policies) = (shared.clock.now(), shared.options.policies);
-        let asker = Asker::new(Arc::clone(&host));
+        let asker = Asker::new(Arc::clone(&host), || Message::Duties(ToDuties::Answered));
         Self {
             shared: Arc::clone(shared),
             proposer: Proposer::new(shared, host, asker.clone()),

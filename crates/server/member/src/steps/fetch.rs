@@ -44,7 +44,12 @@ impl Step for Fetch {
         let Some(request) = self.requests.pop_front() else { return Ok(Next::Idle) };
         let consensus::Fetch { to, first, last, settled } = request;
         let (disk, dir) = (self.shared.options.disk.as_ref(), &self.shared.options.paths.wal);
-        match self.lookups.entry(to).or_default().read(disk, dir, first.0..=last.0, settled.0) {
+        match self.lookups.entry(to).or_default().read(
+            disk,
+            dir,
+            (first.0..=last.0, usize::MAX),
+            settled.0,
+        ) {
             Ok(None) => self.requests.push_back(request),
             Ok(Some(entries)) => host.send(Input::Fetched(request, entries).into()),
             Err(error) => {

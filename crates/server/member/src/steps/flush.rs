@@ -266,6 +266,7 @@ fn pass_on(purpose: CaptureFor, frozen: &Frozen, view: &Arc<dyn View>, host: &dy
         CaptureFor::SnapFile => Message::Snapshots(ToSnapshots::Save(frozen())),
         CaptureFor::Follower => Message::Snapshots(ToSnapshots::ForFollower(frozen(), view)),
         CaptureFor::Compaction => Message::Compact(ToCompact::Continue),
+        CaptureFor::Archive(step) => return drop(step.send((frozen(), view))),
         CaptureFor::Backup(client) => return drop(client.send(view)),
     });
 }

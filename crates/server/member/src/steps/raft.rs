@@ -294,6 +294,9 @@ impl Raft {
                     let is_leader = role == Role::Leader;
                     self.role_changed(RaftView { term, leader, is_leader }, lost_leader);
                     host.send(Message::Duties(ToDuties::RoleChanged));
+                    if self.shared.options.archive.is_some() {
+                        host.send(Message::Archive);
+                    }
                 }
                 Effect::Fetch(fetch) => host.send(Message::Fetch(fetch)),
                 Effect::WantSnapshot { to } => self.prepare_snapshot(to, host),

@@ -22,7 +22,8 @@ use crate::requests::reads::settle;
 /// Rows of the bucket `meta` that the hash leaves out, because they change without any write.
 const UNHASHED_ROWS: [&[u8]; 3] = [b"consistent_index", b"term", b"storageVersion"];
 /// Buckets that the hash leaves out, because Go members do not have them.
-const UNHASHED_BUCKETS: [Bucket; 3] = [Bucket::V2, Bucket::V2Events, Bucket::V2Meta];
+const UNHASHED_BUCKETS: [Bucket; 4] =
+    [Bucket::Authors, Bucket::V2, Bucket::V2Events, Bucket::V2Meta];
 /// How long a request for the hash at the revision of a running compaction waits for its end.
 const COMPACTION_PATIENCE: Duration = Duration::from_secs(1);
 

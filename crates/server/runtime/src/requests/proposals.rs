@@ -8,9 +8,10 @@ use bytes::Bytes;
 use consensus::Input;
 use member::requests::Proposal;
 use member::waiters::Outcome;
-use membership::Member;
+use membership::{Kind, Member};
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::raftpb::{ConfChange, ConfChangeType};
+use proto::stamp::Author;
 use proto::v2_request::V2Request;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -116,7 +117,14 @@ impl Handle {
         // The request is encoded before the future is created. The future then holds only the
         // encoded bytes and not the large message.
         let id = self.next_id();
-        self.propose_encoded(id, self.inner().shared.logins.encode_own(id, request))
+        self.propose_encoded(id, self.inner().shared.logins.encode_own(id, request), 0)
+    }
+
+    /// Appends the time and the author to an encoded request, unless authors are not recorded.
+    /// Returns the number of bytes that this has added.
+    #[inline]
+    pub fn stamp(&self, request: &mut Vec<u8>, author: &Author<'_>) -> usize {
+        self.inner().shared.stamp(request, author)
     }
 
     /// Returns a new request ID for the header of a request.
@@ -126,7 +134,7 @@ impl Handle {
     }
 
     /// Proposes an encoded `InternalRaftRequest` whose header contains `id`, and waits until it is
-    /// applied.
+    /// applied. The `stamp_bytes` at its end do not count towards `--max-request-bytes`.
     ///
     /// # Errors
     /// As [`Handle::propose`].
@@ -134,13 +142,35 @@ impl Handle {
         &self,
         id: RequestId,
         data: Bytes,
+        stamp_bytes: usize,
     ) -> Result<ProposeReply, EtcdError> {
-        let outcome = self.submit(id, data, self.inner().shared.options.max_request_bytes).await?;
+        if let Some(kind) = Kind::of(&data).filter(|kind| !kind.is_known_to(None)) {
+            self.require_all_can_apply(kind)?;
+        }
+        let size_max = self.options().max_request_bytes.saturating_add(stamp_bytes as u64);
+        let outcome = self.submit(id, data, size_max).await?;
         let Outcome { reply, revision, term, .. } = outcome;
         match reply? {
             Reply::V3(result) => Ok(ProposeReply { response: result?, revision, term }),
             Reply::V2(_) | Reply::Members(_) => Err(EtcdError::Unhealthy),
         }
+    }
+
+    /// Refuses a kind of entry at which a member would stop.
+    #[cold]
+    fn require_all_can_apply(&self, kind: &Kind) -> Result<(), EtcdError> {
+        let shared = &self.inner().shared;
+        let published = shared.state.read();
+        let unable = shared.releases.unable(kind, published.machine.membership(), shared.local);
+        let Some(member) = unable else { return Ok(()) };
+        let release = shared.releases.of(member.id).map_or("unknown".into(), |it| it.to_string());
+        tracing::warn!(
+            member = member.label(),
+            release,
+            "refused a request that a member could not \
+            apply; upgrade or start that member"
+        );
+        Err(EtcdError::NotCapable)
     }
 
     /// Proposes a v2 request and waits until it is applied.
@@ -151,10 +181,14 @@ impl Handle {
     pub fn propose_v2(
         &self,
         mut request: V2Request,
-    ) -> impl Future<Output = Result<Result<Event, V2Error>, EtcdError>> + Send {
+        author: &Author<'_>,
+    ) -> impl Future<Output = Result<Result<Event, V2Error>, EtcdError>> + Send + use<'_> {
         let id = self.next_id();
         request.id = id.0;
-        let data = request.encode();
+        let mut data = Vec::with_capacity(request.encoded_len() + author.field_max_bytes());
+        request.encode_into(&mut data);
+        self.stamp(&mut data, author);
+        let data = Bytes::from(data);
         async move {
             match self.submit(id, data, V2_REQUEST_MAX_BYTES).await?.reply? {
                 Reply::V2(result) => Ok(result.map(|event| *event).map_err(|error| *error)),

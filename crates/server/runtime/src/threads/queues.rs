@@ -24,6 +24,8 @@ pub(crate) struct Queues {
     pub(crate) catch_up: Queue<()>,
     pub(crate) v2_search: Queue<ToV2Search>,
     pub(crate) scrub: Queue<ToScrub>,
+    pub(crate) archive: Queue<()>,
+    pub(crate) bases: Queue<()>,
 }
 
 impl Queues {
@@ -40,6 +42,8 @@ impl Queues {
         self.catch_up.close();
         self.v2_search.close();
         self.scrub.close();
+        self.archive.close();
+        self.bases.close();
     }
 }
 

@@ -43,6 +43,8 @@ impl Host for Router {
             Message::CatchUp => queues.catch_up.push(()),
             Message::V2Search(message) => queues.v2_search.push(message),
             Message::Scrub(message) => queues.scrub.push(message),
+            Message::Archive => queues.archive.push(()),
+            Message::Bases => queues.bases.push(()),
             Message::Damaged => self.damage_found.notify_one(),
             Message::Peers(message) => self.send_to_peers(message),
             Message::Ask(question) => drop(self.questions.send(question)),

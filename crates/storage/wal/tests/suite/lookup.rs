@@ -13,7 +13,9 @@ fn read(
     settled: u64,
 ) -> Result<Vec<Entry>, WalError> {
     loop {
-        if let Some(entries) = lookup.read(&*sim.disk(), dir(), first..=last, settled)? {
+        if let Some(entries) =
+            lookup.read(&*sim.disk(), dir(), (first..=last, usize::MAX), settled)?
+        {
             return Ok(entries);
         }
     }
@@ -53,6 +55,18 @@ fn each_range_has_the_entries_that_were_written_last() {
                 }
             }
         }
+    }
+}
+
+#[test]
+fn entries_that_a_snapshot_of_the_leader_has_replaced_are_not_returned() {
+    for (snapshot_term, is_replaced) in [(1, false), (2, true)] {
+        let sim = fresh(1);
+        let mut wal = create(&sim, SMALL);
+        write(&mut wal, &[(1, 1, 20)], 20);
+        wal.save_snapshot(&snapshot(20, snapshot_term)).unwrap();
+        write(&mut wal, &[(2, 21, 25)], 20);
+        assert_eq!(read(&mut Lookup::default(), &sim, (15, 22), 2).is_err(), is_replaced);
     }
 }
 

@@ -126,6 +126,7 @@ struct State {
 impl State {
     fn start(mut rows: Rows, index: LogIndex) -> Result<Self, Fault> {
         let settings = Settings {
+            records_authors: true,
             local: NodeId(1),
             cluster_id: ClusterId(1),
             max_learners: 1,

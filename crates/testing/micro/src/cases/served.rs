@@ -192,6 +192,7 @@ fn start() -> Node {
         seed: 1,
         segment_bytes: 4 << 20,
         policies: runtime::Policies::default(),
+        archive: None,
         start_threads: 1,
     };
     let named = BTreeMap::from([("a".to_owned(), vec![PEER_URL.to_owned()])]);

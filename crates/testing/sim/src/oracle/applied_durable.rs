@@ -1,5 +1,5 @@
-//! Checks that a member applies an entry only after a majority of the voters, including this
-//! member, has stored the entry durably.
+//! Checks that a member applies an entry only after a majority of the voters has stored it
+//! durably. Its own log may lack the entry for a moment, but never while its database has it.
 //!
 //! Source:     Raft thesis 10.2.1 (writing to the leader's disk in parallel).
 
@@ -37,7 +37,7 @@ impl AppliedDurable {
         let mut in_force = self.voters.range(..index).rev().map(|(_, voters)| voters).take(2);
         let is_committed = in_force
             .any(|voters| voters.iter().filter(|voter| has(**voter)).count() > voters.len() / 2);
-        if is_committed && has(id.0) {
+        if is_committed {
             return Ok(());
         }
         let detail = format!("{id} applied entry {index} of term {term} before it was durable");

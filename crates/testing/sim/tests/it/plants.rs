@@ -1,11 +1,32 @@
 //! Tests that the simulation finds each planted bug.
 
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
 use planted::Bug;
+use sim::known_bugs::KnownBug;
 use sim::{Config, Shape, known_bugs, run};
 
 const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reliability.md");
 /// Number of seeds that are tried when a documented seed no longer finds its bug.
 const SEEDS_MAX: u64 = 3_000;
+
+/// Returns the lowest seed that finds a bug, searching on all cores.
+fn first_seed(bug: &KnownBug) -> Option<u64> {
+    let (next, found) = (AtomicU64::new(0), AtomicU64::new(SEEDS_MAX));
+    std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(|| {
+                let seeds = std::iter::repeat_with(|| next.fetch_add(1, Relaxed));
+                let seed = seeds
+                    .take_while(|seed| *seed < found.load(Relaxed))
+                    .find(|seed| bug.is_found_by(*seed));
+                found.fetch_min(seed.unwrap_or(SEEDS_MAX), Relaxed);
+            });
+        }
+    });
+    Some(found.into_inner()).filter(|seed| *seed < SEEDS_MAX)
+}
 
 /// Most changes of members or clients change what a seed does. With `ETCH_BLESS=1`, this test looks
 /// for new seeds and writes them into the document.
@@ -19,7 +40,7 @@ fn each_documented_seed_finds_its_bug() {
         let documented: u64 = rest.trim_end_matches(" |").parse().unwrap();
         if !bug.is_found_by(documented) {
             assert!(is_blessing, "{row}{rest} is not found; ETCH_BLESS=1 looks for another seed");
-            let seed = (0..SEEDS_MAX).find(|seed| bug.is_found_by(*seed)).expect(&row);
+            let seed = first_seed(bug).expect(&row);
             text = text.replace(&format!("{row}{rest}"), &format!("{row}{seed} |"));
             std::fs::write(DOCUMENT, &text).unwrap();
         }

@@ -181,7 +181,11 @@ impl Member for FakeMember {
         self.alarms.clone()
     }
 
-    async fn propose_v2(&self, request: V2Request) -> Result<Result<Event, V2Error>, EtcdError> {
+    async fn propose_v2(
+        &self,
+        request: V2Request,
+        _: &proto::stamp::Author<'_>,
+    ) -> Result<Result<Event, V2Error>, EtcdError> {
         self.proposals.fetch_add(1, Ordering::Relaxed);
         match self.cluster_fault {
             Some(error) => Err(error),

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use peers::stats::{Counter, PeerStats, Transfers};
-use runtime::{Handle, Status, WatchStats};
+use runtime::{ArchiveStatus, Handle, Status, WatchStats};
 use types::{NodeId, Revision};
 
 use super::families::{Families, Observed};
@@ -25,6 +25,7 @@ pub(crate) struct Readings {
     pub(super) watches: WatchStats,
     pub(super) open_reads: usize,
     pub(super) server_version: String,
+    pub(super) archive: Option<ArchiveStatus>,
     pub(super) peers: Vec<Peer>,
     pub(super) process: Option<Process>,
 }
@@ -80,6 +81,7 @@ impl Readings {
             watches: handle.watch_stats(),
             open_reads: handle.open_reads(),
             server_version: server_version.to_owned(),
+            archive: handle.archive_status(),
             peers: peers.collect(),
             process,
         }
@@ -95,6 +97,9 @@ impl Readings {
         families.gauge(name, "Revision of users and roles.", as_f64(self.auth_revision));
         for peer in &self.peers {
             self.add_peer(families, peer);
+        }
+        if let Some(archive) = &self.archive {
+            add_archive(families, archive);
         }
         if let Some(process) = &self.process {
             add_process(families, process);
@@ -284,6 +289,17 @@ fn observed(first: f64, buckets: &[Counter], count: &Counter, sum_micros: &Count
         count: count.value(),
         sum: as_f64(sum_micros.value()) / 1e6,
     }
+}
+
+fn add_archive(families: &mut Families, status: &ArchiveStatus) {
+    let help = "Time until which this member knows all writes to be restorable from the archive; 0 for none.";
+    families.gauge("etcd_archive_safe_timestamp_seconds", help, as_f64(status.safe.until_ms) / 1e3);
+    let help = "Whether this member writes the archive: 1 or 0.";
+    families.gauge("etcd_archive_is_writer", help, f64::from(u8::from(status.is_writer)));
+    let help = "Failed attempts to write the archive, or to delete in it.";
+    families.counter("etcd_archive_failures_total", help, &[], as_f64(status.failures));
+    let help = "Bytes written to the archive.";
+    families.counter("etcd_archive_written_bytes_total", help, &[], as_f64(status.stored_bytes));
 }
 
 fn add_process(families: &mut Families, process: &Process) {

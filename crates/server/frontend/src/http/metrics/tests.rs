@@ -42,6 +42,7 @@ fn readings() -> Readings {
         network_bytes: Some((11, 12)),
     };
     Readings {
+        archive: None,
         status,
         compact_revision: Revision(-1),
         auth_revision: 1,

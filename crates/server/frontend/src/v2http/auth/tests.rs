@@ -53,7 +53,7 @@ impl Server {
         adjust(&mut request);
         let (parts, ()) = request.into_parts();
         let body = Full::new(Bytes::from(body.to_owned()));
-        match answer(&self.member, &self.context, &parts, body).await {
+        match answer(&self.member, &self.context, (&parts, &Default::default()), body).await {
             Answer::Whole(reply) => {
                 let text = String::from_utf8(reply.body().to_vec()).unwrap();
                 (reply.status().as_u16(), text)

@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use api::v2_users::{self, File};
+use proto::stamp::Author;
 use proto::v2_request::V2Request;
 use types::V2Code;
 use v2auth::AuthError;
@@ -33,7 +34,9 @@ pub(super) async fn rewrite<T: Send>(
         let old = v2_users::file(member, path)?;
         let (content, outcome) = decide(old.as_ref().map(|file| &*file.content))?;
         create_directories(member, auth).await?;
-        match keys::write(member, conditional(path, content, old.as_ref())).await {
+        match keys::write(member, conditional(path, content, old.as_ref()), &Author::default())
+            .await
+        {
             Ok(_) => return Ok(outcome),
             Err(keys::Failure::Keys(error)) if is_overtaken(error.code) => {}
             Err(failure) => return Err(failure.into()),
@@ -51,7 +54,7 @@ pub(super) async fn delete(
 ) -> Result<(), Failure> {
     create_directories(member, auth).await?;
     let request = V2Request { prev_exist: Some(true), ..request("DELETE", path) };
-    match keys::write(member, request).await {
+    match keys::write(member, request, &Author::default()).await {
         Ok(_) => Ok(()),
         Err(keys::Failure::Keys(error)) if error.code == V2Code::KeyNotFound => Err(missing.into()),
         Err(failure) => Err(failure.into()),
@@ -63,7 +66,7 @@ pub(super) async fn switch(member: &impl Member, auth: &Auth, is_on: bool) -> Re
     create_directories(member, auth).await?;
     let val = is_on.to_string();
     let request = V2Request { val, prev_exist: Some(true), ..request("PUT", ENABLED) };
-    keys::write(member, request).await?;
+    keys::write(member, request, &Author::default()).await?;
     Ok(())
 }
 
@@ -80,7 +83,7 @@ async fn create_directories(member: &impl Member, auth: &Auth) -> Result<(), Fai
             ENABLED => V2Request { val: false.to_string(), ..new },
             _ => V2Request { dir: true, ..new },
         };
-        match keys::write(member, new).await {
+        match keys::write(member, new, &Author::default()).await {
             Ok(_) => {}
             Err(keys::Failure::Keys(error)) if error.code == V2Code::KeyExists => {}
             Err(failure) => return Err(failure.into()),

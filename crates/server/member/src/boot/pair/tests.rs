@@ -34,6 +34,7 @@ fn members(ids: &[u64]) -> Vec<Member> {
 
 fn options(sim: &SimDisk, data_dir: &str, wal_dir: Option<&str>) -> Options {
     Options {
+        archive: None,
         disk: sim.disk(),
         paths: Paths::new(Path::new(data_dir), wal_dir.map(Path::new)),
         timing: Timing { tick: Duration::from_millis(100), election_ticks: 10 },

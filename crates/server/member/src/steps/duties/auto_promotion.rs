@@ -6,12 +6,12 @@ use std::time::Instant;
 use planted::Bug;
 use types::{EtcdError, LogIndex, NodeId};
 
-use super::asker::{Asked, Asker};
 use super::proposer::{Pending, Proposer};
 use super::timer::Timer;
 use crate::message::Question;
 use crate::requests::promotion;
 use crate::shared::Shared;
+use crate::steps::asker::{Asked, Asker};
 
 pub(super) struct AutoPromotion {
     timer: Timer,

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use duties::{Action, Input, Settings};
 use types::{EtcdError, Term};
 
-use super::asker::{Asker, Round};
 use super::proposer::{Pending, Proposer, encode, take_result};
 use crate::clock::millis;
 use crate::message::Question;
 use crate::shared::Shared;
+use crate::steps::asker::{Asker, Round};
 
 /// How often the leader checks whether something is due, unless nothing can be.
 const TICK: Duration = Duration::from_millis(500);

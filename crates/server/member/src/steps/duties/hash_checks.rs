@@ -13,7 +13,6 @@ use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest};
 use tokio::sync::oneshot;
 use types::{EtcdError, NodeId, Revision};
 
-use super::asker::{Asked, Asker, Round};
 use super::proposer::{Pending, Proposer};
 use super::timer::Timer;
 use crate::boot::lost_log::how_to_replace;
@@ -21,6 +20,7 @@ use crate::message::Question;
 use crate::options::Policies;
 use crate::shared::Shared;
 use crate::steps::Fault;
+use crate::steps::asker::{Asked, Asker, Round};
 
 /// Stands for the whole cluster in an alarm, if no majority agrees.
 const UNKNOWN: NodeId = NodeId(0);

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use membership::Release;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest};
+use proto::stamp::Author;
 use types::{EtcdError, LeaseId, Term};
 
 use super::proposer::{Pending, Proposer, take_result};
@@ -44,7 +45,11 @@ impl LeaseExpiry {
         while !is_slow && let Some((term, lease)) = shared.leasing.next_revoke() {
             let lease_revoke = Some(LeaseRevokeRequest { id: lease.0 });
             let request = InternalRaftRequest { lease_revoke, ..InternalRaftRequest::default() };
-            let pending = proposer.propose_in(term, |id| shared.logins.encode_own(id, request));
+            let pending = proposer.propose_in(term, |id| {
+                let mut data = Vec::from(shared.logins.encode_own(id, request));
+                shared.stamp(&mut data, &Author::EXPIRY);
+                data.into()
+            });
             self.revokes.push((lease, pending));
         }
         // Nothing reports the end of a slow write, after which the leases need their grace.
@@ -101,8 +106,9 @@ impl LeaseCheckpoints {
             let published = shared.state.read();
             // A Go leader without checkpoints would renew a lease only up to its last checkpoint.
             let mut members = published.machine.membership().members.keys();
-            let is_safe = members
-                .all(|id| *id == shared.local || shared.releases.of(*id) == Some(Release::Etch));
+            let is_safe = members.all(|id| {
+                *id == shared.local || matches!(shared.releases.of(*id), Some(Release::Etch(_)))
+            });
             self.batch = shared.leasing.begin_checkpoints(published.machine.leases(), is_safe);
         }
         if let Some((term, leases)) = &self.batch {

@@ -13,10 +13,10 @@ use proto::raftpb::{ConfChange, ConfChangeType};
 use proto::v2_request::V2Request;
 use types::{EtcdError, NodeId, RequestId, Term};
 
-use super::asker::{Asked, Asker};
 use crate::host::Host;
 use crate::requests::{Proposal, register};
 use crate::shared::Shared;
+use crate::steps::asker::{Asked, Asker};
 use crate::waiters::Outcome;
 
 /// Proposes entries, and has [`Answered`](crate::message::ToDuties::Answered) sent for each

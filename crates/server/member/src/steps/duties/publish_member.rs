@@ -8,9 +8,9 @@ use membership::Member;
 use tokio::sync::watch;
 use types::{EtcdError, limits};
 
-use super::asker::{Asked, Asker};
 use super::proposer::{self, Pending, Proposer};
 use crate::shared::Shared;
+use crate::steps::asker::{Asked, Asker};
 use crate::waiters::ReadResult;
 
 /// Pause between two attempts.

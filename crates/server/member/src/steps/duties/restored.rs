@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 use consensus::{Driver, Input};
 use membership::Member;
 
-use super::asker::{Asker, Round};
 use crate::boot::lost_log::how_to_replace;
 use crate::host::Host;
 use crate::message::Question;
 use crate::shared::Shared;
 use crate::steps::Fault;
+use crate::steps::asker::{Asker, Round};
 
 /// Time limit for one peer to return its member list.
 const LIST_TIMEOUT: Duration = Duration::from_secs(1);

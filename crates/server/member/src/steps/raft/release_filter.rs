@@ -14,7 +14,7 @@ use crate::shared::Shared;
 /// Pause between two log lines about a follower that gets no snapshot.
 const COMPLAINT_PAUSE: Duration = Duration::from_secs(10);
 
-/// Decides what may be sent to members that run Go etcd.
+/// Decides what may be sent to members of other releases.
 #[derive(Default)]
 pub(super) struct ReleaseFilter {
     /// The last entry that a follower needs and cannot apply.

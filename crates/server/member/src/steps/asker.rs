@@ -1,5 +1,5 @@
-//! Questions to the driver. Each answer, and the end of a question without one, has
-//! [`ToDuties::Answered`] sent.
+//! Questions to the driver. Each answer, and the end of a question without one, has the asking step
+//! run.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use types::NodeId;
 
 use crate::host::Host;
-use crate::message::{Message, Peer, Question, ToDuties};
+use crate::message::{Message, Peer, Question};
 use crate::shared::Shared;
 
 #[derive(Clone)]
@@ -31,17 +31,18 @@ pub(super) struct Round<T> {
     answers: Vec<(NodeId, Option<T>)>,
 }
 
-struct SendAnswered(Arc<dyn Host>);
+struct SendAnswered(Arc<dyn Host>, fn() -> Message);
 
 impl Wake for SendAnswered {
     fn wake(self: Arc<Self>) {
-        self.0.send(Message::Duties(ToDuties::Answered));
+        self.0.send(self.1());
     }
 }
 
 impl Asker {
-    pub(super) fn new(host: Arc<dyn Host>) -> Self {
-        Self { waker: Arc::new(SendAnswered(Arc::clone(&host))).into(), host }
+    /// `answered` makes the message that has the step run.
+    pub(super) fn new(host: Arc<dyn Host>, answered: fn() -> Message) -> Self {
+        Self { waker: Arc::new(SendAnswered(Arc::clone(&host), answered)).into(), host }
     }
 
     /// Returns a waker that has the step run.

@@ -1,0 +1,70 @@
+//! Records the time and the author of what an entry has changed.
+//!
+//! Never:      reads a clock; lets a stamp decide a result.
+//! Source:     docs/format/authors.md.
+
+use authors::Visit;
+use mvcc::HistoryFault;
+use proto::raftpb::Entry;
+use proto::stamp::{Author, Stamp};
+use proto::v2_request::V2Request;
+use types::Bucket;
+
+use crate::contract::{Applied, Source};
+use crate::machine::Machine;
+
+impl Machine {
+    /// Returns the stamps that may not be among the rows yet.
+    #[must_use]
+    pub fn authors(&self) -> &authors::Log {
+        &self.authors
+    }
+
+    /// Records the stamp of the revision that the entry has made. An entry of Go's etcd has at most
+    /// the name of its `user`.
+    pub(crate) fn stamp_revision(&mut self, entry: &Entry, user: &str, applied: &mut Applied) {
+        let (revision, mut author) = (self.kv.current_revision().0.cast_unsigned(), Vec::new());
+        let stamp = Stamp::of(&entry.data).or_else(|| {
+            (!user.is_empty())
+                .then(|| Author { name: user, ..Author::default() }.encode(&mut author))?;
+            Some(Stamp { unix_ms: 0, author: &author })
+        });
+        if let Some(stamp) = stamp {
+            self.authors.push_v3(revision, stamp, &mut applied.ops);
+        }
+    }
+
+    /// Records the stamp of the v2 events that the entry has made. A request that removes expired
+    /// keys has its time in all releases.
+    pub(crate) fn stamp_events(
+        &mut self,
+        entry: &Entry,
+        request: &V2Request,
+        applied: &mut Applied,
+    ) {
+        let mut author = Vec::new();
+        let stamp = if request.method == "SYNC" {
+            Author::EXPIRY.encode(&mut author);
+            Some(Stamp {
+                unix_ms: u64::try_from(request.time / 1_000_000).unwrap_or(0),
+                author: &author,
+            })
+        } else {
+            Stamp::of(&entry.data)
+        };
+        let Some(stamp) = stamp else { return };
+        for event in &applied.v2_events {
+            let (index, oldest) = (event.node.modified_index, self.v2_events.first());
+            self.authors.push_v2(index, stamp, oldest, &mut applied.ops);
+        }
+    }
+}
+
+/// The rows of stamps in a database.
+pub struct StampRows<'a>(pub &'a dyn Source);
+
+impl authors::Rows for StampRows<'_> {
+    fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryFault> {
+        self.0.scan(Bucket::Authors, from, visit)
+    }
+}

@@ -1,0 +1,119 @@
+//! One row: the stamps of up to 128 consecutive numbers. Each author is spelled once, and each time
+//! is the difference to the one before, so a stamp usually takes three bytes.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use prost::encoding::{decode_varint, encode_varint};
+use proto::stamp::Stamp;
+use types::{Bucket, Op};
+
+/// How many numbers share a row.
+pub(crate) const NUMBERS: u64 = 128;
+const FORMAT: u8 = 1;
+
+/// What the stamps are numbered by.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Series {
+    /// The indexes of the v2 tree.
+    V2 = 2,
+    /// The revisions of the v3 store.
+    V3 = 3,
+}
+
+impl Series {
+    /// Returns the key of the row with the stamp of this number.
+    #[must_use]
+    pub fn row_key(self, number: u64) -> [u8; 9] {
+        let mut key = [self as u8; 9];
+        key[1..].copy_from_slice(&first_of(number).to_be_bytes());
+        key
+    }
+
+    /// Returns the first number of a row, if it belongs to this series.
+    pub(crate) fn first_in(self, key: &[u8]) -> Option<u64> {
+        let number = key.strip_prefix(&[self as u8])?.try_into().ok()?;
+        Some(first_of(u64::from_be_bytes(number)))
+    }
+}
+
+pub(crate) fn first_of(number: u64) -> u64 {
+    number - number % NUMBERS
+}
+
+/// A row that is being filled.
+#[derive(Clone, Debug)]
+pub(crate) struct Block {
+    pub(crate) first: u64,
+    bytes: Vec<u8>,
+    /// Where each author is spelled in `bytes`.
+    authors: Vec<Range<usize>>,
+    /// The lowest number that may follow, and the last time.
+    next: u64,
+    unix_ms: u64,
+}
+
+impl Block {
+    pub(crate) fn new(number: u64) -> Self {
+        let (first, mut bytes) = (first_of(number), Vec::with_capacity(512));
+        bytes.push(FORMAT);
+        Self { first, bytes, authors: Vec::new(), next: first, unix_ms: 0 }
+    }
+
+    /// Builds a block from the stamps of a row that `keeps` accepts.
+    pub(crate) fn of(first: u64, row: &[u8], keeps: impl Fn(u64) -> bool) -> Self {
+        let mut block = Self::new(first);
+        for (number, stamp) in stamps(first, row).filter(|(number, _)| keeps(*number)) {
+            block.push(number, stamp);
+        }
+        block
+    }
+
+    /// Adds the stamp of a number of this block, unless that or a later one has its stamp.
+    pub(crate) fn push(&mut self, number: u64, Stamp { unix_ms, author }: Stamp<'_>) {
+        if number < self.next {
+            return;
+        }
+        let known = self.authors.iter().rposition(|place| self.bytes[place.clone()] == *author);
+        let slot = known.unwrap_or(self.authors.len());
+        self.bytes
+            .extend_from_slice(&[(number - self.first).to_le_bytes()[0], slot.to_le_bytes()[0]]);
+        if known.is_none() {
+            self.bytes.push(author.len().to_le_bytes()[0]);
+            self.authors.push(self.bytes.len()..self.bytes.len() + author.len());
+            self.bytes.extend_from_slice(author);
+        }
+        let step = unix_ms.wrapping_sub(self.unix_ms).cast_signed();
+        encode_varint(((step << 1) ^ (step >> 63)).cast_unsigned(), &mut self.bytes);
+        (self.next, self.unix_ms) = (number + 1, unix_ms);
+    }
+
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Returns the change that stores this block, or deletes its row if it is empty.
+    pub(crate) fn to_op(&self, series: Series) -> Op {
+        let value = (self.next > self.first).then(|| Bytes::copy_from_slice(&self.bytes));
+        Op { bucket: Bucket::Authors, key: series.row_key(self.first).to_vec().into(), value }
+    }
+}
+
+/// Returns the stamps of a row in ascending order, up to the first malformed byte.
+pub(crate) fn stamps(first: u64, row: &[u8]) -> impl Iterator<Item = (u64, Stamp<'_>)> {
+    let mut rest = row.strip_prefix(&[FORMAT]).unwrap_or_default();
+    let (mut authors, mut unix_ms, mut next) = (Vec::new(), 0_u64, 0);
+    std::iter::from_fn(move || {
+        let (offset, slot) = (u64::from(*rest.split_off_first()?), *rest.split_off_first()?);
+        if usize::from(slot) == authors.len() {
+            let length = *rest.split_off_first()?;
+            authors.push(rest.split_off(..usize::from(length))?);
+        }
+        let step = decode_varint(&mut rest).ok()?;
+        unix_ms = unix_ms.wrapping_add((step >> 1) ^ (step & 1).wrapping_neg());
+        let is_in_order = (std::mem::replace(&mut next, offset + 1)..NUMBERS).contains(&offset);
+        let stamp = Stamp { unix_ms, author: authors.get(usize::from(slot))? };
+        is_in_order.then(|| (first + offset, stamp))
+    })
+    .fuse()
+}

@@ -1,0 +1,150 @@
+//! Lists the changes of a range of keys with their authors.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use bytes::Bytes;
+use mvcc::kv::KvView;
+use mvcc::{History, HistoryFault, Store};
+use proto::etch::{Change, ChangesRequest, ChangesResponse, Place};
+use proto::stamp::{Author, Stamp};
+use types::{KeyRange, RevKey, Revision};
+
+use crate::block::Series;
+use crate::reader::{Reader, Rows};
+
+/// Limit for the changes in one response.
+pub const CHANGES_MAX: usize = 1_000;
+/// Limit for the keys in one response, in bytes.
+const KEYS_MAX_BYTES: usize = 2 << 20;
+/// Values are cut to this many bytes.
+const VALUE_MAX_BYTES: usize = 256;
+/// Number of keys that one step looks at.
+const STEP_KEYS: usize = 2_048;
+
+/// Finds the newest v3 changes that a request asks for, in steps between which the store may change.
+pub struct Selection {
+    range: KeyRange,
+    /// The last key that was looked at.
+    reached: Option<Vec<u8>>,
+    after: Revision,
+    before: RevKey,
+    limit: usize,
+    /// Each change with its key, and whether it is a delete. The oldest is on top.
+    newest: BinaryHeap<Reverse<(RevKey, Bytes, bool)>>,
+    key_bytes: usize,
+    /// The newest change for which there was no room.
+    dropped: Option<RevKey>,
+    compacted: Revision,
+}
+
+impl Selection {
+    /// Begins a selection of the changes up to the revision `current`.
+    #[must_use]
+    pub fn new(request: &ChangesRequest, current: Revision) -> Self {
+        let key = request.key.clone();
+        let range = match key.iter().rposition(|byte| *byte != 0xff) {
+            _ if !request.is_prefix => KeyRange::One(key),
+            Some(last) => {
+                let end = [&key[..last], &[key[last] + 1]].concat();
+                KeyRange::Interval(key, end.into())
+            }
+            None => KeyRange::From(key),
+        };
+        let end = RevKey::new(current + 1, 0);
+        let before = request.before.map(|it| RevKey::new(Revision(it.revision), it.sub));
+        let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
+        Self {
+            range,
+            reached: None,
+            after: Revision(request.after),
+            before: before.map_or(end, |before| before.min(end)),
+            limit: limit.map_or(CHANGES_MAX, |limit| limit.min(CHANGES_MAX)),
+            newest: BinaryHeap::new(),
+            key_bytes: 0,
+            dropped: None,
+            compacted: Revision::ZERO,
+        }
+    }
+
+    /// Looks at the next keys, as far as `may_read` allows them. Returns whether more follow.
+    pub fn step(&mut self, store: &Store, may_read: &dyn Fn(&[u8]) -> bool) -> bool {
+        self.compacted = store.compacted_revision().max(Revision::ZERO);
+        let (range, reached, before) = (self.range.clone(), self.reached.take(), self.before);
+        let mut add = |key: &[u8], at: RevKey, is_delete| {
+            let is_wanted = at.main > self.after && Some(at) > self.dropped && may_read(key);
+            is_wanted && self.add(at, key, is_delete)
+        };
+        self.reached =
+            store.visit_changes(&range, (reached.as_deref(), STEP_KEYS), before, &mut add);
+        self.reached.is_some()
+    }
+
+    /// Returns whether there was room for the change.
+    fn add(&mut self, at: RevKey, key: &[u8], is_delete: bool) -> bool {
+        self.key_bytes += key.len();
+        self.newest.push(Reverse((at, Bytes::copy_from_slice(key), is_delete)));
+        while self.newest.len() > if self.key_bytes > KEYS_MAX_BYTES { 1 } else { self.limit }
+            && let Some(Reverse((oldest, key, _))) = self.newest.pop()
+        {
+            self.key_bytes -= key.len();
+            self.dropped = Some(oldest);
+        }
+        Some(at) > self.dropped
+    }
+
+    /// Reads the values and the stamps of the selected changes.
+    ///
+    /// # Errors
+    /// The database cannot be read.
+    pub fn finish(
+        self,
+        values: &dyn History,
+        rows: &dyn Rows,
+    ) -> Result<ChangesResponse, HistoryFault> {
+        let (mut stamps, mut changes) = (Reader::new(rows, Series::V3), Vec::new());
+        let oldest = self.newest.peek().map(|Reverse((at, ..))| *at);
+        for Reverse((at, key, is_delete)) in self.newest.into_sorted_vec() {
+            let row = if is_delete { Some(Bytes::new()) } else { values.value(at)? };
+            // A compaction may have removed the change since it was selected.
+            let Some(Ok(pair)) = row.as_deref().map(KvView::parse) else { continue };
+            let value = (!is_delete).then_some((pair.value, pair.version == 1));
+            let number = at.main.0.cast_unsigned();
+            changes.push(change(key, number, value, stamps.stamp(number)?));
+        }
+        let next = oldest.filter(|_| self.dropped.is_some());
+        let next = next.map(|at| Place { revision: at.main.0, sub: at.sub });
+        Ok(ChangesResponse { changes, next, compacted_revision: self.compacted.0 })
+    }
+}
+
+/// Describes a change. `value` is `None` for a delete, or has the new value and whether the key is
+/// new.
+#[must_use]
+pub fn change(
+    key: Bytes,
+    revision: u64,
+    value: Option<(&[u8], bool)>,
+    stamp: Option<Stamp<'_>>,
+) -> Change {
+    let (action, value) = match value {
+        None => ("delete", &[][..]),
+        Some((value, true)) => ("create", value),
+        Some((value, false)) => ("update", value),
+    };
+    let mut change = Change {
+        key,
+        revision: revision.cast_signed(),
+        action: action.to_owned(),
+        value: Bytes::copy_from_slice(&value[..value.len().min(VALUE_MAX_BYTES)]),
+        value_size: i64::try_from(value.len()).unwrap_or(i64::MAX),
+        ..Change::default()
+    };
+    if let Some(Stamp { unix_ms, author }) = stamp {
+        let Author { cause, address, name, is_certificate } = Author::decode(author);
+        (change.unix_ms, change.cause) = (unix_ms.cast_signed(), cause.name().to_owned());
+        change.address = address.map(|address| address.to_string()).unwrap_or_default();
+        name.clone_into(if is_certificate { &mut change.certificate } else { &mut change.user });
+    }
+    change
+}

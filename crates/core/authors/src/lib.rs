@@ -1,0 +1,25 @@
+//! The time and the author of each revision and of each v2 event, and the questions that they answer.
+//!
+//! Owns:       the rows of the bucket `etchAuthors`.
+//! Uses:       `proto::stamp`; `mvcc` for the changes of keys.
+//! Never:      I/O or a clock; changes a time that it was given.
+//! Invariants: a missing or malformed row only makes authors unknown.
+//! Source:     docs/format/authors.md; docs/decisions/0068-authors.md.
+
+mod block;
+mod log;
+mod prune;
+
+mod changes;
+mod moment;
+mod reader;
+
+#[cfg(test)]
+mod tests;
+
+pub use block::Series;
+pub use changes::{CHANGES_MAX, Selection, change};
+pub use log::Log;
+pub use moment::{CLOCK_SKEW_MS, find_moment};
+pub use prune::Pruner;
+pub use reader::{Reader, Rows, Visit};

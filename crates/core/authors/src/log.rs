@@ -1,0 +1,92 @@
+//! Adds stamps to the newest row of each series.
+
+use std::ops::ControlFlow;
+
+use mvcc::HistoryFault;
+use proto::stamp::Stamp;
+use types::{Bucket, Op};
+
+use crate::block::{Block, NUMBERS, Series, first_of};
+use crate::reader::Rows;
+
+/// Limit for the rows of expired v2 events that are deleted with each new row.
+const SWEPT_ROWS_MAX: usize = 8;
+
+/// The rows that are still being filled. They are written with each commit, and once more when
+/// they are full.
+#[derive(Clone, Debug, Default)]
+pub struct Log {
+    v2: Option<Block>,
+    v3: Option<Block>,
+    /// The first number of the oldest row of the v2 series that may exist.
+    v2_oldest: Option<u64>,
+}
+
+impl Log {
+    /// Continues the rows of a database at this revision and v2 index. Without the index, the v2
+    /// tree is rebuilt and may count differently, so the deletions of its rows are added to `ops`.
+    ///
+    /// # Errors
+    /// The rows cannot be read.
+    pub fn restore(
+        rows: &dyn Rows,
+        revision: u64,
+        v2_index: Option<u64>,
+        ops: &mut Vec<Op>,
+    ) -> Result<Self, HistoryFault> {
+        let open = |series: Series, last: u64| {
+            let row = rows.get(&series.row_key(last))?;
+            Ok(row.map(|row| Block::of(first_of(last), &row, |number| number <= last)))
+        };
+        let mut log = Self { v3: open(Series::V3, revision)?, ..Self::default() };
+        rows.scan(&Series::V2.row_key(0), &mut |key, _| {
+            let Some(first) = Series::V2.first_in(key) else { return ControlFlow::Break(()) };
+            if v2_index.is_some() {
+                log.v2_oldest = Some(first);
+                return ControlFlow::Break(());
+            }
+            ops.push(Op::delete(Bucket::Authors, key.to_vec()));
+            ControlFlow::Continue(())
+        })?;
+        log.v2 = v2_index.map_or(Ok(None), |index| open(Series::V2, index))?;
+        Ok(log)
+    }
+
+    /// Records the stamp of a new revision.
+    #[inline]
+    pub fn push_v3(&mut self, revision: u64, stamp: Stamp<'_>, ops: &mut Vec<Op>) {
+        open(&mut self.v3, Series::V3, revision, ops).push(revision, stamp);
+    }
+
+    /// Records the stamp of a new v2 event. `oldest` is the first event that is still kept.
+    pub fn push_v2(&mut self, index: u64, stamp: Stamp<'_>, oldest: u64, ops: &mut Vec<Op>) {
+        let is_new_row = self.v2.as_ref().is_none_or(|block| block.first != first_of(index));
+        open(&mut self.v2, Series::V2, index, ops).push(index, stamp);
+        let swept = self.v2_oldest.get_or_insert(first_of(index));
+        for _ in 0..if is_new_row { SWEPT_ROWS_MAX } else { 0 } {
+            if *swept < first_of(oldest.min(index)) {
+                ops.push(Op::delete(Bucket::Authors, Series::V2.row_key(*swept).to_vec()));
+                *swept += NUMBERS;
+            }
+        }
+    }
+
+    /// Returns the rows that are being filled, which each commit must contain.
+    pub fn open_rows(&self) -> impl Iterator<Item = Op> {
+        let v2 = self.v2.iter().map(|block| block.to_op(Series::V2));
+        v2.chain(self.v3.iter().map(|block| block.to_op(Series::V3)))
+    }
+}
+
+/// Returns the block of a number. If that is a new one, the row of the last one is added to `ops`.
+fn open<'a>(
+    slot: &'a mut Option<Block>,
+    series: Series,
+    number: u64,
+    ops: &mut Vec<Op>,
+) -> &'a mut Block {
+    if let Some(full) = slot.take_if(|block| block.first != first_of(number)) {
+        ops.push(full.to_op(series));
+    }
+    slot.get_or_insert_with(|| Block::new(number))
+}

@@ -1,0 +1,49 @@
+//! Removes the stamps of revisions that a compaction has removed.
+
+use std::collections::VecDeque;
+use std::ops::ControlFlow;
+
+use mvcc::HistoryFault;
+use types::Op;
+
+use crate::block::{Block, Series, first_of};
+use crate::reader::Rows;
+
+/// Follows one compaction through the rows of the bucket `key`, in their order.
+#[derive(Debug, Default)]
+pub struct Pruner {
+    /// The first revision of the next row of stamps.
+    next: u64,
+    /// The revisions from there on of which a key is kept, ascending.
+    kept: VecDeque<u64>,
+}
+
+impl Pruner {
+    /// Notes that the compaction keeps a change of this revision.
+    pub fn keep(&mut self, revision: u64) {
+        if self.kept.back() != Some(&revision) {
+            self.kept.push_back(revision);
+        }
+    }
+
+    /// Returns the changes to the rows whose revisions all lie before `passed`. All changes before
+    /// it that are kept must have been noted.
+    ///
+    /// # Errors
+    /// The rows cannot be read.
+    pub fn prune_before(&mut self, passed: u64, rows: &dyn Rows) -> Result<Vec<Op>, HistoryFault> {
+        let (end, mut ops) = (first_of(passed), Vec::new());
+        rows.scan(&Series::V3.row_key(self.next), &mut |key, row| {
+            let Some(first) = Series::V3.first_in(key).filter(|first| *first < end) else {
+                return ControlFlow::Break(());
+            };
+            let block =
+                Block::of(first, row, |revision| self.kept.binary_search(&revision).is_ok());
+            ops.extend((block.bytes() != row).then(|| block.to_op(Series::V3)));
+            ControlFlow::Continue(())
+        })?;
+        self.next = self.next.max(end);
+        self.kept.drain(..self.kept.partition_point(|revision| *revision < end));
+        Ok(ops)
+    }
+}

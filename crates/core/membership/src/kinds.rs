@@ -1,0 +1,105 @@
+//! The kinds of v3 requests in the log, and the first releases that can apply each.
+//!
+//! Invariants: no release counts as able to apply a kind that is not listed here. So a new kind
+//!             reaches no member until its row says from which version on that is safe.
+//! Source:     docs/decisions/0048-members-of-other-releases.md.
+
+use std::ops::RangeInclusive;
+
+use proto::entry::delimited_fields;
+
+use crate::{ClusterVersion, Release};
+
+/// The fields of an `InternalRaftRequest` that are no v3 request: its ID, a v2 request, its header
+/// and its stamp.
+const OTHER_FIELDS: [u32; 4] = [1, 2, 100, proto::stamp::FIELD];
+
+/// The first version of etch that names itself. Earlier ones pass for etcd 3.5.
+const FIRST_ETCH: [u16; 3] = [0, 3, 0];
+
+/// Some fields of an `InternalRaftRequest`, with the first releases that know them.
+pub struct Kind {
+    fields: RangeInclusive<u32>,
+    /// The minor version of etcd 3; `None` if only etch knows them.
+    go: Option<u16>,
+    etch: [u16; 3],
+    /// Whether this program writes such entries, and not only applies them.
+    is_proposed: bool,
+}
+
+static KINDS: [Kind; 9] = [
+    Kind::of_go(3..=11, 4),
+    Kind::of_go(1000..=1000, 4),
+    Kind::of_go(1011..=1012, 4),
+    Kind::of_go(1100..=1107, 4),
+    Kind::of_go(1200..=1204, 4),
+    Kind::of_go(1013..=1013, 5),
+    Kind::of_go(1300..=1302, 5),
+    Kind { is_proposed: false, ..Kind::of_go(9900..=9900, 6) },
+    UNKNOWN,
+];
+
+const UNKNOWN: Kind =
+    Kind { fields: 0..=u32::MAX, go: None, etch: [u16::MAX; 3], is_proposed: false };
+
+impl Kind {
+    const fn of_go(fields: RangeInclusive<u32>, minor: u16) -> Self {
+        Self { fields, go: Some(minor), etch: FIRST_ETCH, is_proposed: true }
+    }
+
+    /// Returns the kind of an encoded `InternalRaftRequest`; `None` if it has no v3 request.
+    #[must_use]
+    pub fn of(data: &[u8]) -> Option<&'static Self> {
+        let (field, _) = delimited_fields(data).find(|(field, _)| !OTHER_FIELDS.contains(field))?;
+        KINDS.iter().find(|kind| kind.fields.contains(&field))
+    }
+
+    /// Whether a member can apply this kind. One whose release is unknown may run etcd 3.4.
+    #[must_use]
+    pub fn is_known_to(&self, release: Option<Release>) -> bool {
+        match release.unwrap_or(Release::Go([3, 4, 0])) {
+            Release::Etch(etch) => etch.version >= self.etch,
+            Release::Go([major, minor, _]) => self.go.is_some_and(|first| {
+                ClusterVersion::new(3, first) <= ClusterVersion::new(major, minor)
+            }),
+        }
+    }
+
+    /// Whether a release can apply all kinds that this program proposes.
+    pub(crate) fn are_all_known_to(release: Release) -> bool {
+        KINDS.iter().filter(|kind| kind.is_proposed).all(|kind| kind.is_known_to(Some(release)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message as _;
+    use prost::encoding::bytes::encode;
+    use proto::etcdserverpb::InternalRaftRequest;
+
+    use super::*;
+    use crate::Etch;
+
+    #[test]
+    fn each_kind_that_this_program_decodes_has_a_row_and_no_other() {
+        let own = Release::Etch(Etch::this(false));
+        for field in (1..10_000).filter(|field| !OTHER_FIELDS.contains(field)) {
+            let mut data = Vec::new();
+            encode(100, &Vec::new(), &mut data);
+            encode(field, &Vec::new(), &mut data);
+            let is_decoded =
+                InternalRaftRequest::decode(&*data).unwrap().encode_to_vec().len() == data.len();
+            let kind = Kind::of(&data).unwrap();
+            assert_eq!(kind.is_known_to(Some(own)), is_decoded, "{field}");
+            assert_eq!(kind.is_known_to(Some(Release::Go([3, 7, 1]))), is_decoded, "{field}");
+        }
+    }
+
+    #[test]
+    fn a_kind_of_a_later_etch_is_known_to_no_other_member() {
+        let kind = Kind { fields: 3000..=3000, go: None, etch: [0, 10, 0], is_proposed: true };
+        let etch = |version| Some(Release::Etch(Etch { version, archives: false }));
+        let releases = [None, Some(Release::Go([3, 7, 1])), etch([0, 9, 9]), etch([0, 10, 0])];
+        assert_eq!(releases.map(|it| kind.is_known_to(it)), [false, false, false, true]);
+    }
+}

@@ -1,0 +1,100 @@
+//! `archive restore`: writes a past state of the cluster as a snapshot file.
+
+use std::path::Path;
+
+use archive::Target;
+use cli::{Call, Clock, Command, Flag, Kind, Stop, note, print, quote};
+use datadir::from_archive::{Compacted, Outcome};
+use membership::Member;
+use offline::archive::{Archive, HISTORY, IDENTITY};
+
+const FLAGS: &[Flag] = &[
+    Flag::new(&["output", "o"], Kind::Path, "snapshot file to write; it must not exist"),
+    Flag::new(&["to-time"], Kind::Text, "restore the state at this time"),
+    Flag::number(&["to-revision"], "restore the last state with this revision"),
+    Flag::number(&["to-index"], "restore the state after this entry of the raft log"),
+    IDENTITY,
+    HISTORY,
+];
+
+pub(super) const COMMAND: Command =
+    Command::new("restore", "<url>", "write the state at a time or revision as a snapshot file", FLAGS, run).with_details(
+        "Without a time, revision or index, that is the newest state. It has keys, leases, users and the v2 tree.\n\
+         Times: 2026-12-24T17:59:00Z, '2026-12-24 17:59' (local), 17:59, '10 minutes ago' or 2h.\n\
+         Example: etcdutl archive restore s3://backups/prod --to-time '10 minutes ago' --output before.db",
+    );
+
+fn run(call: &Call) -> Result<(), Stop> {
+    let (url, clock) = (super::url(call)?, Clock::local());
+    let target = target(call, &clock)?;
+    let Some(path) = call.flags.text("output").map(Path::new) else {
+        return Err(Stop::error(1, "--output must name the snapshot file to write"));
+    };
+    let (outcome, span) =
+        Archive::open(&url, &call.flags)?.restore(target, Compacted::Removed, path)?;
+    let time = match target {
+        Target::Time(unix_ms) => format!(", as at {}", clock.show(unix_ms.cast_signed())),
+        Target::End => format!(
+            ", with all writes until {}",
+            clock.show(span.end.until_ms.max(span.base.unix_ms).cast_signed())
+        ),
+        _ => String::new(),
+    };
+    note(&format!(
+        "wrote {}: revision {}, entry {}{time}",
+        path.display(),
+        outcome.revision,
+        outcome.index
+    ));
+    if !outcome.alarms.is_empty() {
+        note(
+            "warning: an alarm was raised in that state; after the start, run `etcdctl alarm disarm`",
+        );
+    }
+    print(&commands(&path.to_string_lossy(), &outcome))
+}
+
+fn target(call: &Call, clock: &Clock) -> Result<Target, Stop> {
+    let flags = &call.flags;
+    let number = |name| {
+        let number = u64::try_from(flags.number(name)).ok().filter(|number| *number > 0);
+        number.ok_or_else(|| Stop::error(1, format!("--{name} must be at least 1")))
+    };
+    match ["to-time", "to-revision", "to-index"].map(|name| flags.is_given(name)) {
+        [false, false, false] => Ok(Target::End),
+        [true, false, false] => {
+            let unix_ms =
+                clock.parse(&flags.string("to-time")).map_err(|why| Stop::error(1, why))?;
+            Ok(Target::Time(unix_ms.cast_unsigned()))
+        }
+        [false, true, false] => number("to-revision").map(Target::Revision),
+        [false, false, true] => number("to-index").map(Target::Index),
+        _ => Err(Stop::error(1, "give only one of --to-time, --to-revision and --to-index")),
+    }
+}
+
+/// Returns the commands that start a cluster of the former voters from the file.
+fn commands(file: &str, outcome: &Outcome) -> String {
+    let voters: Vec<&Member> =
+        outcome.members.iter().filter(|it| !it.is_learner && it.is_started()).collect();
+    let urls =
+        voters.iter().flat_map(|it| it.peer_urls.iter().map(|url| format!("{}={url}", it.name)));
+    let cluster = quote(urls.collect::<Vec<_>>().join(",").as_bytes());
+    let mut text = "# To start a cluster from it, stop all old members and copy the file to each machine.\n\
+        # Change the URLs if the machines are new, and give each member its other settings, such as TLS.\n"
+        .to_owned();
+    for member in voters {
+        let [file, name, peer, client] =
+            [file, &member.name, &member.peer_urls.join(","), &member.client_urls.join(",")]
+                .map(|it| quote(it.as_bytes()));
+        let directory = quote(format!("{}.restored", member.name.replace('/', "-")).as_bytes());
+        text += &format!(
+            "\netcdutl snapshot restore {file} --data-dir {directory} --name {name} --initial-advertise-peer-urls {peer} \\\n  \
+             --initial-cluster {cluster} --initial-cluster-token restored-{}\n\
+             etcd --data-dir {directory} --name {name} --listen-peer-urls {peer} \\\n  \
+             --listen-client-urls {client} --advertise-client-urls {client}\n",
+            outcome.index
+        );
+    }
+    text
+}

@@ -1,0 +1,39 @@
+//! The service `etch.History`: changes with their authors, and the revision at a time.
+
+use proto::etch as pb;
+use types::EtcdError;
+
+use super::catch_up;
+use super::rights::Rights;
+use crate::call::Call;
+use crate::error::Result;
+
+pub(crate) async fn changes(
+    call: &mut Call,
+    request: pb::ChangesRequest,
+) -> Result<pb::ChangesResponse> {
+    catch_up(call).await?;
+    let (rights, is_v2) = (Rights::of(call, request.v2).await?, request.v2);
+    if !request.is_prefix && !rights.may_read(&request.key) {
+        return Err(EtcdError::PermissionDenied.into());
+    }
+    // A hidden v2 key is shown to whoever names it, as by a get.
+    let (own, named) = (rights.clone(), request.key.iter().rposition(|byte| *byte == b'/'));
+    let named = if request.is_prefix { named.unwrap_or(0) } else { request.key.len() };
+    let may_read = move |key: &[u8]| {
+        let is_hidden = || key.get(named..).unwrap_or_default().windows(2).any(|it| it == b"/_");
+        own.may_read(key) && (!is_v2 || own.shows_hidden || !is_hidden())
+    };
+    let response = call.handle().changes(request, may_read).await?;
+    rights.confirm(call, is_v2).await?;
+    Ok(response)
+}
+
+pub(crate) async fn moment(
+    call: &mut Call,
+    request: pb::MomentRequest,
+) -> Result<pb::MomentResponse> {
+    catch_up(call).await?;
+    Rights::of(call, request.v2).await?;
+    Ok(call.handle().moment(request).await?)
+}

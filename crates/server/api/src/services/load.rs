@@ -1,0 +1,188 @@
+//! The service `etch.Load`: counts requests by user, address, method and prefix while somebody asks.
+//!
+//! Owns:       the tallies of the calls of `Top` that are under way.
+//! Never:      counts while there is none.
+//! Source:     docs/guides/observability.md.
+
+mod tally;
+
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use proto::entry::delimited_fields;
+use proto::etch::{TopRequest, TopResponse};
+use runtime::access::Context as _;
+use types::EtcdError;
+use types::error::GrpcCode;
+
+use crate::call::Call;
+use crate::error::{Error, Result};
+use crate::messages::Answer;
+use crate::method::Method;
+use tally::Tally;
+
+/// Limit for the calls of `Top` at the same time; further ones are refused.
+const TALLIES_MAX: usize = 4;
+
+/// Some traffic, and who has caused it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Traffic<'a> {
+    /// The user or the name in the certificate; empty if there is neither.
+    pub user: &'a str,
+    /// The client's address.
+    pub address: Option<IpAddr>,
+    /// The name of the method.
+    pub method: &'a str,
+    /// The first key in the request; empty if there is none.
+    pub key: &'a [u8],
+    /// The number of requests, which is 0 for later responses of a stream.
+    pub requests: u64,
+    /// The size of the request.
+    pub received_bytes: u64,
+    /// The size of the response.
+    pub sent_bytes: u64,
+}
+
+/// Counts traffic for those who ask.
+#[derive(Default)]
+pub struct Load {
+    is_on: AtomicBool,
+    tallies: Mutex<[Option<Tally>; TALLIES_MAX]>,
+}
+
+impl Load {
+    /// Whether somebody wants traffic to be counted.
+    #[inline]
+    pub fn is_on(&self) -> bool {
+        self.is_on.load(Ordering::Relaxed)
+    }
+
+    /// Counts traffic.
+    pub fn count(&self, traffic: &Traffic<'_>) {
+        self.lock().iter_mut().flatten().for_each(|tally| tally.add(traffic));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, [Option<Tally>; TALLIES_MAX]> {
+        self.tallies.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn take(&self, place: usize) -> Option<Tally> {
+        let mut tallies = self.lock();
+        let taken = tallies[place].take();
+        self.is_on.store(tallies.iter().any(Option::is_some), Ordering::Relaxed);
+        taken
+    }
+}
+
+/// Ends a tally when its caller goes away.
+struct Counting<'a>(&'a Load, Option<usize>);
+
+impl Drop for Counting<'_> {
+    fn drop(&mut self) {
+        drop(self.1.map(|place| self.0.take(place)));
+    }
+}
+
+pub(crate) async fn top(call: &mut Call, request: TopRequest) -> Result<TopResponse> {
+    let (Ok(millis @ 100..=60_000), Ok(depth)) =
+        (request.duration_ms.try_into(), request.depth.try_into())
+    else {
+        let text = "etch: the duration must be from 100 ms to 60 s, and the depth not negative";
+        return Err(Error::new(GrpcCode::InvalidArgument, text));
+    };
+    let (load, began) = (&call.api.load, Instant::now());
+    let mut counting = {
+        let mut tallies = load.lock();
+        let place =
+            tallies.iter().position(Option::is_none).ok_or(EtcdError::RequestTooManyRequests)?;
+        tallies[place] = Some(Tally::new(depth));
+        load.is_on.store(true, Ordering::Relaxed);
+        Counting(load, Some(place))
+    };
+    tokio::select! {
+        () = tokio::time::sleep(Duration::from_millis(millis)) => {}
+        () = call.handle().streams_closing() => return Err(EtcdError::Stopped.into()),
+    }
+    let tally = counting.1.take().and_then(|place| load.take(place));
+    Ok(tally.map(|tally| tally.finish(began.elapsed())).unwrap_or_default())
+}
+
+/// Counts a call with one request that has ended, or whose responses begin.
+#[cold]
+pub(crate) fn count_call(call: &Call, method: &Method, request: &Bytes, answer: Option<&Answer>) {
+    let sent_bytes = match answer {
+        Some(Answer::One(batch)) => batch.encoded_len(),
+        Some(Answer::Large(large)) => large.encoded_len,
+        Some(Answer::Many(_)) | None => 0,
+    };
+    let author = call.author();
+    call.api.load.count(&Traffic {
+        user: author.name,
+        address: author.address,
+        method: method.name,
+        key: first_key(method, request).unwrap_or_default(),
+        requests: 1,
+        received_bytes: request.len() as u64,
+        sent_bytes: sent_bytes as u64,
+    });
+}
+
+/// Returns the first key in an encoded request.
+fn first_key<'a>(method: &Method, request: &'a [u8]) -> Option<&'a [u8]> {
+    let field = |message: &'a [u8], number| {
+        delimited_fields(message).find(|it| it.0 == number).map(|it| it.1)
+    };
+    match method.name {
+        "Range" | "Put" | "DeleteRange" | "RangeStream" | "Search" | "Lock" | "Unlock"
+        | "Campaign" => field(request, 1),
+        // A comparison has its key in field 3; an operation has one message, which begins with it.
+        "Txn" => match delimited_fields(request).next()? {
+            (1, comparison) => field(comparison, 3),
+            (_, operation) => {
+                delimited_fields(operation).find(|it| it.0 <= 3).and_then(|it| field(it.1, 1))
+            }
+        },
+        _ => None,
+    }
+}
+
+/// Counts the messages of a streaming call. They have no prefix: one stream serves many watchers.
+pub(crate) struct StreamMeter {
+    call: Call,
+    method: &'static Method,
+    /// The user, who is looked up only when it is needed.
+    user: OnceLock<Arc<str>>,
+}
+
+impl StreamMeter {
+    pub(crate) fn new(call: &Call, method: &'static Method) -> Self {
+        Self { call: call.clone(), method, user: OnceLock::new() }
+    }
+
+    #[inline]
+    pub(crate) fn count(&self, requests: u64, received_bytes: usize, sent_bytes: usize) {
+        if self.call.api.load.is_on() {
+            let (received_bytes, sent_bytes) = (received_bytes as u64, sent_bytes as u64);
+            self.count_now(Traffic { requests, received_bytes, sent_bytes, ..Traffic::default() });
+        }
+    }
+
+    #[cold]
+    fn count_now(&self, traffic: Traffic<'_>) {
+        let (parties, author) = (self.call.parties(), self.call.author());
+        let user = self.user.get_or_init(|| {
+            let user =
+                parties.auth_revision().and_then(|revision| parties.identify(revision).ok()?);
+            user.map_or_else(|| author.name.into(), |user| user.name)
+        });
+        self.call.api.load.count(&Traffic {
+            user,
+            address: author.address,
+            method: self.method.name,
+            ..traffic
+        });
+    }
+}

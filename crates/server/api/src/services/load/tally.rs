@@ -1,0 +1,138 @@
+//! Sums of traffic by name, in bounded memory.
+//!
+//! Invariants: the rows of each table add up to all traffic. When a table is full, its smallest rows
+//!             join the row of the others, so a busy name is counted from when it became busy.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use proto::etch::{TopResponse, Usage};
+
+use super::Traffic;
+
+/// A table has at most twice this many rows while it counts, and this many at the end.
+const ROWS_MAX: usize = 1_000;
+/// Names are cut to this many bytes.
+const NAME_MAX_BYTES: usize = 128;
+/// A request weighs as much as this many bytes when rows are ranked.
+const REQUEST_WEIGHT: u64 = 1_024;
+const DEFAULT_DEPTH: usize = 2;
+
+pub(super) struct Tally {
+    depth: usize,
+    /// By user, address, method and prefix.
+    tables: [Table; 4],
+}
+
+#[derive(Default)]
+struct Table {
+    rows: BTreeMap<Vec<u8>, Sums>,
+    others: Sums,
+}
+
+/// Requests, received bytes and sent bytes.
+type Sums = [u64; 3];
+
+impl Tally {
+    pub(super) fn new(depth: usize) -> Self {
+        Self { depth: if depth == 0 { DEFAULT_DEPTH } else { depth }, tables: Default::default() }
+    }
+
+    pub(super) fn add(&mut self, traffic: &Traffic<'_>) {
+        let address = traffic.address.map(|it| it.to_canonical().to_string()).unwrap_or_default();
+        let names = [traffic.user, &address, traffic.method].map(str::as_bytes);
+        let names = names.into_iter().chain([prefix(traffic.key, self.depth)]);
+        for (table, name) in self.tables.iter_mut().zip(names) {
+            let sums = [traffic.requests, traffic.received_bytes, traffic.sent_bytes];
+            table.add(&name[..name.len().min(NAME_MAX_BYTES)], sums);
+        }
+    }
+
+    pub(super) fn finish(self, duration: Duration) -> TopResponse {
+        let [users, addresses, methods, prefixes] = self.tables.map(Table::finish);
+        let duration_ms = duration.as_millis().try_into().unwrap_or(i64::MAX);
+        TopResponse { duration_ms, users, addresses, methods, prefixes }
+    }
+}
+
+impl Table {
+    fn add(&mut self, name: &[u8], sums: Sums) {
+        if let Some(row) = self.rows.get_mut(name) {
+            return add(row, sums);
+        }
+        if self.rows.len() >= 2 * ROWS_MAX {
+            self.rows = self.take_busiest().into_iter().collect();
+        }
+        self.rows.insert(name.to_vec(), sums);
+    }
+
+    /// Empties the table and returns its busiest rows, leaving room for that of the others.
+    fn take_busiest(&mut self) -> Vec<(Vec<u8>, Sums)> {
+        let mut rows = Vec::from_iter(std::mem::take(&mut self.rows));
+        rows.sort_by_key(|(_, [requests, received, sent])| {
+            Reverse(requests * REQUEST_WEIGHT + received + sent)
+        });
+        rows.drain(rows.len().min(ROWS_MAX - 1)..)
+            .for_each(|(_, sums)| add(&mut self.others, sums));
+        rows
+    }
+
+    fn finish(mut self) -> Vec<Usage> {
+        let rows = self.take_busiest();
+        let others = (self.others != Sums::default()).then(|| (b"(others)".to_vec(), self.others));
+        let usage = |(name, sums): (Vec<u8>, Sums)| {
+            let [requests, received_bytes, sent_bytes] = sums.map(u64::cast_signed);
+            Usage { name: name.into(), requests, received_bytes, sent_bytes }
+        };
+        rows.into_iter().chain(others).map(usage).collect()
+    }
+}
+
+fn add(row: &mut Sums, sums: Sums) {
+    row.iter_mut().zip(sums).for_each(|(sum, more)| *sum += more);
+}
+
+/// Returns the first `depth` folders of a key, or as many as it has. A key in no folder is its own.
+fn prefix(key: &[u8], depth: usize) -> &[u8] {
+    let ends = key.iter().enumerate().skip(1).filter(|(_, byte)| **byte == b'/');
+    ends.take(depth).last().map_or(key, |(end, _)| &key[..=end])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefixes() {
+        for (key, expected) in [
+            ("/registry/pods/default/web", "/registry/pods/"),
+            ("/app/db", "/app/"),
+            ("jobs/1/state/x", "jobs/1/"),
+            ("/plain", "/plain"),
+            ("", ""),
+        ] {
+            assert_eq!(prefix(key.as_bytes(), 2), expected.as_bytes());
+        }
+    }
+
+    #[test]
+    fn the_busiest_is_found_among_any_number_of_names_and_nothing_is_lost() {
+        let mut tally = Tally::new(0);
+        for number in 0..50_000 {
+            let key = if number % 100 == 0 {
+                "busy".to_owned()
+            } else {
+                format!("{number:0>500}").split_off(372)
+            };
+            tally.add(&Traffic { key: key.as_bytes(), requests: 1, ..Traffic::default() });
+            assert!(tally.tables[3].rows.len() <= 2 * ROWS_MAX);
+        }
+        let prefixes = tally.finish(Duration::ZERO).prefixes;
+        assert_eq!(
+            (&*prefixes[0].name, prefixes[0].requests, prefixes.len()),
+            (&b"busy"[..], 500, ROWS_MAX)
+        );
+        assert_eq!(prefixes.iter().map(|row| row.requests).sum::<i64>(), 50_000);
+    }
+}

@@ -1,0 +1,55 @@
+//! The settings of the archive.
+
+use std::time::Duration;
+
+use archive::{Location, Recipient};
+
+use crate::build::Reader;
+use crate::duration::parse_with_days;
+use crate::load::{ConfigError, Note};
+
+/// `--archive-url`, and the flags that go with it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Archive {
+    /// `--archive-url`.
+    pub location: Location,
+    /// `--archive-retention`; `None` keeps everything.
+    pub retention: Option<Duration>,
+    /// `--archive-recipient`; empty for no encryption.
+    pub recipients: Vec<Recipient>,
+}
+
+impl Archive {
+    /// Returns `None` without `--archive-url`. No error repeats a URL or a key, which may be secret.
+    pub(crate) fn read(
+        reader: &Reader<'_>,
+        notes: &mut Vec<Note>,
+    ) -> Result<Option<Self>, ConfigError> {
+        let invalid = |flag: &str, why: &str| {
+            ConfigError::Verify(format!("invalid value for --{flag}: {why}"))
+        };
+        let recipients = reader.words("archive-recipient");
+        let recipients = recipients.iter().map(|key| key.parse()).collect::<Result<_, _>>();
+        let recipients = recipients.map_err(|why| invalid("archive-recipient", why))?;
+        let retention = parse_with_days(reader.text("archive-retention")).ok_or_else(|| {
+            invalid("archive-retention", "write a time such as 36h or 7d, or 0 to keep everything")
+        })?;
+        let url = reader.text("archive-url");
+        if url.is_empty() {
+            for name in ["archive-retention", "archive-recipient"]
+                .into_iter()
+                .filter(|it| reader.is_given(it))
+            {
+                let note = Note::warn("setting has no effect without --archive-url");
+                notes.push(note.with("setting", format!("--{name}")));
+            }
+            return Ok(None);
+        }
+        let location = url.parse().map_err(|why| invalid("archive-url", why))?;
+        Ok(Some(Self {
+            location,
+            retention: Some(retention).filter(|it| !it.is_zero()),
+            recipients,
+        }))
+    }
+}

@@ -1,0 +1,36 @@
+//! The flags for authors and the archive.
+
+use super::table::shown;
+use super::{Flag, Group, Kind};
+
+pub(super) static HISTORY: &[Flag] = &[
+    shown(
+        "record-authors",
+        Kind::Bool,
+        "true",
+        Group::Storage,
+        "Keep the time, user and address of each change, for `etcdctl history` and `revert`.",
+    ),
+    shown(
+        "archive-url",
+        Kind::Text,
+        "",
+        Group::Archive,
+        "Where to keep all changes within 2 s, as file:///DIR or s3://BUCKET/PREFIX. Give all members \
+         the same. Credentials, region and endpoint come from where the AWS tools take them.",
+    ),
+    shown(
+        "archive-retention",
+        Kind::Text,
+        "7d",
+        Group::Archive,
+        "How far back the archive can restore, such as 36h or 30d; 0 deletes nothing.",
+    ),
+    shown(
+        "archive-recipient",
+        Kind::Text,
+        "",
+        Group::Archive,
+        "Public keys of age, as age1...,age1..., to which the archive is encrypted.",
+    ),
+];

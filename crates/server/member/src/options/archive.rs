@@ -1,0 +1,54 @@
+//! The settings of the archive.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::{Sealer, Store};
+
+/// `--archive-url`, and the flags that go with it.
+#[derive(Clone)]
+pub struct ArchiveOptions {
+    /// The URL, as it is shown.
+    pub url: String,
+    /// The store that it names.
+    pub store: Arc<dyn Store>,
+    /// `--archive-recipient`.
+    pub sealer: Sealer,
+    /// `--archive-retention`; `None` keeps everything.
+    pub retention: Option<Duration>,
+    /// Sizes and intervals.
+    pub pace: ArchivePace,
+}
+
+/// How often the archive is written. The simulation lowers all of it, so that short runs reach it.
+#[derive(Clone, Copy, Debug)]
+pub struct ArchivePace {
+    /// Pause between two segments that are not full, and before a failed write is repeated.
+    pub pause: Duration,
+    /// Pause between two marks while nothing is written.
+    pub mark_pause: Duration,
+    /// An object is full when its entries or rows have this many bytes.
+    pub object_bytes: usize,
+    /// Limit for the entries that wait in memory. Beyond it, they are read from the log's files.
+    pub waiting_bytes: usize,
+    /// Number of segments in one folder. S3 lists 1,000 names at a time.
+    pub group_segments: usize,
+    /// Longest time between two bases, if anything has changed.
+    pub base_period: Duration,
+    /// A base is taken early after entries of this size, or of four times that of the database.
+    pub base_bytes: u64,
+}
+
+impl Default for ArchivePace {
+    fn default() -> Self {
+        Self {
+            pause: Duration::from_secs(1),
+            mark_pause: Duration::from_secs(10),
+            object_bytes: 4 << 20,
+            waiting_bytes: 32 << 20,
+            group_segments: 1_000,
+            base_period: Duration::from_secs(24 * 3_600),
+            base_bytes: 1 << 30,
+        }
+    }
+}

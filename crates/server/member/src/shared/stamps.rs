@@ -1,0 +1,34 @@
+//! The rows with the times and authors of changes, as they were at one moment.
+
+use std::sync::Arc;
+
+use authors::Visit;
+use backend::{Overlay, Reader, View};
+use mvcc::HistoryFault;
+use types::Bucket;
+
+use crate::shared::history::fault;
+use crate::shared::state::State;
+
+/// Rows of the bucket `etchAuthors` that can be read without a lock.
+pub struct Stamps {
+    overlay: Overlay,
+    view: Arc<dyn View>,
+}
+
+impl State {
+    /// Returns the stamps of all that is applied.
+    pub fn stamps(&self) -> Stamps {
+        let published = self.read();
+        let mut overlay = published.overlay.part(Bucket::Authors, &[][..]..&[u8::MAX][..]);
+        overlay.extend(published.machine.authors().open_rows());
+        Stamps { overlay, view: self.view() }
+    }
+}
+
+impl authors::Rows for Stamps {
+    fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryFault> {
+        let reader = Reader::new(&self.overlay, &self.view);
+        reader.scan(Bucket::Authors, from, visit).map_err(|error| fault(&error))
+    }
+}

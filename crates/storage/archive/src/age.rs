@@ -1,0 +1,242 @@
+//! Encryption in the format of the program `age`, with its X25519 keys.
+//!
+//! Never:      implements a cipher; `aws-lc-rs` has them all.
+//! Source:     the specification age-encryption.org/v1; BIP 173 for the spelling of keys.
+
+use std::fmt;
+use std::str::FromStr;
+
+use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
+use aws_lc_rs::agreement::{self, PrivateKey, UnparsedPublicKey, X25519};
+use aws_lc_rs::error::Unspecified;
+use aws_lc_rs::{hkdf, hmac, rand};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
+
+const VERSION_LINE: &str = "age-encryption.org/v1\n";
+const CHUNK_BYTES: usize = 64 * 1024;
+const TAG_BYTES: usize = 16;
+
+type Key = [u8; 32];
+type FileKey = [u8; 16];
+
+/// A public key, `age1...`, to which objects are encrypted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Recipient(Key);
+
+impl FromStr for Recipient {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text.to_ascii_uppercase().starts_with("AGE-SECRET-KEY") {
+            return Err("this is a secret key; `age-keygen -y` prints its public key");
+        }
+        let recipient = bech32(text, "age").map(Self);
+        // A few keys agree on no secret with any other.
+        let usable = recipient.filter(|recipient| encrypt(&[*recipient], b"").is_ok());
+        usable.ok_or("write a public key as `age-keygen` prints it: age1 and 58 more characters")
+    }
+}
+
+/// The secret keys of a file that `age-keygen` has written.
+#[derive(Clone, Default)]
+pub struct Identities(Vec<Key>);
+
+impl fmt::Debug for Identities {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} identities", self.0.len())
+    }
+}
+
+impl FromStr for Identities {
+    type Err = String;
+
+    /// The error never contains the text.
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+        let keys = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+        let key = |(number, line): (u32, &str)| {
+            let key = bech32(line, "age-secret-key-");
+            key.ok_or_else(|| format!("line {number} is no key that begins with AGE-SECRET-KEY-1"))
+        };
+        let keys = keys.map(key).collect::<Result<Vec<_>, _>>()?;
+        if keys.is_empty() { Err("there is no key".to_owned()) } else { Ok(Self(keys)) }
+    }
+}
+
+/// Why a file cannot be decrypted.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    WrongIdentity,
+    Damaged,
+}
+
+impl From<Unspecified> for Refusal {
+    fn from(_: Unspecified) -> Self {
+        Self::Damaged
+    }
+}
+
+impl Identities {
+    /// Whether there is no key.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn decrypt(&self, file: &[u8]) -> Result<Vec<u8>, Refusal> {
+        let end = file.windows(5).position(|bytes| bytes == b"\n--- ").ok_or(Refusal::Damaged)?;
+        let (header, rest) = file.split_at(end + "\n---".len());
+        let (mac, rest) = rest[1..].split_at_checked(43).ok_or(Refusal::Damaged)?;
+        let rest = rest.strip_prefix(b"\n").and_then(|rest| rest.split_first_chunk::<16>());
+        let (nonce, payload) = rest.filter(|it| !it.1.is_empty()).ok_or(Refusal::Damaged)?;
+        let stanzas = str::from_utf8(header).ok().and_then(|text| text.strip_prefix(VERSION_LINE));
+        let lines: Vec<&str> = stanzas.ok_or(Refusal::Damaged)?.lines().collect();
+        let file_key = lines.windows(2).find_map(|stanza| self.unwrap(stanza[0], stanza[1]));
+        let file_key = file_key.ok_or(Refusal::WrongIdentity)?;
+        let mac = BASE64.decode(mac).map_err(|_| Refusal::Damaged)?;
+        hmac::verify(&header_key(&file_key)?, header, &mac)?;
+
+        let (key, count) =
+            (cipher(&file_key, nonce, "payload")?, payload.len().div_ceil(CHUNK_BYTES + TAG_BYTES));
+        let mut plain = Vec::with_capacity(payload.len());
+        for (number, chunk) in payload.chunks(CHUNK_BYTES + TAG_BYTES).enumerate() {
+            let start = plain.len();
+            plain.extend_from_slice(chunk);
+            let nonce = chunk_nonce(number, count);
+            let length = key.open_in_place(nonce, Aad::empty(), &mut plain[start..])?.len();
+            plain.truncate(start + length);
+        }
+        Ok(plain)
+    }
+
+    /// Returns the file key in a stanza, if that is for one of these keys.
+    fn unwrap(&self, arguments: &str, body: &str) -> Option<FileKey> {
+        let share = BASE64.decode(arguments.strip_prefix("-> X25519 ")?).ok()?;
+        self.0.iter().find_map(|secret| {
+            let secret = PrivateKey::from_private_key(&X25519, secret).ok()?;
+            let salt = [&share, secret.compute_public_key().ok()?.as_ref()].concat();
+            let (key, mut body) =
+                (wrapping_key(&secret, &share, &salt).ok()?, BASE64.decode(body).ok()?);
+            let file_key = key.open_in_place(chunk_nonce(0, 0), Aad::empty(), &mut body).ok()?;
+            FileKey::try_from(&*file_key).ok()
+        })
+    }
+}
+
+/// Encrypts bytes so that the secret key of each recipient decrypts them.
+pub(crate) fn encrypt(recipients: &[Recipient], plain: &[u8]) -> Result<Vec<u8>, Unspecified> {
+    let (mut file_key, mut nonce) = (FileKey::default(), [0; 16]);
+    rand::fill(&mut file_key).and_then(|()| rand::fill(&mut nonce))?;
+    let mut header = VERSION_LINE.to_owned();
+    for Recipient(recipient) in recipients {
+        let secret = PrivateKey::generate(&X25519)?;
+        let (share, mut body) = (secret.compute_public_key()?, file_key.to_vec());
+        let key = wrapping_key(&secret, recipient, &[share.as_ref(), recipient].concat())?;
+        key.seal_in_place_append_tag(chunk_nonce(0, 0), Aad::empty(), &mut body)?;
+        header += &format!("-> X25519 {}\n{}\n", BASE64.encode(share), BASE64.encode(body));
+    }
+    header += "---";
+    let mac = BASE64.encode(hmac::sign(&header_key(&file_key)?, header.as_bytes()));
+    let mut file = format!("{header} {mac}\n").into_bytes();
+
+    let (key, count) =
+        (cipher(&file_key, &nonce, "payload")?, plain.len().div_ceil(CHUNK_BYTES).max(1));
+    file.reserve(nonce.len() + plain.len() + count * TAG_BYTES);
+    file.extend_from_slice(&nonce);
+    for number in 0..count {
+        let (start, rest) = (file.len(), &plain[number * CHUNK_BYTES..]);
+        file.extend_from_slice(&rest[..rest.len().min(CHUNK_BYTES)]);
+        let nonce = chunk_nonce(number, count);
+        let tag = key.seal_in_place_separate_tag(nonce, Aad::empty(), &mut file[start..])?;
+        file.extend_from_slice(tag.as_ref());
+    }
+    Ok(file)
+}
+
+fn wrapping_key(
+    secret: &PrivateKey,
+    public: &[u8],
+    salt: &[u8],
+) -> Result<LessSafeKey, Unspecified> {
+    agreement::agree(secret, UnparsedPublicKey::new(&X25519, public), Unspecified, |shared| {
+        cipher(shared, salt, "age-encryption.org/v1/X25519")
+    })
+}
+
+fn header_key(file_key: &FileKey) -> Result<hmac::Key, Unspecified> {
+    Ok(hmac::Key::new(hmac::HMAC_SHA256, &derive(file_key, b"", "header")?))
+}
+
+fn cipher(secret: &[u8], salt: &[u8], purpose: &str) -> Result<LessSafeKey, Unspecified> {
+    UnboundKey::new(&CHACHA20_POLY1305, &derive(secret, salt, purpose)?).map(LessSafeKey::new)
+}
+
+fn derive(secret: &[u8], salt: &[u8], purpose: &str) -> Result<Key, Unspecified> {
+    let (mut key, extracted) =
+        (Key::default(), hkdf::Salt::new(hkdf::HKDF_SHA256, salt).extract(secret));
+    extracted.expand(&[purpose.as_bytes()], hkdf::HKDF_SHA256)?.fill(&mut key)?;
+    Ok(key)
+}
+
+/// The number of the chunk, and whether it is the last of `count`.
+fn chunk_nonce(number: usize, count: usize) -> Nonce {
+    let mut nonce = [0; 12];
+    nonce[3..11].copy_from_slice(&(number as u64).to_be_bytes());
+    nonce[11] = u8::from(number + 1 == count);
+    Nonce::assume_unique_for_key(nonce)
+}
+
+/// Decodes a key that is spelled in Bech32 with this prefix, in either case.
+fn bech32(text: &str, prefix: &str) -> Option<Key> {
+    const DIGITS: &[u8] = b"qpzry9x8gf2tvdw0s3jn54khce6mua7l";
+    const GENERATOR: [u32; 5] = [0x3b6a_57b2, 0x2650_8e6d, 0x1ea1_19fa, 0x3d42_33dd, 0x2a14_62b3];
+    let text = text.to_ascii_lowercase();
+    let digit = |letter| (0..).zip(DIGITS).find(|(_, it)| **it == letter).map(|(value, _)| value);
+    let digits = text.strip_prefix(prefix)?.strip_prefix('1')?.bytes().map(digit);
+    let digits = digits.collect::<Option<Vec<u8>>>().filter(|digits| digits.len() == 58)?;
+    let (high, low) = (prefix.bytes().map(|it| it >> 5), prefix.bytes().map(|it| it & 31));
+    let checksum =
+        high.chain([0]).chain(low).chain(digits.iter().copied()).fold(1, |sum: u32, digit| {
+            let terms = (25..).zip(GENERATOR).filter(|(bit, _)| (sum >> bit) & 1 == 1);
+            terms.fold(((sum & 0x1ff_ffff) << 5) ^ u32::from(digit), |sum, (_, term)| sum ^ term)
+        });
+    let bit = |place: usize| (digits[place / 5] >> (4 - place % 5)) & 1;
+    let byte = |number: usize| (0..8).fold(0, |byte, place| (byte << 1) | bit(8 * number + place));
+    (checksum == 1).then(|| std::array::from_fn(byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{OTHER_SECRET, PUBLIC, SECRET};
+
+    #[test]
+    fn only_the_secret_key_decrypts_and_no_change_goes_unnoticed() {
+        let identities: Identities =
+            format!("\u{feff}# note\r\n{OTHER_SECRET}\r\n {SECRET}").parse().unwrap();
+        let other: Identities = OTHER_SECRET.parse().unwrap();
+        for length in [0, 1, CHUNK_BYTES, 2 * CHUNK_BYTES + 1] {
+            let plain = vec![7; length];
+            let file = encrypt(&[PUBLIC.parse().unwrap()], &plain).unwrap();
+            assert_eq!(identities.decrypt(&file), Ok(plain));
+            assert_eq!(other.decrypt(&file), Err(Refusal::WrongIdentity));
+            for place in (0..200).chain([file.len() - 1, file.len().saturating_sub(17)]) {
+                let mut changed = file.clone();
+                changed[place] ^= 1;
+                assert!(identities.decrypt(&changed).is_err(), "{length} {place}");
+                assert!(identities.decrypt(&file[..place]).is_err(), "{length} {place}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_mistyped_key_is_refused() {
+        for text in
+            [SECRET, &PUBLIC[..61], &PUBLIC.replacen("age1", "age1q", 1)[..62], "ssh-ed25519 AAAA"]
+        {
+            assert!(text.parse::<Recipient>().is_err(), "{text}");
+        }
+        assert!(["", "# nothing", PUBLIC].iter().all(|text| text.parse::<Identities>().is_err()));
+    }
+}

@@ -1,0 +1,145 @@
+//! The messages in objects.
+
+use aws_lc_rs::digest::{Context, SHA256};
+use bytes::Bytes;
+use prost::Message as _;
+use proto::entry::delimited_fields;
+use proto::etcdserverpb::InternalRaftRequest;
+use proto::raftpb::{Entry, EntryType};
+use proto::stamp::{self, Author, Stamp};
+
+/// The field of an `InternalRaftRequest` that has a login.
+const LOGIN_FIELD: u32 = 1012;
+
+/// Consecutive entries of the log.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Segment {
+    /// [`ArchivedEntry::link`] of the entry before the first; 0 at the start of a history.
+    #[prost(fixed64, tag = "1")]
+    pub previous: u64,
+    /// When the writer had seen the entries, ascending. The last one covers all.
+    #[prost(message, repeated, tag = "2")]
+    pub seen: Vec<Seen>,
+    /// The entries; the name of the object has the index of the first.
+    #[prost(message, repeated, tag = "3")]
+    pub entries: Vec<ArchivedEntry>,
+}
+
+/// Says that the writer had applied the entries up to an index by a time.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Seen {
+    /// The index.
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// The time, by the writer's clock.
+    #[prost(uint64, tag = "2")]
+    pub unix_ms: u64,
+}
+
+/// A log entry without its index.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ArchivedEntry {
+    /// The term.
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    /// Whether it changes the members.
+    #[prost(bool, tag = "2")]
+    pub is_conf_change: bool,
+    /// The request.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub data: Bytes,
+}
+
+impl ArchivedEntry {
+    /// Converts an entry of the log. A login loses its token and password, which change no row.
+    #[must_use]
+    pub fn of(Entry { term, entry_type, data, .. }: Entry) -> Self {
+        let is_conf_change = entry_type != EntryType::Normal;
+        let is_login = !is_conf_change && delimited_fields(&data).any(|it| it.0 == LOGIN_FIELD);
+        let data = if is_login { without_secrets(&data).unwrap_or(data) } else { data };
+        Self { term, is_conf_change, data }
+    }
+
+    /// Converts it back.
+    #[must_use]
+    pub fn at(self, index: u64) -> Entry {
+        let entry_type =
+            if self.is_conf_change { EntryType::ConfChange } else { EntryType::Normal };
+        Entry { term: self.term, index, entry_type, data: self.data }
+    }
+
+    /// Returns a hash of the entry at this index. A request has a unique ID, so two logs in which
+    /// an entry with data has the same link are equal up to there.
+    #[must_use]
+    pub fn link(&self, index: u64) -> u64 {
+        let mut hash = Context::new(&SHA256);
+        for bytes in [&index.to_be_bytes(), &self.term.to_be_bytes(), &self.data[..]] {
+            hash.update(bytes);
+        }
+        hash.finish().as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
+    }
+
+    /// Returns the time in its stamp.
+    pub(crate) fn unix_ms(&self) -> Option<u64> {
+        Stamp::of(&self.data).filter(|_| !self.is_conf_change).map(|stamp| stamp.unix_ms)
+    }
+}
+
+fn without_secrets(data: &Bytes) -> Option<Bytes> {
+    let mut request = InternalRaftRequest::decode(data.clone()).ok()?;
+    let login = request.authenticate.as_mut()?;
+    (login.password, login.simple_token) = Default::default();
+    let mut encoded = request.encode_to_vec();
+    if let Some(Stamp { unix_ms, author }) = Stamp::of(data) {
+        stamp::append(&mut encoded, unix_ms, &Author::decode(author));
+    }
+    Some(encoded.into())
+}
+
+/// Some rows of a base.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Part {
+    /// The rows, in the order of the database.
+    #[prost(message, repeated, tag = "1")]
+    pub rows: Vec<Row>,
+}
+
+/// One row of the database.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Row {
+    /// The name of its bucket.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub bucket: Bytes,
+    /// Its key.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: Bytes,
+    /// Its value.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub value: Bytes,
+}
+
+/// What a replay needs besides the rows of a base. It is written last, and so completes the base.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Head {
+    /// The term of the last entry in the base.
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    /// The voters at that entry.
+    #[prost(uint64, repeated, tag = "2")]
+    pub voters: Vec<u64>,
+    /// The learners at that entry.
+    #[prost(uint64, repeated, tag = "3")]
+    pub learners: Vec<u64>,
+    /// The election timeout, from which the shortest TTL of a lease follows.
+    #[prost(uint64, tag = "4")]
+    pub election_timeout_ms: u64,
+    /// `--max-learners`.
+    #[prost(uint64, tag = "5")]
+    pub max_learners: u64,
+    /// `--v2-history-events`.
+    #[prost(uint64, tag = "6")]
+    pub v2_history_events: u64,
+    /// `--v2-history-bytes`.
+    #[prost(uint64, tag = "7")]
+    pub v2_history_bytes: u64,
+}

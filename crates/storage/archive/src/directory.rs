@@ -1,0 +1,108 @@
+//! A store that is a directory.
+
+use std::ffi::OsString;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use disk::{Disk, OpenMode};
+
+use crate::store::{Store, StoreError};
+
+/// An object has this suffix until it is complete.
+const UNFINISHED: &str = ".unfinished";
+
+/// Keeps each object in a file, and each folder in a directory.
+pub struct DirectoryStore {
+    disk: Arc<dyn Disk>,
+    root: PathBuf,
+}
+
+impl DirectoryStore {
+    /// Creates a store in a directory, which is made with the first object.
+    #[must_use]
+    pub fn new(disk: Arc<dyn Disk>, root: PathBuf) -> Self {
+        Self { disk, root }
+    }
+
+    fn write(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+        let (disk, folder) = (self.disk.as_ref(), path.parent().unwrap_or(&self.root));
+        // An earlier attempt may have made the directories, and have failed to sync them.
+        if self.list_path(folder)?.is_empty() {
+            disk.create_dir_all(folder)?;
+            disk::sync_names_above(disk, folder, usize::MAX)?;
+        }
+        // Two who write the same name write the same bytes, so they may share this file.
+        let unfinished =
+            PathBuf::from(OsString::from_iter([path.as_os_str(), UNFINISHED.as_ref()]));
+        let written = disk.open(&unfinished, OpenMode::CreateOrOpen).and_then(|file| {
+            file.write_at(0, content)?;
+            file.sync_data()?;
+            disk.rename(&unfinished, path)
+        });
+        written.inspect_err(|_| drop(disk.remove_file(&unfinished)))?;
+        disk.sync_dir(folder)
+    }
+
+    fn list_path(&self, folder: &Path) -> io::Result<Vec<String>> {
+        match self.disk.list(folder) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+            listed => listed,
+        }
+    }
+
+    /// Removes a folder, and those above it, as far as they have no objects left.
+    fn remove_if_empty(&self, folder: &Path) -> io::Result<()> {
+        for folder in folder.ancestors().take_while(|folder| *folder != self.root) {
+            if !self.list_path(folder)?.iter().all(|name| name.ends_with(UNFINISHED)) {
+                return self.disk.sync_dir(folder);
+            }
+            ignore_missing(self.disk.remove_dir_all(folder))?;
+        }
+        Ok(())
+    }
+}
+
+impl Store for DirectoryStore {
+    fn put(&self, name: &str, content: Bytes) -> Result<(), StoreError> {
+        let path = self.root.join(name);
+        self.write(&path, &content).map_err(failed("write", &path))
+    }
+
+    fn get(&self, name: &str, bytes_max: u64) -> Result<Bytes, StoreError> {
+        let path = self.root.join(name);
+        let read = self.disk.open(&path, OpenMode::Read).and_then(|file| {
+            let length = Some(file.len()?).filter(|length| *length <= bytes_max);
+            let length = length.and_then(|length| usize::try_from(length).ok());
+            let mut content = vec![0; length.ok_or(ErrorKind::FileTooLarge)?];
+            file.read_exact_at(0, &mut content).map(|()| content.into())
+        });
+        read.map_err(failed("read", &path))
+    }
+
+    fn list(&self, folder: &str) -> Result<Vec<String>, StoreError> {
+        let path = self.root.join(folder);
+        self.list_path(&path).map_err(failed("list", &path))
+    }
+
+    fn delete(&self, names: &[String]) -> Result<(), StoreError> {
+        let mut paths = names.iter().map(|name| self.root.join(name)).peekable();
+        while let Some(path) = paths.next() {
+            ignore_missing(self.disk.remove_file(&path)).map_err(failed("delete", &path))?;
+            let folder = path.parent().unwrap_or(&self.root);
+            if paths.peek().is_none_or(|next| next.parent() != Some(folder)) {
+                self.remove_if_empty(folder).map_err(failed("delete", folder))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+fn failed(action: &str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {
+    move |error| StoreError(format!("{action} {}: {error}", path.display()))
+}

@@ -1,0 +1,40 @@
+//! Why an archive cannot be read.
+
+use crate::store::StoreError;
+
+/// Why an archive cannot give what was asked for.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// The store has failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// An object is not what its name promises.
+    #[error("{object} is damaged: {reason}")]
+    Damaged {
+        /// The name of the object.
+        object: String,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// An object is encrypted, and no identity was given.
+    #[error("the archive is encrypted")]
+    NoIdentity,
+    /// An object is encrypted, and none of the identities opens it.
+    #[error("{0} is encrypted to another key than those that were given")]
+    WrongIdentity(String),
+    /// The archive has no complete base.
+    #[error("the archive has nothing to restore")]
+    Empty,
+    /// No history has the state that was asked for.
+    #[error("the archive does not have that state")]
+    NotCovered,
+    /// Several histories have a state at the time or revision that was asked for.
+    #[error("several histories have such a state")]
+    Ambiguous,
+}
+
+impl Error {
+    pub(crate) fn damaged(object: &str, reason: impl ToString) -> Self {
+        Self::Damaged { object: object.to_owned(), reason: reason.to_string() }
+    }
+}

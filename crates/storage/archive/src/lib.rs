@@ -1,0 +1,45 @@
+//! The archive of a cluster: copies of its database, and all log entries that follow them, as
+//! immutable objects in a store.
+//!
+//! A *history* is an unbroken stretch of one log. It has *bases*, which are copies of the database,
+//! *segments* of entries, and a *mark*, which says until when nothing has followed the last one.
+//!
+//! Owns:       the names and the contents of the objects.
+//! Uses:       a [`Store`]; `disk` for the store that is a directory.
+//! Never:      reads a clock; takes a time or an order from the store; touches an object whose name
+//!             it cannot parse.
+//! Invariants: a name stands for one content, so a write can be repeated and two writers do no harm.
+//! Source:     docs/format/archive.md; docs/decisions/0069-archive.md.
+
+mod directory;
+mod error;
+mod location;
+mod store;
+
+mod age;
+mod content;
+mod names;
+mod object;
+
+mod catalog;
+mod plan;
+mod reader;
+mod retention;
+mod verify;
+
+#[cfg(test)]
+mod tests;
+
+pub use age::{Identities, Recipient};
+pub use catalog::{Base, History, Span, Tail, bases, histories};
+pub use content::{ArchivedEntry, Head, Part, Row, Seen, Segment};
+pub use directory::DirectoryStore;
+pub use error::Error;
+pub use location::Location;
+pub use names::{BaseId, HistoryId, Mark, SegmentId};
+pub use object::{Object, Sealer};
+pub use plan::{Plan, Target};
+pub use reader::Reader;
+pub use retention::expire;
+pub use store::{Store, StoreError};
+pub use verify::{Findings, verify};

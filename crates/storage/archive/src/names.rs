@@ -1,0 +1,190 @@
+//! The names of objects. They say all that is needed to choose objects, so that listing is enough.
+//!
+//! ```text
+//! <history>/bases/<base>/part-<number>-<checksum>.zst
+//! <history>/bases/<base>/head-<parts>-<checksum>.zst
+//! <history>/entries/<group>/<segment>-<checksum>.zst
+//! <history>/marks/<mark>
+//! ```
+//!
+//! Invariants: a name is accepted only if it is spelled exactly as it would be written.
+
+use std::fmt;
+
+use types::ClusterId;
+
+/// No number in a name is larger, so that sums of two cannot overflow.
+const NUMBER_MAX: u64 = u64::MAX >> 2;
+
+/// The name of a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HistoryId {
+    /// When it was begun.
+    pub unix_ms: u64,
+    /// The cluster that has begun it. A restored cluster can have the ID of the lost one.
+    pub cluster: ClusterId,
+    /// Tells histories apart that were begun at the same time.
+    pub random: u32,
+}
+
+/// The name of a base within its history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BaseId {
+    /// The index of the last entry in it.
+    pub index: u64,
+    /// Its revision.
+    pub revision: u64,
+    /// A time by which that entry was applied.
+    pub unix_ms: u64,
+    /// The member that has written it.
+    pub writer: u64,
+}
+
+/// The name of a segment within its history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SegmentId {
+    /// The index of its first entry.
+    pub first: u64,
+    /// What the history has up to its last entry.
+    pub end: Mark,
+    /// [`crate::ArchivedEntry::link`] of its last entry.
+    pub link: u64,
+    /// The folder that it is in. Folders keep listings short.
+    pub group: u64,
+}
+
+/// Says that all writes that were acknowledged before a time are among the entries up to an index.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Mark {
+    /// The index.
+    pub index: u64,
+    /// The time, by the clock of the writer.
+    pub until_ms: u64,
+    /// The revision at that index, or an earlier one.
+    pub revision: u64,
+}
+
+/// The end of the name of an object with content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Seal {
+    /// CRC-32C of the object as it is stored.
+    pub(crate) checksum: u32,
+    pub(crate) is_encrypted: bool,
+}
+
+impl HistoryId {
+    /// Parses the name of a history.
+    #[must_use]
+    pub fn parse(name: &str) -> Option<Self> {
+        let [unix_ms, cluster, random] = numbers(name, [10, 16, 16])?;
+        exact(name, Self { unix_ms, cluster: ClusterId(cluster), random: random.try_into().ok()? })
+    }
+
+    pub(crate) fn base_folder(&self, base: &BaseId) -> String {
+        format!("{self}/bases/{base}")
+    }
+
+    pub(crate) fn group_folder(&self, group: u64) -> String {
+        format!("{self}/entries/{group:06}")
+    }
+
+    /// Returns the name of a part of a base, without its seal.
+    pub(crate) fn part(&self, base: &BaseId, number: u64) -> String {
+        format!("{}/part-{number:06}", self.base_folder(base))
+    }
+
+    /// Returns the name of the head of a base, without its seal.
+    pub(crate) fn head(&self, base: &BaseId, parts: u64) -> String {
+        format!("{}/head-{parts:06}", self.base_folder(base))
+    }
+
+    /// Returns the name of a segment, without its seal.
+    pub(crate) fn segment(&self, segment: &SegmentId) -> String {
+        format!("{}/{segment}", self.group_folder(segment.group))
+    }
+
+    /// Returns the name of a mark. That object is empty.
+    #[must_use]
+    pub fn mark(&self, mark: &Mark) -> String {
+        format!("{self}/marks/{mark}")
+    }
+}
+
+impl BaseId {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let [index, revision, unix_ms, writer] = numbers(name, [10, 10, 10, 16])?;
+        exact(name, Self { index, revision, unix_ms, writer })
+    }
+}
+
+impl SegmentId {
+    pub(crate) fn parse(name: &str, group: u64) -> Option<Self> {
+        let [first, index, revision, until_ms, link] = numbers(name, [10, 10, 10, 10, 16])?;
+        let id = Self { first, end: Mark { index, until_ms, revision }, link, group };
+        exact(name, id).filter(|_| (1..=index).contains(&first))
+    }
+}
+
+impl Mark {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let [index, revision, until_ms] = numbers(name, [10; 3])?;
+        exact(name, Self { index, until_ms, revision })
+    }
+}
+
+impl Seal {
+    /// Splits the name of an object into what is before its seal, and that.
+    pub(crate) fn split(name: &str) -> Option<(&str, Self)> {
+        let (stem, end) = name.rsplit_once('-')?;
+        let checksum = u32::from_str_radix(end.get(..8)?, 16).ok()?;
+        let seal = Self { checksum, is_encrypted: end.len() > "00000000.zst".len() };
+        Some((stem, exact(&name[stem.len()..], seal)?))
+    }
+}
+
+/// Parses the number in the name of a group, a part or a head.
+pub(crate) fn counter(text: &str) -> Option<u64> {
+    let [number] = numbers(text, [10])?;
+    (format!("{number:06}") == text).then_some(number)
+}
+
+fn numbers<const N: usize>(name: &str, radixes: [u32; N]) -> Option<[u64; N]> {
+    let number = |(word, radix)| {
+        u64::from_str_radix(word, radix).ok().filter(|number| radix == 16 || *number <= NUMBER_MAX)
+    };
+    name.split('-').zip(radixes).map(number).collect::<Option<Vec<_>>>()?.try_into().ok()
+}
+
+fn exact<T: fmt::Display>(name: &str, parsed: T) -> Option<T> {
+    (parsed.to_string() == name).then_some(parsed)
+}
+
+impl fmt::Display for HistoryId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:013}-{:016x}-{:08x}", self.unix_ms, self.cluster.0, self.random)
+    }
+}
+
+impl fmt::Display for BaseId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:012}-{}-{}-{:x}", self.index, self.revision, self.unix_ms, self.writer)
+    }
+}
+
+impl fmt::Display for SegmentId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:012}-{}-{:016x}", self.first, self.end, self.link)
+    }
+}
+
+impl fmt::Display for Mark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:012}-{}-{}", self.index, self.revision, self.until_ms)
+    }
+}
+
+impl fmt::Display for Seal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "-{:08x}.zst{}", self.checksum, if self.is_encrypted { ".age" } else { "" })
+    }
+}

@@ -1,0 +1,127 @@
+//! Turns a message into the bytes of an object, and back.
+//!
+//! Invariants: an object contains its name, so that a renamed one is noticed.
+
+use bytes::Bytes;
+
+use crate::age::{self, Identities, Recipient, Refusal};
+use crate::content::{Head, Part, Segment};
+use crate::error::Error;
+use crate::names::{BaseId, HistoryId, Seal, SegmentId};
+use crate::store::{OBJECT_MAX_BYTES, StoreError};
+
+/// The first line of the content; the second is the name.
+const FORMAT_LINE: &str = "etch archive 1\n";
+/// The fastest level of zstd that still finds repetitions across entries.
+const LEVEL: i32 = 1;
+
+/// An object that is ready for the store.
+#[derive(Clone, Debug)]
+pub struct Object {
+    /// Its name.
+    pub name: String,
+    /// Its bytes.
+    pub content: Bytes,
+}
+
+/// Compresses objects, and encrypts them if there are recipients.
+#[derive(Clone, Debug, Default)]
+pub struct Sealer(pub Vec<Recipient>);
+
+impl Sealer {
+    /// Makes the object of a segment.
+    ///
+    /// # Errors
+    /// The system has no memory or no random numbers.
+    pub fn segment(
+        &self,
+        history: &HistoryId,
+        id: &SegmentId,
+        segment: &Segment,
+    ) -> Result<Object, StoreError> {
+        self.seal(&history.segment(id), segment)
+    }
+
+    /// Makes the object of a part of a base. Parts count from 0.
+    ///
+    /// # Errors
+    /// As [`Sealer::segment`].
+    pub fn part(
+        &self,
+        (history, base): (&HistoryId, &BaseId),
+        number: u64,
+        part: &Part,
+    ) -> Result<Object, StoreError> {
+        self.seal(&history.part(base, number), part)
+    }
+
+    /// Makes the object that completes a base of so many parts.
+    ///
+    /// # Errors
+    /// As [`Sealer::segment`].
+    pub fn head(
+        &self,
+        (history, base): (&HistoryId, &BaseId),
+        parts: u64,
+        head: &Head,
+    ) -> Result<Object, StoreError> {
+        self.seal(&history.head(base, parts), head)
+    }
+
+    fn seal(&self, stem: &str, message: &impl prost::Message) -> Result<Object, StoreError> {
+        let mut plain = format!("{FORMAT_LINE}{stem}\n").into_bytes();
+        plain.reserve(message.encoded_len());
+        message.encode_raw(&mut plain);
+        let compressed = zstd::bulk::compress(&plain, LEVEL);
+        let mut content =
+            compressed.map_err(|error| StoreError(format!("compress {stem}: {error}")))?;
+        drop(plain);
+        let is_encrypted = !self.0.is_empty();
+        if is_encrypted {
+            let encrypted = age::encrypt(&self.0, &content);
+            content = encrypted.map_err(|error| StoreError(format!("encrypt {stem}: {error}")))?;
+        }
+        let seal = Seal { checksum: crc32c::crc32c(&content), is_encrypted };
+        Ok(Object { name: format!("{stem}{seal}"), content: content.into() })
+    }
+}
+
+impl Object {
+    /// Checks the bytes against the name, which needs no key. Returns the parts of the name.
+    pub(crate) fn check(&self) -> Result<(&str, Seal), Error> {
+        let split =
+            Seal::split(&self.name).filter(|it| it.1.checksum == crc32c::crc32c(&self.content));
+        split.ok_or_else(|| Error::damaged(&self.name, "it does not have the checksum in its name"))
+    }
+
+    pub(crate) fn open<M: prost::Message + Default>(
+        &self,
+        identities: &Identities,
+    ) -> Result<M, Error> {
+        let ((stem, seal), name) = (self.check()?, &self.name);
+        let compressed = match seal.is_encrypted {
+            false => self.content.clone(),
+            true if identities.is_empty() => return Err(Error::NoIdentity),
+            true => {
+                identities.decrypt(&self.content).map(Bytes::from).map_err(|why| match why {
+                    Refusal::WrongIdentity => Error::WrongIdentity(name.clone()),
+                    Refusal::Damaged => Error::damaged(name, "it cannot be decrypted"),
+                })?
+            }
+        };
+        let size = zstd::zstd_safe::get_frame_content_size(&compressed).ok().flatten();
+        let size = size.filter(|size| *size <= OBJECT_MAX_BYTES).and_then(|it| it.try_into().ok());
+        let size = size.ok_or_else(|| Error::damaged(name, "it names no valid size"))?;
+        let plain = zstd::bulk::decompress(&compressed, size);
+        let plain = Bytes::from(plain.map_err(|error| Error::damaged(name, error))?);
+        let Some(rest) = plain.strip_prefix(FORMAT_LINE.as_bytes()) else {
+            return Err(Error::damaged(
+                name,
+                "it has another format, perhaps that of a later etch",
+            ));
+        };
+        let body = rest.strip_prefix(stem.as_bytes()).and_then(|rest| rest.strip_prefix(b"\n"));
+        let body = body.ok_or_else(|| Error::damaged(name, "it was written under another name"))?;
+        M::decode(plain.slice_ref(body)).map_err(|error| Error::damaged(name, error))
+    }
+}

@@ -1,0 +1,324 @@
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, RangeInclusive};
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use prost::Message as _;
+use proto::etcdserverpb::{InternalAuthenticateRequest, InternalRaftRequest};
+use proto::raftpb::Entry;
+use proto::stamp::{self, Author};
+use simdisk::SimDisk;
+use types::ClusterId;
+
+use crate::*;
+
+/// Keys that `age-keygen` has made for these tests.
+pub(crate) const PUBLIC: &str = "age1g5g9t68mwdk5rxsp6taqdup9v37t84m692wz7xqsy39vrh7wxs0sfa5sng";
+pub(crate) const SECRET: &str =
+    "AGE-SECRET-KEY-15PQTQZEGY2R4Z6SAJQC5MKUUCHCWETFXU78G4UP7JYFPM4VQSTDQW6DFG7";
+pub(crate) const OTHER_SECRET: &str =
+    "AGE-SECRET-KEY-16DEFHGLW2GZLPHPMLJKQSU8TKJ720DJ52QPQNPCA673Z8U5FK7RSR68G9S";
+
+const HISTORY: HistoryId = HistoryId { unix_ms: 1, cluster: ClusterId(7), random: 1 };
+
+/// A store that fails once it has deleted so many objects.
+#[derive(Default)]
+struct Memory {
+    objects: Mutex<BTreeMap<String, Bytes>>,
+    deletes_left: AtomicI64,
+}
+
+impl Store for Memory {
+    fn put(&self, name: &str, content: Bytes) -> Result<(), StoreError> {
+        self.objects.lock().unwrap().insert(name.into(), content);
+        Ok(())
+    }
+
+    fn get(&self, name: &str, _: u64) -> Result<Bytes, StoreError> {
+        self.objects.lock().unwrap().get(name).cloned().ok_or(StoreError(name.into()))
+    }
+
+    fn list(&self, folder: &str) -> Result<Vec<String>, StoreError> {
+        let folder = if folder.is_empty() { String::new() } else { format!("{folder}/") };
+        let below = |name: &String| Some(name.strip_prefix(&folder)?.split('/').next()?.to_owned());
+        let mut names = Vec::from_iter(self.names().iter().rev().filter_map(below));
+        names.dedup();
+        Ok(names)
+    }
+
+    fn delete(&self, names: &[String]) -> Result<(), StoreError> {
+        for name in names.iter().rev() {
+            if self.deletes_left.fetch_sub(1, Ordering::Relaxed) <= 0 {
+                return Err(StoreError("killed".into()));
+            }
+            self.objects.lock().unwrap().remove(name);
+        }
+        Ok(())
+    }
+}
+
+impl Memory {
+    fn names(&self) -> Vec<String> {
+        self.objects.lock().unwrap().keys().cloned().collect()
+    }
+
+    fn name(&self, part: &str) -> String {
+        self.names().into_iter().find(|name| name.contains(part)).expect(part)
+    }
+}
+
+/// An archive of a log whose entry `n` is made at second `n`, and makes revision `n`.
+#[derive(Default)]
+struct Archive {
+    store: Arc<Memory>,
+    sealer: Sealer,
+    /// Other times in the stamps of some entries; 0 for no stamp.
+    stamps: BTreeMap<u64, u64>,
+}
+
+impl Archive {
+    /// Has bases at 10 and 30, and the entries from 11 to 50 in segments of five.
+    fn usual(self) -> Self {
+        [10, 30].into_iter().for_each(|index| self.base(&HISTORY, index));
+        (2..10).for_each(|part| self.segment(&HISTORY, part * 5 + 1..=part * 5 + 5));
+        self
+    }
+
+    fn entry(&self, index: u64) -> ArchivedEntry {
+        let mut data = Vec::new();
+        prost::encoding::uint64::encode(1, &index, &mut data);
+        let second = self.stamps.get(&index).copied().unwrap_or(index);
+        if second > 0 {
+            stamp::append(&mut data, second * 1_000, &Author::default());
+        }
+        ArchivedEntry { term: 2, is_conf_change: false, data: data.into() }
+    }
+
+    fn put(&self, object: Result<Object, StoreError>) {
+        let Object { name, content } = object.unwrap();
+        self.store.put(&name, content).unwrap();
+    }
+
+    fn base(&self, history: &HistoryId, index: u64) {
+        let id = (history, &BaseId { index, revision: index, unix_ms: index * 1_000, writer: 1 });
+        (0..2).for_each(|number| self.put(self.sealer.part(id, number, &Part::default())));
+        self.put(self.sealer.head(id, 2, &Head::default()));
+    }
+
+    fn segment(&self, history: &HistoryId, indexes: RangeInclusive<u64>) {
+        let (first, index) = indexes.clone().into_inner();
+        let end = Mark { index, until_ms: index * 1_000 + 500, revision: index };
+        let id = SegmentId { first, end, link: self.entry(index).link(index), group: first / 20 };
+        let segment = Segment {
+            previous: self.entry(first - 1).link(first - 1),
+            seen: vec![Seen { index, unix_ms: end.until_ms }],
+            entries: indexes.map(|index| self.entry(index)).collect(),
+        };
+        self.put(self.sealer.segment(history, &id, &segment));
+    }
+
+    fn reader(&self, secret: &str) -> Reader {
+        let identities = secret.parse().unwrap_or_default();
+        Reader { store: Arc::clone(&self.store) as _, identities, ahead: 3 }
+    }
+
+    /// Returns the index of the base, and that of the last entry.
+    fn restore(&self, target: Target) -> Result<(u64, u64), Error> {
+        let (reader, histories) = (self.reader(SECRET), History::all(&*self.store)?);
+        let plan = Plan::new(&reader, &histories, target)?;
+        let (first, mut last) = (plan.start().1.index, plan.start().1.index);
+        plan.head()?;
+        plan.parts(|_| Ok::<_, Error>(()))?;
+        plan.entries(|entries| {
+            entries.for_each(|entry| {
+                assert_eq!(std::mem::replace(&mut last, entry.index) + 1, entry.index)
+            });
+            Ok::<_, Error>(ControlFlow::Continue(()))
+        })?;
+        Ok((first, last))
+    }
+
+    fn problems(&self, secret: &str) -> Result<Vec<String>, Error> {
+        let histories = History::all(&*self.store)?;
+        verify(&self.reader(secret), &histories, &mut |_, _| {}).map(|it| it.problems)
+    }
+}
+
+#[test]
+fn each_target_gets_the_nearest_base_and_the_entries_up_to_it() {
+    let archive = Archive::default().usual();
+    // A second writer has repeated some entries, and nothing has happened until second 70.
+    archive.segment(&HISTORY, 13..=22);
+    let idle = HISTORY.mark(&Mark { index: 50, until_ms: 70_000, revision: 50 });
+    archive.store.put(&idle, Bytes::new()).unwrap();
+    for (target, expected) in [
+        (Target::End, Ok((30, 50))),
+        (Target::EndSince(29_000), Ok((10, 50))),
+        (Target::EndSince(0), Ok((10, 50))),
+        (Target::Index(10), Ok((10, 10))),
+        (Target::Index(29), Ok((10, 29))),
+        (Target::Time(22_999), Ok((10, 22))),
+        (Target::Time(23_000), Ok((10, 23))),
+        (Target::Time(47_100), Ok((30, 47))),
+        (Target::Time(69_000), Ok((30, 50))),
+        (Target::Time(9_999), Err(Error::NotCovered)),
+        (Target::Time(70_001), Err(Error::NotCovered)),
+        (Target::Revision(51), Err(Error::NotCovered)),
+    ] {
+        assert_eq!(archive.restore(target), expected, "{target:?}");
+    }
+    assert_eq!(archive.problems(""), Ok(Vec::new()));
+    assert_eq!(Archive::default().restore(Target::End), Err(Error::Empty));
+}
+
+#[test]
+fn entries_without_a_credible_stamp_go_by_the_writers_clock() {
+    let stamps = BTreeMap::from([(41, 3_641), (44, 0), (45, 0)]);
+    let archive = Archive { stamps, ..Archive::default() }.usual();
+    for (unix_ms, last) in [(41_500, 40), (42_000, 42), (45_400, 43), (45_500, 45)] {
+        assert_eq!(archive.restore(Target::Time(unix_ms)), Ok((30, last)), "{unix_ms}");
+    }
+}
+
+#[test]
+fn a_moment_in_a_gap_or_in_two_histories_is_refused() {
+    let archive = Archive::default().usual();
+    let lost = archive.store.name("/000000000021-");
+    archive.store.objects.lock().unwrap().remove(&lost);
+    let restored = [20_000, 21_000, 30_000].map(|unix_ms| archive.restore(Target::Time(unix_ms)));
+    assert_eq!(restored, [Ok((10, 20)), Err(Error::NotCovered), Ok((30, 30))]);
+    let second = HistoryId { random: 2, ..HISTORY };
+    archive.base(&second, 45);
+    archive.segment(&second, 46..=60);
+    let restored =
+        [Target::Revision(44), Target::Revision(46), Target::End].map(|it| archive.restore(it));
+    assert_eq!(restored, [Ok((30, 50)), Err(Error::Ambiguous), Ok((45, 60))]);
+}
+
+#[test]
+fn each_missing_cut_changed_or_swapped_object_is_named_even_without_the_key() {
+    let sealers = [Sealer::default(), Sealer(vec![PUBLIC.parse().unwrap()])];
+    for (sealer, secret) in [(&sealers[0], ""), (&sealers[1], ""), (&sealers[1], SECRET)] {
+        let archive = Archive { sealer: sealer.clone(), ..Archive::default() }.usual();
+        let parts = [
+            "/part-000001",
+            "/000000000016-",
+            "/000000000021-",
+            "/000000000026-",
+            "/000000000036-",
+            "/000000000041-",
+        ];
+        let [part, missing, cut, changed, one, other] = parts.map(|it| archive.store.name(it));
+        {
+            let objects = &mut *archive.store.objects.lock().unwrap();
+            objects.retain(|name, _| ![&part, &missing].contains(&name));
+            objects.get_mut(&cut).unwrap().truncate(30);
+            objects.insert(changed.clone(), [&[1][..], &objects[&changed][1..]].concat().into());
+            let swapped = objects.insert(one.clone(), objects[&other].clone());
+            objects.insert(other.clone(), swapped.unwrap());
+        }
+        let problems = archive.problems(secret).unwrap();
+        let expected =
+            ["part-000001-* is missing", "entries 16 to 20", &cut, &changed, &one, &other];
+        assert_eq!(problems.len(), expected.len(), "{problems:#?}");
+        assert!(
+            problems.iter().zip(expected).all(|(found, it)| found.contains(it)),
+            "{problems:#?}"
+        );
+        assert!(matches!(archive.restore(Target::End), Err(Error::Damaged { .. })));
+    }
+}
+
+#[test]
+fn a_renamed_object_a_fork_and_a_wrong_key_are_refused() {
+    let archive =
+        Archive { sealer: Sealer(vec![PUBLIC.parse().unwrap()]), ..Archive::default() }.usual();
+    assert!(matches!(archive.problems(OTHER_SECRET), Err(Error::WrongIdentity(_))));
+    let fork = Archive {
+        store: Arc::clone(&archive.store),
+        stamps: [(50, 49)].into(),
+        ..Archive::default()
+    };
+    fork.segment(&HISTORY, 51..=55);
+    let name = archive.store.name("/000000000011-");
+    let content = archive.store.objects.lock().unwrap().remove(&name).unwrap();
+    archive.store.put(&name.replace("-15500-", "-15999-"), content).unwrap();
+    let problems = archive.problems(SECRET).unwrap();
+    assert!(
+        problems.len() == 2
+            && problems[0].contains("another name")
+            && problems[1].contains("two copies")
+    );
+    assert!(archive.restore(Target::End).is_err() && archive.restore(Target::Index(50)).is_ok());
+}
+
+#[test]
+fn retention_that_is_killed_at_any_step_leaves_its_window_and_what_is_not_its_own() {
+    let (old, foreign) =
+        (HistoryId { unix_ms: 0, ..HISTORY }, HistoryId { cluster: ClusterId(8), ..HISTORY });
+    for deletes in 0.. {
+        let archive = Archive::default().usual();
+        archive.base(&HISTORY, 40);
+        for history in [&old, &foreign] {
+            archive.base(history, 2);
+            archive.segment(history, 3..=5);
+        }
+        let notes = [
+            "notes".into(),
+            format!("{HISTORY}/entries/000000/notes"),
+            format!("{old}/bases/notes"),
+        ];
+        notes.iter().for_each(|name: &String| archive.store.put(name, Bytes::new()).unwrap());
+        archive.store.deletes_left.store(deletes, Ordering::Relaxed);
+        let is_done = expire(&*archive.store, &HISTORY, 37_000).is_ok();
+        assert!((37..=50).all(|it| archive.restore(Target::Time(it * 1_000)).unwrap().1 == it));
+        assert_eq!(archive.problems(""), Ok(Vec::new()), "{deletes}");
+        if is_done {
+            // Two bases and five segments, the foreign history, and the notes.
+            assert_eq!((deletes, archive.store.names().len()), (10, 6 + 5 + 4 + 3));
+            return;
+        }
+    }
+}
+
+#[test]
+fn a_cluster_that_starts_empty_deletes_nothing_that_would_bring_its_data_back() {
+    let (archive, empty) = (Archive::default().usual(), HistoryId { unix_ms: 900_000, ..HISTORY });
+    archive.base(&empty, 900);
+    archive.store.deletes_left.store(100, Ordering::Relaxed);
+    expire(&*archive.store, &empty, 800_000).unwrap();
+    assert_eq!(archive.restore(Target::Index(50)), Ok((30, 50)));
+}
+
+#[test]
+fn a_login_is_archived_without_its_secrets() {
+    let (name, password, simple_token) = ("ada".into(), "hunter2".into(), "token".into());
+    let authenticate = Some(InternalAuthenticateRequest { name, password, simple_token });
+    let mut data = InternalRaftRequest { authenticate, ..Default::default() }.encode_to_vec();
+    stamp::append(&mut data, 5, &Author::default());
+    let archived = ArchivedEntry::of(Entry { data: data.into(), ..Entry::default() });
+    let login = InternalRaftRequest::decode(archived.data.clone()).unwrap().authenticate.unwrap();
+    assert_eq!((login.name, login.password + &login.simple_token), ("ada".into(), String::new()));
+    assert_eq!(archived.unix_ms(), Some(5));
+}
+
+#[test]
+fn a_directory_keeps_what_was_put_through_a_power_loss_and_drops_empty_folders() {
+    for seed in 0..20 {
+        let disk = SimDisk::new(seed);
+        let store = DirectoryStore::new(disk.disk(), "/backups/etcd".into());
+        store.put("a/b/one", "1".into()).and_then(|()| store.put("a/c/two", "2".into())).unwrap();
+        disk.crash();
+        let store = DirectoryStore::new(disk.disk(), "/backups/etcd".into());
+        assert_eq!(
+            (store.get("a/b/one", 1), store.get("a/c/two", 0).is_err()),
+            (Ok("1".into()), true)
+        );
+        store.delete(&["a/b/one".into(), "a/b/missing".into()]).unwrap();
+        assert_eq!(
+            (store.list("a"), store.list("missing")),
+            (Ok(vec!["c".into()]), Ok(Vec::new()))
+        );
+    }
+}

@@ -1,0 +1,126 @@
+//! Reads all objects of a history, and names those that are missing or damaged.
+
+use std::ops::ControlFlow;
+
+use crate::catalog::History;
+use crate::content::{Head, Part};
+use crate::error::Error;
+use crate::names::SegmentId;
+use crate::object::Object;
+use crate::reader::{FORKED, Reader};
+
+/// Limit for the missing parts of one base that are named.
+const MISSING_PARTS_MAX: usize = 1_000;
+
+/// The result of a verification.
+#[derive(Debug, Default)]
+pub struct Findings {
+    /// One line for each object that is missing or damaged.
+    pub problems: Vec<String>,
+    /// One line for each base that has no head. It may still be written.
+    pub unfinished: Vec<String>,
+    /// The number of objects that were read.
+    pub objects: u64,
+    /// Their size in bytes.
+    pub bytes: u64,
+    /// How many of them are encrypted and were only compared with their checksum, for lack of a key.
+    pub unopened: u64,
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Head,
+    Part,
+    Segment(SegmentId),
+}
+
+/// Verifies histories. `progress` gets the number of objects that are done, and that of all.
+///
+/// # Errors
+/// The identities do not open the archive. All else is among the findings.
+pub fn verify(
+    reader: &Reader,
+    histories: &[History],
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Findings, Error> {
+    let mut findings = Findings::default();
+    let total = histories.iter().map(|history| objects(history).count() as u64).sum();
+    for history in histories {
+        find_missing(history, &mut findings);
+        let mut before = None;
+        reader.fetch_all(objects(history), |object, kind| {
+            findings.objects += 1;
+            progress(findings.objects, total);
+            let checked = object.and_then(|object| {
+                findings.bytes += object.content.len() as u64;
+                check(reader, &object, kind, &mut before)
+            });
+            match checked {
+                Ok(()) => {}
+                Err(Error::NoIdentity) => findings.unopened += 1,
+                Err(error @ Error::WrongIdentity(_)) => return Err(error),
+                Err(error) => findings.problems.push(error.to_string()),
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+    }
+    Ok(findings)
+}
+
+fn objects(history: &History) -> impl Iterator<Item = (String, Kind)> {
+    let bases = history.bases.iter().flat_map(|base| {
+        let parts = base.part_names(&history.id).into_iter().map(|name| (name, Kind::Part));
+        parts.chain(base.head_name(&history.id).map(|name| (name, Kind::Head)))
+    });
+    bases.chain(history.segments.iter().map(|it| (history.name_of(it), Kind::Segment(it.0))))
+}
+
+/// `before` is the intact segment that reaches furthest so far.
+fn check(
+    reader: &Reader,
+    object: &Object,
+    kind: Kind,
+    before: &mut Option<SegmentId>,
+) -> Result<(), Error> {
+    let id = match kind {
+        Kind::Head => return object.open::<Head>(&reader.identities).map(drop),
+        Kind::Part => return object.open::<Part>(&reader.identities).map(drop),
+        Kind::Segment(id) => id,
+    };
+    let segment = reader.segment(object, &id)?;
+    if before.is_some_and(|before| before.end.index > id.end.index) {
+        return Ok(());
+    }
+    match before.replace(id) {
+        Some(before) if id.first <= before.end.index + 1 && !segment.follows(id.first, &before) => {
+            Err(Error::damaged(&object.name, FORKED))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn find_missing(history: &History, findings: &mut Findings) {
+    let id = &history.id;
+    for base in &history.bases {
+        let missing = base.missing_parts().take(MISSING_PARTS_MAX);
+        findings
+            .problems
+            .extend(missing.map(|it| format!("{}-* is missing", id.part(&base.id, it))));
+        if base.head.is_none() {
+            findings.unfinished.push(format!("{}/head-* is missing", id.base_folder(&base.id)));
+        }
+    }
+    let Some(oldest) = history.bases.iter().find(|base| base.head.is_some()) else { return };
+    let segments = history.segments.iter().map(|(segment, _)| (segment.first, segment.end.index));
+    let marked = history.marks.last().map(|mark| (mark.index + 1, mark.index));
+    let mut reached = oldest.id.index;
+    for (first, last) in segments.chain(marked) {
+        if first > reached + 1 {
+            let (from, to) = (reached + 1, first - 1);
+            findings
+                .problems
+                .push(format!("{id}/entries/*/{from:012}-* is missing: entries {from} to {to}"));
+        }
+        reached = reached.max(last);
+    }
+}

@@ -1,0 +1,189 @@
+//! Applies entries to a database, in batches.
+//!
+//! Invariants: the memory follows the keys and revisions that the store has, not the entries.
+
+use std::ops::ControlFlow;
+
+use apply::{Applied, Fault, Machine, Settings, SnapshotBase};
+use backend::Overlay;
+use bolt::Bolt;
+use bytes::Bytes;
+use mvcc::{History, HistoryFault};
+use proto::raftpb::{ConfChangeType, Entry, EntryType};
+use types::{Bucket, Op, RevKey, Revision};
+
+use super::{Compacted, Outcome};
+use crate::BackupError;
+use crate::rows::{Rows, SCHEDULED_COMPACT};
+
+/// The changes are committed when they have this many rows, or bytes.
+const BATCH_ROWS: usize = 20_000;
+const BATCH_BYTES: usize = 16 << 20;
+/// Compacted rows are deleted only after this many revisions or bytes, and after as many revisions
+/// as there are keys, because that reads all keys.
+const SWEEP_REVISIONS: i64 = 50_000;
+const SWEEP_BYTES: u64 = 1 << 30;
+
+pub(super) struct Replay {
+    file: Bolt,
+    machine: Machine,
+    changes: Changes,
+    /// No entry is applied that leads beyond this revision.
+    last_revision: Option<Revision>,
+    /// The rows that end the state before the entry that has led beyond it, and that state.
+    end: Option<(Vec<Op>, Outcome)>,
+    /// If compacted revisions are kept, the row of the base that names its last compaction.
+    first_compaction: Option<Op>,
+    /// The revision at the last deletion of compacted rows, and the bytes committed since.
+    swept: (Revision, u64),
+}
+
+/// The database with the changes that are not committed yet.
+struct Changes {
+    overlay: Overlay,
+    committed: Rows,
+}
+
+impl Replay {
+    pub(super) fn begin(
+        file: Bolt,
+        settings: Settings,
+        base: SnapshotBase,
+        (last_revision, compacted): (Option<u64>, Compacted),
+    ) -> Result<Self, BackupError> {
+        let mut changes = Changes { overlay: Overlay::new(), committed: Rows(file.view()) };
+        let (machine, restored) = Machine::restore(&changes.committed, settings, base)?;
+        changes.overlay.extend(restored.ops);
+        let value = changes.committed.0.get(Bucket::Meta.name(), SCHEDULED_COMPACT)?;
+        let compaction =
+            Op { bucket: Bucket::Meta, key: Bytes::from_static(SCHEDULED_COMPACT), value };
+        Ok(Self {
+            file,
+            swept: (machine.store().current_revision(), 0),
+            machine,
+            changes,
+            last_revision: last_revision.map(|revision| Revision(revision.cast_signed())),
+            end: None,
+            first_compaction: (compacted == Compacted::Kept).then_some(compaction),
+        })
+    }
+
+    /// Applies an entry, unless it would lead beyond the last revision.
+    pub(super) fn apply(&mut self, entry: &Entry) -> Result<ControlFlow<()>, BackupError> {
+        let may_end = Some(self.machine.store().current_revision()) == self.last_revision;
+        let before = may_end.then(|| (self.machine.meta_ops(), self.outcome()));
+        let applied = match entry.entry_type {
+            EntryType::Normal => self.machine.apply(entry, &self.changes)?,
+            EntryType::ConfChange | EntryType::ConfChangeV2 => self.change_members(entry)?,
+        };
+        if may_end && Some(applied.revision) > self.last_revision {
+            self.end = before;
+            return Ok(ControlFlow::Break(()));
+        }
+        self.changes.overlay.extend(applied.ops);
+        let waiting = self.changes.overlay.active();
+        if waiting.ops() >= BATCH_ROWS || waiting.bytes() >= BATCH_BYTES {
+            self.commit()?;
+            self.sweep_if_due()?;
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Commits the rest. Returns the state, and the length of the database in bytes.
+    pub(super) fn finish(mut self) -> Result<(Outcome, u64), BackupError> {
+        let (ops, outcome) =
+            self.end.take().unwrap_or_else(|| (self.machine.meta_ops(), self.outcome()));
+        self.changes.overlay.extend(ops.into_iter().chain(self.first_compaction.take()));
+        self.commit()?;
+        Ok((outcome, self.changes.committed.0.len()))
+    }
+
+    fn outcome(&self) -> Outcome {
+        Outcome {
+            index: self.machine.consistent_index(),
+            revision: self.machine.store().current_revision(),
+            members: self.machine.membership().members.values().cloned().collect(),
+            alarms: self.machine.alarms(),
+        }
+    }
+
+    /// Applies a change of the members, with the result that raft gives it.
+    fn change_members(&mut self, entry: &Entry) -> Result<Applied, Fault> {
+        let decision = self.machine.check_conf_change(entry)?;
+        let mut changed = self.machine.conf_state().clone();
+        if let Some(change) =
+            decision.change.as_ref().filter(|it| it.change_type != ConfChangeType::UpdateNode)
+        {
+            for (ids, added_by) in [
+                (&mut changed.voters, ConfChangeType::AddNode),
+                (&mut changed.learners, ConfChangeType::AddLearnerNode),
+            ] {
+                ids.retain(|id| *id != change.node_id);
+                ids.extend((change.change_type == added_by).then_some(change.node_id));
+                ids.sort_unstable();
+            }
+        }
+        if changed.voters.is_empty() {
+            changed.clone_from(self.machine.conf_state());
+        }
+        self.machine.apply_conf_change(entry, decision, &changed)
+    }
+
+    fn commit(&mut self) -> Result<(), BackupError> {
+        let waiting = std::mem::take(&mut self.changes.overlay);
+        self.swept.1 += waiting.active().bytes() as u64;
+        self.file.commit(&waiting.active().to_first_batch())?;
+        self.changes.committed = Rows(self.file.view());
+        Ok(())
+    }
+
+    /// Deletes the rows of a compaction. What is left of that at the end, the server does at its start.
+    fn sweep_if_due(&mut self) -> Result<(), BackupError> {
+        let store = self.machine.store();
+        let (revision, keys) =
+            (store.current_revision(), store.key_count().try_into().unwrap_or(i64::MAX));
+        let is_due =
+            revision.0 - self.swept.0.0 >= SWEEP_REVISIONS.max(keys) || self.swept.1 >= SWEEP_BYTES;
+        let pending =
+            store.pending_compaction().filter(|_| is_due && self.first_compaction.is_none());
+        let Some(at) = pending else { return Ok(()) };
+        let mut from = Some(RevKey::default());
+        while let Some(start) = from.take() {
+            let mut rows = Vec::new();
+            let scanned =
+                self.changes.committed.scan(start, &mut |revision, is_tombstone, value| {
+                    if revision.main > at || rows.len() == BATCH_ROWS {
+                        from = Some(revision).filter(|revision| revision.main <= at);
+                        return ControlFlow::Break(());
+                    }
+                    // A slice would keep the whole value in memory.
+                    let key = mvcc::kv::key_of(value).map(|key| Bytes::copy_from_slice(&key));
+                    rows.extend(key.map(|key| (revision, is_tombstone, key)));
+                    ControlFlow::Continue(())
+                });
+            scanned.map_err(Fault::from)?;
+            self.changes.overlay.extend(self.machine.compact_step(&rows, at));
+            self.commit()?;
+        }
+        self.changes.overlay.extend(self.machine.compact_finish(at));
+        self.swept = (revision, 0);
+        Ok(())
+    }
+}
+
+impl History for Changes {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+        match self.overlay.get(Bucket::Key, &revision.to_live()) {
+            Some(change) => Ok(change.clone()),
+            None => self.committed.value(revision),
+        }
+    }
+
+    fn scan(
+        &self,
+        _: RevKey,
+        _: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+    ) -> Result<(), HistoryFault> {
+        Err(HistoryFault("no entry scans the history".to_owned()))
+    }
+}

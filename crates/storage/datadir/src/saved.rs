@@ -1,0 +1,73 @@
+//! Reads keys and their changes from a saved database.
+//!
+//! Never:      writes, or locks the file; keeps values in memory.
+
+use std::path::Path;
+
+use apply::{Fault, StampRows};
+use authors::{Selection, Series};
+use mvcc::Store;
+use mvcc::kv::Pair;
+use osdisk::OsDisk;
+use proto::etcdserverpb::RangeRequest;
+use proto::etch::{ChangesRequest, ChangesResponse, MomentResponse};
+use types::Revision;
+
+use crate::BackupError;
+use crate::rows::Rows;
+
+/// The v3 keys of a snapshot file, or of the database of a stopped member.
+pub struct Saved {
+    rows: Rows,
+    store: Store,
+}
+
+impl Saved {
+    /// Opens a file, and checks it against the checksum at its end, if it has one.
+    ///
+    /// # Errors
+    /// The file is missing, damaged, or no database.
+    pub fn open(path: &Path) -> Result<Self, BackupError> {
+        std::fs::metadata(path).map_err(BackupError::io("stat", path))?;
+        let rows = Rows::open(&OsDisk, path)?;
+        crate::snapshot_file::check_hash(&OsDisk, path)?;
+        Ok(Self { store: rows.store()?, rows })
+    }
+
+    /// Returns its newest revision.
+    #[must_use]
+    pub fn revision(&self) -> Revision {
+        self.store.current_revision()
+    }
+
+    /// Returns the pairs of a range, and whether the limit has left out more.
+    ///
+    /// # Errors
+    /// The file does not have the revision, or cannot be read.
+    pub fn range(&self, request: &RangeRequest) -> Result<(Vec<Pair>, bool), BackupError> {
+        let reply = self.store.range(request, &self.rows).map_err(Fault::from)?;
+        reply.map(|reply| (reply.kvs, reply.more)).map_err(BackupError::Revision)
+    }
+
+    /// Lists changes, as the method `Changes` of a member does.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn changes(&self, request: &ChangesRequest) -> Result<ChangesResponse, BackupError> {
+        let mut selection = Selection::new(request, self.revision());
+        while selection.step(&self.store, &|_| true) {}
+        Ok(selection.finish(&self.rows, &StampRows(&self.rows)).map_err(Fault::from)?)
+    }
+
+    /// Finds the revision at a time, as the method `Moment` of a member does.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn moment(&self, unix_ms: u64) -> Result<MomentResponse, BackupError> {
+        let [oldest, newest] = [self.store.compacted_revision(), self.revision()]
+            .map(|it| it.0.max(0).cast_unsigned());
+        let found =
+            authors::find_moment(&StampRows(&self.rows), Series::V3, (oldest..=newest, 1), unix_ms);
+        Ok(found.map_err(Fault::from)?)
+    }
+}

@@ -1,0 +1,82 @@
+//! The store of the archive. It refuses calls, loses answers, and is away at times.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use archive::{Store, StoreError};
+use bytes::Bytes;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+pub(crate) struct SimStore(Mutex<State>);
+
+struct State {
+    objects: BTreeMap<String, Bytes>,
+    rng: StdRng,
+    /// How many of a hundred calls fail.
+    failing: u32,
+}
+
+impl SimStore {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self(Mutex::new(State {
+            objects: BTreeMap::new(),
+            rng: StdRng::seed_from_u64(seed),
+            failing: 0,
+        }))
+    }
+
+    /// Lets so many of a hundred calls fail from now on. Returns the earlier number.
+    pub(crate) fn set_failing(&self, percent: u32) -> u32 {
+        std::mem::replace(&mut self.lock().failing, percent)
+    }
+
+    /// Makes a call. One that fails may have had its effect.
+    fn call<T>(
+        &self,
+        work: impl FnOnce(&mut BTreeMap<String, Bytes>) -> T,
+    ) -> Result<T, StoreError> {
+        let State { objects, rng, failing } = &mut *self.lock();
+        if *failing == 0 || !rng.random_ratio(*failing, 100) {
+            return Ok(work(objects));
+        }
+        if *failing < 100 && rng.random_bool(0.5) {
+            work(objects);
+        }
+        Err(StoreError("the store has failed".to_owned()))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Store for SimStore {
+    fn put(&self, name: &str, content: Bytes) -> Result<(), StoreError> {
+        // Bases that are left without their head should be common.
+        if name.contains("/head-") {
+            (0..4).try_for_each(|_| self.call(|_| ()))?;
+        }
+        self.call(|objects| drop(objects.insert(name.to_owned(), content)))
+    }
+
+    fn get(&self, name: &str, _: u64) -> Result<Bytes, StoreError> {
+        self.call(|objects| objects.get(name).cloned())?
+            .ok_or_else(|| StoreError(format!("{name} is missing")))
+    }
+
+    fn list(&self, folder: &str) -> Result<Vec<String>, StoreError> {
+        let folder = if folder.is_empty() { String::new() } else { format!("{folder}/") };
+        self.call(|objects| {
+            let below =
+                objects.range(folder.clone()..).map_while(|(name, _)| name.strip_prefix(&folder));
+            let mut names: Vec<&str> = below.filter_map(|rest| rest.split('/').next()).collect();
+            names.dedup();
+            names.into_iter().rev().map(str::to_owned).collect()
+        })
+    }
+
+    fn delete(&self, names: &[String]) -> Result<(), StoreError> {
+        names.iter().rev().try_for_each(|name| self.call(|objects| drop(objects.remove(name))))
+    }
+}
