@@ -20,6 +20,7 @@ mod config;
 mod connection;
 mod election;
 mod error;
+pub mod history;
 mod keep_alive;
 mod kv;
 mod lease;

@@ -10,6 +10,7 @@
 
 mod advice;
 mod alarm;
+mod archive_status;
 mod auth;
 mod check;
 mod compaction;
@@ -17,17 +18,21 @@ mod defrag;
 mod del;
 mod downgrade;
 mod du;
+mod each_member;
 mod elect;
 mod endpoint;
 mod get;
+mod history;
 mod lease;
 mod lock;
 mod make_mirror;
 mod member;
 mod move_leader;
 mod number;
+mod past;
 mod put;
 mod range;
+mod revert;
 mod role;
 mod service;
 pub(crate) mod session;
@@ -35,6 +40,7 @@ mod show;
 mod snapshot;
 mod stored;
 pub(crate) mod template;
+mod top;
 mod txn;
 mod user;
 mod version;
@@ -124,14 +130,18 @@ pub(crate) static PROGRAM: Program = Program {
         del::COMMAND.in_section(KEYS),
         txn::COMMAND.in_section(KEYS),
         watch::COMMAND.in_section(KEYS),
+        history::COMMAND.in_section(KEYS),
+        revert::COMMAND.in_section(KEYS),
         du::COMMAND.in_section(KEYS),
         compaction::COMMAND.in_section(KEYS),
         lease::COMMAND.in_section(KEYS),
         member::COMMAND.in_section(CLUSTER),
         endpoint::COMMAND.in_section(CLUSTER),
+        top::COMMAND.in_section(CLUSTER),
         alarm::COMMAND.in_section(CLUSTER),
         defrag::COMMAND.in_section(CLUSTER),
         snapshot::COMMAND.in_section(CLUSTER),
+        archive_status::COMMAND.in_section(CLUSTER),
         move_leader::COMMAND.in_section(CLUSTER),
         downgrade::COMMAND.in_section(CLUSTER),
         service::COMMAND.in_section(SERVICES),

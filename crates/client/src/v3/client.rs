@@ -65,6 +65,8 @@ pub struct Client {
     time_limit: Option<Duration>,
     response_max_bytes: usize,
     reporter: Option<Reporter>,
+    /// Sent with each request.
+    pub(super) metadata: Option<(&'static str, Arc<str>)>,
 }
 
 struct Shared {
@@ -81,7 +83,14 @@ impl Client {
         let members = Arc::new(Members::new(&config)?);
         let response_max_bytes = config.response_max_bytes;
         let shared = Arc::new(Shared { login: Login::new(config.user.as_ref()), config });
-        Ok(Self { shared, members, time_limit: None, response_max_bytes, reporter: None })
+        Ok(Self {
+            shared,
+            members,
+            time_limit: None,
+            response_max_bytes,
+            reporter: None,
+            metadata: None,
+        })
     }
 
     /// Returns a client whose calls end with [`Error::DeadlineExceeded`] after this time. Streams have no limit.
@@ -102,6 +111,10 @@ impl Client {
     #[must_use]
     pub fn with_outage_report(&self, report: impl Fn(&Error) + Send + Sync + 'static) -> Self {
         Self { reporter: Some(Arc::new(report)), ..self.clone() }
+    }
+
+    pub(super) fn with_metadata(&self, name: &'static str, value: String) -> Self {
+        Self { metadata: Some((name, value.into())), ..self.clone() }
     }
 
     /// Returns a client that asks only one of its endpoints.

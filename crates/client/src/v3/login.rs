@@ -89,7 +89,7 @@ impl Client {
         let mut renewals = 0;
         loop {
             let token = self.token(member).await?;
-            let outcome = send(metadata(token.as_deref())?).await;
+            let outcome = send(self.metadata(token.as_deref())?).await;
             let is_refused = outcome.as_ref().map_or_else(Error::asks_for_token, &is_refusal);
             if !is_refused || !self.has_password() || renewals == RENEWALS_MAX {
                 return outcome;
@@ -131,16 +131,17 @@ impl Client {
             Err(status) => Err(status.into()),
         }
     }
-}
 
-fn metadata(token: Option<&str>) -> Result<MetadataMap, Status> {
-    let mut metadata = MetadataMap::new();
-    if let Some(token) = token {
-        let token = MetadataValue::try_from(token)
-            .map_err(|_| Status::invalid_argument("the token is no header value"))?;
-        metadata.insert("token", token);
+    fn metadata(&self, token: Option<&str>) -> Result<MetadataMap, Status> {
+        let mut metadata = MetadataMap::new();
+        let own = self.metadata.as_ref().map(|(name, value)| (*name, &**value));
+        for (name, value) in token.map(|token| ("token", token)).into_iter().chain(own) {
+            let value = MetadataValue::try_from(value)
+                .map_err(|_| Status::invalid_argument(format!("the {name} is no header value")))?;
+            metadata.insert(name, value);
+        }
+        Ok(metadata)
     }
-    Ok(metadata)
 }
 
 fn is_without_auth(status: &Status) -> bool {

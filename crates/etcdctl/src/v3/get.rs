@@ -5,12 +5,13 @@
 use std::ffi::OsStr;
 use std::io::IsTerminal as _;
 
-use cli::{Call, Command, Flag, Kind, Stop, escape, escape_lines, print, print_bytes};
+use cli::{Call, Clock, Command, Flag, Kind, Stop, escape, escape_lines, print, print_bytes};
 use client::v3::RangeResponse;
 use client::v3::etcdserverpb::RangeRequest;
 use client::v3::etcdserverpb::range_request::{SortOrder, SortTarget};
 use client::v3::mvccpb::KeyValue;
 
+use super::past::{self, Source};
 use super::range::{self, Range};
 use super::session::{self, BAD_ARGUMENTS, BAD_FEATURE, Session, failed};
 use super::show::{self, line};
@@ -33,6 +34,11 @@ const FLAGS: &[Flag] = &[
     range::PREFIX,
     range::FROM_KEY,
     Flag::number(&["rev"], "read the keys at this revision"),
+    Flag::new(
+        &["at"],
+        Kind::Text,
+        "read the keys as they were at this time, such as '10 minutes ago'",
+    ),
     Flag::new(&["keys-only"], Kind::Switch, "print keys without their values"),
     Flag::new(&["count-only"], Kind::Switch, "only count the keys"),
     Flag::new(&["print-value-only"], Kind::Switch, "print values without their keys"),
@@ -51,7 +57,11 @@ pub(crate) const COMMAND: Command =
         );
 
 fn run(call: &Call) -> Result<(), Stop> {
-    let request = request(call)?;
+    let (mut request, clock) = (request(call)?, Clock::local());
+    let at = past::time(call, "at", &clock)?;
+    if at.is_some() && call.flags.is_given("rev") {
+        return Err(Stop::error(BAD_ARGUMENTS, "--at cannot be combined with --rev"));
+    }
     session::run(call, async |session: Session| {
         let kind = session.format.kind;
         if request.count_only && kind != show::Kind::Fields {
@@ -68,6 +78,10 @@ fn run(call: &Call) -> Result<(), Stop> {
         }
         if !text.is_empty() && session.call.flags.is("stream") {
             return Err(Stop::error(BAD_ARGUMENTS, "--search cannot be combined with --stream"));
+        }
+        if let Some(at) = at {
+            request.revision =
+                Source::Cluster(session.client.clone()).revision_at(at, &clock).await?;
         }
         if text.is_empty() {
             let answer = if session.call.flags.is("stream") {

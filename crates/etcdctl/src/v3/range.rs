@@ -34,14 +34,18 @@ impl Range {
                 "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
             );
         }
-        let key = call.bytes(0).to_vec();
-        let end = match (is_prefix, is_from) {
-            (true, _) => prefix_end(&key),
-            (_, true) => vec![0],
-            _ => call.bytes(1).to_vec(),
-        };
+        let key = call.bytes(0);
+        Ok(match (is_prefix, is_from) {
+            (true, _) => Self::with_prefix(key),
+            (_, true) => Self { end: vec![0], ..Self::with_prefix(key) },
+            _ => Self { key: key.to_vec(), end: call.bytes(1).to_vec() },
+        })
+    }
+
+    /// Returns the range of all keys with a prefix.
+    pub(super) fn with_prefix(prefix: &[u8]) -> Self {
         // Keys cannot be empty, so the lowest possible key is a single zero byte.
-        let key = if key.is_empty() && (is_prefix || is_from) { vec![0] } else { key };
-        Ok(Self { key, end })
+        let key = if prefix.is_empty() { vec![0] } else { prefix.to_vec() };
+        Self { key, end: prefix_end(prefix) }
     }
 }

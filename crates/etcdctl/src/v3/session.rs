@@ -23,7 +23,7 @@ pub(crate) const BAD_CONNECTION: i32 = 2;
 pub(crate) const BAD_INPUT: i32 = 3;
 /// Exit code for an invalid value of a flag.
 pub(crate) const BAD_FEATURE: i32 = 4;
-/// Exit code if the server ends a watch, or if a snapshot cannot be saved.
+/// Exit code if the server ends a watch, if a snapshot cannot be saved, or after a signal.
 pub(crate) const INTERRUPTED: i32 = 5;
 /// Exit code for wrong arguments.
 pub(crate) const BAD_ARGUMENTS: i32 = 128;
@@ -350,6 +350,18 @@ pub(crate) fn interrupted() -> Result<Interrupted, Stop> {
         }
     });
     Ok(Interrupted(receiver))
+}
+
+/// Runs `work`, and drops it at SIGINT or SIGTERM, so that it can clean up and the command can say
+/// how far it has come.
+pub(crate) async fn until_interrupted<T>(
+    work: impl Future<Output = Result<T, Stop>>,
+) -> Result<T, Stop> {
+    let mut signals = interrupted()?;
+    tokio::select! {
+        outcome = work => outcome,
+        _ = signals.wait() => Err(Stop::error(INTERRUPTED, "interrupted")),
+    }
 }
 
 impl Interrupted {

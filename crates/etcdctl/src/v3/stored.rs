@@ -9,5 +9,5 @@ mod yaml;
 
 pub(super) use pages::Pages;
 pub(super) use search::{SEARCH, search};
-pub(super) use table::table;
+pub(super) use table::{glimpse, table};
 pub(super) use yaml::yaml;

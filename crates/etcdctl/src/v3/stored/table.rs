@@ -56,6 +56,18 @@ fn object(value: &[u8]) -> Option<(String, String)> {
     matches!(object, Value::Map(_)).then(|| (kind, namespace + &name))
 }
 
+/// Returns the first characters of a value that has `size` bytes, or that size if it is no text.
+pub(in crate::v3) fn glimpse(start: &[u8], size: u64) -> String {
+    let start = &start[..start.len().min(4 * VALUE_CHARS + 4)];
+    let is_text = !start.contains(&0)
+        && str::from_utf8(start).err().is_none_or(|error| error.error_len().is_none());
+    match size {
+        0 => "(empty)".to_owned(),
+        _ if is_text => short(start),
+        _ => format!("({})", cli::human_size(size)),
+    }
+}
+
 fn short(value: &[u8]) -> String {
     // A character has at most four bytes in UTF-8, so the shown characters are within these first
     // bytes.

@@ -1,0 +1,90 @@
+//! Authors of changes, the state of the archive, and who is busy. Only etch's own servers have these.
+//!
+//! Source:     history-api.md.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use tonic::Code;
+
+use super::client::{Client, Repeat};
+use super::config::User;
+use super::error::Error;
+
+pub use proto::etch::{
+    ArchiveStatusRequest, ArchiveStatusResponse, Change, ChangesRequest, ChangesResponse,
+    MomentRequest, MomentResponse, Place, TopRequest, TopResponse, Usage,
+};
+
+impl Client {
+    /// Lists changes with their times and authors, newest first. Returns `None` if no endpoint is etch.
+    ///
+    /// # Errors
+    /// Fails if the cluster refuses the request, or if no member answers in time.
+    pub async fn changes(&self, request: ChangesRequest) -> Result<Option<ChangesResponse>, Error> {
+        self.for_store(request.v2).call_etch("/etch.History/Changes", request).await
+    }
+
+    /// Finds the revision that was current at a time. Returns `None` if no endpoint is etch.
+    ///
+    /// # Errors
+    /// As for [`Self::changes`].
+    pub async fn moment(&self, request: MomentRequest) -> Result<Option<MomentResponse>, Error> {
+        self.for_store(request.v2).call_etch("/etch.History/Moment", request).await
+    }
+
+    /// Asks one member how far it has come with the archive. Returns `None` if no endpoint is etch.
+    ///
+    /// # Errors
+    /// As for [`Self::changes`].
+    pub async fn archive_status(&self) -> Result<Option<ArchiveStatusResponse>, Error> {
+        self.call_etch("/etch.Archive/Status", ArchiveStatusRequest {}).await
+    }
+
+    /// Has one member count its requests for a while, which the time limit must allow for. Returns
+    /// `None` if no endpoint is etch.
+    ///
+    /// # Errors
+    /// As for [`Self::changes`].
+    pub async fn top(&self, request: TopRequest) -> Result<Option<TopResponse>, Error> {
+        self.call_etch("/etch.Load/Top", request).await
+    }
+
+    /// Returns a client whose writes are recorded with the cause `revert`.
+    #[must_use]
+    pub fn reverting(&self) -> Self {
+        self.with_metadata("etch-cause", "revert".to_owned())
+    }
+
+    /// The v2 tree has its own users, who send their password with each request.
+    fn for_store(&self, is_v2: bool) -> Self {
+        match self.user() {
+            Some(User::Password { name, password }) if is_v2 => {
+                let login = BASE64.encode(format!("{name}:{password}"));
+                self.with_metadata("authorization", format!("Basic {login}"))
+            }
+            _ => self.clone(),
+        }
+    }
+
+    /// Sends a request that only reads. If the member does not know it, asks each of the others.
+    async fn call_etch<A: prost::Message + Default>(
+        &self,
+        path: &'static str,
+        request: impl prost::Message + Clone,
+    ) -> Result<Option<A>, Error> {
+        let is_unknown = |error: &Error| error.code() == Some(Code::Unimplemented);
+        match self.call(path, Repeat::Freely, request.clone()).await {
+            Err(error) if is_unknown(&error) => {}
+            answer => return answer.map(Some),
+        }
+        let mut outcome = Ok(None);
+        for endpoint in self.endpoints() {
+            match self.only(&endpoint).call(path, Repeat::Freely, request.clone()).await {
+                Ok(answer) => return Ok(Some(answer)),
+                Err(error) if is_unknown(&error) => {}
+                Err(error) => outcome = Err(error),
+            }
+        }
+        outcome
+    }
+}

@@ -1,0 +1,148 @@
+//! `archive status`: says up to when the data is safe in the archive.
+//!
+//! Source:     docs/guides/backup.md.
+
+use cli::{Call, Clock, Command, Stop};
+use client::v3::history::ArchiveStatusResponse;
+use gojson::Object;
+
+use super::each_member::{Answers, EachMember};
+use super::session::{self, BAD_ARGUMENTS, FAILED, Session};
+use super::show::Show;
+
+/// An archive that is further behind than this many milliseconds is not healthy. That of an idle
+/// cluster advances every 10 s.
+const BEHIND_MAX_MS: i64 = 60_000;
+
+const STATUS: Command = Command::new("status", "", "say up to when the data is safe in the archive", &[], run).with_details(
+    "Asks all members. Exits with 1 if none writes an archive, or if that is more than a minute behind.\n\
+     `etcdutl archive` lists, verifies and restores what the archive has.",
+);
+
+pub(crate) const COMMAND: Command =
+    Command::group("archive", "show the state of the continuous backup", &[STATUS])
+        .with_full_name();
+
+fn run(call: &Call) -> Result<(), Stop> {
+    if !call.arguments.is_empty() {
+        return Err(Stop::error(BAD_ARGUMENTS, "archive status takes no arguments"));
+    }
+    session::run(call, async |session: Session| {
+        let answers = EachMember::find(&session)
+            .await?
+            .ask(async |client| client.archive_status().await)
+            .await;
+        let status = Status::of(&answers)?;
+        session.show(&status)?;
+        match status.behind_ms() {
+            Some(..=BEHIND_MAX_MS) => Ok(()),
+            Some(_) => Err(Stop::error(FAILED, "the archive is more than a minute behind")),
+            None => Err(Stop::error(
+                FAILED,
+                "no member knows of anything that the archive can restore yet",
+            )),
+        }
+    })
+}
+
+struct Status<'a> {
+    /// The answer of the member that knows of the latest safe time.
+    newest: &'a ArchiveStatusResponse,
+    writer: Option<(&'a str, &'a ArchiveStatusResponse)>,
+    problems: Vec<String>,
+    clock: Clock,
+}
+
+impl<'a> Status<'a> {
+    fn of(answers: &'a Answers<ArchiveStatusResponse>) -> Result<Self, Stop> {
+        let known = answers
+            .iter()
+            .filter_map(|(name, answer)| Some((name.as_str(), answer.as_ref().ok()?)));
+        let archiving = known.filter(|(_, answer)| !answer.url.is_empty());
+        let newest = archiving
+            .clone()
+            .map(|(_, answer)| answer)
+            .max_by_key(|it| (it.safe_unix_ms, it.is_writer));
+        let problem =
+            |(name, answer): &(String, Result<ArchiveStatusResponse, String>)| match answer {
+                Err(why) => Some(format!("{name}: {why}")),
+                Ok(answer) if answer.url.is_empty() => {
+                    Some(format!("{name}: it has no --archive-url"))
+                }
+                Ok(answer) if !answer.error.is_empty() => Some(format!("{name}: {}", answer.error)),
+                Ok(answer) => newest
+                    .filter(|it| it.url != answer.url)
+                    .map(|_| format!("{name}: it has another URL, {}", answer.url)),
+            };
+        let problems: Vec<String> = answers.iter().filter_map(problem).collect();
+        let Some(newest) = newest else {
+            return Err(
+                Stop::error(FAILED, "no member is known to write an archive").with_hints(problems)
+            );
+        };
+        let writer = archiving
+            .filter(|(_, answer)| answer.is_writer)
+            .max_by_key(|(_, answer)| answer.safe_unix_ms);
+        Ok(Self { newest, writer, problems, clock: Clock::local() })
+    }
+
+    fn behind_ms(&self) -> Option<i64> {
+        (self.newest.safe_unix_ms > 0)
+            .then(|| (self.newest.unix_ms - self.newest.safe_unix_ms).max(0))
+    }
+
+    fn time(&self, unix_ms: i64) -> Option<String> {
+        (unix_ms > 0).then(|| self.clock.show(unix_ms))
+    }
+}
+
+impl Show for Status<'_> {
+    fn simple(&self, _: bool) -> Vec<u8> {
+        let ArchiveStatusResponse { url, safe_unix_ms, safe_revision, revision, .. } = self.newest;
+        let safe = self.time(*safe_unix_ms).zip(self.behind_ms()).map(|(time, behind)| {
+            format!(
+                "{time} ({}.{} s ago), revision {safe_revision} of {revision}",
+                behind / 1_000,
+                behind % 1_000 / 100
+            )
+        });
+        let writer = self.writer.map(|(name, _)| name.to_owned());
+        let history =
+            self.writer.map(|(_, answer)| answer.history.clone()).filter(|it| !it.is_empty());
+        let base = self.writer.and_then(|(_, answer)| self.time(answer.base_unix_ms));
+        let lines = [
+            ("archive", Some(url.clone())),
+            ("safe until", safe),
+            ("writer", writer),
+            ("history", history),
+            ("newest base", base),
+        ];
+        let lines = lines
+            .into_iter()
+            .chain(self.problems.iter().map(|problem| ("problem", Some(problem.clone()))));
+        let line = |(name, text): (&str, Option<String>)| {
+            format!("{name:12} {}\n", cli::escape(text.as_deref().unwrap_or("none").as_bytes()))
+        };
+        lines.map(line).collect::<String>().into()
+    }
+
+    fn json(&self, _: bool) -> String {
+        let mut out = String::new();
+        let mut object = Object::open(&mut out);
+        object.string("url", &self.newest.url);
+        if let Some((time, behind_ms)) = self.time(self.newest.safe_unix_ms).zip(self.behind_ms()) {
+            object.string("safe_until", &time);
+            object.signed("behind_ms", behind_ms);
+            object.signed("safe_revision", self.newest.safe_revision);
+        }
+        object.signed("revision", self.newest.revision);
+        if let Some((name, answer)) = self.writer {
+            object.string("writer", name);
+            object.string("history", &answer.history);
+            self.time(answer.base_unix_ms).inspect(|time| object.string("newest_base", time));
+        }
+        object.strings("problems", &self.problems);
+        object.finish();
+        out
+    }
+}

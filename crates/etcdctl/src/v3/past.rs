@@ -1,0 +1,196 @@
+//! Where earlier states and changes are read: in the cluster, in a snapshot file, or in an archive.
+//!
+//! Source:     docs/guides/backup.md.
+
+mod scratch;
+
+use std::path::Path;
+
+use archive::Target;
+use cli::{Call, Clock, Flag, Kind, Stop, note};
+use client::v3::etcdserverpb::RangeRequest;
+use client::v3::history::{ChangesRequest, ChangesResponse, MomentRequest, MomentResponse};
+use client::v3::mvccpb::KeyValue;
+use client::v3::{Client, Error};
+use datadir::Saved;
+use datadir::from_archive::Compacted;
+use offline::archive::Archive;
+use prost::Message as _;
+
+use super::session::{BAD_ARGUMENTS, FAILED, failed};
+use super::stored::Pages;
+pub(super) use scratch::Scratch;
+
+/// The flag that names a source other than the cluster.
+pub(super) const FROM: Flag = Flag::new(
+    &["from"],
+    Kind::Path,
+    "read from this archive (file:///DIR, s3://BUCKET/PREFIX) or snapshot file",
+);
+
+/// Number of keys that are read from a file at a time. Each may have some megabytes.
+const FILE_PAGE_KEYS: i64 = 64;
+const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
+const FROM_HINT: &str = "--from names an archive or a snapshot file that reaches further back";
+
+/// Something that knows the past.
+pub(super) enum Source {
+    Cluster(Client),
+    File(Box<Saved>),
+}
+
+/// The keys of a range at one revision, in pages.
+pub(super) enum Keys<'a> {
+    Cluster(Pages),
+    /// Has the request for the next page.
+    File(&'a Saved, Option<RangeRequest>),
+}
+
+/// Parses the time in a flag into milliseconds since the Unix epoch; `None` if it is not given.
+pub(super) fn time(call: &Call, name: &str, clock: &Clock) -> Result<Option<i64>, Stop> {
+    let parsed = call.flags.is_given(name).then(|| clock.parse(&call.flags.string(name)));
+    parsed.transpose().map_err(|why| Stop::error(BAD_ARGUMENTS, format!("--{name}: {why}")))
+}
+
+/// Whether `--from` names an archive.
+pub(super) fn is_archive(call: &Call) -> bool {
+    call.flags.string("from").contains("://")
+}
+
+impl Source {
+    /// Opens what `--from` names, if anything. An archive is restored into a temporary file, which
+    /// ends with the state `wanted`.
+    pub(super) async fn open(
+        call: &Call,
+        wanted: (Target, Compacted),
+    ) -> Result<Option<Self>, Stop> {
+        if !call.flags.is_given("from") {
+            return Ok(None);
+        }
+        let open = |path: &Path| Saved::open(path).map_err(|error| Stop::error(FAILED, error));
+        if !is_archive(call) {
+            let path = Path::new(call.flags.text("from").unwrap_or_default());
+            let hint = "--from takes a snapshot file, file:///DIR or s3://BUCKET/PREFIX";
+            return Ok(Some(Self::File(Box::new(
+                open(path).map_err(|stop| stop.with_hint(hint))?,
+            ))));
+        }
+        let (scratch, flags) = (Scratch::new()?, call.flags.clone());
+        let path = scratch.path("restored.db");
+        let restored = tokio::task::spawn_blocking(move || {
+            Archive::open(&flags.string("from"), &flags)?.restore(wanted.0, wanted.1, &path)?;
+            open(&path)
+        });
+        let saved = restored.await.map_err(|error| Stop::error(FAILED, error))??;
+        Ok(Some(Self::File(Box::new(saved))))
+    }
+
+    /// Lists changes, newest first.
+    pub(super) async fn changes(&self, request: ChangesRequest) -> Result<ChangesResponse, Stop> {
+        match self {
+            Self::Cluster(client) => {
+                client.changes(request).await.map_err(failed)?.ok_or_else(not_etch)
+            }
+            Self::File(saved) => {
+                saved.changes(&request).map_err(|error| Stop::error(FAILED, error))
+            }
+        }
+    }
+
+    /// Finds what was current at a time, and warns if the clocks of the members disagree there.
+    pub(super) async fn moment(&self, unix_ms: i64, v2: bool) -> Result<MomentResponse, Stop> {
+        let found = match self {
+            Self::Cluster(client) => client
+                .moment(MomentRequest { unix_ms, v2 })
+                .await
+                .map_err(failed)?
+                .ok_or_else(not_etch)?,
+            Self::File(saved) => {
+                saved.moment(unix_ms.cast_unsigned()).map_err(|error| Stop::error(FAILED, error))?
+            }
+        };
+        if found.disordered > 0 {
+            let count = found.disordered;
+            note(&format!(
+                "warning: the times of {count} changes contradict their order; check the clocks of the members"
+            ));
+        }
+        Ok(found)
+    }
+
+    /// Returns the revision that was current at a time, and says which it is.
+    pub(super) async fn revision_at(&self, unix_ms: i64, clock: &Clock) -> Result<i64, Stop> {
+        let (found, time) = (self.moment(unix_ms, false).await?, clock.show(unix_ms));
+        if found.revision == 0 {
+            let why = match found.oldest_unix_ms {
+                0 => "no revision has a time; Go's etcd and --record-authors=false record none"
+                    .to_owned(),
+                oldest => format!("the oldest time that is known is {}", clock.show(oldest)),
+            };
+            let stop =
+                Stop::error(FAILED, format!("the revision at {time} is not known")).with_hint(&why);
+            return Err(stop.with_hint("an archive reaches further back, with `revert --from` and `etcdutl archive restore`"));
+        }
+        let written =
+            (found.unix_ms > 0).then(|| format!(", written at {}", clock.show(found.unix_ms)));
+        note(&format!("at {time}: revision {}{}", found.revision, written.unwrap_or_default()));
+        if found.unknown > 0 {
+            note(&format!(
+                "warning: the next {} revisions have no time, and may be older",
+                found.unknown
+            ));
+        }
+        Ok(found.revision)
+    }
+
+    /// Reads a range.
+    pub(super) fn keys(&self, range: RangeRequest) -> Keys<'_> {
+        match self {
+            Self::Cluster(client) => Keys::Cluster(Pages::new(client.clone(), range)),
+            Self::File(saved) => {
+                Keys::File(saved, Some(RangeRequest { limit: FILE_PAGE_KEYS, ..range }))
+            }
+        }
+    }
+}
+
+impl Keys<'_> {
+    /// Returns the next page; `None` after the last one.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Stop> {
+        let (saved, next) = match self {
+            Self::Cluster(pages) => {
+                return Ok(pages.next().await.map_err(unread)?.map(|page| page.kvs));
+            }
+            Self::File(saved, next) => (saved, next),
+        };
+        let Some(request) = next.take() else { return Ok(None) };
+        let (pairs, has_more) = saved.range(&request).map_err(|error| {
+            Stop::error(FAILED, error)
+                .with_hint(&format!("the file ends with revision {}", saved.revision()))
+        })?;
+        let pairs =
+            pairs.iter().map(|pair| KeyValue::decode(&pair[..])).collect::<Result<Vec<_>, _>>();
+        let pairs =
+            pairs.map_err(|error| Stop::error(FAILED, format!("the file is damaged: {error}")))?;
+        let last = pairs.last().filter(|_| has_more);
+        *next =
+            last.map(|last| RangeRequest { key: [&last.key[..], &[0]].concat().into(), ..request });
+        Ok(Some(pairs))
+    }
+}
+
+/// Whether a read has failed because its revision is gone.
+pub(super) fn is_compacted(stop: &Stop) -> bool {
+    stop.text().contains(COMPACTED)
+}
+
+fn unread(error: Error) -> Stop {
+    let hint = error.is_text(COMPACTED).then(|| FROM_HINT.to_owned());
+    failed(error).with_hints(hint)
+}
+
+fn not_etch() -> Stop {
+    Stop::error(FAILED, "no endpoint records the times and authors of changes").with_hint(
+        "only etch 0.3 and later does; name such a member with --endpoints, or go by revisions",
+    )
+}

@@ -1,0 +1,176 @@
+//! Compares the earlier state of a range with the present one.
+//!
+//! Never:      keeps more than a page of either in memory. The steps wait in a temporary file.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, VecDeque};
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read as _, Seek as _, Write as _};
+
+use bytes::Bytes;
+use cli::Stop;
+use client::v3::Client;
+use client::v3::etcdserverpb::LeaseTimeToLiveRequest;
+use client::v3::mvccpb::KeyValue;
+use prost::Message as _;
+
+use crate::v3::past::{Keys, Scratch};
+use crate::v3::session::failed;
+
+/// Limit for the leases whose state is remembered.
+const LEASES_MAX: usize = 100_000;
+
+/// What one key needs.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Step {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(super) key: Bytes,
+    /// The value to write; `None` to delete the key.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub(super) value: Option<Bytes>,
+    #[prost(int64, tag = "3")]
+    pub(super) lease: i64,
+    /// The revision of the key's last change when the plan was made; 0 if it did not exist.
+    #[prost(int64, tag = "4")]
+    pub(super) seen: i64,
+    /// Such a step is only shown: without its lease, the key would live forever.
+    #[prost(bool, tag = "5")]
+    pub(super) is_lease_gone: bool,
+}
+
+/// The steps, in the order of their keys.
+pub(super) struct Plan {
+    file: BufReader<File>,
+    left: u64,
+}
+
+/// Gets each step, and the value that its key has now.
+type Visit<'a> = &'a mut dyn FnMut(&Step, Option<&[u8]>) -> Result<(), Stop>;
+
+impl Plan {
+    /// Makes the plan that leads from the second keys back to the first.
+    pub(super) async fn make(
+        keys: [Keys<'_>; 2],
+        leases: &mut Leases,
+        visit: Visit<'_>,
+    ) -> Result<Self, Stop> {
+        let unusable = |error: io::Error| Scratch::failure(&error);
+        let file = File::create_new(Scratch::new()?.path("plan")).map_err(unusable)?;
+        let (mut file, mut left) = (BufWriter::new(file), 0);
+        let [mut old, mut present] = keys.map(|keys| Cursor { keys, page: VecDeque::new() });
+        loop {
+            let order = match (old.key().await?, present.key().await?) {
+                (None, None) => break,
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+                (Some(old), Some(present)) => old.cmp(present),
+            };
+            let before = order.is_le().then(|| old.page.pop_front()).flatten();
+            let now = order.is_ge().then(|| present.page.pop_front()).flatten();
+            let Some(step) = step(before, now.as_ref(), leases).await? else { continue };
+            visit(&step, now.as_ref().map(|pair| &pair.value[..]))?;
+            if !step.is_lease_gone {
+                let bytes = step.encode_to_vec();
+                file.write_all(&bytes.len().to_le_bytes())
+                    .and_then(|()| file.write_all(&bytes))
+                    .map_err(unusable)?;
+                left += 1;
+            }
+        }
+        let mut file = file.into_inner().map_err(|error| unusable(error.into_error()))?;
+        file.rewind().map_err(unusable)?;
+        Ok(Self { file: BufReader::new(file), left })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.left == 0
+    }
+
+    /// Returns the number of steps that were not taken out yet.
+    pub(super) fn left(&self) -> u64 {
+        self.left
+    }
+
+    /// Takes out the next step.
+    pub(super) fn take(&mut self) -> Result<Option<Step>, Stop> {
+        let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
+        let mut read = || {
+            let mut length = 0_usize.to_le_bytes();
+            self.file.read_exact(&mut length)?;
+            let mut bytes = vec![0; usize::from_le_bytes(length)];
+            self.file.read_exact(&mut bytes)?;
+            Ok(Step::decode(Bytes::from(bytes))?)
+        };
+        let step = read().map_err(|error: io::Error| Scratch::failure(&error))?;
+        self.left = left;
+        Ok(Some(step))
+    }
+}
+
+async fn step(
+    before: Option<KeyValue>,
+    now: Option<&KeyValue>,
+    leases: &mut Leases,
+) -> Result<Option<Step>, Stop> {
+    let seen = now.map_or(0, |now| now.mod_revision);
+    let Some(KeyValue { key, value, lease, .. }) = before else {
+        return Ok(now.map(|now| Step { key: now.key.clone(), seen, ..Step::default() }));
+    };
+    let same = now.filter(|now| now.value == value);
+    if same.is_some_and(|now| now.lease == lease) {
+        return Ok(None);
+    }
+    // A client that has written the same value with a new lease has restored the key itself.
+    let is_lease_gone = leases.is_gone(lease).await?;
+    Ok((same.is_none() || !is_lease_gone).then_some(Step {
+        key,
+        value: Some(value),
+        lease,
+        seen,
+        is_lease_gone,
+    }))
+}
+
+struct Cursor<'a> {
+    keys: Keys<'a>,
+    page: VecDeque<KeyValue>,
+}
+
+impl Cursor<'_> {
+    /// Returns the next key, which stays the first of the page.
+    async fn key(&mut self) -> Result<Option<&Bytes>, Stop> {
+        while self.page.is_empty()
+            && let Some(page) = self.keys.next().await?
+        {
+            self.page = page.into();
+        }
+        Ok(self.page.front().map(|pair| &pair.key))
+    }
+}
+
+/// Knows which leases the cluster has.
+pub(super) struct Leases {
+    client: Client,
+    gone: BTreeMap<i64, bool>,
+}
+
+impl Leases {
+    pub(super) fn new(client: &Client) -> Self {
+        Self { client: client.clone(), gone: BTreeMap::new() }
+    }
+
+    /// Whether a key with this lease cannot be written. 0 stands for no lease.
+    pub(super) async fn is_gone(&mut self, id: i64) -> Result<bool, Stop> {
+        if id == 0 || self.gone.contains_key(&id) {
+            return Ok(self.gone.get(&id) == Some(&true));
+        }
+        let answer =
+            self.client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await;
+        let is_gone = answer.map_err(failed)?.ttl < 0;
+        if self.gone.len() >= LEASES_MAX {
+            self.gone.clear();
+        }
+        self.gone.insert(id, is_gone);
+        Ok(is_gone)
+    }
+}

@@ -1,0 +1,75 @@
+//! Prints a plan while it is made.
+
+use cli::{Stop, escape, print};
+use gojson::{Object, replace_broken};
+
+use super::Revisions;
+use super::plan::Step;
+use crate::v3::session::BAD_FEATURE;
+use crate::v3::show::{Format, Kind};
+use crate::v3::stored::glimpse;
+
+const ACTIONS: [&str; 4] = ["create", "change", "delete", "skip"];
+const JSON_START: &str = r#"{"keys":["#;
+
+pub(super) struct Preview {
+    is_json: bool,
+    /// The number of keys for each of [`ACTIONS`].
+    counts: [u64; 4],
+}
+
+impl Preview {
+    pub(super) fn new(format: Format) -> Result<Self, Stop> {
+        if !matches!(format.kind, Kind::Simple | Kind::Json) {
+            return Err(Stop::error(
+                BAD_FEATURE,
+                "revert has only the output formats simple and json",
+            ));
+        }
+        Ok(Self { is_json: format.kind == Kind::Json, counts: [0; 4] })
+    }
+
+    /// Prints a step, given the value that its key has now.
+    pub(super) fn add(&mut self, step: &Step, current: Option<&[u8]>) -> Result<(), Stop> {
+        let show = |value: &[u8]| glimpse(value, value.len() as u64);
+        let (action, detail) = match (current, step.value.as_deref()) {
+            _ if step.is_lease_gone => (3, format!("its lease {:x} is gone", step.lease)),
+            (None, value) => (0, show(value.unwrap_or_default())),
+            (Some(current), Some(value)) if current == value => {
+                (1, "gets its earlier lease".to_owned())
+            }
+            (Some(current), Some(value)) => (1, format!("{} -> {}", show(current), show(value))),
+            (Some(current), None) => (2, show(current)),
+        };
+        let is_first = self.counts == [0; 4];
+        self.counts[action] += 1;
+        if !self.is_json {
+            return print(&format!("{:6}  {}  {detail}\n", ACTIONS[action], escape(&step.key)));
+        }
+        let mut out = if is_first { JSON_START } else { "," }.to_owned();
+        let mut object = Object::open(&mut out);
+        object.string("action", ACTIONS[action]);
+        object.string("key", &replace_broken(&step.key));
+        if step.lease != 0 {
+            object.signed("lease", step.lease);
+        }
+        object.finish();
+        print(&out)
+    }
+
+    pub(super) fn finish(self, Revisions { old, looked }: Revisions) -> Result<(), Stop> {
+        let [created, changed, deleted, skipped] = self.counts;
+        if self.is_json {
+            let start = if self.counts == [0; 4] { JSON_START } else { "" };
+            return print(&format!("{start}],\"to_revision\":{old},\"looked_at\":{looked}}}\n"));
+        }
+        let skipped = if skipped > 0 {
+            format!("; {skipped} left out, whose lease is gone")
+        } else {
+            String::new()
+        };
+        print(&format!(
+            "back to revision {old}: {created} to create, {changed} to change, {deleted} to delete{skipped}\n"
+        ))
+    }
+}

@@ -1,0 +1,216 @@
+//! Carries out a plan in transactions that compare each key.
+//!
+//! Invariants: a transaction whose outcome is unknown can be sent again. If it was carried out, its
+//!             comparisons fail, and its keys are found to be done.
+
+use std::collections::VecDeque;
+
+use cli::{ProgressBar, Stop, escape, note};
+use client::v3::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use client::v3::etcdserverpb::request_op::Request;
+use client::v3::etcdserverpb::{
+    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+};
+use client::v3::response_op::Response;
+use client::v3::{Client, Error};
+
+use super::plan::{Leases, Plan, Step};
+use crate::v3::session::{FAILED, failed};
+
+/// Limits for one transaction, within the defaults of the server. Both are halved if it has lower ones.
+const BATCH_KEYS: usize = 128;
+const BATCH_BYTES: usize = 1 << 20;
+/// How often in a row a transaction may end without a result.
+const ATTEMPTS_MAX: u32 = 5;
+
+pub(super) struct Writer {
+    client: Client,
+    skips_changed: bool,
+    keys_max: usize,
+    /// The keys that have their earlier state now, and those that were left alone.
+    done: u64,
+    changed: u64,
+    without_lease: u64,
+    has_sent: bool,
+}
+
+impl Writer {
+    pub(super) fn new(client: &Client, skips_changed: bool) -> Self {
+        let client = client.reverting();
+        Self {
+            client,
+            skips_changed,
+            keys_max: BATCH_KEYS,
+            done: 0,
+            changed: 0,
+            without_lease: 0,
+            has_sent: false,
+        }
+    }
+
+    /// Whether a transaction was, or may have been, carried out.
+    pub(super) fn has_written(&self) -> bool {
+        self.done > 0 || self.has_sent
+    }
+
+    pub(super) fn has_met_changes(&self) -> bool {
+        self.changed > 0
+    }
+
+    pub(super) fn summary(&self) -> String {
+        let mut text =
+            format!("reverted {} {}", self.done, if self.done == 1 { "key" } else { "keys" });
+        for (count, why) in [
+            (self.changed, "changed meanwhile"),
+            (self.without_lease, "whose lease has ended meanwhile"),
+        ] {
+            text += &if count > 0 { format!("; left {count} alone, {why}") } else { String::new() };
+        }
+        text
+    }
+
+    pub(super) async fn write(&mut self, mut plan: Plan) -> Result<(), Stop> {
+        let (total, mut bar) = (plan.left(), ProgressBar::new("reverted"));
+        let (mut waiting, mut failures) = (VecDeque::new(), 0);
+        while let Some(batch) = self.next_batch(&mut waiting, &mut plan)? {
+            self.has_sent = true;
+            let outcome = self.client.txn(transaction(&batch)).await;
+            self.has_sent = outcome.as_ref().is_err_and(is_open);
+            failures = if outcome.is_err() { failures + 1 } else { 0 };
+            let left = match outcome {
+                Ok(answer) if answer.succeeded => {
+                    self.done += batch.len() as u64;
+                    Vec::new()
+                }
+                Ok(_) => self.unchanged(batch).await?,
+                Err(error) if error.is_too_large() && batch.len() > 1 => {
+                    (self.keys_max, failures) = (batch.len() / 2, 0);
+                    batch
+                }
+                Err(error) if failures >= ATTEMPTS_MAX => return Err(failed(error)),
+                Err(error) if error.is_text("etcdserver: requested lease not found") => {
+                    self.with_leases(batch).await?
+                }
+                Err(error) if is_open(&error) => batch,
+                Err(error) => return Err(failed(error)),
+            };
+            left.into_iter().rev().for_each(|step| waiting.push_front(step));
+            bar.show(self.done, total);
+        }
+        Ok(())
+    }
+
+    /// Takes the steps for one transaction: those that wait, and then those of the plan.
+    fn next_batch(
+        &self,
+        waiting: &mut VecDeque<Step>,
+        plan: &mut Plan,
+    ) -> Result<Option<Vec<Step>>, Stop> {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while let Some(step) =
+            waiting.pop_front().map_or_else(|| plan.take(), |step| Ok(Some(step)))?
+        {
+            bytes += 2 * step.key.len() + step.value.as_ref().map_or(0, |value| value.len());
+            if !batch.is_empty() && (bytes > BATCH_BYTES || batch.len() == self.keys_max) {
+                waiting.push_front(step);
+                break;
+            }
+            batch.push(step);
+        }
+        Ok(Some(batch).filter(|batch| !batch.is_empty()))
+    }
+
+    /// Returns the steps whose keys are still as the plan has seen them, and names those that others
+    /// have changed.
+    async fn unchanged(&mut self, batch: Vec<Step>) -> Result<Vec<Step>, Stop> {
+        let read = |step: &Step| {
+            Request::RequestRange(RangeRequest { key: step.key.clone(), ..RangeRequest::default() })
+        };
+        let success = batch.iter().map(|step| RequestOp { request: Some(read(step)) }).collect();
+        let answer = self
+            .client
+            .txn(TxnRequest { success, ..TxnRequest::default() })
+            .await
+            .map_err(failed)?;
+        let (mut left, count) = (Vec::new(), batch.len());
+        for (step, answer) in batch.into_iter().zip(answer.responses) {
+            let now = if let Some(Response::Range(mut range)) = answer.response {
+                range.kvs.pop()
+            } else {
+                None
+            };
+            if now.as_ref().map_or(0, |now| now.mod_revision) == step.seen {
+                left.push(step);
+            } else if now.as_ref().map(|now| (&now.value, now.lease))
+                == step.value.as_ref().map(|value| (value, step.lease))
+            {
+                self.done += 1;
+            } else {
+                let how = now.map_or("deleted".to_owned(), |now| {
+                    format!("changed in revision {}", now.mod_revision)
+                });
+                note(&format!("{} was {how} since the preview", escape(&step.key)));
+                self.changed += 1;
+            }
+        }
+        // If no key differs now, one was created and deleted again, or the member is faulty.
+        if (self.changed > 0 && !self.skips_changed) || left.len() == count {
+            return Err(Stop::error(
+                FAILED,
+                "stopped, because keys have changed since the preview",
+            ));
+        }
+        Ok(left)
+    }
+
+    /// Returns the steps whose leases still exist, and names the others.
+    async fn with_leases(&mut self, batch: Vec<Step>) -> Result<Vec<Step>, Stop> {
+        let (mut leases, mut left) = (Leases::new(&self.client), Vec::new());
+        for step in batch {
+            if leases.is_gone(step.lease).await? {
+                note(&format!(
+                    "the lease {:x} of {} has ended since the preview",
+                    step.lease,
+                    escape(&step.key)
+                ));
+                self.without_lease += 1;
+            } else {
+                left.push(step);
+            }
+        }
+        Ok(left)
+    }
+}
+
+/// Whether a request may or may not have been carried out.
+fn is_open(error: &Error) -> bool {
+    error.is_passing() || matches!(error, Error::DeadlineExceeded { .. })
+}
+
+fn transaction(batch: &[Step]) -> TxnRequest {
+    let compare = |step: &Step| Compare {
+        result: CompareResult::Equal.into(),
+        target: CompareTarget::Mod.into(),
+        key: step.key.clone(),
+        target_union: Some(TargetUnion::ModRevision(step.seen)),
+        ..Compare::default()
+    };
+    let write = |step: &Step| {
+        let (key, lease) = (step.key.clone(), step.lease);
+        let request = match step.value.clone() {
+            Some(value) => {
+                Request::RequestPut(PutRequest { key, value, lease, ..PutRequest::default() })
+            }
+            None => Request::RequestDeleteRange(DeleteRangeRequest {
+                key,
+                ..DeleteRangeRequest::default()
+            }),
+        };
+        RequestOp { request: Some(request) }
+    };
+    TxnRequest {
+        compare: batch.iter().map(compare).collect(),
+        success: batch.iter().map(write).collect(),
+        failure: Vec::new(),
+    }
+}

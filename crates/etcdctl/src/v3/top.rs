@@ -1,0 +1,189 @@
+//! `top`: shows who is busy.
+//!
+//! Source:     docs/guides/observability.md.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::io::IsTerminal as _;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cli::{Call, Command, Flag, Kind, Stop, escape, human_size, print};
+use client::v3::history::{TopRequest, TopResponse, Usage};
+use gojson::{Object, push_list, replace_broken};
+
+use super::each_member::{Answers, EachMember};
+use super::session::{self, BAD_ARGUMENTS, FAILED, Session};
+use super::show::{self, Show};
+
+/// The heading of each table, and its name in JSON.
+const TABLES: [(&str, &str); 4] =
+    [("user", "users"), ("address", "addresses"), ("method", "methods"), ("prefix", "prefixes")];
+/// A request weighs as much as this many bytes when rows are ranked, as on the members.
+const REQUEST_WEIGHT: i64 = 1_024;
+/// Moves the cursor to the top of the terminal, and clears that.
+const CLEAR: &str = "\x1b[H\x1b[2J";
+
+const FLAGS: &[Flag] = &[
+    Flag::new(&["interval"], Kind::Time, "how long to count each time, from 100ms to 1m").or("2s"),
+    Flag::number(&["depth"], "number of levels of a key that make its prefix").or("2"),
+    Flag::number(&["limit"], "greatest number of rows in each table").or("5"),
+    Flag::new(&["once"], Kind::Switch, "count only once, also on a terminal"),
+];
+
+pub(crate) const COMMAND: Command =
+    Command::new("top", "", "show requests and bytes by user, address, method and prefix", FLAGS, run)
+        .with_full_name()
+        .with_details(
+            "Counts on all members, and only while it runs. On a terminal it goes on until Ctrl-C. -w json prints the\n\
+             sums of one interval. With auth enabled, it needs the role root.",
+        );
+
+fn run(call: &Call) -> Result<(), Stop> {
+    let (flags, interval) = (&call.flags, call.flags.time("interval").unwrap_or_default());
+    let (Ok(duration_ms @ 100..=60_000), depth @ 1.., Ok(limit @ 1..), []) = (
+        i64::try_from(interval.as_millis()),
+        flags.number("depth"),
+        usize::try_from(flags.number("limit")),
+        &call.arguments[..],
+    ) else {
+        let text = "top takes no arguments; --interval must be from 100ms to 1m, and --depth and --limit at least 1";
+        return Err(Stop::error(BAD_ARGUMENTS, text));
+    };
+    session::run(call, async |session: Session| {
+        let is_live = session.format.kind == show::Kind::Simple
+            && std::io::stdout().is_terminal()
+            && !flags.is("once");
+        let patience = interval
+            + session.call.globals.time("command-timeout").unwrap_or(Duration::from_secs(5));
+        let members = EachMember::find(&session).await?;
+        loop {
+            let request = TopRequest { duration_ms, depth };
+            let answers = members
+                .ask(async |client| client.with_time_limit(Some(patience)).top(request).await)
+                .await;
+            let load = Load::of(answers, duration_ms, limit);
+            if load.counted.is_empty() {
+                return Err(Stop::error(
+                    FAILED,
+                    format!("no member has counted: {}", load.problems.join("; ")),
+                ));
+            }
+            if !is_live {
+                return session.show(&load);
+            }
+            print(CLEAR).and_then(|()| session.show(&load))?;
+        }
+    })
+}
+
+/// The sums of all members.
+struct Load {
+    duration_ms: i64,
+    counted: Vec<String>,
+    problems: Vec<String>,
+    total: Usage,
+    /// The busiest rows of each of [`TABLES`].
+    tables: [Vec<Usage>; 4],
+}
+
+impl Load {
+    fn of(answers: Answers<TopResponse>, duration_ms: i64, limit: usize) -> Self {
+        let (mut counted, mut problems, mut total) = (Vec::new(), Vec::new(), Usage::default());
+        let mut tables: [BTreeMap<Bytes, Usage>; 4] = Default::default();
+        for (name, answer) in answers {
+            let answer = answer.inspect_err(|why| problems.push(format!("{name}: {why}")));
+            let Ok(TopResponse { users, addresses, methods, prefixes, .. }) = answer else {
+                continue;
+            };
+            counted.push(name);
+            methods.iter().for_each(|row| add(&mut total, row));
+            for (table, rows) in tables.iter_mut().zip([users, addresses, methods, prefixes]) {
+                for row in rows {
+                    add(
+                        table.entry(row.name.clone()).or_insert_with(|| Usage {
+                            name: row.name.clone(),
+                            ..Usage::default()
+                        }),
+                        &row,
+                    );
+                }
+            }
+        }
+        let tables = tables.map(|table| {
+            let mut rows: Vec<Usage> = table.into_values().collect();
+            let bytes = |row: &Usage| row.received_bytes.saturating_add(row.sent_bytes);
+            rows.sort_by_key(|row| {
+                Reverse(row.requests.saturating_mul(REQUEST_WEIGHT).saturating_add(bytes(row)))
+            });
+            rows.truncate(limit);
+            rows
+        });
+        Self { duration_ms, counted, problems, total, tables }
+    }
+
+    /// Returns the requests, the received bytes and the sent bytes of a row, per second.
+    fn rates(&self, row: &Usage) -> [String; 3] {
+        let rate = |sum: i64, unit: i64| sum.max(0).saturating_mul(unit * 1_000) / self.duration_ms;
+        let (tenths, size) =
+            (rate(row.requests, 10), |bytes| human_size(rate(bytes, 1).cast_unsigned()));
+        [format!("{}.{}", tenths / 10, tenths % 10), size(row.received_bytes), size(row.sent_bytes)]
+    }
+}
+
+fn add(sum: &mut Usage, row: &Usage) {
+    sum.requests = sum.requests.saturating_add(row.requests);
+    sum.received_bytes = sum.received_bytes.saturating_add(row.received_bytes);
+    sum.sent_bytes = sum.sent_bytes.saturating_add(row.sent_bytes);
+}
+
+impl Show for Load {
+    fn simple(&self, _: bool) -> Vec<u8> {
+        let line = |[requests, received, sent]: [String; 3], name: &str| {
+            format!("{requests:>10} {received:>10} {sent:>10}  {name}\n")
+        };
+        let ([requests, received, sent], members) =
+            (self.rates(&self.total), escape(self.counted.join(", ").as_bytes()));
+        let mut out = format!("{members}: {requests} requests/s, {received}/s in, {sent}/s out\n");
+        out.extend(
+            self.problems
+                .iter()
+                .map(|problem| format!("not counted: {}\n", escape(problem.as_bytes()))),
+        );
+        for ((heading, _), rows) in TABLES.iter().zip(&self.tables) {
+            out += &format!(
+                "\n{}",
+                line(["REQUESTS/S", "IN/S", "OUT/S"].map(String::from), &heading.to_uppercase())
+            );
+            let name = |row: &Usage| {
+                if row.name.is_empty() { "(none)".to_owned() } else { escape(&row.name) }
+            };
+            out.extend(rows.iter().map(|row| line(self.rates(row), &name(row))));
+        }
+        out.into()
+    }
+
+    fn json(&self, _: bool) -> String {
+        let sums = |object: &mut Object<'_>, row: &Usage| {
+            object.signed("requests", row.requests);
+            object.signed("received_bytes", row.received_bytes);
+            object.signed("sent_bytes", row.sent_bytes);
+        };
+        let mut out = String::new();
+        let mut object = Object::open(&mut out);
+        object.signed("duration_ms", self.duration_ms);
+        object.strings("members", &self.counted);
+        object.strings("problems", &self.problems);
+        sums(&mut object, &self.total);
+        for ((_, name), rows) in TABLES.iter().zip(&self.tables) {
+            push_list(object.key(name), rows, |out, row| {
+                let mut object = Object::open(out);
+                object.string("name", &replace_broken(&row.name));
+                sums(&mut object, row);
+                object.finish();
+            });
+        }
+        object.finish();
+        out
+    }
+}
