@@ -6,7 +6,7 @@
 //!             compaction. The loads at a low rate, DNS questions and the puts that they wait for
 //!             come from this process.
 //! Never:      runs a server without fsync; sets a flag for only one of the compared servers, except
-//!             `--listen-dns`; judges a ratio without a server to compare with.
+//!             `--listen-dns` and in the rows that only ours has; judges a ratio without a server to compare with.
 //! Invariants: the load generator has a CPU core of its own, and all servers share another one.
 //!             This is the same for all compared servers. (Start-up and failover may use all
 //!             cores.) At the end of a run, also after a signal, all processes are stopped and
@@ -23,6 +23,7 @@ mod client;
 mod device;
 mod dns;
 mod failover;
+mod features;
 mod figures;
 mod floor;
 mod generator;
@@ -59,7 +60,7 @@ use anyhow::{Context as _, Result, bail};
 
 use options::{Command, Options};
 use results::{Contender, Results, RowResult};
-use rows::{Amount, Content, Load, Row, Upkeep, Work};
+use rows::{Amount, Content, Feature, Load, Row, Upkeep, Work};
 use run::{Measured, Run, Tools};
 
 /// Runs `bench compare` with these arguments.
@@ -163,6 +164,10 @@ enum Stage {
     Dns(Work),
     /// The time until the destination of a template has a put.
     Templates,
+    /// A load with and without a feature, at a rate or at saturation.
+    Cost(Feature, Option<u32>),
+    /// A restore from the archive.
+    Replay,
 }
 
 impl Stage {
@@ -183,6 +188,8 @@ impl Stage {
             Self::Failover => "failover".to_owned(),
             Self::Dns(_) => "DNS".to_owned(),
             Self::Templates => "templates".to_owned(),
+            Self::Cost(feature, _) => format!("cost of {feature:?}"),
+            Self::Replay => "replay of an archive".to_owned(),
         }
     }
 
@@ -210,6 +217,8 @@ impl Stage {
             Self::Failover => done(failover::measure(run)),
             Self::Dns(work) => done(dns::measure(run, *work)),
             Self::Templates => done(templates::measure(run)),
+            Self::Cost(feature, rate) => done(features::cost(run, *feature, *rate)),
+            Self::Replay => done(features::replay(run)),
         }
         outcome
     }
@@ -263,6 +272,8 @@ fn add(stages: &mut Vec<Stage>, work: Work) {
         Work::Failover => Stage::Failover,
         Work::DnsAnswers | Work::DnsDelay => Stage::Dns(work),
         Work::TemplateDelay => Stage::Templates,
+        Work::Cost(feature, rate) => Stage::Cost(feature, rate),
+        Work::Replay => Stage::Replay,
     };
     for stage in stages.iter_mut() {
         match (stage, &wanted) {

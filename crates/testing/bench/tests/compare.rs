@@ -91,6 +91,26 @@ fn the_rows_of_service_discovery_are_measured() {
 }
 
 #[test]
+fn the_costs_of_authors_and_the_archive_are_measured() {
+    let out = TempDir::new("compare-features");
+    let mut command =
+        compare(&["--only", "authors-size,archive-300,replay", "--rounds", "1", "--keys", "50"]);
+    command
+        .args(["--window", "0.3", "--steady", "0.1", "--warm-up", "0", "--etch"])
+        .arg(Program::Ours.path());
+    let output = command.arg("--out").arg(out.path()).output().expect("run bench");
+    assert!(output.status.success(), "{}", text(&output));
+    let json = std::fs::read_to_string(out.join("compare.json")).expect("results");
+    let json: serde_json::Value = serde_json::from_str(&json).expect("JSON");
+    for (at, name) in
+        ["size_with_over_without", "cpu_with_over_without", "replay_s"].into_iter().enumerate()
+    {
+        let median = json["rows"][at]["contenders"][0][name]["median"].as_f64();
+        assert!(median.is_some_and(|median| median > 0.0), "{name}: {json}");
+    }
+}
+
+#[test]
 fn a_signal_cleans_up_processes_and_files() {
     let out = TempDir::new("compare-signal");
     let mut command = compare(&["--only", "failover", "--kills", "99", "--etch"]);

@@ -62,6 +62,14 @@ pub(super) enum Figure {
     V2OverV3,
     /// CPU time of a request with auth, divided by that of the same request without auth.
     AuthOverOpen,
+    /// CPU time of a request with a feature, divided by that without it.
+    CpuWithOverWithout,
+    /// The same for the bytes of the database per revision.
+    SizeWithOverWithout,
+    /// Time for a restore from the archive, in s.
+    ReplayS,
+    /// Peak memory of that restore, divided by that of one with half as many entries.
+    RssAllOverHalf,
 }
 
 impl Figure {
@@ -94,6 +102,10 @@ impl Figure {
             Self::OldOverFresh => "old/fresh",
             Self::V2OverV3 => "v2/v3",
             Self::AuthOverOpen => "auth/open",
+            Self::CpuWithOverWithout => "CPU with/without",
+            Self::SizeWithOverWithout => "size with/without",
+            Self::ReplayS => "replay s",
+            Self::RssAllOverHalf => "RSS all/half",
         }
     }
 

@@ -205,7 +205,7 @@ fn start(run: &Run, cluster: &Cluster, options: &[String], length: Duration) -> 
     // If the generator fails, our error message includes the end of its output. That should be the
     // generator's own message and not a backtrace.
     command.env_remove("RUST_BACKTRACE");
-    let (output, log) = (run.directory.join("load.json"), run.directory.join("load.log"));
+    let (output, log) = (cluster.path("load.json"), cluster.path("load.log"));
     // The log must contain only the output of this child process, so the log of the previous one is
     // deleted.
     let _ = std::fs::remove_file(&log);

@@ -55,7 +55,7 @@ pub(super) struct Window {
     /// The number of requests in the window.
     requests: u64,
     /// The figures of the processes, and the latencies.
-    figures: BTreeMap<Figure, f64>,
+    pub(super) figures: BTreeMap<Figure, f64>,
 }
 
 /// Measures all servers with `rate` gets and updates per second.

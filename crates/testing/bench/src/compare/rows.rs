@@ -5,6 +5,7 @@
 //! Invariants: names are unique. If several rows need the same measurement, it is made only once.
 //! Source:     docs/performance.md.
 
+mod features;
 mod real;
 
 use anyhow::{Result, bail};
@@ -73,6 +74,17 @@ pub(super) enum Work {
     DnsDelay,
     /// The time from a put until the destination of a template has it.
     TemplateDelay,
+    /// Our server with and without a feature, at so many updates a second or at saturation.
+    Cost(Feature, Option<u32>),
+    /// A restore of many entries from the archive.
+    Replay,
+}
+
+/// Something that only our server has, and that can be turned off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Feature {
+    Authors,
+    Archive,
 }
 
 /// Work with which a server keeps its files small.
@@ -468,6 +480,7 @@ static GROUPS: &[(&str, &[Row])] = &[
     ("services", SERVICES),
     ("v2", V2),
     ("discovery", DISCOVERY),
+    ("features", features::FEATURES),
     ("large", LARGE),
 ];
 
@@ -504,10 +517,11 @@ pub(super) fn select(names: &[String]) -> Result<Vec<&'static Row>> {
 
 impl Row {
     /// Returns the row for a comparison with another etch: ours may be worse by 5 % at most. The
-    /// rows for DNS stay, because CoreDNS answers for every baseline.
+    /// rows for DNS stay, because CoreDNS answers for every baseline, and those that have none.
     pub(super) fn against_etch(&self) -> Self {
-        let is_dns = matches!(self.work, Work::DnsAnswers | Work::DnsDelay);
-        if is_dns { self.clone() } else { Self { bar: Some(Bar::Ratio(1.05)), goal: "", ..*self } }
+        let stays =
+            matches!(self.work, Work::DnsAnswers | Work::DnsDelay | Work::Cost(..) | Work::Replay);
+        if stays { self.clone() } else { Self { bar: Some(Bar::Ratio(1.05)), goal: "", ..*self } }
     }
 
     /// Returns the description of the row. It includes the numbers of keys in this run.

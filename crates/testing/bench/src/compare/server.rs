@@ -3,7 +3,7 @@
 //! Owns:       the processes, data directories and logs of these servers, below the directory of
 //!             the run.
 //! Never:      sets a flag or variable for only one of the compared servers, except
-//!             `--listen-dns`; uses `--unsafe-no-fsync`.
+//!             those of features that only ours has; uses `--unsafe-no-fsync`.
 //! Invariants: when a cluster is dropped, its servers are killed and its directory is removed.
 
 use std::ffi::OsString;
@@ -53,6 +53,12 @@ pub(super) struct Settings {
     pub(super) txn_ops_max: Option<u64>,
     /// The number of entries between two raft snapshots, or `None` for the default of the server.
     pub(super) snapshot_count: Option<u64>,
+    /// Whether the server compacts every second.
+    pub(super) compacts: bool,
+    /// Whether our server records no authors.
+    pub(super) without_authors: bool,
+    /// Whether our server keeps an archive in the directory of its cluster.
+    pub(super) archive: bool,
 }
 
 /// The cluster of one compared server, with all its members.
@@ -137,8 +143,11 @@ impl Cluster {
     /// # Errors
     /// If the process cannot be started.
     pub(super) fn spawn(&mut self, number: usize, place: Affinity) -> Result<()> {
+        let archive =
+            self.settings.archive.then(|| format!("--archive-url={}", self.archive_url()));
         let member = self.members.get_mut(number).context("no such member")?;
         let mut flags = flags(self.settings, member.host);
+        flags.extend(archive);
         flags.extend(self.certificates.iter().flat_map(Certificates::flags));
         let arguments = member.arguments.iter().chain(&flags);
         let command = command(&self.program, arguments)?;
@@ -219,6 +228,29 @@ impl Cluster {
     /// Returns the client addresses of all members.
     pub(super) fn addresses(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|member| SocketAddr::from((member.host, 2379))).collect()
+    }
+
+    /// Returns the path of a file that is removed with the cluster.
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.directory.join(name)
+    }
+
+    pub(super) fn archive_url(&self) -> String {
+        format!("file://{}", self.path("archive").display())
+    }
+
+    /// Returns a metric without labels of the first member.
+    ///
+    /// # Errors
+    /// If the member does not answer, or lacks the metric.
+    pub(super) fn metric(&self, name: &str) -> Result<f64> {
+        let host = self.members.first().context("no member")?.host;
+        let text =
+            e2e::http::get(SocketAddr::from((host, self.settings.metrics_port())), "/metrics")?
+                .body;
+        let value =
+            text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
+        value.with_context(|| format!("no metric {name}"))
     }
 
     /// Returns the process IDs of all running members.
@@ -308,6 +340,8 @@ fn flags(settings: Settings, host: Ipv4Addr) -> Vec<String> {
     if settings.dns {
         flags.push(format!("--listen-dns={host}:{DNS_PORT}"));
     }
+    flags.extend(settings.compacts.then(|| "--auto-compaction-retention=1s".to_owned()));
+    flags.extend(settings.without_authors.then(|| "--record-authors=false".to_owned()));
     flags.extend(settings.txn_ops_max.map(|count| format!("--max-txn-ops={count}")));
     if let Some(count) = settings.snapshot_count {
         flags.push(format!("--snapshot-count={count}"));
