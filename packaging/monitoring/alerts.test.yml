@@ -124,3 +124,10 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="EtcdDnsRecordsMissing", alertstate="firing"})', eval_time: 25m}
       - {expr: 'count(ALERTS{alertname="EtcdDnsRecordsMissing", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_archive_safe_timestamp_seconds{instance="a"}', values: 0+60x30 1800x60}
+      - {series: 'etcd_archive_safe_timestamp_seconds{instance="b"}', values: 0x90}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdArchiveBehind", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdArchiveBehind", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}

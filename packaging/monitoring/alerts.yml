@@ -104,6 +104,14 @@ groups:
         annotations:
           summary: "The member has replaced damaged files with data from its peers."
           description: "Its disk may be failing."
+      # Only the member that writes the archive knows how far it is.
+      - alert: EtcdArchiveBehind
+        expr: time() - max by (job) (etcd_archive_safe_timestamp_seconds) > 60
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive lacks the latest changes."
+          description: "`etcdctl archive status` says why. Check the store and its credentials."
       - alert: EtcdCertificateEndsSoon
         expr: etcd_tls_certificate_days_left < 30
         for: 10m

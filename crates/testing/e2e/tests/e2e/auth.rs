@@ -58,7 +58,7 @@ fn item_131_every_method_needs_a_login_and_most_need_more() {
                 "{name}"
             );
             let is_for_all = method.name.starts_with("Lease")
-                || ["Status", "Alarm", "MemberList", "Members", "Samples"].contains(&method.name)
+                || ["Status", "Alarm", "MemberList", "Members", "Samples", "Moment"].contains(&method.name)
                 // These leave out what the user may not read.
                 || ["Children", "Find", "Summary", "Locks"].contains(&method.name);
             let is_denied = refusal(&ann.call(name, request)) == Some("permission denied");

@@ -29,6 +29,7 @@ mod lost_log;
 mod maintenance;
 mod many_streams;
 mod observability;
+mod past;
 mod proxies;
 mod quickstart;
 mod raw_requests;

@@ -21,6 +21,7 @@ macro_rules! for_releases {
     };
 }
 
+mod archives;
 mod auth;
 mod contents;
 mod directories;

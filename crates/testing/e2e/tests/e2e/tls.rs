@@ -4,6 +4,7 @@
 //!             also Debian's `etcdctl`.
 //! Source:     server-config.md 7.
 
+mod authors;
 #[cfg(feature = "real")]
 mod guide;
 mod proxy;

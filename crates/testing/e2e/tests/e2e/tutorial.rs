@@ -94,11 +94,6 @@ fn the_v3_tutorial() {
     follow(Transcript::read("docs/guides/tutorial-v3.md"), Program::Ours, Program::OurEtcdctl);
 }
 
-#[test]
-fn the_guide_to_backups() {
-    follow(Transcript::read("docs/guides/backup.md"), Program::Ours, Program::OurEtcdctl);
-}
-
 /// Tests a unit file from old packages. It sets three options twice, and systemd waits until the
 /// server reports that it is ready.
 #[test]

@@ -29,7 +29,8 @@ fn every_metric_in_use_exists() {
     let cluster = Cluster::start_with("monitored", &[Program::Ours; 2], |_, spec| {
         let url = spec.setting("listen-client-urls").expect("a URL");
         let dns = url.replace("http://", "").replace(":2379", ":8053");
-        spec.set("listen-dns", dns)
+        let archive = format!("file://{}", spec.data_dir().with_file_name("archive").display());
+        spec.set("listen-dns", dns).set("archive-url", archive)
     });
     call(cluster.member(0), "put", &[]);
     // An alarm has a row only while it is raised.

@@ -14,12 +14,7 @@ fn restored_and_started_by_either(go: Program) {
     let file = save(&cluster, Program::OurEtcdctl);
     let spec = cluster.specs()[0].clone();
     cluster.member_mut(0).kill9();
-    let go_tool = match go {
-        Program::GoEtcd34 => Program::GoEtcdctl34,
-        Program::GoEtcd351 => Program::GoEtcdutl351,
-        _ => go,
-    };
-    for tool in [Program::OurEtcdutl, go_tool] {
+    for tool in [Program::OurEtcdutl, tool_of(go)] {
         for server in [Program::Ours, go] {
             restore(tool, &file, &spec);
             let restored = with_program(&spec, server).start();
@@ -62,8 +57,17 @@ fn save(cluster: &Cluster, tool: Program) -> String {
     file
 }
 
+/// Returns the program that restores snapshots for a release.
+pub(super) fn tool_of(go: Program) -> Program {
+    match go {
+        Program::GoEtcd34 => Program::GoEtcdctl34,
+        Program::GoEtcd351 => Program::GoEtcdutl351,
+        _ => go,
+    }
+}
+
 /// Replaces the directory of a member by that of a new cluster.
-fn restore(tool: Program, file: &str, spec: &Spec) {
+pub(super) fn restore(tool: Program, file: &str, spec: &Spec) {
     std::fs::remove_dir_all(spec.data_dir()).expect("remove the old directory");
     let flags = ["name", "data-dir", "initial-cluster", "initial-advertise-peer-urls"]
         .map(|flag| format!("--{flag}={}", spec.setting(flag).expect("a setting")));

@@ -1,0 +1,161 @@
+//! Authors of changes, `revert`, the archive, and `top`.
+
+mod archive;
+mod authors;
+mod guide;
+mod mock_s3;
+mod revert;
+#[cfg(feature = "real")]
+mod seaweedfs;
+mod stores;
+mod top;
+
+use e2e::{Cluster, Program, Shell, Spec, eventually};
+use serde_json::Value;
+
+use crate::calls::{PATIENCE, parse};
+use crate::transcripts::{Output, Terminal};
+
+/// A cluster, and a terminal in which `etcdctl` talks to it. `$ARCHIVE` is the URL of its archive.
+pub(crate) struct Site {
+    terminal: Terminal,
+    pub(crate) cluster: Cluster,
+}
+
+impl Site {
+    /// Starts members with these options.
+    fn start(label: &str, count: usize, options: &[(&str, &str)]) -> Self {
+        Self::of(Cluster::start_with(label, &vec![Program::Ours; count], |_, spec| {
+            options
+                .iter()
+                .fold(spec.set("bcrypt-cost", "4"), |spec, (name, value)| spec.set(name, *value))
+        }))
+    }
+
+    /// Starts members of which those of etch keep an archive in a directory.
+    pub(crate) fn archiving(
+        label: &str,
+        programs: &[Program],
+        adjust: impl Fn(Spec) -> Spec,
+    ) -> Self {
+        Self::of(Cluster::start_with(label, programs, |_, spec| {
+            let url = format!("file://{}", spec.data_dir().with_file_name("archive").display());
+            adjust(
+                if spec.runs(Program::Ours) { spec.set("archive-url", url) } else { spec }
+                    .set("bcrypt-cost", "4"),
+            )
+        }))
+    }
+
+    fn of(cluster: Cluster) -> Self {
+        let mut shell = Shell::new(
+            cluster.directory().join("home"),
+            Program::OurEtcdctl,
+            &cluster.endpoints().join(","),
+        );
+        shell.export("ETCDCTL_API", "3");
+        shell.export("TZ", "UTC");
+        shell.export(
+            "ARCHIVE",
+            cluster.specs().iter().find_map(|spec| spec.setting("archive-url")).unwrap_or_default(),
+        );
+        for (number, url) in cluster.endpoints().iter().enumerate() {
+            shell.export(&format!("M{number}"), url);
+        }
+        let mut site = Self { terminal: Terminal::open(&shell), cluster };
+        site.ok(r#"now() { date +%FT%T.%3NZ; }; v2() { ETCDCTL_API=2 etcdctl "$@"; }"#);
+        site.ok(r#"via() { url=$1; shift; ETCDCTL_ENDPOINTS=$url etcdctl "$@"; }"#);
+        site
+    }
+
+    fn run(&mut self, line: &str) -> Output {
+        self.terminal.type_in(line, "")
+    }
+
+    /// Returns what a line prints, whose last command must succeed.
+    #[track_caller]
+    pub(crate) fn ok(&mut self, line: &str) -> String {
+        let output = self.run(line);
+        assert_eq!(output.code, 0, "$ {line}\n{output}");
+        output.stdout
+    }
+
+    /// Checks that a line fails, and that its error has all these texts.
+    #[track_caller]
+    fn fails(&mut self, line: &str, texts: &[&str]) -> Output {
+        let output = self.run(line);
+        let all = format!("{}{}", output.stdout, output.stderr);
+        assert!(
+            output.code != 0 && texts.iter().all(|text| all.contains(text)),
+            "$ {line}\n{output}"
+        );
+        output
+    }
+
+    #[track_caller]
+    pub(crate) fn json(&mut self, line: &str) -> Value {
+        parse(&self.ok(&format!("{line} -w json")))
+    }
+
+    /// Returns these fields of each change that `history` lists, joined by spaces.
+    #[track_caller]
+    pub(crate) fn changes(&mut self, command: &str, fields: &[&str]) -> Vec<String> {
+        let line = |change: &Value| {
+            let words: Vec<&str> =
+                fields.iter().map(|field| change[field].as_str().unwrap_or("-")).collect();
+            words.join(" ")
+        };
+        self.json(command).as_array().expect("a list").iter().map(line).collect()
+    }
+
+    /// Returns all keys and values with a prefix, in one line.
+    #[track_caller]
+    pub(crate) fn keys(&mut self, prefix: &str) -> String {
+        self.ok(&format!("etcdctl get --prefix {prefix}"))
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+
+    /// Waits until all that was written so far can be restored.
+    #[track_caller]
+    pub(crate) fn wait_archived(&mut self) {
+        let now = self.ok("now");
+        self.ok("etcdctl lease grant 1000");
+        eventually("the archive", PATIENCE, || {
+            let status: Value =
+                serde_json::from_str(&self.run("etcdctl archive status -w json").stdout).ok()?;
+            (status["safe_until"].as_str()? > now.trim()).then_some(())
+        });
+    }
+
+    /// Replaces all members by those that a snapshot file makes, with the same settings and revisions.
+    #[track_caller]
+    fn start_from(&mut self, file: &str, adjust: impl Fn(Spec) -> Spec) {
+        self.cluster.members_mut().iter_mut().for_each(e2e::Etcd::kill9);
+        for spec in self.cluster.specs().to_vec() {
+            std::fs::remove_dir_all(spec.data_dir()).expect("remove the old directory");
+            let flags = [
+                "name",
+                "data-dir",
+                "initial-cluster",
+                "initial-cluster-token",
+                "initial-advertise-peer-urls",
+            ];
+            let flags =
+                flags.map(|flag| format!("--{flag}={}", spec.setting(flag).expect("a setting")));
+            self.ok(&format!(
+                "etcdutl snapshot restore {file} --bump-revision=0 {}",
+                flags.join(" ")
+            ));
+        }
+        let specs = self.cluster.specs().to_vec();
+        for (member, spec) in self.cluster.members_mut().iter_mut().zip(specs) {
+            *member = adjust(spec).spawn();
+        }
+        self.cluster
+            .members_mut()
+            .iter_mut()
+            .for_each(|member| member.wait_ready(e2e::etcd::START_PATIENCE));
+    }
+}

@@ -1,0 +1,116 @@
+//! What members write to an archive in a directory, and what `etcdutl archive` makes of it.
+
+use e2e::{Program, eventually};
+
+use super::Site;
+use crate::calls::PATIENCE;
+
+/// Prints all of the state that a restore must bring back. `$root` names the user.
+const STATE: &str = "etcdctl $root get --prefix / -w fields | grep -v -e ID -e Term; etcdctl $root lease timetolive $lease | cut -d, -f1; \
+                     etcdctl $root user list; etcdctl $root role list; v2 ls -r --sort /; v2 get /owner";
+
+#[test]
+fn a_restore_has_all_that_the_cluster_had_at_that_time_although_its_writer_was_killed() {
+    let mut site = Site::archiving("archive", &[Program::Ours; 3], |spec| {
+        spec.set("auto-compaction-retention", "1s")
+    });
+    site.wait_archived();
+    site.ok(
+        "lease=$(etcdctl lease grant 600 | cut -d' ' -f2) && etcdctl put /leased 1 --lease $lease",
+    );
+    site.ok("etcdctl user add root:r && etcdctl role add reader && v2 set /owner Ada && v2 mk --in-order /queue a");
+    let leader = site.cluster.wait_leader(PATIENCE);
+    site.cluster.member_mut(leader).kill9();
+    site.ok("retry etcdctl put /k before && retry v2 mk --in-order /queue b && before=$(now)");
+    let state = site.ok(STATE);
+    site.cluster.member_mut(leader).restart();
+    site.ok("etcdctl del --prefix / && etcdctl lease revoke $lease && etcdctl role delete reader && v2 rm -r /queue");
+    site.wait_archived();
+
+    assert_eq!(site.json("etcdutl archive list $ARCHIVE").as_array().map(Vec::len), Some(1));
+    assert!(site.ok("etcdutl archive verify $ARCHIVE").contains("are intact"));
+    site.fails(
+        "etcdutl archive restore $ARCHIVE --to-time 2099-01-01 -o no.db",
+        &["does not have that state", ", revisions 1 to "],
+    );
+    site.fails(
+        "etcdutl archive restore $ARCHIVE --to-time '1 day ago' -o no.db",
+        &["does not have that state"],
+    );
+    let commands = site.ok("etcdutl archive restore $ARCHIVE --to-time $before --output before.db");
+    assert_eq!(commands.matches("etcdutl snapshot restore before.db").count(), 3, "{commands}");
+    site.fails("etcdutl archive restore $ARCHIVE --output before.db", &["before.db", "exists"]);
+    assert_eq!(site.ok("ls"), "before.db\n");
+    site.start_from("before.db", |spec| spec);
+    assert_eq!(site.ok(STATE), state);
+}
+
+#[test]
+fn a_history_is_continued_although_nothing_was_written_since_its_start() {
+    let mut site =
+        Site::archiving("archive-idle", &[Program::Ours], |spec| spec.unset("archive-url"));
+    let url = format!("file://{}", site.cluster.directory().join("archive").display());
+    site.ok("etcdctl put /k 1");
+    let spec = site.cluster.specs()[0].clone().set("archive-url", &url);
+    for _ in 0..3 {
+        site.cluster.member_mut(0).kill9();
+        *site.cluster.member_mut(0) = spec.start();
+        site.ok("retry etcdctl archive status");
+    }
+    assert_eq!(site.json(&format!("etcdutl archive list {url}")).as_array().map(Vec::len), Some(1));
+}
+
+#[test]
+fn a_restored_cluster_with_the_same_flags_begins_a_new_history_and_both_restore() {
+    let mut site = Site::archiving("archive-histories", &[Program::Ours], |spec| spec);
+    site.wait_archived();
+    site.ok("etcdctl put /k first && etcdctl snapshot save first.db && etcdctl put /k lost && old=$(now)");
+    site.wait_archived();
+    // Its log then has entries with the indexes and terms of those in the archive.
+    site.start_from("first.db", |spec| spec.unset("archive-url"));
+    site.fails("etcdctl archive status", &["m0: it has no --archive-url"]);
+    site.ok("for i in $(seq 20); do etcdctl put /k second; done; gap=$(now)");
+    site.cluster.member_mut(0).kill9();
+    *site.cluster.member_mut(0) = site.cluster.specs()[0].start();
+    site.wait_archived();
+    site.ok("etcdctl put /k third");
+    // A member that is stopped saves its last entries.
+    let _ = site.cluster.member_mut(0).terminate();
+
+    assert_eq!(site.json("etcdutl archive list $ARCHIVE").as_array().map(Vec::len), Some(2));
+    site.fails(
+        "etcdutl archive restore $ARCHIVE --to-time $gap -o no.db",
+        &["does not have that state", "revisions 1 to 3"],
+    );
+    site.ok("etcdutl archive restore $ARCHIVE --to-time $old -o old.db && etcdutl archive restore $ARCHIVE -o new.db");
+    for (file, value) in [("old.db", "lost"), ("new.db", "third")] {
+        assert_eq!(
+            site.changes(&format!("etcdctl history /k --limit 1 --from {file}"), &["value"]),
+            [value]
+        );
+    }
+}
+
+#[test]
+fn verify_names_what_is_wrong_and_a_directory_that_cannot_be_written_shows_in_the_status() {
+    let mut site = Site::archiving("archive-damage", &[Program::Ours], |spec| spec);
+    for value in 0..4 {
+        site.ok(&format!("etcdctl put /k {value}"));
+        site.wait_archived();
+    }
+    site.ok("dir=${ARCHIVE#file://} && mv $dir away && touch $dir && etcdctl put /k late");
+    eventually("the problem", PATIENCE, || {
+        site.ok("etcdctl archive status").contains("problem      m0: ").then_some(())
+    });
+    site.ok("rm $dir && mv away $dir");
+    site.wait_archived();
+    assert!(!site.ok("etcdctl archive status").contains("problem"));
+
+    let names = site.ok("set -- $dir/*/entries/*/*; rm $2; truncate -s -1 $3; basename $2 | cut -d- -f1; basename $3");
+    let [missing, cut] = [0, 1].map(|line| names.lines().nth(line).expect("a name"));
+    site.fails(
+        "etcdutl archive verify $ARCHIVE",
+        &[&format!("{missing}-* is missing"), &format!("{cut} is damaged"), "2 problems"],
+    );
+    site.fails("etcdutl archive list file:///$dir/nothing", &["there is no archive at"]);
+}

@@ -1,0 +1,125 @@
+//! A server for the few requests of S3 that the archive sends, which fails as a test wants.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use e2e::Addresses;
+
+const PAGE_NAMES: usize = 1_000;
+const TIME: &str = "Thu, 24 Dec 2026 17:59:00 GMT";
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Mood {
+    /// Refuses some requests, and closes the connection after it has carried out some others.
+    #[default]
+    Flaky,
+    Refusing,
+    /// Reads requests, and answers none until its mood changes.
+    Hanging,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) mood: Mood,
+    /// By their names in the bucket `backups`.
+    pub(super) objects: BTreeMap<String, Vec<u8>>,
+    /// The connections that wait in vain.
+    pub(super) hanging: Vec<TcpStream>,
+    requests: u64,
+}
+
+pub(super) struct MockS3 {
+    state: Arc<Mutex<State>>,
+    pub(super) url: String,
+    _addresses: Addresses,
+}
+
+impl MockS3 {
+    pub(super) fn start() -> Self {
+        let (addresses, state) = (Addresses::new(), Arc::<Mutex<State>>::default());
+        let listener = TcpListener::bind((addresses.claim(), 0)).expect("bind");
+        let (url, shared) =
+            (format!("http://{}", listener.local_addr().expect("an address")), Arc::clone(&state));
+        std::thread::spawn(move || {
+            for stream in listener.incoming().map_while(Result::ok) {
+                let (state, mut stream) = (Arc::clone(&shared), BufReader::new(stream));
+                std::thread::spawn(move || while serve(&mut stream, &state).is_some() {});
+            }
+        });
+        Self { state, url, _addresses: addresses }
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no thread has panicked")
+    }
+}
+
+/// Serves one request. Returns `None` to end the connection.
+fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> {
+    let head: Vec<String> =
+        stream.lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let [method, target, _] = head.first()?.split(' ').collect::<Vec<_>>().try_into().ok()?;
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let mut body = vec![0; length.unwrap_or(0)];
+    stream.read_exact(&mut body).ok()?;
+    let mut state = state.lock().ok()?;
+    state.requests += 1;
+    let name = target.strip_prefix("/backups/").unwrap_or_default();
+    let (status, body) = match (state.mood, method) {
+        (Mood::Hanging, _) => {
+            return stream.get_ref().try_clone().map(|it| state.hanging.push(it)).ok().and(None);
+        }
+        (mood, _) if mood == Mood::Refusing || state.requests.is_multiple_of(31) => {
+            (503, Vec::new())
+        }
+        (_, "GET") if target.contains("list-type=2") => (200, list(&state.objects, target).into()),
+        (_, "GET") => {
+            state.objects.get(name).map_or((404, Vec::new()), |object| (200, object.clone()))
+        }
+        (_, "PUT") => (
+            200,
+            state.objects.insert(name.to_owned(), body).map(|_| Vec::new()).unwrap_or_default(),
+        ),
+        _ => (200, state.objects.remove(name).map(|_| Vec::new()).unwrap_or_default()),
+    };
+    let is_lost = state.requests.is_multiple_of(if method == "PUT" { 3 } else { 47 });
+    drop(state);
+    let head = format!(
+        "HTTP/1.1 {status} -\r\ncontent-length: {}\r\netag: \"1\"\r\nlast-modified: {TIME}\r\n\r\n",
+        body.len()
+    );
+    (!is_lost)
+        .then(|| stream.get_mut().write_all(&[head.as_bytes(), &body].concat()).ok())
+        .flatten()
+}
+
+fn list(objects: &BTreeMap<String, Vec<u8>>, target: &str) -> String {
+    let parameter = |name| {
+        target
+            .split(['?', '&'])
+            .find_map(|it| it.strip_prefix(name))
+            .unwrap_or_default()
+            .replace("%2F", "/")
+    };
+    let (prefix, after) = (parameter("prefix="), parameter("continuation-token="));
+    let below =
+        objects.keys().filter_map(|name| name.strip_prefix(&prefix)?.split_inclusive('/').next());
+    let mut names: Vec<&str> = below.filter(|name| **name > *after).collect();
+    names.dedup();
+    let element = |name: &&str| match name.ends_with('/') {
+        true => format!("<CommonPrefixes><Prefix>{prefix}{name}</Prefix></CommonPrefixes>"),
+        false => format!(
+            "<Contents><Key>{prefix}{name}</Key><Size>0</Size><LastModified>2026-12-24T17:59:00Z</LastModified></Contents>"
+        ),
+    };
+    let next = (names.len() > PAGE_NAMES).then(|| {
+        format!("<NextContinuationToken>{}</NextContinuationToken>", names[PAGE_NAMES - 1])
+    });
+    format!(
+        "<ListBucketResult>{}{}</ListBucketResult>",
+        names.iter().take(PAGE_NAMES).map(element).collect::<String>(),
+        next.unwrap_or_default()
+    )
+}

@@ -1,0 +1,124 @@
+//! `revert`.
+
+use e2e::Program;
+use serde_json::{Value, json};
+
+use super::Site;
+use crate::calls::Caller;
+
+/// Returns the command in a hint.
+#[track_caller]
+fn hinted(stderr: &str, purpose: &str) -> String {
+    let command = stderr.lines().find_map(|line| line.split_once(&format!("{purpose}: ")));
+    command.unwrap_or_else(|| panic!("no {purpose:?} in {stderr}")).1.to_owned()
+}
+
+/// Writes keys `/many/000` and so on.
+fn fill(site: &Site, count: usize) {
+    let caller = Caller::new(site.cluster.member(0).client());
+    for first in (0..count).step_by(10) {
+        let put = |number| json!({"request_put": {"key": crate::calls::expand(&format!("`/many/{number:03}`")).trim_matches('"')}});
+        caller
+            .ok("kv/txn", json!({"success": (first..first + 10).map(put).collect::<Vec<Value>>()}));
+    }
+}
+
+#[test]
+fn it_shows_first_names_lost_leases_and_can_be_undone() {
+    let mut site = Site::start("revert", 1, &[]);
+    site.ok("kept=$(etcdctl lease grant 600 | cut -d' ' -f2) lost=$(etcdctl lease grant 600 | cut -d' ' -f2)");
+    site.ok(
+        "etcdctl put /a/changed old && etcdctl put /a/same 1 && etcdctl put \"/a/it's gone\" 2",
+    );
+    site.ok("etcdctl put /a/kept 3 --lease $kept && etcdctl put /a/lock 4 --lease $lost && before=$(now)");
+    site.ok("etcdctl put /a/changed new && etcdctl del \"/a/it's gone\" && etcdctl put /a/new 5 && etcdctl put /b 6");
+    site.ok("etcdctl del /a/kept && etcdctl lease revoke $lost");
+    let (damaged, lost) = (site.keys("/"), site.ok("printf %x 0x$lost"));
+
+    let preview = site.run("etcdctl revert --prefix /a/ --to-time $before");
+    let expected = format!(
+        "change  /a/changed  new -> old\ncreate  /a/it's gone  2\ncreate  /a/kept  3\nskip    /a/lock  its lease {lost} is gone\n\
+         delete  /a/new  5\nback to revision 6: 2 to create, 1 to change, 1 to delete; 1 left out, whose lease is gone\n"
+    );
+    assert_eq!((&preview.stdout, preview.code), (&expected, 0), "{preview}");
+    assert_eq!(site.json("etcdctl get /b")["header"]["revision"], 12, "a preview writes nothing");
+    assert_eq!(
+        site.json("etcdctl revert /a/new --to-revision 6")["keys"],
+        json!([{"action": "delete", "key": "/a/new"}])
+    );
+
+    let written = site.run(&hinted(&preview.stderr, "to write exactly this"));
+    assert_eq!(
+        site.keys("/"),
+        "/a/changed old /a/it's gone 2 /a/kept 3 /a/same 1 /b 6",
+        "{written}"
+    );
+    assert!(site.ok("etcdctl lease timetolive $kept --keys").contains("/a/kept"));
+    assert_eq!(
+        site.changes("etcdctl history /a/new", &["action", "cause"]),
+        ["delete revert", "create client"]
+    );
+    site.ok(&format!("{} --yes", hinted(&written.stderr, "to undo")));
+    assert_eq!(site.keys("/"), damaged);
+
+    site.fails("etcdctl revert /a/new --to-revision 999", &["future revision"]);
+    site.fails("etcdctl revert /a/new", &["--to-time or --to-revision"]);
+    site.ok("etcdctl compaction 12");
+    site.fails("etcdctl revert /a/new --to-revision 6", &["has been compacted", "--from"]);
+}
+
+#[test]
+fn it_stops_at_keys_that_have_changed_since_it_looked_and_resumes() {
+    let mut site = Site::start("revert-resume", 1, &[("max-txn-ops", "50")]);
+    fill(&site, 300);
+    site.ok("before=$(now) && etcdctl del --prefix /many/ && etcdctl put /many/250 wrong");
+    let again = hinted(
+        &site.run("etcdctl revert --prefix /many/ --to-time $before").stderr,
+        "to write exactly this",
+    );
+    site.ok("etcdctl put /many/150 theirs && etcdctl del /many/250");
+
+    let stopped = site
+        .fails(&again, &["/many/150 was changed in revision 34", "reverted 128 keys", "to undo"]);
+    assert_eq!(site.ok("etcdctl get /many/127 /many/999"), "/many/127\n\n/many/150\ntheirs\n");
+    let resumed = site.run(&hinted(&stopped.stderr, "to go on"));
+    let texts = ["/many/250 was deleted since", "reverted 298 keys; left 2 alone"];
+    assert!(
+        resumed.code == 0 && texts.iter().all(|text| resumed.stderr.contains(text)),
+        "{resumed}"
+    );
+    let left = site.json("etcdctl revert --prefix /many/ --to-time $before");
+    assert_eq!(
+        left["keys"],
+        json!([{"action": "change", "key": "/many/150"}, {"action": "create", "key": "/many/250"}])
+    );
+}
+
+#[test]
+fn an_archive_or_a_snapshot_reaches_behind_a_compaction() {
+    let mut site = Site::archiving("revert-from", &[Program::Ours], |spec| spec);
+    site.wait_archived();
+    fill(&site, 100);
+    site.ok("etcdctl put /many/000 mine && before=$(now) && etcdctl snapshot save saved.db");
+    let keys = site.keys("/many/");
+    site.ok("etcdctl del --prefix /many/ && etcdctl put /other 1 && etcdctl compaction 14 && mkdir tmp && export TMPDIR=$PWD/tmp");
+    site.wait_archived();
+    assert_eq!(site.changes("etcdctl history /many/000", &["action"]), [""; 0]);
+    assert_eq!(
+        site.changes("etcdctl history /many/000 --from $ARCHIVE", &["action", "cause"]),
+        ["delete client", "update client", "create client"]
+    );
+    for source in [
+        "$ARCHIVE --to-time $before",
+        "$ARCHIVE --to-revision 12",
+        "saved.db",
+        "saved.db --to-time $before",
+    ] {
+        site.ok(&format!(
+            "etcdctl del --prefix /many/ && etcdctl revert --prefix /many/ --yes --from {source}"
+        ));
+        assert_eq!(site.keys("/many/"), keys, "{source}");
+    }
+    assert_eq!(site.ok("ls tmp"), "");
+    site.fails("etcdctl revert --prefix /many/ --from missing.db", &["missing.db", "--from takes"]);
+}

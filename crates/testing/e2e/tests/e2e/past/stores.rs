@@ -1,0 +1,103 @@
+//! The archive in S3, when that fails.
+
+use archive::{ArchivedEntry, History, Mark, Sealer, Seen, Segment, SegmentId};
+use e2e::{Cluster, Program, eventually, http};
+use prost::Message as _;
+use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
+
+use super::Site;
+use super::mock_s3::{MockS3, Mood};
+use crate::calls::PATIENCE;
+
+/// Starts a member whose archive is at this endpoint. With keys, nothing looks for a role.
+pub(super) fn site(label: &str, endpoint: &str, options: &[(&str, &str)]) -> Site {
+    let variables = [
+        ("AWS_ENDPOINT_URL", endpoint),
+        ("AWS_ACCESS_KEY_ID", "test"),
+        ("AWS_SECRET_ACCESS_KEY", "test-secret"),
+    ];
+    let mut site = Site::of(Cluster::start_with(label, &[Program::Ours], |_, spec| {
+        let spec = variables.iter().fold(spec, |spec, (name, value)| spec.env(name, *value));
+        options.iter().fold(spec.set("archive-url", "s3://backups/prod"), |spec, (name, value)| {
+            spec.set(name, *value)
+        })
+    }));
+    variables.iter().for_each(|(name, value)| drop(site.ok(&format!("export {name}={value}"))));
+    site
+}
+
+fn metric(site: &Site, name: &str) -> f64 {
+    let text = http::get(site.cluster.member(0).client(), "/metrics").expect("metrics").body;
+    text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).expect(name)
+}
+
+#[test]
+fn a_store_that_hangs_or_refuses_delays_no_write_shows_in_the_metrics_and_catches_up() {
+    let s3 = MockS3::start();
+    let mut site = site("s3-away", &s3.url, &[]);
+    site.wait_archived();
+    s3.state().mood = Mood::Hanging;
+    site.ok("etcdctl put /k 1");
+    eventually("a request", PATIENCE, || s3.state().hanging.first().map(drop));
+    let safe = metric(&site, "etcd_archive_safe_timestamp_seconds");
+    site.ok("etcdctl put /k 2 && between=$(now) && etcdctl put /k 3");
+
+    s3.state().mood = Mood::Refusing;
+    s3.state().hanging.clear();
+    eventually("a failure", PATIENCE, || {
+        (metric(&site, "etcd_archive_failures_total") > 0.0).then_some(())
+    });
+    assert_eq!(metric(&site, "etcd_archive_safe_timestamp_seconds").to_bits(), safe.to_bits());
+    assert!(site.run("etcdctl archive status").stdout.contains("503"));
+
+    s3.state().mood = Mood::Flaky;
+    site.wait_archived();
+    site.ok("etcdutl archive verify $ARCHIVE && etcdutl archive restore $ARCHIVE --to-time $between -o between.db");
+    assert_eq!(site.changes("etcdctl history /k --from between.db", &["value"]), ["2", "1"]);
+    assert!(!site.cluster.member(0).log().contains("test-secret"));
+}
+
+#[test]
+fn five_thousand_objects_are_restored_despite_refusals_and_lost_answers() {
+    let s3 = MockS3::start();
+    let mut site = site("s3-many", &s3.url, &[]);
+    site.wait_archived();
+    site.cluster.member_mut(0).kill9();
+    // The objects are made here, because a member writes one a second.
+    let directory = site.cluster.directory().join("copy");
+    let store = archive::DirectoryStore::new(std::sync::Arc::new(osdisk::OsDisk), directory);
+    for (name, content) in &s3.state().objects {
+        archive::Store::put(&store, name.trim_start_matches("prod/"), content.clone().into())
+            .expect("copy");
+    }
+    let history = History::all(&store).expect("list")[0].id;
+    let mut last = archive::Tail::of(&store, &history).expect("list").last.expect("a segment");
+    for number in 1..=5_000_u64 {
+        let put = PutRequest {
+            key: "/k".into(),
+            value: number.to_string().into(),
+            ..PutRequest::default()
+        };
+        let data =
+            InternalRaftRequest { id: number, put: Some(put), ..InternalRaftRequest::default() }
+                .encode_to_vec()
+                .into();
+        let (entry, index) =
+            (ArchivedEntry { term: 9, is_conf_change: false, data }, last.end.index + 1);
+        let end = Mark { index, until_ms: last.end.until_ms + 1, revision: last.end.revision + 1 };
+        let id = SegmentId { first: index, end, link: entry.link(index), group: number / 2_500 };
+        let segment = Segment {
+            previous: last.link,
+            seen: vec![Seen { index, unix_ms: end.until_ms }],
+            entries: vec![entry],
+        };
+        let object = Sealer::default().segment(&history, &id, &segment).expect("seal");
+        s3.state().objects.insert(format!("prod/{}", object.name), object.content.into());
+        last = id;
+    }
+    assert!(
+        site.run("etcdutl archive restore $ARCHIVE -o all.db").stderr.contains("revision 5001,")
+    );
+    site.start_from("all.db", |spec| spec.unset("archive-url"));
+    assert_eq!(site.keys("/"), "/k 5000");
+}

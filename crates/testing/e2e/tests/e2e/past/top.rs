@@ -1,0 +1,48 @@
+//! `top`.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use e2e::http;
+use e2e::wait::SetAtEnd;
+
+use super::Site;
+use crate::calls::Caller;
+
+#[test]
+fn it_sums_the_requests_of_all_members_and_names_those_that_do_not_answer() {
+    let mut site = Site::start("top", 3, &[]);
+    let (callers, v2, is_done) =
+        (Caller::for_all(&site.cluster), site.cluster.member(2).client(), AtomicBool::new(false));
+    let load = std::thread::scope(|scope| {
+        let _end = SetAtEnd(&is_done);
+        scope.spawn(|| {
+            while !is_done.load(Ordering::Relaxed) {
+                for (caller, key) in [(&callers[0], "a"), (&callers[1], "b"), (&callers[1], "c")] {
+                    caller.ok("kv/range", format!(r#"{{"key":`/registry/pods/{key}`}}"#));
+                }
+                http::get(v2, "/v2/keys/old/config/k").expect("a reply");
+            }
+        });
+        let table = site.ok("etcdctl top --interval 500ms --depth 1");
+        assert!(table.starts_with("m0, m1, m2: ") && table.contains("  /registry/\n"), "{table}");
+        site.json("via $M0 top --interval 1s")
+    });
+    let names = |table: &str| {
+        Vec::from_iter(load[table].as_array().expect("rows").iter().map(|row| row["name"].clone()))
+    };
+    assert_eq!(names("prefixes"), ["/registry/pods/", "/old/config/"], "{load}");
+    assert_eq!(names("methods"), ["Range", "v2 GET"], "{load}");
+    assert_eq!(load["users"][0]["requests"], load["requests"]);
+    assert!(
+        names("addresses")[0].as_str().is_some_and(|it| it.starts_with("127."))
+            && load["sent_bytes"].as_u64() > Some(0)
+    );
+
+    site.cluster.member_mut(1).kill9();
+    site.cluster.member_mut(2).kill9();
+    let alone = site.ok("via $M0 top --interval 100ms --command-timeout 1s");
+    assert!(
+        alone.starts_with("m0: 0.0 requests/s") && alone.contains("not counted: m2: "),
+        "{alone}"
+    );
+}
