@@ -8,6 +8,7 @@
 //!             is limited (`sampling`).
 //! Source:     reference/server-config.md 11; keys and order as 3.5.1 writes them.
 
+mod audit;
 mod backups;
 mod format;
 mod layer;
@@ -27,6 +28,7 @@ use config::observability::LogRotation;
 use config::{LogLevel, LogOutput};
 use serde_json::Value;
 
+pub(crate) use audit::AuditLog;
 pub(crate) use format::Format;
 use format::line;
 pub(crate) use layer::install;

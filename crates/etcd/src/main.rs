@@ -19,6 +19,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::net::{IpAddr, UdpSocket};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
+use std::sync::Arc;
 
 use config::datadir::{self, DataOwner};
 use config::flags::{self, Kind};
@@ -111,15 +112,24 @@ fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note], format
     // The line would fill a terminal.
     let level = if matches!(format, Format::Readable) { LogLevel::Debug } else { LogLevel::Info };
     log(sink, level, line!(), "starting an etcd server", &settings);
-    let owner = match look_into_data_dir(sink, &config) {
-        Ok(owner) => owner,
+    let audit = || {
+        config
+            .audit_log
+            .as_deref()
+            .map(|path| logging::AuditLog::open(path).map(Arc::new))
+            .transpose()
+    };
+    let (owner, audit) = match look_into_data_dir(sink, &config).and_then(|it| Ok((it, audit()?))) {
+        Ok(opened) => opened,
         Err(text) => {
             log(sink, LogLevel::Fatal, line!(), &text, &[]);
             return End::Code(ExitCode::FAILURE);
         }
     };
     allocator::supervise();
-    match startup::run(config, owner) {
+    let outcome = startup::run(config, owner, audit.clone().map(|it| it as _));
+    audit.inspect(|audit| audit.flush());
+    match outcome {
         Ok(exit) => end(sink, exit),
         Err(error) => {
             let fields = [("error", Value::from(with_causes(&error)))];

@@ -7,6 +7,7 @@
 //!             lines, the next line tells how many are missing.
 
 use std::io::{self, ErrorKind, Write};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -52,6 +53,7 @@ impl Output {
             || waiting.bytes + line.len() > BYTES_MAX;
         if is_full {
             waiting.dropped += 1;
+            self.queue.missed.fetch_add(1, Ordering::Relaxed);
         } else {
             waiting.bytes += line.len();
             waiting.lines.push(Arc::clone(line));
@@ -60,6 +62,11 @@ impl Output {
         if was_empty {
             self.queue.filled.notify_one();
         }
+    }
+
+    /// Returns the number of lines that were dropped or could not be written.
+    pub(super) fn missed(&self) -> u64 {
+        self.queue.missed.load(Ordering::Relaxed)
     }
 
     /// Waits until all queued lines are written, at most until `deadline`; returns whether they
@@ -83,6 +90,7 @@ struct Queue {
     waiting: Mutex<Waiting>,
     filled: Condvar,
     emptied: Condvar,
+    missed: AtomicU64,
 }
 
 #[derive(Default)]
@@ -138,6 +146,7 @@ impl Writer {
                 self.say_missed();
                 if self.put(&line).is_err() {
                     self.missed += 1;
+                    queue.missed.fetch_add(1, Ordering::Relaxed);
                 }
             }
             self.missed += dropped;

@@ -201,3 +201,23 @@ impl Show for History {
         Some(cli::table(&HEADS, &self.rows()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_that_is_an_hour_wrong_gives_a_warning_and_a_small_difference_does_not() {
+        let warning = |times: [i64; 3]| {
+            let change = |(revision, unix_ms)| Change { revision, unix_ms, ..Change::default() };
+            let changes =
+                (1..4).zip(times).map(change).collect::<Vec<_>>().into_iter().rev().collect();
+            History { changes, clock: Clock::local() }.clock_warning()
+        };
+        assert_eq!([warning([9_000, 0, 9_001]), warning([9_000, 5_000, 9_001])], [None, None]);
+        assert!(
+            warning([9_000, 3_609_000, 9_001])
+                .is_some_and(|it| it.contains("3 is dated before revision 2"))
+        );
+    }
+}

@@ -1,19 +1,23 @@
 //! The steps that every call takes before its handler runs.
 
+use std::borrow::Cow;
 use std::pin::pin;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use runtime::{Handle, Trail};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use types::{EtcdError, limits};
 
+use crate::audit::{Audit, Audited, UNANSWERED};
 use crate::call::{Call, Caller};
 use crate::error::{Error, Result};
 use crate::messages::{Answer, Requests, Responses};
 use crate::method::{Access, Handler, Method, OnLearner};
 use crate::passwords::{self, Passwords};
+use crate::request_keys::{self, Subject};
 use crate::root;
 use crate::services::browse::Browsing;
 use crate::services::load::{Load, StreamMeter, count_call};
@@ -32,6 +36,8 @@ pub struct Options {
     pub bcrypt_cost: u32,
     /// Whether `MemberList` needs no login while auth is on, `--auth-open-member-list`.
     pub is_member_list_open: bool,
+    /// Where requests are recorded, `--audit-log`.
+    pub audit: Option<Arc<dyn Audit>>,
 }
 
 impl Default for Options {
@@ -42,6 +48,7 @@ impl Default for Options {
             tokens: TokenIssuer::Simple,
             bcrypt_cost: passwords::DEFAULT_COST,
             is_member_list_open: false,
+            audit: None,
         }
     }
 }
@@ -64,6 +71,29 @@ pub struct PendingCall {
     method: &'static Method,
     deadline: Option<Instant>,
     requests: Requests,
+    audited: Option<Box<Noted>>,
+}
+
+/// What is known about a call for the audit log.
+struct Noted {
+    keys: Vec<Subject>,
+    error: Option<Cow<'static, str>>,
+}
+
+/// A call is recorded even if its client leaves.
+impl Drop for PendingCall {
+    #[inline]
+    fn drop(&mut self) {
+        if let (Some(audited), Some(audit)) = (&self.audited, &self.call.api.options.audit) {
+            let (keys, error) = (&audited.keys, audited.error.as_deref());
+            audit.record(&Audited {
+                author: self.call.author(),
+                method: self.method.name,
+                keys,
+                error,
+            });
+        }
+    }
 }
 
 impl Api {
@@ -90,6 +120,12 @@ impl Api {
         &self.handle
     }
 
+    /// Where requests are recorded, if anywhere.
+    #[must_use]
+    pub fn audit(&self) -> Option<&dyn Audit> {
+        self.options.audit.as_deref()
+    }
+
     /// Size in bytes of the largest encoded request that may be passed to [`Api::begin`].
     #[must_use]
     pub fn message_max_bytes(&self) -> usize {
@@ -107,7 +143,18 @@ impl Api {
         deadline: Option<Instant>,
         requests: Requests,
     ) -> PendingCall {
-        PendingCall { call: Call::new(Arc::clone(self), caller), method, deadline, requests }
+        let audited = self
+            .options
+            .audit
+            .as_ref()
+            .map(|_| Box::new(Noted { keys: Vec::new(), error: Some(UNANSWERED.into()) }));
+        PendingCall {
+            call: Call::new(Arc::clone(self), caller),
+            method,
+            deadline,
+            requests,
+            audited,
+        }
     }
 }
 
@@ -120,20 +167,31 @@ impl PendingCall {
     #[inline]
     pub fn answer(mut self) -> impl Future<Output = Result<Answer>> {
         async move {
-            if self.method.on_learner == OnLearner::Refused && self.call.handle().is_learner() {
-                return Err(EtcdError::NotSupportedForLearner.into());
-            }
             let deadline = self.deadline;
-            let answer = pin!(self.run());
-            match deadline {
-                None => answer.await,
-                Some(at) => timeout_at(at, answer).await.map_err(|_| Error::deadline_exceeded())?,
+            let answer = {
+                let answer = pin!(self.run());
+                match deadline {
+                    None => answer.await,
+                    Some(at) => timeout_at(at, answer)
+                        .await
+                        .unwrap_or_else(|_| Err(Error::deadline_exceeded())),
+                }
+            };
+            if let Some(audited) = &mut self.audited {
+                audited.error = answer.as_ref().err().map(|error| error.message.clone());
             }
+            answer
         }
     }
 
     async fn run(&mut self) -> Result<Answer> {
-        let Self { call, method, deadline, requests } = self;
+        let Self { call, method, deadline, requests, audited } = self;
+        let mut note = |request: &Bytes| {
+            audited.iter_mut().for_each(|it| it.keys = request_keys::of(method, request))
+        };
+        if method.on_learner == OnLearner::Refused && call.handle().is_learner() {
+            return Err(EtcdError::NotSupportedForLearner.into());
+        }
         // Members notice a dead leader much sooner than those of etcd, and so have none just when
         // its clients move to them. A refusal would end watches that etcd keeps.
         if call.caller.needs_leader
@@ -147,6 +205,7 @@ impl PendingCall {
             Handler::Unary(handler) | Handler::Waiting(handler) => {
                 let request = requests.first().await?;
                 Trail::note_request(request.len());
+                note(&request);
                 if !call.api.load.is_on() {
                     return handler(call, request).await;
                 }
@@ -159,6 +218,7 @@ impl PendingCall {
             }
             Handler::ServerStream(handler) => {
                 let request = requests.first().await?;
+                note(&request);
                 if call.api.load.is_on() {
                     count_call(call, method, &request, None);
                 }
@@ -166,7 +226,7 @@ impl PendingCall {
             }
             Handler::BidiStream(handler) => {
                 let meter = StreamMeter::new(call, method);
-                let counted = requests.take_all().inspect_ok(move |it| meter.count(1, it.len(), 0));
+                let counted = requests.take_all().inspect_ok(move |it| meter.receive(it));
                 handler(call.clone(), counted.boxed())
             }
         };

@@ -12,10 +12,12 @@ mod dispatch;
 mod method;
 mod table;
 
+pub mod audit;
 mod call;
 mod error;
 mod messages;
 mod reply;
+mod request_keys;
 mod services;
 
 pub mod credentials;
@@ -30,6 +32,7 @@ pub use dispatch::{Api, Options, PendingCall};
 pub use error::Error;
 pub use messages::{Answer, Batch, LargeResponse, PREFIX_BYTES, Requests, Responses, descriptors};
 pub use method::{Method, Shape};
+pub use request_keys::Subject;
 pub use services::browse::SAMPLE_INTERVAL;
 pub use services::load::{Load, Traffic};
 pub use table::METHODS;

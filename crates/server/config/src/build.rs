@@ -209,6 +209,7 @@ impl Reader<'_> {
                 writes: parse_bool(self.text("console-write")),
             },
             archive: crate::archive::Archive::read(self, notes)?,
+            audit_log: self.path("audit-log"),
             records_authors: self.switch("record-authors")?,
             dns: crate::dns::Dns::read(self, notes)?,
             reuses_ports: self.switch("socket-reuse-port")?,

@@ -95,6 +95,8 @@ pub struct Config {
     pub console: crate::console::Console,
     /// `--archive-url` with its settings.
     pub archive: Option<crate::archive::Archive>,
+    /// `--audit-log`.
+    pub audit_log: Option<PathBuf>,
     /// `--record-authors`.
     pub records_authors: bool,
     /// `--listen-dns` with its settings.

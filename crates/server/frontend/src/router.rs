@@ -335,30 +335,29 @@ impl Router {
         let has_auth = self.handle.is_v2_auth_on();
         let needs_root =
             !has_auth && self.context.v2_needs_v3_root && self.handle.auth_revision().is_some();
+        // A request whose password is checked and wrong changes nothing.
+        let login = parts.headers.get(header::AUTHORIZATION).filter(|_| has_auth || needs_root);
+        let user = login.and_then(|it| api::credentials::parse(it.as_bytes()));
+        let (user, caller) = (user.map(|(name, _)| http::path::text(name)), self.caller());
+        let author = caller.author(user.as_deref());
+        let mut counted = v2http::Counted::begin(&self.grpc.api, author, &parts);
         if has_auth {
             self.name_client(&mut parts);
         } else if needs_root
             && parts.method != Method::OPTIONS
             && let Err(error) = Box::pin(self.require_v3_root(&parts.headers)).await
         {
-            return v2http::refuse_without_root(&parts.method, &error).map(ReplyBody::from);
+            let reply = v2http::refuse_without_root(&parts.method, &error).map(ReplyBody::from);
+            counted.iter_mut().for_each(|counted| counted.answered(&reply));
+            return reply;
         }
-        // A request whose password is checked and wrong changes nothing.
-        let login = parts.headers.get(header::AUTHORIZATION).filter(|_| has_auth || needs_root);
-        let user = login.and_then(|it| api::credentials::parse(it.as_bytes()));
-        let (user, caller) = (user.map(|(name, _)| http::path::text(name)), self.caller());
-        let author = caller.author(user.as_deref());
-        let load = Some(&self.grpc.api.load).filter(|load| load.is_on());
-        let counted = load.map(|load| Box::new(v2http::Counted::begin(load, &parts)));
         let write = V2Write::begin(&parts.method, self.remote, self.grpc.observers.slow);
         let reply = pin!(v2http::respond(&self.handle, &self.context, (parts, &author), body));
         let reply = match &write {
             Some(write) => write.trail.follow(reply).await,
             None => reply.await,
         };
-        if let Some(counted) = counted {
-            counted.end(&author, &reply);
-        }
+        counted.iter_mut().for_each(|counted| counted.answered(&reply));
         reply.map(ReplyBody::from)
     }
 

@@ -31,6 +31,7 @@ pub(crate) fn load(config: &Config) -> Result<Options, StartError> {
         watch_progress_notify_interval: config.serving.watch_progress_notify_interval,
         tokens,
         bcrypt_cost: config.auth.bcrypt_cost,
+        audit: None,
         is_member_list_open: config.auth.is_member_list_open,
     })
 }

@@ -32,6 +32,8 @@ mod secure;
 mod shutdown;
 mod waiting;
 
+pub use api::Subject;
+pub use api::audit::{Audit, Audited};
 pub use bootstrap::ServiceError;
 pub use check::{check_cluster, check_listeners};
 pub use error::StartError;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::Api;
+use api::audit::Audit;
 use config::datadir::DataOwner;
 use config::url::texts;
 use config::{ClusterState, Config, PeerLinks};
@@ -59,11 +60,15 @@ pub enum Exit {
 }
 
 /// Runs the server until it ends: as a member or a proxy, depending on the data directory and the
-/// flags.
+/// flags. A member records its requests in `audit`.
 ///
 /// # Errors
 /// [`StartError`] when the server could not start.
-pub fn run(config: Config, owner: Option<DataOwner>) -> Result<Exit, StartError> {
+pub fn run(
+    config: Config,
+    owner: Option<DataOwner>,
+    audit: Option<Arc<dyn Audit>>,
+) -> Result<Exit, StartError> {
     descriptors::prepare(&config);
     let is_proxy = proxy_mode::is_wanted(&config, owner);
     // A member serves clients and peers on its executor, and only what is rare on this runtime.
@@ -80,14 +85,14 @@ pub fn run(config: Config, owner: Option<DataOwner>) -> Result<Exit, StartError>
         if is_proxy {
             return proxy_mode::serve(&config, ports::for_clients(&config)?).await;
         }
-        serve(config).await
+        serve(config, audit).await
     });
     runtime.shutdown_timeout(Duration::from_secs(1));
     exit
 }
 
-async fn serve(config: Config) -> Result<Exit, StartError> {
-    let api_options = api_options::load(&config)?;
+async fn serve(config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit, StartError> {
+    let api_options = api::Options { audit, ..api_options::load(&config)? };
     let failed = |source| StartError::System { operation: "start tracing", source };
     let exporter = config.tracing.as_ref().map(Exporter::start).transpose().map_err(failed)?;
     let peers = ports::for_peers(&config)?;
@@ -224,6 +229,7 @@ fn router_of(
     exporter: Option<&Exporter>,
     dns: Option<&dns::Server>,
 ) -> Router {
+    let audit = api_options.audit.clone();
     let grpc = Grpc::new(Api::new(handle.clone(), api_options), &grpc_options(config))
         .with_gateway_calls_max(config.serving.max_concurrent_streams);
     let mut context = HttpContext::new(handle, true);
@@ -236,6 +242,12 @@ fn router_of(
         config.security.clients.as_ref().is_some_and(|tls| tls.client_cert_auth);
     let gates = config.gates;
     context.metrics.add_source(renewal::add_metrics);
+    if let Some(audit) = audit {
+        context.metrics.add_source(move |families| {
+            let help = "Records that the audit log lacks, because its disk was full or slow.";
+            families.counter("etcd_audit_missed_records_total", help, &[], audit.missed() as f64);
+        });
+    }
     if let Some(stats) = dns.map(dns::Server::stats) {
         context.metrics.add_source(move |families| dns_port::add_metrics(&stats, families));
     }

@@ -12,16 +12,18 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use proto::entry::delimited_fields;
 use proto::etch::{TopRequest, TopResponse};
+use proto::stamp::Author;
 use runtime::access::Context as _;
 use types::EtcdError;
 use types::error::GrpcCode;
 
+use crate::audit::Audited;
 use crate::call::Call;
 use crate::error::{Error, Result};
 use crate::messages::Answer;
 use crate::method::Method;
+use crate::request_keys;
 use tally::Tally;
 
 /// Limit for the calls of `Top` at the same time; further ones are refused.
@@ -123,30 +125,11 @@ pub(crate) fn count_call(call: &Call, method: &Method, request: &Bytes, answer: 
         user: author.name,
         address: author.address,
         method: method.name,
-        key: first_key(method, request).unwrap_or_default(),
+        key: request_keys::of(method, request).first().map_or(&[], |(key, _)| key),
         requests: 1,
         received_bytes: request.len() as u64,
         sent_bytes: sent_bytes as u64,
     });
-}
-
-/// Returns the first key in an encoded request.
-fn first_key<'a>(method: &Method, request: &'a [u8]) -> Option<&'a [u8]> {
-    let field = |message: &'a [u8], number| {
-        delimited_fields(message).find(|it| it.0 == number).map(|it| it.1)
-    };
-    match method.name {
-        "Range" | "Put" | "DeleteRange" | "RangeStream" | "Search" | "Lock" | "Unlock"
-        | "Campaign" => field(request, 1),
-        // A comparison has its key in field 3; an operation has one message, which begins with it.
-        "Txn" => match delimited_fields(request).next()? {
-            (1, comparison) => field(comparison, 3),
-            (_, operation) => {
-                delimited_fields(operation).find(|it| it.0 <= 3).and_then(|it| field(it.1, 1))
-            }
-        },
-        _ => None,
-    }
 }
 
 /// Counts the messages of a streaming call. They have no prefix: one stream serves many watchers.
@@ -154,7 +137,7 @@ pub(crate) struct StreamMeter {
     call: Call,
     method: &'static Method,
     /// The user, who is looked up only when it is needed.
-    user: OnceLock<Arc<str>>,
+    user: OnceLock<Option<Arc<str>>>,
 }
 
 impl StreamMeter {
@@ -170,19 +153,33 @@ impl StreamMeter {
         }
     }
 
+    /// Counts a request, and records it in the audit log if it names keys.
+    #[inline]
+    pub(crate) fn receive(&self, request: &Bytes) {
+        self.count(1, request.len(), 0);
+        if let Some(audit) = &self.call.api.options.audit
+            && let keys @ [_, ..] = &request_keys::of(self.method, request)[..]
+        {
+            audit.record(&Audited {
+                author: self.author(),
+                method: self.method.name,
+                keys,
+                error: None,
+            });
+        }
+    }
+
     #[cold]
     fn count_now(&self, traffic: Traffic<'_>) {
-        let (parties, author) = (self.call.parties(), self.call.author());
+        let Author { name: user, address, .. } = self.author();
+        self.call.api.load.count(&Traffic { user, address, method: self.method.name, ..traffic });
+    }
+
+    fn author(&self) -> Author<'_> {
         let user = self.user.get_or_init(|| {
-            let user =
-                parties.auth_revision().and_then(|revision| parties.identify(revision).ok()?);
-            user.map_or_else(|| author.name.into(), |user| user.name)
+            let parties = self.call.parties();
+            Some(parties.identify(parties.auth_revision()?).ok()??.name)
         });
-        self.call.api.load.count(&Traffic {
-            user,
-            address: author.address,
-            method: self.method.name,
-            ..traffic
-        });
+        self.call.caller.author(user.as_deref())
     }
 }

@@ -1,4 +1,4 @@
-//! The flags for authors and the archive.
+//! The flags for authors, the audit log and the archive.
 
 use super::table::shown;
 use super::{Flag, Group, Kind};
@@ -10,6 +10,13 @@ pub(super) static HISTORY: &[Flag] = &[
         "true",
         Group::Storage,
         "Keep the time, user and address of each change, for `etcdctl history` and `revert`.",
+    ),
+    shown(
+        "audit-log",
+        Kind::Text,
+        "",
+        Group::Logging,
+        "File for one line of JSON about each request to this member, reads and refusals included.",
     ),
     shown(
         "archive-url",

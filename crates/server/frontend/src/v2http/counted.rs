@@ -1,38 +1,69 @@
-//! Counts a v2 request for `etcdctl top`. The events of a watch are not counted.
+//! Counts a v2 request for `etcdctl top`, and records it in the audit log. The events of a watch
+//! are not counted.
 
 use ::http::request::Parts;
 use ::http::{Response, StatusCode, Uri, header};
-use api::{Load, Traffic};
-use http_body::Body as _;
+use api::audit::{Audited, UNANSWERED};
+use api::{Api, Traffic};
+use bytes::Bytes;
+use http_body::Body;
 use proto::stamp::Author;
 
-use super::V2Body;
-
-/// A request that is being answered.
+/// A request that is being answered. It counts when this is dropped.
 pub(crate) struct Counted<'a> {
-    load: &'a Load,
+    api: &'a Api,
+    author: Author<'a>,
     method: String,
     uri: Uri,
     body_bytes: u32,
+    /// The status and the size of the response.
+    reply: Option<(StatusCode, u64)>,
 }
 
 impl<'a> Counted<'a> {
-    pub(crate) fn begin(load: &'a Load, parts: &Parts) -> Self {
-        let length = parts.headers.get(header::CONTENT_LENGTH);
-        let body_bytes = length.and_then(|it| it.to_str().ok()?.parse().ok()).unwrap_or(0);
-        Self { load, method: format!("v2 {}", parts.method), uri: parts.uri.clone(), body_bytes }
+    /// Returns `None` if nobody wants to know of the request.
+    #[inline]
+    pub(crate) fn begin(api: &'a Api, author: Author<'a>, parts: &Parts) -> Option<Box<Self>> {
+        (api.load.is_on() || api.audit().is_some()).then(|| {
+            let length = parts.headers.get(header::CONTENT_LENGTH);
+            let body_bytes = length.and_then(|it| it.to_str().ok()?.parse().ok()).unwrap_or(0);
+            let (method, uri) = (format!("v2 {}", parts.method), parts.uri.clone());
+            Box::new(Self { api, author, method, uri, body_bytes, reply: None })
+        })
     }
 
-    pub(crate) fn end(&self, author: &Author<'_>, reply: &Response<V2Body>) {
+    pub(crate) fn answered(&mut self, reply: &Response<impl Body>) {
+        self.reply = Some((reply.status(), reply.body().size_hint().lower()));
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        let (status, path) = (self.reply.map(|(status, _)| status), self.uri.path());
+        // The name comes from the request, and its password may be wrong.
+        let is_refused = status == Some(StatusCode::UNAUTHORIZED) && !self.author.is_certificate;
         let target = self.uri.path_and_query().map_or(0, |target| target.as_str().len());
-        self.load.count(&Traffic {
-            user: if reply.status() == StatusCode::UNAUTHORIZED { "" } else { author.name },
-            address: author.address,
+        self.api.load.count(&Traffic {
+            user: if is_refused { "" } else { self.author.name },
+            address: self.author.address,
             method: &self.method,
-            key: self.uri.path().strip_prefix("/v2/keys").unwrap_or_default().as_bytes(),
+            key: path.strip_prefix("/v2/keys").unwrap_or_default().as_bytes(),
             requests: 1,
             received_bytes: u64::from(self.body_bytes) + target as u64,
-            sent_bytes: reply.body().size_hint().lower(),
+            sent_bytes: self.reply.map_or(0, |(_, bytes)| bytes),
         });
+        if let Some(audit) = self.api.audit() {
+            let error = status.map_or(Some(UNANSWERED.to_owned()), |it| {
+                (!it.is_success()).then(|| it.to_string())
+            });
+            // The query may have a value.
+            let keys = &[(Bytes::copy_from_slice(path.as_bytes()), Bytes::new())];
+            audit.record(&Audited {
+                author: self.author,
+                method: &self.method,
+                keys,
+                error: error.as_deref(),
+            });
+        }
     }
 }

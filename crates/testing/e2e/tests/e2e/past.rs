@@ -1,6 +1,7 @@
-//! Authors of changes, `revert`, the archive, and `top`.
+//! Authors of changes, the audit log, `revert`, the archive, and `top`.
 
 mod archive;
+mod audit;
 mod authors;
 mod guide;
 mod mock_s3;

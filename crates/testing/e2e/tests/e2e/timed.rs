@@ -47,6 +47,21 @@ fn writes_go_on_soon_after_a_kill_and_none_runs_into_its_timeout() {
     assert!(gaps[gaps.len() / 2] <= 2 * ELECTION_TIMEOUT, "{gaps:?}");
 }
 
+#[test]
+fn each_write_is_in_the_archive_within_two_seconds() {
+    let mut site = crate::past::Site::archiving("timed-archive", &[Program::Ours; 3], |spec| spec);
+    site.wait_archived();
+    for member in ["$M0", "$M1", "$M2"] {
+        let revision = site.json(&format!("via {member} put /k v"))["header"]["revision"].as_u64();
+        let written = Instant::now();
+        eventually("the archive", PATIENCE, || {
+            (site.json("etcdutl archive list $ARCHIVE")[0]["last_revision"].as_u64() == revision)
+                .then_some(())
+        });
+        assert!(written.elapsed() < Duration::from_secs(2), "{:?}", written.elapsed());
+    }
+}
+
 /// Kills the member so many places behind the leader, and starts it again. Returns the time until
 /// another member had acknowledged a new write.
 fn kill(cluster: &mut Cluster, load: &Load, places: usize) -> Duration {

@@ -1,0 +1,79 @@
+//! The file of `--audit-log`: one line of JSON for each request.
+
+use std::path::Path;
+use std::time::{Instant, SystemTime};
+
+use config::observability::LogRotation;
+use serde_json::{Map, Value, json};
+use startup::{Audit, Audited, Subject};
+
+use super::output::Output;
+use super::{FLUSH_LIMIT, rotation, timestamp};
+
+/// The file and ten earlier ones are kept.
+const ROTATION: LogRotation = LogRotation {
+    file_max_bytes: 100 << 20,
+    age_max: None,
+    backups_max: Some(10),
+    uses_local_time: false,
+    compresses: false,
+};
+/// Limits for the keys in a line, and for each of its texts in bytes. The rest is left out.
+const KEYS_MAX: usize = 512;
+const TEXT_MAX_BYTES: usize = 1_024;
+
+pub(crate) struct AuditLog(Output);
+
+impl AuditLog {
+    /// Opens the file for appending. Only its owner may read a new one.
+    ///
+    /// # Errors
+    /// A text with the name of the file.
+    pub(crate) fn open(path: &Path) -> Result<Self, String> {
+        let missing = |count: u64| {
+            format!("{}\n", json!({"time": timestamp::utc(SystemTime::now()), "missing": count}))
+        };
+        let output = rotation::open(path, Some(ROTATION))
+            .and_then(|file| Output::start(file, Box::new(missing)));
+        output
+            .map(Self)
+            .map_err(|error| format!("couldn't open --audit-log {:?}: {error}", path.display()))
+    }
+
+    /// Waits for a short time until all lines are written.
+    pub(crate) fn flush(&self) {
+        self.0.flush(Instant::now() + FLUSH_LIMIT);
+    }
+}
+
+impl Audit for AuditLog {
+    fn record(&self, &Audited { author, method, keys, error }: &Audited<'_>) {
+        let key = |(key, end): &Subject| match [text(key), text(end)] {
+            [key, end] if end.is_empty() => json!(key),
+            range => json!(range),
+        };
+        let name = if author.is_certificate { "certificate" } else { "user" };
+        let fields = [
+            ("time", Some(json!(timestamp::utc(SystemTime::now())))),
+            (name, (!author.name.is_empty()).then(|| json!(text(author.name.as_bytes())))),
+            ("address", author.address.map(|address| json!(address.to_canonical().to_string()))),
+            ("method", Some(json!(text(method.as_bytes())))),
+            ("keys", (!keys.is_empty()).then(|| keys.iter().take(KEYS_MAX).map(key).collect())),
+            ("more_keys", keys.len().checked_sub(KEYS_MAX + 1).map(|more| json!(more + 1))),
+            ("error", error.map(|error| json!(text(error.as_bytes())))),
+        ];
+        let line: Map<_, _> = fields
+            .into_iter()
+            .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+            .collect();
+        self.0.push(&format!("{}\n", Value::from(line)).into());
+    }
+
+    fn missed(&self) -> u64 {
+        self.0.missed()
+    }
+}
+
+fn text(bytes: &[u8]) -> String {
+    cli::escape(&bytes[..bytes.len().min(TEXT_MAX_BYTES)])
+}

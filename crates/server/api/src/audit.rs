@@ -1,0 +1,30 @@
+//! What the audit log learns about each request, also about reads and refusals.
+
+use proto::stamp::Author;
+
+use crate::request_keys::Subject;
+
+/// The outcome of a request that was given up before it had an answer. It may have taken effect.
+pub const UNANSWERED: &str = "ended without an answer";
+
+/// A request that has ended, or a stream or watcher that begins.
+#[derive(Clone, Copy, Debug)]
+pub struct Audited<'a> {
+    /// Who has made it.
+    pub author: Author<'a>,
+    /// The name of its method.
+    pub method: &'a str,
+    /// Its keys, or the name of the user or role that it is about.
+    pub keys: &'a [Subject],
+    /// Why it has failed.
+    pub error: Option<&'a str>,
+}
+
+/// Where requests are recorded.
+pub trait Audit: Send + Sync {
+    /// Records a request, without blocking.
+    fn record(&self, request: &Audited<'_>);
+
+    /// Returns the number of records that could not be written.
+    fn missed(&self) -> u64;
+}

@@ -1,0 +1,63 @@
+//! `--audit-log`.
+
+use e2e::{TempDir, eventually, http};
+use serde_json::{Value, json};
+
+use super::Site;
+use crate::calls::{PATIENCE, parse};
+
+#[test]
+fn it_has_reads_and_refusals_but_no_values_passwords_or_tokens_and_a_key_forges_no_record() {
+    let directory = TempDir::new("audit-log");
+    let path = directory.join("audit.log");
+    let mut site = Site::start("audit", 1, &[("audit-log", &path.to_string_lossy())]);
+    site.ok("v2 set /old secret-value && etcdctl user add root:secret-word && etcdctl user add ann:secret-word");
+    http::form(site.cluster.member(0).client(), "PUT", "/v2/keys/query?value=secret-value", "")
+        .expect("a reply");
+    site.ok("etcdctl auth enable && root='--user root:secret-word' && etcdctl $root put \"/a$NL{}\" secret-value");
+    site.ok("etcdctl $root get --prefix /a && printf 'mod(\"/c\") = \"0\"\\n\\nput /d secret-value\\n\\n\\n' | etcdctl $root txn");
+    site.ok("first 1 etcdctl $root watch /d --rev 1");
+    site.fails("etcdctl --user ann:secret-word get /d", &["permission denied"]);
+    site.fails("etcdctl --user ann:secret-wrong get /d", &["authentication failed"]);
+    assert_eq!(
+        http::get(site.cluster.member(0).client(), "/v2/keys/old").expect("a reply").status,
+        401
+    );
+    let _ = site.cluster.member_mut(0).terminate();
+
+    let text = std::fs::read_to_string(path).expect("the log");
+    assert!(!text.contains("secret") && !text.contains("token"), "{text}");
+    let summary = |line: Value| {
+        assert!(line["time"].is_string() && line["address"].is_string(), "{line}");
+        json!([line["user"], line["method"], line["keys"], line["error"]])
+    };
+    let records: Vec<Value> = text.lines().map(parse).map(summary).collect();
+    for expected in [
+        json!([null, "v2 PUT", ["/v2/keys/query"], null]),
+        json!([null, "UserAdd", ["ann"], null]),
+        json!(["root", "Put", ["/a\\n{}"], null]),
+        json!(["root", "Range", [["/a", "/b"]], null]),
+        json!(["root", "Txn", ["/c", "/d"], null]),
+        json!(["root", "Watch", ["/d"], null]),
+        json!(["ann", "Range", ["/d"], "etcdserver: permission denied"]),
+        json!([
+            null,
+            "Authenticate",
+            ["ann"],
+            "etcdserver: authentication failed, invalid user ID or password"
+        ]),
+        json!([null, "v2 GET", ["/v2/keys/old"], "401 Unauthorized"]),
+    ] {
+        assert!(records.contains(&expected), "no {expected} in\n{text}");
+    }
+}
+
+#[test]
+fn a_full_disk_stops_no_request_and_is_counted() {
+    let mut site = Site::start("audit-full", 1, &[("audit-log", "/dev/full")]);
+    site.ok("etcdctl put /k 1 && etcdctl get /k");
+    eventually("the count", PATIENCE, || {
+        let metrics = http::get(site.cluster.member(0).client(), "/metrics").ok()?.body;
+        metrics.contains("\netcd_audit_missed_records_total 2\n").then_some(())
+    });
+}
