@@ -9,7 +9,7 @@ use cli::{Call, Clock, Command, Flag, Kind, Stop, note};
 use client::v3::history::{Change, ChangesRequest};
 use datadir::from_archive::Compacted;
 use gojson::{Object, push_list, replace_broken};
-use offline::archive::{HISTORY, IDENTITY};
+use offline::archive::{Archive, HISTORY, IDENTITY};
 
 use super::past::{self, FROM, Source};
 use super::range::PREFIX;
@@ -61,58 +61,51 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
     let since = past::time(call, "since", &clock)?;
     let work = async |session: Session| {
-        let wanted = (Target::EndSince(since.unwrap_or(0).cast_unsigned()), Compacted::Kept);
-        let source = Source::open(call, wanted).await?;
-        let source = source.unwrap_or_else(|| Source::Cluster(session.client.clone()));
-        let (is_prefix, v2) = (flags.is("prefix"), flags.is("v2"));
         let (key, limit) = (call.bytes(0).to_vec().into(), flags.number("limit"));
-        let mut request = ChangesRequest { key, is_prefix, v2, limit, ..ChangesRequest::default() };
-        if let Some(since) = since {
-            request.after = source.moment(since, v2).await?.revision;
-        }
-        let (changes, remark) = list(&source, request.clone(), since).await?;
-        let history = History { changes, clock: clock.clone() };
-        session.show(&history)?;
-        remark.into_iter().chain(history.clock_warning()).for_each(|line| note(&line));
-        if history.changes.is_empty() && !v2 && !flags.is_given("from") {
-            let in_v2 =
-                source.changes(ChangesRequest { v2: true, after: 0, limit: 1, ..request }).await;
-            if in_v2.is_ok_and(|found| !found.changes.is_empty()) {
-                cli::hint("the v2 tree has such changes; add --v2");
+        let request = ChangesRequest {
+            key,
+            is_prefix: flags.is("prefix"),
+            v2: flags.is("v2"),
+            limit,
+            ..ChangesRequest::default()
+        };
+        let mut history = History { changes: Vec::new(), clock: clock.clone() };
+        let remarks = match past::archive(call).await? {
+            Some(archive) => history.add_archive(archive, &request, since).await?,
+            None => {
+                let source = Source::open(&session)?;
+                let remark = history.add(&source, request.clone(), since).await?;
+                let forgotten = if history.changes.is_empty() {
+                    forgotten_flag(&source, request).await
+                } else {
+                    None
+                };
+                remark.into_iter().chain(forgotten).collect()
             }
-        }
+        };
+        session.show(&history)?;
+        remarks.into_iter().chain(history.clock_warning()).for_each(|line| note(&line));
         Ok(())
     };
     session::run(call, |session| session::until_interrupted(work(session)))
 }
 
-/// Returns the changes, and a remark if older ones are left out.
-async fn list(
-    source: &Source,
-    mut request: ChangesRequest,
-    since: Option<i64>,
-) -> Result<(Vec<Change>, Option<String>), Stop> {
-    // Without a revision for that time, the changes that a compaction has left may be older.
-    let oldest_ms = since.filter(|_| request.after == 0).unwrap_or(0);
-    let mut changes = Vec::new();
-    loop {
-        let mut page = source.changes(request.clone()).await?;
-        page.changes.retain(|change| change.unix_ms == 0 || change.unix_ms > oldest_ms);
-        request.limit -= i64::try_from(page.changes.len()).unwrap_or(i64::MAX);
-        changes.append(&mut page.changes);
-        request.before = page.next;
-        let gone = page.compacted_revision;
-        let remark = match page.next {
-            Some(_) if request.limit > 0 => continue,
-            Some(_) => Some("there may be older changes; --limit shows more".to_owned()),
-            None if gone <= request.after => None,
-            None if request.v2 => Some(format!("changes up to index {gone} are no longer kept")),
-            None => Some(format!(
-                "changes up to revision {gone} are compacted; --from reads them in an archive"
-            )),
-        };
-        return Ok((changes, remark));
+/// Names a flag with which a request would find something.
+async fn forgotten_flag(source: &Source, request: ChangesRequest) -> Option<String> {
+    let request = ChangesRequest { limit: 1, ..request };
+    let v2 = request.v2 || matches!(source, Source::Cluster(_));
+    for (other, hint) in [
+        (ChangesRequest { v2, ..request.clone() }, "the v2 tree has such changes; add --v2"),
+        (
+            ChangesRequest { is_prefix: true, ..request.clone() },
+            "keys that begin with it have changes; add --prefix",
+        ),
+    ] {
+        if other != request && source.changes(other).await.is_ok_and(|it| !it.changes.is_empty()) {
+            return Some(format!("hint: {hint}"));
+        }
     }
+    None
 }
 
 struct History {
@@ -121,6 +114,79 @@ struct History {
 }
 
 impl History {
+    /// Adds the changes in each history of an archive that reaches the time. Returns remarks.
+    async fn add_archive(
+        &mut self,
+        archive: Archive,
+        request: &ChangesRequest,
+        since: Option<i64>,
+    ) -> Result<Vec<String>, Stop> {
+        let since_ms = since.unwrap_or(0).cast_unsigned();
+        let mut spans = archive.spans();
+        let newest = spans.pop().ok_or_else(|| archive.explain(archive::Error::Empty))?;
+        spans.retain(|span| span.history != newest.history && span.end.until_ms >= since_ms);
+        spans.dedup_by_key(|span| span.history);
+        let mut next = Some(newest);
+        while let Some(span) = next {
+            next = spans.pop();
+            let histories =
+                archive.histories.iter().filter(|it| it.id == span.history).cloned().collect();
+            let one = Archive { reader: archive.reader.clone(), histories };
+            let source = Source::restore(one, Target::EndSince(since_ms), Compacted::Kept).await?;
+            // What its first base has of earlier changes, the history before it has too.
+            let after = next.map_or(0, |_| span.base.revision.cast_signed());
+            let remark =
+                self.add(&source, ChangesRequest { after, ..request.clone() }, since).await?;
+            if next.is_none() || self.room(request) == 0 {
+                return Ok(Vec::from_iter(remark));
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Adds older changes, up to the limit of the request in all. Returns a remark if some are left out.
+    async fn add(
+        &mut self,
+        source: &Source,
+        mut request: ChangesRequest,
+        since: Option<i64>,
+    ) -> Result<Option<String>, Stop> {
+        let unit = if request.v2 { "index" } else { "revision" };
+        let mut oldest_ms = 0;
+        if let Some(since) = since {
+            match source.moment(since, request.v2).await?.revision {
+                // The changes that a compaction has left may be older than that time.
+                0 => oldest_ms = since,
+                after => {
+                    note(&format!("since {}: after {unit} {after}", self.clock.show(since)));
+                    request.after = request.after.max(after);
+                }
+            }
+        }
+        loop {
+            let mut page = source
+                .changes(ChangesRequest { limit: self.room(&request), ..request.clone() })
+                .await?;
+            page.changes.retain(|change| change.unix_ms == 0 || change.unix_ms > oldest_ms);
+            self.changes.append(&mut page.changes);
+            request.before = page.next;
+            let gone = format!("changes up to {unit} {}", page.compacted_revision);
+            return Ok(match page.next {
+                Some(_) if self.room(&request) > 0 => continue,
+                Some(_) => Some("there may be older changes; --limit shows more".to_owned()),
+                None if page.compacted_revision <= request.after => None,
+                None if request.v2 || matches!(source, Source::File(_)) => {
+                    Some(format!("{gone} are not kept there"))
+                }
+                None => Some(format!("{gone} are compacted; --from reads them in an archive")),
+            });
+        }
+    }
+
+    fn room(&self, request: &ChangesRequest) -> i64 {
+        request.limit - i64::try_from(self.changes.len()).unwrap_or(request.limit)
+    }
+
     fn rows(&self) -> Vec<Vec<String>> {
         let or = |text: &str, other: &str| if text.is_empty() { other } else { text }.to_owned();
         let row = |change: &Change| {

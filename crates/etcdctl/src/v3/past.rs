@@ -17,7 +17,7 @@ use datadir::from_archive::Compacted;
 use offline::archive::Archive;
 use prost::Message as _;
 
-use super::session::{BAD_ARGUMENTS, FAILED, failed};
+use super::session::{BAD_ARGUMENTS, FAILED, Session, failed};
 use super::stored::Pages;
 pub(super) use scratch::Scratch;
 
@@ -30,6 +30,8 @@ pub(super) const FROM: Flag = Flag::new(
 
 /// Number of keys that are read from a file at a time. Each may have some megabytes.
 const FILE_PAGE_KEYS: i64 = 64;
+/// How far the clock of the members may be ahead of this one, in milliseconds.
+const FUTURE_MAX_MS: i64 = 60_000;
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 const FROM_HINT: &str = "--from names an archive or a snapshot file that reaches further back";
 
@@ -49,7 +51,13 @@ pub(super) enum Keys<'a> {
 /// Parses the time in a flag into milliseconds since the Unix epoch; `None` if it is not given.
 pub(super) fn time(call: &Call, name: &str, clock: &Clock) -> Result<Option<i64>, Stop> {
     let parsed = call.flags.is_given(name).then(|| clock.parse(&call.flags.string(name)));
-    parsed.transpose().map_err(|why| Stop::error(BAD_ARGUMENTS, format!("--{name}: {why}")))
+    let invalid = |why: String| Stop::error(BAD_ARGUMENTS, format!("--{name}: {why}"));
+    match parsed.transpose().map_err(invalid)? {
+        Some(unix_ms) if unix_ms > clock.now_ms() + FUTURE_MAX_MS => {
+            Err(invalid(format!("{} lies in the future", clock.show(unix_ms))))
+        }
+        parsed => Ok(parsed),
+    }
 }
 
 /// Whether `--from` names an archive.
@@ -57,32 +65,48 @@ pub(super) fn is_archive(call: &Call) -> bool {
     call.flags.string("from").contains("://")
 }
 
+/// Lists the archive that `--from` names, if it names one.
+pub(super) async fn archive(call: &Call) -> Result<Option<Archive>, Stop> {
+    let flags = call.flags.clone();
+    if !is_archive(call) {
+        return Ok(None);
+    }
+    blocking(move || Archive::open(&flags.string("from"), &flags).map(Some)).await
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Stop> + Send + 'static,
+) -> Result<T, Stop> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Stop::error(FAILED, error))?
+}
+
 impl Source {
-    /// Opens what `--from` names, if anything. An archive is restored into a temporary file, which
-    /// ends with the state `wanted`.
-    pub(super) async fn open(
-        call: &Call,
-        wanted: (Target, Compacted),
-    ) -> Result<Option<Self>, Stop> {
-        if !call.flags.is_given("from") {
-            return Ok(None);
+    /// Returns the cluster, or opens the snapshot file that `--from` names.
+    pub(super) fn open(session: &Session) -> Result<Self, Stop> {
+        if !session.call.flags.is_given("from") {
+            return Ok(Self::Cluster(session.client.clone()));
         }
-        let open = |path: &Path| Saved::open(path).map_err(|error| Stop::error(FAILED, error));
-        if !is_archive(call) {
-            let path = Path::new(call.flags.text("from").unwrap_or_default());
-            let hint = "--from takes a snapshot file, file:///DIR or s3://BUCKET/PREFIX";
-            return Ok(Some(Self::File(Box::new(
-                open(path).map_err(|stop| stop.with_hint(hint))?,
-            ))));
-        }
-        let (scratch, flags) = (Scratch::new()?, call.flags.clone());
+        let hint = "--from takes a snapshot file, file:///DIR or s3://BUCKET/PREFIX";
+        Self::of_file(Path::new(session.call.flags.text("from").unwrap_or_default()))
+            .map_err(|stop| stop.with_hint(hint))
+    }
+
+    /// Restores an archive into a temporary file.
+    pub(super) async fn restore(
+        archive: Archive,
+        target: Target,
+        compacted: Compacted,
+    ) -> Result<Self, Stop> {
+        let scratch = Scratch::new()?;
         let path = scratch.path("restored.db");
-        let restored = tokio::task::spawn_blocking(move || {
-            Archive::open(&flags.string("from"), &flags)?.restore(wanted.0, wanted.1, &path)?;
-            open(&path)
-        });
-        let saved = restored.await.map_err(|error| Stop::error(FAILED, error))??;
-        Ok(Some(Self::File(Box::new(saved))))
+        blocking(move || {
+            archive.restore(target, compacted, &path).and_then(|_| Self::of_file(&path))
+        })
+        .await
+    }
+
+    fn of_file(path: &Path) -> Result<Self, Stop> {
+        Ok(Self::File(Box::new(Saved::open(path).map_err(|error| Stop::error(FAILED, error))?)))
     }
 
     /// Lists changes, newest first.

@@ -62,6 +62,9 @@ fn run(call: &Call) -> Result<(), Stop> {
         let (plan, revisions) = session::until_interrupted(look(&session, target, &clock)).await?;
         let Revisions { old, looked } = revisions;
         if plan.is_empty() {
+            if !call.flags.is("prefix") && call.bytes(0).ends_with(b"/") {
+                hint("that is one key; for all keys that begin with it, add --prefix");
+            }
             return Ok(());
         }
         let again = command(
@@ -80,7 +83,9 @@ fn run(call: &Call) -> Result<(), Stop> {
             hint(&format!("to undo: {}", command(call, &format!(" --to-revision {looked}"))));
         }
         let skip = if writer.has_met_changes() { " --skip-changed" } else { "" };
-        outcome.map_err(|stop| stop.with_hint(&format!("to go on: {again}{skip}")))
+        let has_begun = writer.has_written() || writer.has_met_changes();
+        outcome
+            .map_err(|stop| stop.with_hints(has_begun.then(|| format!("to go on: {again}{skip}"))))
     })
 }
 
@@ -115,8 +120,10 @@ struct Revisions {
 async fn look(session: &Session, target: Target, clock: &Clock) -> Result<(Plan, Revisions), Stop> {
     let (call, cluster) = (&session.call, Source::Cluster(session.client.clone()));
     let mut preview = Preview::new(session.format)?;
-    let file = Source::open(call, (target, Compacted::Removed)).await?;
-    let source = file.as_ref().unwrap_or(&cluster);
+    let source = &match past::archive(call).await? {
+        Some(archive) => Source::restore(archive, target, Compacted::Removed).await?,
+        None => Source::open(session)?,
+    };
     let old = match (target, source) {
         (Target::Revision(revision), _) => revision.cast_signed(),
         (Target::Time(unix_ms), _) if !past::is_archive(call) => {
@@ -125,6 +132,13 @@ async fn look(session: &Session, target: Target, clock: &Clock) -> Result<(Plan,
         (_, Source::File(saved)) => saved.revision().0,
         (_, Source::Cluster(_)) => 0,
     };
+    if old == 1 && matches!(target, Target::Time(_)) {
+        let stop = Stop::error(
+            FAILED,
+            "that time lies before the first change, so all keys would be deleted",
+        );
+        return Err(stop.with_hint("check the time, or say --to-revision 1"));
+    }
     let Range { key, end } = match call.bytes(0) {
         prefix if call.flags.is("prefix") => Range::with_prefix(prefix),
         key => Range { key: key.to_vec(), end: Vec::new() },

@@ -40,14 +40,16 @@ pub(crate) const COMMAND: Command =
         );
 
 fn run(call: &Call) -> Result<(), Stop> {
+    if !call.arguments.is_empty() {
+        return Err(Stop::error(BAD_ARGUMENTS, "top takes no arguments"));
+    }
     let (flags, interval) = (&call.flags, call.flags.time("interval").unwrap_or_default());
-    let (Ok(duration_ms @ 100..=60_000), depth @ 1.., Ok(limit @ 1..), []) = (
+    let (Ok(duration_ms @ 100..=60_000), depth @ 1.., Ok(limit @ 1..)) = (
         i64::try_from(interval.as_millis()),
         flags.number("depth"),
         usize::try_from(flags.number("limit")),
-        &call.arguments[..],
     ) else {
-        let text = "top takes no arguments; --interval must be from 100ms to 1m, and --depth and --limit at least 1";
+        let text = "--interval must be from 100ms to 1m, and --depth and --limit at least 1";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     };
     session::run(call, async |session: Session| {

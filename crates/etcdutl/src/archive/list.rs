@@ -27,6 +27,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     if rows.is_empty() {
         return Err(archive.explain(archive::Error::Empty));
     }
+    archive.warn_of_gap();
     if !is_json {
         return print(&cli::table(
             &["history", "from", "to", "first revision", "last revision"],

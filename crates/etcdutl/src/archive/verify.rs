@@ -30,7 +30,10 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
     found.problems.iter().try_for_each(|line| print(&(escape(line.as_bytes()) + "\n")))?;
     if !found.problems.is_empty() {
-        let stop = Stop::error(1, format!("the archive has {} problems", found.problems.len()));
+        let stop = Stop::error(
+            1,
+            format!("objects of the archive are missing or damaged: {}", found.problems.len()),
+        );
         return Err(stop.with_hint(
             "states before a problem, and from the next complete base on, can still be restored",
         ));

@@ -113,7 +113,13 @@ fn section(text: &str, name: &str) -> Profile {
         if let Some((heading, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             is_wanted = heading.trim().trim_start_matches("profile ").trim() == name;
         } else if is_wanted && let Some((key, value)) = line.split_once('=') {
-            profile.insert(key.trim().to_lowercase(), value.trim().to_owned());
+            // None of the values that are used has a comment sign after a space, or quotes.
+            let value =
+                [" #", " ;"].iter().fold(value, |it, sign| it.split(sign).next().unwrap_or(it));
+            profile.insert(
+                key.trim().to_lowercase(),
+                value.trim().trim_matches(['"', '\'']).to_owned(),
+            );
         }
     }
     profile.retain(|key, value| !value.is_empty() && !key.starts_with(['#', ';']));
@@ -125,7 +131,7 @@ mod tests {
     use super::*;
 
     const CREDENTIALS: &str = "\u{feff}[default]\r\naws_access_key_id = A\r\naws_secret_access_key=a=\r\n\
-        # aws_session_token = x\r\n[ops] ; note\r\nAWS_ACCESS_KEY_ID = B\r\naws_secret_access_key = b";
+        # aws_session_token = x\r\n[ops] ; note\r\nAWS_ACCESS_KEY_ID = 'B' # note\r\naws_secret_access_key = b";
     const CONFIG: &str =
         "[profile ops]\nregion = r\ns3 =\n  endpoint_url = e\n[profile sso]\nsso_session = s";
 

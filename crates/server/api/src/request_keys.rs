@@ -7,6 +7,7 @@ use prost::Message;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{RangeRequest, TxnRequest, WatchRequest};
+use proto::etch::ChangesRequest;
 
 use crate::method::Method;
 
@@ -45,12 +46,13 @@ pub(crate) fn of(method: &Method, request: &Bytes) -> Vec<Subject> {
         "Range" | "RangeStream" | "DeleteRange" | "Search" => {
             Both::decode(request).map(|it| vec![(it.key, it.end)])
         }
-        "Put" | "Changes" | "Lock" | "Unlock" | "Campaign" | "Leader" | "Observe" => {
+        "Put" | "Lock" | "Unlock" | "Campaign" | "Leader" | "Observe" => {
             First::decode(request).map(|it| one(it.key))
         }
-        "Children" | "Find" | "Summary" | "History" => {
-            Second::decode(request).map(|it| one(it.key))
-        }
+        "Changes" => ChangesRequest::decode(request)
+            .map(|it| if it.is_prefix { below(it.key) } else { one(it.key) }),
+        "Children" | "Find" | "Summary" => Second::decode(request).map(|it| below(it.key)),
+        "History" => Second::decode(request).map(|it| one(it.key)),
         "Txn" => TxnRequest::decode(request).map(of_txn),
         "Watch" => WatchRequest::decode(request).map(|it| match it.request_union {
             Some(RequestUnion::CreateRequest(it)) => vec![(it.key, it.range_end)],
@@ -60,6 +62,11 @@ pub(crate) fn of(method: &Method, request: &Bytes) -> Vec<Subject> {
         _ => Ok(Vec::new()),
     };
     found.unwrap_or_default()
+}
+
+fn below(prefix: Bytes) -> Vec<Subject> {
+    let end = browse::Span::below(&prefix).until.unwrap_or_else(|| vec![0]);
+    vec![(prefix, end.into())]
 }
 
 /// The decoder limits the depth of the transactions within.

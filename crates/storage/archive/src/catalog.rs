@@ -16,20 +16,8 @@ pub fn histories(store: &dyn Store) -> Result<Vec<HistoryId>, StoreError> {
 /// # Errors
 /// The store has failed.
 pub fn bases(store: &dyn Store, history: &HistoryId) -> Result<Vec<Base>, StoreError> {
-    let base = |id| {
-        let object = |name: &str| {
-            let (stem, seal) = Seal::split(name)?;
-            let (kind, number) =
-                stem.split_once('-').filter(|it| matches!(it.0, "head" | "part"))?;
-            Some((kind == "head", counter(number)?, seal))
-        };
-        let mut base = Base { id, head: None, parts: Vec::new() };
-        for (is_head, number, seal) in list(store, &history.base_folder(&id), object)? {
-            if is_head { base.head = Some((number, seal)) } else { base.parts.push((number, seal)) }
-        }
-        Ok(base)
-    };
-    list(store, &format!("{history}/bases"), BaseId::parse)?.into_iter().map(base).collect()
+    let ids = list(store, &format!("{history}/bases"), BaseId::parse)?;
+    ids.into_iter().map(|id| Base::of(store, history, id)).collect()
 }
 
 pub(crate) fn groups(store: &dyn Store, history: &HistoryId) -> Result<Vec<u64>, StoreError> {
@@ -72,6 +60,24 @@ pub struct Base {
 }
 
 impl Base {
+    /// Lists the objects of a base.
+    ///
+    /// # Errors
+    /// The store has failed.
+    pub fn of(store: &dyn Store, history: &HistoryId, id: BaseId) -> Result<Self, StoreError> {
+        let object = |name: &str| {
+            let (stem, seal) = Seal::split(name)?;
+            let (kind, number) =
+                stem.split_once('-').filter(|it| matches!(it.0, "head" | "part"))?;
+            Some((kind == "head", counter(number)?, seal))
+        };
+        let mut base = Self { id, head: None, parts: Vec::new() };
+        for (is_head, number, seal) in list(store, &history.base_folder(&id), object)? {
+            if is_head { base.head = Some((number, seal)) } else { base.parts.push((number, seal)) }
+        }
+        Ok(base)
+    }
+
     /// Whether it has its head and all its parts.
     #[must_use]
     pub fn is_complete(&self) -> bool {
@@ -190,6 +196,13 @@ impl History {
             spans.push(Span { history: self.id, base, end });
         }
         spans
+    }
+
+    /// Returns the newest state that its segments name, if that cannot be restored.
+    #[must_use]
+    pub fn out_of_reach(&self) -> Option<Mark> {
+        let reached = self.spans().last().map_or(0, |span| span.end.index);
+        self.segments.iter().map(|(segment, _)| segment.end).max().filter(|end| end.index > reached)
     }
 
     /// Returns the segments with the entries after an index, up to the first gap. Each has some that

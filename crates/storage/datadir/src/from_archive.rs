@@ -9,7 +9,7 @@
 mod replay;
 
 use std::ffi::OsString;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
@@ -64,7 +64,10 @@ pub fn run(
 ) -> Result<Outcome, BackupError> {
     let head = plan.head()?;
     if disk.exists(path).map_err(BackupError::io("stat", path))? {
-        return Err(BackupError::io("create", path)(ErrorKind::AlreadyExists.into()));
+        return Err(BackupError::io("create", path)(io::Error::new(
+            ErrorKind::AlreadyExists,
+            "file exists",
+        )));
     }
     let unfinished = PathBuf::from(OsString::from_iter([path.as_os_str(), ".part".as_ref()]));
     drop(

@@ -37,6 +37,12 @@ impl Clock {
         }
     }
 
+    /// Returns the present time in milliseconds since the Unix epoch.
+    #[must_use]
+    pub fn now_ms(&self) -> i64 {
+        self.now_ms
+    }
+
     /// Parses a time into milliseconds since the Unix epoch; see [`TIME_FORMS`].
     ///
     /// # Errors

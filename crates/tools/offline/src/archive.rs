@@ -85,6 +85,16 @@ impl Archive {
         self.histories.iter().flat_map(History::spans).collect()
     }
 
+    /// Warns if the newest writes cannot be restored.
+    pub fn warn_of_gap(&self) {
+        if let Some(end) = self.histories.last().and_then(History::out_of_reach) {
+            let revision = end.revision;
+            note(&format!(
+                "warning: the archive has writes up to revision {revision} that cannot be restored, for lack of an object or a base; `etcdutl archive verify` names it"
+            ));
+        }
+    }
+
     /// Writes a state as a snapshot file, with a progress bar. Returns it, and its span.
     ///
     /// # Errors
@@ -97,6 +107,9 @@ impl Archive {
     ) -> Result<(Outcome, Span), Stop> {
         let plan =
             Plan::new(&self.reader, &self.histories, target).map_err(|it| self.explain(it))?;
+        if matches!(target, Target::End | Target::EndSince(_)) {
+            self.warn_of_gap();
+        }
         if plan.wrong_stamps > 0 {
             let count = plan.wrong_stamps;
             note(&format!(
@@ -122,7 +135,7 @@ impl Archive {
                 stop.with_hint("--identity names the file with the secret key of an --archive-recipient")
             }
             Error::Empty => stop.with_hint("no base is complete yet; `etcdctl archive status` says why"),
-            Error::NotCovered => stop.with_hints(self.describe()),
+            Error::NotCovered => stop.with_hints(self.describe()).with_hint("without a time or revision, `etcdutl archive restore` takes the newest state"),
             Error::Ambiguous => stop.with_hints(self.describe()).with_hint("choose one with --history"),
             Error::Damaged { .. } => stop.with_hint("`etcdutl archive verify` names all such objects; states before them, and from the next base on, can still be restored"),
             Error::Store(_) => stop.with_hint("retention may have deleted the object meanwhile; run the command again"),

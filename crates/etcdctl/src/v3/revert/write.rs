@@ -27,11 +27,13 @@ pub(super) struct Writer {
     client: Client,
     skips_changed: bool,
     keys_max: usize,
-    /// The keys that have their earlier state now, and those that were left alone.
+    /// The keys that were written, that had their earlier state already, and that were left alone.
     done: u64,
+    found_done: u64,
     changed: u64,
     without_lease: u64,
-    has_sent: bool,
+    /// The keys in a transaction whose outcome is not known.
+    open: u64,
 }
 
 impl Writer {
@@ -42,15 +44,16 @@ impl Writer {
             skips_changed,
             keys_max: BATCH_KEYS,
             done: 0,
+            found_done: 0,
             changed: 0,
             without_lease: 0,
-            has_sent: false,
+            open: 0,
         }
     }
 
     /// Whether a transaction was, or may have been, carried out.
     pub(super) fn has_written(&self) -> bool {
-        self.done > 0 || self.has_sent
+        self.done + self.found_done + self.open > 0
     }
 
     pub(super) fn has_met_changes(&self) -> bool {
@@ -60,11 +63,13 @@ impl Writer {
     pub(super) fn summary(&self) -> String {
         let mut text =
             format!("reverted {} {}", self.done, if self.done == 1 { "key" } else { "keys" });
-        for (count, why) in [
-            (self.changed, "changed meanwhile"),
-            (self.without_lease, "whose lease has ended meanwhile"),
+        for (count, what) in [
+            (self.found_done, "had that state already"),
+            (self.open, "more may have been written"),
+            (self.changed, "left alone, which others have changed"),
+            (self.without_lease, "left alone, whose lease has ended"),
         ] {
-            text += &if count > 0 { format!("; left {count} alone, {why}") } else { String::new() };
+            text += &if count > 0 { format!("; {count} {what}") } else { String::new() };
         }
         text
     }
@@ -73,9 +78,9 @@ impl Writer {
         let (total, mut bar) = (plan.left(), ProgressBar::new("reverted"));
         let (mut waiting, mut failures) = (VecDeque::new(), 0);
         while let Some(batch) = self.next_batch(&mut waiting, &mut plan)? {
-            self.has_sent = true;
+            let was_open = std::mem::replace(&mut self.open, batch.len() as u64) > 0;
             let outcome = self.client.txn(transaction(&batch)).await;
-            self.has_sent = outcome.as_ref().is_err_and(is_open);
+            self.open *= u64::from(outcome.as_ref().is_err_and(|error| was_open || is_open(error)));
             failures = if outcome.is_err() { failures + 1 } else { 0 };
             let left = match outcome {
                 Ok(answer) if answer.succeeded => {
@@ -95,7 +100,7 @@ impl Writer {
                 Err(error) => return Err(failed(error)),
             };
             left.into_iter().rev().for_each(|step| waiting.push_front(step));
-            bar.show(self.done, total);
+            bar.show(self.done + self.found_done, total);
         }
         Ok(())
     }
@@ -144,7 +149,7 @@ impl Writer {
             } else if now.as_ref().map(|now| (&now.value, now.lease))
                 == step.value.as_ref().map(|value| (value, step.lease))
             {
-                self.done += 1;
+                self.found_done += 1;
             } else {
                 let how = now.map_or("deleted".to_owned(), |now| {
                     format!("changed in revision {}", now.mod_revision)

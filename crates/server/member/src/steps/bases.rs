@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use archive::{BaseId, HistoryId, StoreError};
+use archive::{Base, BaseId, HistoryId, Mark, StoreError};
 
 use super::asker::{Asked, Asker};
 use super::{Fault, Next, Step};
@@ -38,6 +38,8 @@ pub struct Bases {
     stage: Stage,
     /// The count of archived bytes at which the next base is due.
     due_bytes: u64,
+    /// When to make sure that the store still has the newest base.
+    check_at: Instant,
     expiry_at: Instant,
     retry_at: Instant,
 }
@@ -62,6 +64,7 @@ impl Bases {
             history: None,
             stage: Stage::Idle,
             due_bytes: 0,
+            check_at: now,
             expiry_at: now,
             retry_at: now,
         }
@@ -85,6 +88,7 @@ impl Bases {
                 host.send(CaptureFor::Archive(sender).into());
                 self.stage = Stage::Capturing(asked);
             }
+            Stage::Idle if self.check_at <= self.shared.clock.now() => self.check(history)?,
             Stage::Idle => return self.expire(&history),
             Stage::Capturing(asked) => {
                 let Poll::Ready(captured) = asked.poll() else { return Ok(Next::Idle) };
@@ -130,6 +134,21 @@ impl Bases {
         })
     }
 
+    /// Forgets a base that is gone, as after a lost mount or a rule of the bucket.
+    fn check(&mut self, history: HistoryId) -> Result<(), StoreError> {
+        let archiving = &self.shared.archiving;
+        if let Some(id) = archiving.status().base
+            && !Base::of(self.options.store.as_ref(), &history, id)?.is_complete()
+        {
+            tracing::warn!(%history, index = id.index, "the archive has lost its newest base; see to it that nothing else deletes there");
+            archiving.change(|it| {
+                (it.base, it.safe, it.failures) = (None, Mark::default(), it.failures + 1)
+            });
+        }
+        self.check_at = self.shared.clock.now() + self.options.pace.mark_pause;
+        Ok(())
+    }
+
     /// Deletes what is due, and returns when to look again.
     fn expire(&mut self, history: &HistoryId) -> Result<Next, StoreError> {
         let (clock, pace) = (&self.shared.clock, &self.options.pace);
@@ -139,8 +158,9 @@ impl Bases {
             self.expiry_at = clock.now() + (retention / 4).clamp(pace.pause, EXPIRY_PAUSE_MAX);
         }
         self.shared.archiving.report(Work::Bases, None);
-        let look_at = clock.now() + pace.mark_pause;
-        Ok(Next::At(self.options.retention.map_or(look_at, |_| look_at.min(self.expiry_at))))
+        Ok(Next::At(
+            self.options.retention.map_or(self.check_at, |_| self.check_at.min(self.expiry_at)),
+        ))
     }
 }
 

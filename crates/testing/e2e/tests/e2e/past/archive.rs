@@ -83,12 +83,28 @@ fn a_restored_cluster_with_the_same_flags_begins_a_new_history_and_both_restore(
         &["does not have that state", "revisions 1 to 3"],
     );
     site.ok("etcdutl archive restore $ARCHIVE --to-time $old -o old.db && etcdutl archive restore $ARCHIVE -o new.db");
+    assert_eq!(
+        site.changes("etcdctl history /k --from $ARCHIVE", &["value"]),
+        ["third", "lost", "first"]
+    );
     for (file, value) in [("old.db", "lost"), ("new.db", "third")] {
         assert_eq!(
             site.changes(&format!("etcdctl history /k --limit 1 --from {file}"), &["value"]),
             [value]
         );
     }
+}
+
+#[test]
+fn an_archive_that_is_deleted_under_its_writer_gets_a_new_base() {
+    let mut site = Site::archiving("archive-deleted", &[Program::Ours], |spec| spec);
+    site.wait_archived();
+    site.ok("mv ${ARCHIVE#file://} away && etcdctl put /k kept");
+    eventually("a new base", PATIENCE, || {
+        (site.run("etcdutl archive restore $ARCHIVE -o new.db").code == 0).then_some(())
+    });
+    assert_eq!(site.changes("etcdctl history /k --from new.db", &["value"]), ["kept"]);
+    assert!(site.cluster.member(0).log().contains("has lost its newest base"));
 }
 
 #[test]
@@ -110,7 +126,16 @@ fn verify_names_what_is_wrong_and_a_directory_that_cannot_be_written_shows_in_th
     let [missing, cut] = [0, 1].map(|line| names.lines().nth(line).expect("a name"));
     site.fails(
         "etcdutl archive verify $ARCHIVE",
-        &[&format!("{missing}-* is missing"), &format!("{cut} is damaged"), "2 problems"],
+        &[
+            &format!("{missing}-* is missing"),
+            &format!("{cut} is damaged"),
+            "missing or damaged: 2",
+        ],
+    );
+    assert!(
+        site.run("etcdutl archive restore $ARCHIVE -o part.db")
+            .stderr
+            .contains("up to revision 6 that cannot be restored")
     );
     site.fails("etcdutl archive list file:///$dir/nothing", &["there is no archive at"]);
 }

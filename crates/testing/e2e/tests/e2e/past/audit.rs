@@ -16,6 +16,7 @@ fn it_has_reads_and_refusals_but_no_values_passwords_or_tokens_and_a_key_forges_
         .expect("a reply");
     site.ok("etcdctl auth enable && root='--user root:secret-word' && etcdctl $root put \"/a$NL{}\" secret-value");
     site.ok("etcdctl $root get --prefix /a && printf 'mod(\"/c\") = \"0\"\\n\\nput /d secret-value\\n\\n\\n' | etcdctl $root txn");
+    site.ok("etcdctl $root history --prefix /x");
     site.ok("first 1 etcdctl $root watch /d --rev 1");
     site.fails("etcdctl --user ann:secret-word get /d", &["permission denied"]);
     site.fails("etcdctl --user ann:secret-wrong get /d", &["authentication failed"]);
@@ -37,6 +38,7 @@ fn it_has_reads_and_refusals_but_no_values_passwords_or_tokens_and_a_key_forges_
         json!([null, "UserAdd", ["ann"], null]),
         json!(["root", "Put", ["/a\\n{}"], null]),
         json!(["root", "Range", [["/a", "/b"]], null]),
+        json!(["root", "Changes", [["/x", "/y"]], null]),
         json!(["root", "Txn", ["/c", "/d"], null]),
         json!(["root", "Watch", ["/d"], null]),
         json!(["ann", "Range", ["/d"], "etcdserver: permission denied"]),

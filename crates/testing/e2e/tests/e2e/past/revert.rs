@@ -1,6 +1,9 @@
 //! `revert`.
 
-use e2e::Program;
+use std::fs::File;
+use std::io::Write as _;
+
+use e2e::{Api, Etcdctl, Program};
 use serde_json::{Value, json};
 
 use super::Site;
@@ -63,8 +66,31 @@ fn it_shows_first_names_lost_leases_and_can_be_undone() {
 
     site.fails("etcdctl revert /a/new --to-revision 999", &["future revision"]);
     site.fails("etcdctl revert /a/new", &["--to-time or --to-revision"]);
+    site.fails("etcdctl revert --prefix /a/ --to-time 2h --yes", &["before the first change"]);
+    site.fails("etcdctl revert --prefix /a/ --to-time 2099-01-01", &["lies in the future"]);
+    for line in ["etcdctl revert /a/ --to-revision 6", "etcdctl history /a/"] {
+        assert!(site.run(line).stderr.contains("add --prefix"), "{line}");
+    }
     site.ok("etcdctl compaction 12");
     site.fails("etcdctl revert /a/new --to-revision 6", &["has been compacted", "--from"]);
+}
+
+#[test]
+fn on_a_terminal_it_asks_and_only_yes_writes() {
+    let mut site = Site::start("revert-asks", 1, &[]);
+    site.ok("etcdctl put /k old && etcdctl put /k new");
+    for (answer, expected) in
+        [("\n", "/k new"), ("no\n", "/k new"), ("\x04", "/k new"), ("Y\n", "/k old")]
+    {
+        let terminal = nix::pty::openpty(None, None).expect("a terminal");
+        let mut keyboard = File::from(terminal.master);
+        keyboard.write_all(answer.as_bytes()).expect("type");
+        let mut command = Etcdctl::new(Program::OurEtcdctl, Api::V3, site.cluster.endpoints())
+            .command(&["revert", "/k", "--to-revision=2"]);
+        command.stdin(terminal.slave.try_clone().expect("copy")).stderr(terminal.slave);
+        assert!(command.output().expect("run etcdctl").status.success());
+        assert_eq!(site.keys("/"), expected, "{answer:?}");
+    }
 }
 
 #[test]
@@ -82,7 +108,10 @@ fn it_stops_at_keys_that_have_changed_since_it_looked_and_resumes() {
         .fails(&again, &["/many/150 was changed in revision 34", "reverted 128 keys", "to undo"]);
     assert_eq!(site.ok("etcdctl get /many/127 /many/999"), "/many/127\n\n/many/150\ntheirs\n");
     let resumed = site.run(&hinted(&stopped.stderr, "to go on"));
-    let texts = ["/many/250 was deleted since", "reverted 298 keys; left 2 alone"];
+    let texts = [
+        "/many/250 was deleted since",
+        "reverted 170 keys; 128 had that state already; 2 left alone",
+    ];
     assert!(
         resumed.code == 0 && texts.iter().all(|text| resumed.stderr.contains(text)),
         "{resumed}"
