@@ -14,9 +14,6 @@ use crate::{ClusterVersion, Release};
 /// and its stamp.
 const OTHER_FIELDS: [u32; 4] = [1, 2, 100, proto::stamp::FIELD];
 
-/// The first version of etch that names itself. Earlier ones pass for etcd 3.5.
-const FIRST_ETCH: [u16; 3] = [0, 3, 0];
-
 /// Some fields of an `InternalRaftRequest`, with the first releases that know them.
 pub struct Kind {
     fields: RangeInclusive<u32>,
@@ -43,8 +40,9 @@ const UNKNOWN: Kind =
     Kind { fields: 0..=u32::MAX, go: None, etch: [u16::MAX; 3], is_proposed: false };
 
 impl Kind {
+    /// Every version of etch that names itself knows the kinds of Go's etcd.
     const fn of_go(fields: RangeInclusive<u32>, minor: u16) -> Self {
-        Self { fields, go: Some(minor), etch: FIRST_ETCH, is_proposed: true }
+        Self { fields, go: Some(minor), etch: [0; 3], is_proposed: true }
     }
 
     /// Returns the kind of an encoded `InternalRaftRequest`; `None` if it has no v3 request.

@@ -16,7 +16,7 @@ use crate::{ClusterVersion, Kind, v2_tree};
 pub enum Release {
     /// This program, or another version of it.
     Etch(Etch),
-    /// Go etcd with these major, minor and patch numbers. etch before 0.3 looks like Go etcd 3.5.
+    /// Go etcd with these major, minor and patch numbers. The first etch looks like Go etcd 3.5.
     Go([u16; 3]),
 }
 
@@ -207,7 +207,8 @@ mod tests {
             assert!(Release::Etch(etch).can_apply_all());
         }
         assert_eq!(Etch::parse("1.2.3-rc1 x archive"), Etch { version: [1, 2, 3], archives: true });
-        assert!(!Release::Etch(Etch::parse("?")).can_apply_all());
+        // Otherwise a leader would withhold all requests from it during an upgrade.
+        assert!(["0.1.0", "?"].iter().all(|it| Release::Etch(Etch::parse(it)).can_apply_all()));
     }
 
     #[test]

@@ -43,6 +43,9 @@ fn samples_are_added_only_to_rows_with_the_same_work() {
             }
             "cpu-kubernetes" | "memory-kubernetes" => &["cpu-kubernetes", "memory-kubernetes"],
             "dns" | "dns-rate" => &["dns", "dns-rate"],
+            "authors" | "authors-size" => &["authors", "authors-size"],
+            "authors-300" | "authors-size-300" => &["authors-300", "authors-size-300"],
+            "replay" | "replay-memory" => &["replay", "replay-memory"],
             name => &[name],
         };
         assert_eq!(takers, expected);
