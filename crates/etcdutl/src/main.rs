@@ -26,6 +26,10 @@ use std::ffi::OsString;
 
 use cli::{Flag, Kind, Program, Request, Stop, Style, print};
 
+/// The system's allocator takes a third of the time of a restore from the archive.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Exit code of `v2-to-v3` for a wrong command line.
 const MISUSED: i32 = 2;
 
