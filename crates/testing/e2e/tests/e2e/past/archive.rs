@@ -1,6 +1,7 @@
 //! What members write to an archive in a directory, and what `etcdutl archive` makes of it.
 
 use e2e::{Program, eventually};
+use nix::sys::signal::Signal;
 
 use super::Site;
 use crate::calls::PATIENCE;
@@ -99,7 +100,7 @@ fn a_restored_cluster_with_the_same_flags_begins_a_new_history_and_both_restore(
 fn an_archive_that_is_deleted_under_its_writer_gets_a_new_base() {
     let mut site = Site::archiving("archive-deleted", &[Program::Ours], |spec| spec);
     site.wait_archived();
-    site.ok("mv ${ARCHIVE#file://} away && etcdctl put /k kept");
+    site.ok("etcdctl put /k kept && mv ${ARCHIVE#file://} away");
     eventually("a new base", PATIENCE, || {
         (site.run("etcdutl archive restore $ARCHIVE -o new.db").code == 0).then_some(())
     });
@@ -107,22 +108,33 @@ fn an_archive_that_is_deleted_under_its_writer_gets_a_new_base() {
     assert!(site.cluster.member(0).log().contains("has lost its newest base"));
 }
 
+/// Runs a line while the member can write nothing.
+fn while_stopped(site: &mut Site, line: &str) {
+    site.cluster.member_mut(0).signal(Signal::SIGSTOP);
+    site.ok(line);
+    site.cluster.member_mut(0).signal(Signal::SIGCONT);
+}
+
 #[test]
 fn verify_names_what_is_wrong_and_a_directory_that_cannot_be_written_shows_in_the_status() {
     let mut site = Site::archiving("archive-damage", &[Program::Ours], |spec| spec);
+    site.wait_archived();
     for value in 0..4 {
         site.ok(&format!("etcdctl put /k {value}"));
         site.wait_archived();
     }
-    site.ok("dir=${ARCHIVE#file://} && mv $dir away && touch $dir && etcdctl put /k late");
+    while_stopped(&mut site, "dir=${ARCHIVE#file://} && mv $dir away && touch $dir");
+    site.ok("etcdctl put /k late");
     eventually("the problem", PATIENCE, || {
         site.ok("etcdctl archive status").contains("problem      m0: ").then_some(())
     });
-    site.ok("rm $dir && mv away $dir");
+    while_stopped(&mut site, "rm $dir && mv away $dir");
     site.wait_archived();
-    assert!(!site.ok("etcdctl archive status").contains("problem"));
+    eventually("no problem", PATIENCE, || {
+        (!site.ok("etcdctl archive status").contains("problem")).then_some(())
+    });
 
-    let names = site.ok("set -- $dir/*/entries/*/*; rm $2; truncate -s -1 $3; basename $2 | cut -d- -f1; basename $3");
+    let names = site.ok("set -- $dir/*/entries/*/*.zst; shift $(($# - 4)); rm $2; truncate -s -1 $3; basename $2 | cut -d- -f1; basename $3");
     let [missing, cut] = [0, 1].map(|line| names.lines().nth(line).expect("a name"));
     site.fails(
         "etcdutl archive verify $ARCHIVE",

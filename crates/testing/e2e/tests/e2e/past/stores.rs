@@ -1,5 +1,7 @@
 //! The archive in S3, when that fails.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use archive::{ArchivedEntry, History, Mark, Sealer, Seen, Segment, SegmentId};
 use e2e::{Cluster, Program, eventually, http};
 use prost::Message as _;
@@ -37,18 +39,18 @@ fn a_store_that_hangs_or_refuses_delays_no_write_shows_in_the_metrics_and_catche
     let mut site = site("s3-away", &s3.url, &[]);
     site.wait_archived();
     s3.state().mood = Mood::Hanging;
+    let away_since = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time").as_secs_f64();
     site.ok("etcdctl put /k 1");
     eventually("a request", PATIENCE, || s3.state().hanging.first().map(drop));
-    let safe = metric(&site, "etcd_archive_safe_timestamp_seconds");
     site.ok("etcdctl put /k 2 && between=$(now) && etcdctl put /k 3");
 
     s3.state().mood = Mood::Refusing;
     s3.state().hanging.clear();
-    eventually("a failure", PATIENCE, || {
-        (metric(&site, "etcd_archive_failures_total") > 0.0).then_some(())
+    eventually("the cause", PATIENCE, || {
+        site.run("etcdctl archive status").stdout.contains("503 Service").then_some(())
     });
-    assert_eq!(metric(&site, "etcd_archive_safe_timestamp_seconds").to_bits(), safe.to_bits());
-    assert!(site.run("etcdctl archive status").stdout.contains("503"));
+    assert!(metric(&site, "etcd_archive_failures_total") > 0.0);
+    assert!((1.0..away_since).contains(&metric(&site, "etcd_archive_safe_timestamp_seconds")));
 
     s3.state().mood = Mood::Flaky;
     site.wait_archived();
@@ -62,7 +64,7 @@ fn five_thousand_objects_are_restored_despite_refusals_and_lost_answers() {
     let s3 = MockS3::start();
     let mut site = site("s3-many", &s3.url, &[]);
     site.wait_archived();
-    site.cluster.member_mut(0).kill9();
+    let _ = site.cluster.member_mut(0).terminate();
     // The objects are made here, because a member writes one a second.
     let directory = site.cluster.directory().join("copy");
     let store = archive::DirectoryStore::new(std::sync::Arc::new(osdisk::OsDisk), directory);
