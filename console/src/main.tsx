@@ -3,7 +3,7 @@
 import { render } from "preact";
 import { App } from "./app";
 import { refreshSession } from "./server/session";
-import { awaitHandover } from "./views/keys/handover";
+import { awaitHandover } from "./views/bulk/handover";
 import "./style.css";
 
 const SESSION_REFRESH_MS = 3000;

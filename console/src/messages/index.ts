@@ -1,6 +1,7 @@
 /** All texts of the console, each in English and Chinese. */
 
 import { signal } from "@preact/signals";
+import { bulk } from "./bulk";
 import { cluster } from "./cluster";
 import { general } from "./general";
 import { keys } from "./keys";
@@ -8,7 +9,15 @@ import { problems } from "./problems";
 import { services } from "./services";
 import { users } from "./users";
 
-export const MESSAGES = { ...general, ...problems, ...keys, ...users, ...cluster, ...services };
+export const MESSAGES = {
+  ...general,
+  ...problems,
+  ...keys,
+  ...bulk,
+  ...users,
+  ...cluster,
+  ...services,
+};
 
 export type MessageName = keyof typeof MESSAGES;
 export type Values = Record<string, string | number>;

@@ -11,7 +11,8 @@ import { Check, Countdown, Facts } from "../../ui/controls";
 import { useLoad } from "../../ui/hooks";
 import { linkTo, linkWith, parameter, store } from "../../ui/route";
 import { Await } from "../../ui/status";
-import { Actions, bulkRequest } from "./actions";
+import { openBulk } from "../bulk/requests";
+import { Actions } from "./actions";
 import { History } from "./history";
 import { ValueEditor } from "./value";
 
@@ -39,7 +40,7 @@ export function FolderDetail({ prefix }: { prefix: Bytes }) {
           <button
             type="button"
             onClick={() => {
-              bulkRequest.value = { kind: "import", prefix };
+              openBulk({ kind: "import", prefix });
             }}
           >
             {t("import")}

@@ -10,7 +10,8 @@ import { Check, Field, ParameterField } from "../../ui/controls";
 import { FormButton } from "../../ui/dialog";
 import { go, linkWith, parameter, store } from "../../ui/route";
 import { Problem } from "../../ui/status";
-import { Actions, BulkDialog, bulkRequest } from "./actions";
+import { BulkDialog, openBulk } from "../bulk/requests";
+import { Actions } from "./actions";
 import { FolderDetail, KeyDetail } from "./detail";
 import { KeyTree, type Selection } from "./key-tree";
 import { Listing } from "./listing";
@@ -50,7 +51,7 @@ export function Keys() {
   const onDelete = (target: Target) => {
     const targets = selected.length > 0 ? selected : [target];
     if (targets.every((it) => mayWrite(store.value.name, spanOf(it))))
-      bulkRequest.value = { kind: "delete", targets };
+      openBulk({ kind: "delete", targets });
   };
   void listing.version.value;
   const { entries, next, error, searched } = listing.top;

@@ -39,7 +39,7 @@ export function TransferDialog({
   };
   return (
     <PlanDialog
-      title={t(moves ? "move" : "copy")}
+      title={t(moves ? "move" : "duplicate")}
       plan={plan}
       inputs={[destination, replaces]}
       {...ends}
