@@ -7,9 +7,10 @@ use bytes::Bytes;
 use mvcc::kv::KvView;
 use mvcc::{History, HistoryFault, Store};
 use proto::etch::{Change, ChangesRequest, ChangesResponse, Place};
-use proto::stamp::{Author, Stamp};
+use proto::stamp::Stamp;
 use types::{KeyRange, RevKey, Revision};
 
+use crate::authorship::Authorship;
 use crate::block::Series;
 use crate::reader::{Reader, Rows};
 
@@ -18,7 +19,7 @@ pub const CHANGES_MAX: usize = 1_000;
 /// Limit for the keys in one response, in bytes.
 const KEYS_MAX_BYTES: usize = 2 << 20;
 /// Values are cut to this many bytes.
-const VALUE_MAX_BYTES: usize = 256;
+pub const VALUE_MAX_BYTES: usize = 256;
 /// Number of keys that one step looks at.
 const STEP_KEYS: usize = 2_048;
 
@@ -132,19 +133,17 @@ pub fn change(
         Some((value, true)) => ("create", value),
         Some((value, false)) => ("update", value),
     };
-    let mut change = Change {
+    let Authorship { unix_ms, cause, user, certificate, address } = stamp.into();
+    Change {
         key,
         revision: revision.cast_signed(),
         action: action.to_owned(),
         value: Bytes::copy_from_slice(&value[..value.len().min(VALUE_MAX_BYTES)]),
         value_size: i64::try_from(value.len()).unwrap_or(i64::MAX),
-        ..Change::default()
-    };
-    if let Some(Stamp { unix_ms, author }) = stamp {
-        let Author { cause, address, name, is_certificate } = Author::decode(author);
-        (change.unix_ms, change.cause) = (unix_ms.cast_signed(), cause.name().to_owned());
-        change.address = address.map(|address| address.to_string()).unwrap_or_default();
-        name.clone_into(if is_certificate { &mut change.certificate } else { &mut change.user });
+        unix_ms,
+        cause,
+        user,
+        certificate,
+        address,
     }
-    change
 }

@@ -10,6 +10,7 @@ mod block;
 mod log;
 mod prune;
 
+mod authorship;
 mod changes;
 mod moment;
 mod reader;
@@ -17,8 +18,9 @@ mod reader;
 #[cfg(test)]
 mod tests;
 
+pub use authorship::Authorship;
 pub use block::Series;
-pub use changes::{CHANGES_MAX, Selection, change};
+pub use changes::{CHANGES_MAX, Selection, VALUE_MAX_BYTES, change};
 pub use log::Log;
 pub use moment::{CLOCK_SKEW_MS, find_moment};
 pub use prune::Pruner;

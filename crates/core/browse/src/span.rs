@@ -35,7 +35,8 @@ impl Span {
     }
 
     /// Returns the keys that are in both spans, if there can be any.
-    pub(crate) fn overlap(&self, other: &Self) -> Option<Self> {
+    #[must_use]
+    pub fn overlap(&self, other: &Self) -> Option<Self> {
         let from = (&self.from).max(&other.from);
         let until = self.until.iter().chain(&other.until).min();
         let span = Self { from: from.clone(), until: until.cloned() };

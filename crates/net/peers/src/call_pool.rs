@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 use http::{Request, Uri};
 use tokio::sync::Semaphore;
 
-use crate::client::{Answer, Call, ClientError, with_causes};
-use crate::dial::{Connection, Connector, DialError, PeerUrl, full, read_up_to};
+use crate::client::{Answer, Call, ClientError, Unanswered};
+use crate::dial::{Connection, Connector, PeerUrl, full, read_up_to};
 use crate::limits;
 
 struct Kept {
@@ -53,12 +53,7 @@ impl CallPool {
         let peer =
             PeerUrl::parse(url).ok_or_else(|| ClientError::BadUrl { url: url.to_owned() })?;
         let exchanged = tokio::time::timeout(timeout, self.exchange(&peer, call, timeout)).await;
-        let reason = match exchanged {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(reason)) => reason,
-            Err(_elapsed) => format!("no answer within {timeout:?}"),
-        };
-        Err(ClientError::Unreachable { url: url.to_owned(), reason })
+        exchanged.unwrap_or_else(|_| Err(Unanswered::late(timeout))).map_err(|error| error.at(url))
     }
 
     async fn exchange(
@@ -66,15 +61,15 @@ impl CallPool {
         url: &PeerUrl,
         call: &Call,
         timeout: Duration,
-    ) -> Result<Answer, String> {
-        let _slot = self.slots.acquire().await.map_err(|error| error.to_string())?;
+    ) -> Result<Answer, Unanswered> {
+        let _slot = self.slots.acquire().await.map_err(Unanswered::other)?;
         if let Some(kept) = self.take(url)
             && let Ok(answer) = self.exchange_on(kept, url, call).await
         {
             return Ok(answer);
         }
-        let opened = Connection::open(&self.connector, url, timeout, limits::IO_TIMEOUT).await;
-        let connection = opened.map_err(|error| with_causes(&error))?;
+        let connection =
+            Connection::open(&self.connector, url, timeout, limits::IO_TIMEOUT).await?;
         self.exchange_on(connection, url, call).await
     }
 
@@ -83,15 +78,14 @@ impl CallPool {
         mut connection: Connection,
         url: &PeerUrl,
         call: &Call,
-    ) -> Result<Answer, String> {
+    ) -> Result<Answer, Unanswered> {
         let mut request = Request::new(full(call.body.clone()));
         *request.method_mut() = call.method.clone();
-        *request.uri_mut() = call.path.parse::<Uri>().map_err(|error| error.to_string())?;
+        *request.uri_mut() = call.path.parse::<Uri>().map_err(Unanswered::other)?;
         *request.headers_mut() = call.headers.clone();
-        let sent: Result<_, DialError> = connection.send(request).await;
-        let (head, body) = sent.map_err(|error| with_causes(&error))?.into_parts();
+        let (head, body) = connection.send(request).await?.into_parts();
         let body = read_up_to(body, limits::FORWARD_ANSWER_BYTES_MAX).await;
-        let body = body.ok_or_else(|| "response is too long or incomplete".to_owned())?;
+        let body = body.ok_or_else(|| Unanswered::other("response is too long or incomplete"))?;
         self.keep(Kept { connection, url: url.clone(), used: Instant::now() });
         Ok(Answer { status: head.status, headers: head.headers, body })
     }

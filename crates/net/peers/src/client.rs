@@ -16,7 +16,8 @@ use membership::Member;
 use serde::Deserialize;
 use types::ClusterId;
 
-use crate::dial::{Connection, Connector, PeerUrl, PlainConnector, full, read_up_to};
+use crate::dial::{Connection, Connector, DialError, PeerUrl, PlainConnector, full, read_up_to};
+use crate::failure::Failure;
 use crate::{headers, limits};
 
 pub use types::with_causes;
@@ -35,6 +36,8 @@ pub enum ClientError {
     Unreachable {
         /// The URL.
         url: String,
+        /// The kind of the failure.
+        failure: Failure,
         /// Why the connection failed.
         reason: String,
     },
@@ -59,6 +62,37 @@ pub enum ClientError {
     /// The list of URLs was empty.
     #[error("no peer URL to send the request to")]
     NoUrl,
+}
+
+impl ClientError {
+    /// Returns the kind of the failure.
+    #[must_use]
+    pub fn failure(&self) -> Failure {
+        if let Self::Unreachable { failure, .. } = self { *failure } else { Failure::Other }
+    }
+}
+
+/// Why an exchange has brought no response.
+pub(crate) struct Unanswered(Failure, String);
+
+impl Unanswered {
+    pub(crate) fn late(timeout: Duration) -> Self {
+        Self(Failure::Timeout, format!("no answer within {timeout:?}"))
+    }
+
+    pub(crate) fn other(reason: impl ToString) -> Self {
+        Self(Failure::Other, reason.to_string())
+    }
+
+    pub(crate) fn at(self, url: &str) -> ClientError {
+        ClientError::Unreachable { url: url.to_owned(), failure: self.0, reason: self.1 }
+    }
+}
+
+impl From<DialError> for Unanswered {
+    fn from(error: DialError) -> Self {
+        Self(Failure::of(&error), with_causes(&error))
+    }
 }
 
 /// A request without its URL.
@@ -138,12 +172,7 @@ impl Client {
         let peer =
             PeerUrl::parse(url).ok_or_else(|| ClientError::BadUrl { url: url.to_owned() })?;
         let exchanged = tokio::time::timeout(timeout, self.exchange(&peer, call, timeout)).await;
-        let reason = match exchanged {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(reason)) => reason,
-            Err(_elapsed) => format!("no answer within {timeout:?}"),
-        };
-        Err(ClientError::Unreachable { url: url.to_owned(), reason })
+        exchanged.unwrap_or_else(|_| Err(Unanswered::late(timeout))).map_err(|error| error.at(url))
     }
 
     async fn exchange(
@@ -151,17 +180,17 @@ impl Client {
         url: &PeerUrl,
         call: Call,
         timeout: Duration,
-    ) -> Result<Answer, String> {
+    ) -> Result<Answer, Unanswered> {
         let opened = Connection::open(&self.connector, url, timeout, limits::IO_TIMEOUT).await;
-        let mut connection = opened.map_err(|error| with_causes(&error))?;
+        let mut connection = opened?;
         let mut request = Request::new(full(call.body));
         *request.method_mut() = call.method;
-        *request.uri_mut() = call.path.parse::<Uri>().map_err(|error| error.to_string())?;
+        *request.uri_mut() = call.path.parse::<Uri>().map_err(Unanswered::other)?;
         *request.headers_mut() = call.headers;
-        let response = connection.send(request).await.map_err(|error| with_causes(&error))?;
+        let response = connection.send(request).await?;
         let (head, body) = response.into_parts();
         let body = read_up_to(body, limits::CLIENT_BODY_BYTES_MAX).await;
-        let body = body.ok_or_else(|| "response is too long or incomplete".to_owned())?;
+        let body = body.ok_or_else(|| Unanswered::other("response is too long or incomplete"))?;
         Ok(Answer { status: head.status, headers: head.headers, body })
     }
 

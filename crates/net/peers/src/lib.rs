@@ -21,6 +21,7 @@ pub mod stats;
 mod activity;
 mod call_pool;
 mod dial;
+mod failure;
 mod headers;
 mod inbound;
 mod lost_host;
@@ -44,6 +45,7 @@ pub use api::{
 };
 pub use call_pool::CallPool;
 pub use dial::{BoxedIo, Connector, PeerUrl, PlainConnector, Scheme, set_socket_options};
+pub use failure::Failure;
 pub use recent_warnings::RecentWarnings;
 pub use server::{Handshake, PeerListener};
 pub use timed_io::TimedIo;

@@ -55,7 +55,8 @@ impl Contact {
         lock(&self.round_trip).unwrap_or_default()
     }
 
-    fn heard_at(&self) -> Option<Instant> {
+    /// Returns when data has last arrived on a stream from the peer.
+    pub(crate) fn heard_at(&self) -> Option<Instant> {
         *lock(&self.heard_at)
     }
 }
@@ -74,9 +75,9 @@ pub(crate) fn note_heartbeat(core: &PeerCore) {
 
 /// Records that data has arrived from the peer.
 pub(crate) fn note_data(core: &PeerCore, now: Instant) {
-    let Some(interval) = core.shared.options.network.heartbeat_interval else { return };
     let mut heard_at = lock(&core.contact.heard_at);
     *heard_at = Some(now);
+    let Some(interval) = core.shared.options.network.heartbeat_interval else { return };
     if core.contact.is_watched.load(Ordering::Relaxed) && leads(core) {
         core.contact.silence.set(now + SILENT_INTERVALS * interval);
     }

@@ -241,6 +241,13 @@ impl Transport {
         self.peers().members.get(&id)?.core.activity.since()
     }
 
+    /// Returns when a member has last sent something on a stream; `None` if it never has. One that
+    /// runs does so at least every [`limits::LINK_ROUND_INTERVAL`].
+    #[must_use]
+    pub fn heard_at(&self, id: NodeId) -> Option<Instant> {
+        self.peers().members.get(&id)?.core.contact.heard_at()
+    }
+
     /// Returns the connected members, ascending.
     #[must_use]
     pub fn connected_peers(&self) -> Vec<NodeId> {

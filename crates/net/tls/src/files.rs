@@ -52,10 +52,21 @@ pub(crate) fn authorities(path: Option<&Path>) -> Result<Authorities, TlsError> 
     Ok(Authorities::new(trusted))
 }
 
+/// When a certificate expires. The earlier end is the lesser one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CertificateEnd {
+    /// The last moment at which it is valid.
+    pub at: SystemTime,
+    /// Its common name; empty if it has none.
+    pub name: String,
+}
+
 /// Returns when the first of the certificates in a regular file expires.
-pub(crate) fn end(path: &Path) -> Option<SystemTime> {
+pub(crate) fn end(path: &Path) -> Option<CertificateEnd> {
     let end = |der: &CertificateDer<'_>| {
-        Some(X509Certificate::from_der(der).ok()?.1.validity().not_after.to_datetime().into())
+        let at = X509Certificate::from_der(der).ok()?.1.validity().not_after.to_datetime().into();
+        let name = Certificate::parse(der).map(|parsed| parsed.common_name).unwrap_or_default();
+        Some(CertificateEnd { at, name })
     };
     path.is_file().then(|| certificates(path).ok()?.iter().filter_map(end).min())?
 }

@@ -22,6 +22,7 @@ mod x509;
 
 pub use client::{Alpn, ClientSettings, Connector, client};
 pub use error::TlsError;
+pub use files::CertificateEnd;
 pub use self_signed::self_signed;
 pub use server::{Accepted, Acceptor, ServerSettings, server};
 pub use watched::{Watched, certificate_ends, reload_failures};

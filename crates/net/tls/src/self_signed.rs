@@ -28,7 +28,9 @@ pub fn self_signed(
 ) -> Result<(PathBuf, PathBuf), TlsError> {
     let (cert, key, now) =
         (directory.join("cert.pem"), directory.join("key.pem"), SystemTime::now());
-    if files::identity(&cert, &key, &files::provider()).is_ok() && files::end(&cert) > Some(now) {
+    if files::identity(&cert, &key, &files::provider()).is_ok()
+        && files::end(&cert).is_some_and(|end| end.at > now)
+    {
         return Ok((cert, key));
     }
     let mut params = CertificateParams::new(hosts)?;

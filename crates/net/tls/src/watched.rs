@@ -5,12 +5,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::SystemTime;
 
-use crate::files;
+use crate::files::{self, CertificateEnd};
 
 static FAILURES: AtomicU64 = AtomicU64::new(0);
-static ENDS: Mutex<BTreeMap<PathBuf, SystemTime>> = Mutex::new(BTreeMap::new());
+static ENDS: Mutex<BTreeMap<PathBuf, CertificateEnd>> = Mutex::new(BTreeMap::new());
 
 /// Returns how often this process has found changed files unusable.
 pub fn reload_failures() -> u64 {
@@ -18,7 +17,7 @@ pub fn reload_failures() -> u64 {
 }
 
 /// Returns, for each certificate file in use, when the first certificate read from it expires.
-pub fn certificate_ends() -> BTreeMap<PathBuf, SystemTime> {
+pub fn certificate_ends() -> BTreeMap<PathBuf, CertificateEnd> {
     ENDS.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 

@@ -51,7 +51,9 @@ pub(crate) fn of(method: &Method, request: &Bytes) -> Vec<Subject> {
         }
         "Changes" => ChangesRequest::decode(request)
             .map(|it| if it.is_prefix { below(it.key) } else { one(it.key) }),
-        "Children" | "Find" | "Summary" => Second::decode(request).map(|it| below(it.key)),
+        "Children" | "Find" | "Summary" | "Events" => {
+            Second::decode(request).map(|it| below(it.key))
+        }
         "History" => Second::decode(request).map(|it| one(it.key)),
         "Txn" => TxnRequest::decode(request).map(of_txn),
         "Watch" => WatchRequest::decode(request).map(|it| match it.request_union {

@@ -132,6 +132,8 @@ pub static METHODS: &[Method] = methods! {
         Locks                Unary        User       Refused browse::locks            ["etch/locks"]
         Members              Waiting      User       Refused browse::members          ["etch/members"]
         Samples              Unary        User       Refused browse::samples          ["etch/samples"]
+        Events               Unary        Store      Refused browse::events           ["etch/events"]
+        MakeLeader           Unary        Root       Refused browse::make_leader      ["etch/make-leader"]
     }
     "etch.History" {
         Changes              Waiting      Store      Refused browse::changes          ["etch/changes"]

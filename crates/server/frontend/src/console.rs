@@ -8,6 +8,7 @@
 //! Source:     docs/reference/console-api.md; docs/decisions/0049-console.md.
 
 mod bundle;
+mod durations;
 mod files;
 mod guard;
 mod sampler;
@@ -23,18 +24,21 @@ pub use guard::{ConsoleDns, ConsoleOptions};
 pub(crate) use sampler::sample;
 
 const API: &str = "/console/api";
-/// The methods of the gateway that change nothing, besides those below `etch/`.
+/// The methods of the gateway that change nothing, besides most of those below `etch/`.
 const V3_READS: &[&str] = &[
     "auth/authenticate",
     "auth/role/get",
     "auth/role/list",
     "auth/user/get",
     "auth/user/list",
+    "cluster/member/list",
     "kv/range",
     "lease/timetolive",
     "maintenance/snapshot",
     "watch",
 ];
+/// The methods below `etch/` that change something.
+const OWN_WRITES: &[&str] = &["etch/make-leader"];
 /// The page loads only its own files, talks only to its own origin, and cannot turn text into HTML.
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
     img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; \
@@ -55,6 +59,20 @@ pub(crate) fn has_path(path: &str) -> bool {
     path.strip_prefix("/console").is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
+/// Sends a browser that opens `/` on to the page. Other clients do not ask for HTML.
+pub(crate) fn welcome(parts: &Parts) -> Option<Reply> {
+    let accepted = parts.headers.get_all(header::ACCEPT).into_iter();
+    let mut accepted = accepted.filter_map(|list| list.to_str().ok());
+    let is_start = parts.method == Method::GET && parts.uri.path() == "/";
+    (is_start && accepted.any(|list| list.contains("text/html"))).then(|| {
+        let mut reply = reply::empty(StatusCode::FOUND);
+        // The location is relative, so that it holds behind a proxy that adds a prefix.
+        reply::set(reply.headers_mut(), header::LOCATION, "console/");
+        confine(reply.headers_mut());
+        reply
+    })
+}
+
 /// Answers a request for a file, or checks one for an API and takes the prefix off its path.
 pub(crate) fn route(options: &ConsoleOptions, visitor: &Visitor, parts: &mut Parts) -> Route {
     let path = parts.uri.path();
@@ -66,11 +84,14 @@ pub(crate) fn route(options: &ConsoleOptions, visitor: &Visitor, parts: &mut Par
         return refuse("etch: the console takes no requests from other sites");
     }
     // The APIs would redirect such a path to one without the prefix.
-    if path::decode(inner).is_none_or(|decoded| path::clean(&decoded) != decoded) {
+    let Some(decoded) = path::decode(inner).filter(|it| path::clean(it) == *it) else {
         return Route::Done(reply::not_found());
-    }
-    let (route, is_permitted) = if let Some(method) = inner.strip_prefix("/v3/") {
-        let is_read = method.starts_with("etch/") || V3_READS.contains(&method);
+    };
+    let (route, is_permitted) = if inner.starts_with("/v3/") {
+        // The gateway decodes the path, so another spelling must not turn a write into a read.
+        let method = &decoded["/v3/".len()..];
+        let is_own_read = method.starts_with("etch/") && !OWN_WRITES.contains(&method);
+        let is_read = is_own_read || V3_READS.contains(&method);
         (Route::V3, is_read || visitor.writes_v3)
     } else if inner.starts_with("/v2/keys/") || inner.starts_with("/v2/auth/") {
         if !visitor.reads_v2 {

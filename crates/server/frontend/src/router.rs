@@ -273,6 +273,9 @@ impl Router {
         {
             return refusal.map(ReplyBody::from);
         }
+        if let Some(reply) = self.context.console.as_ref().and_then(|_| console::welcome(&parts)) {
+            return reply.map(ReplyBody::from);
+        }
         if let Some(options) = &self.context.console
             && (console::has_path(parts.uri.path()) || self.scope.is_console())
         {

@@ -1,6 +1,7 @@
 //! The ways of requests into a member. The callers add time limits, retries and forwarding.
 
 pub mod access;
+pub mod events;
 pub mod promotion;
 pub(crate) mod watch_stream;
 

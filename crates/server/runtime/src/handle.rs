@@ -1,8 +1,8 @@
 //! The interface of a member for the client-facing crates. This file has the status and the
 //! watches; other modules add the requests.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use apply::Machine;
@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout_at};
 use types::{ClusterId, EtcdError, LeaseId, LogIndex, NodeId, Revision, Term, V2Error};
 use v2store::Watch;
 
+use crate::certificates::{Certificate, Lister};
 use crate::threads::pinned_body::PinnedBody;
 use crate::threads::read_threads::ReadThreads;
 use crate::threads::router::Router;
@@ -74,6 +75,7 @@ pub(crate) struct Inner {
     pub(crate) read_threads: ReadThreads,
     pub(crate) started: std::time::Instant,
     started_at: SystemTime,
+    certificates: OnceLock<Lister>,
     cluster_id: ClusterId,
     v2_watchers: Arc<AtomicUsize>,
     /// Whether this member has published its name and client URLs since its start.
@@ -99,6 +101,7 @@ impl Handle {
             read_threads: ReadThreads::new(),
             started: std::time::Instant::now(),
             started_at: SystemTime::now(),
+            certificates: OnceLock::new(),
             cluster_id,
             v2_watchers: Arc::default(),
             published,
@@ -123,6 +126,21 @@ impl Handle {
     #[must_use]
     pub fn options(&self) -> &Options {
         &self.inner.shared.options
+    }
+
+    /// Sets the function behind [`Handle::certificates`], which must not block. Only the first call
+    /// counts.
+    pub fn list_certificates_with(
+        &self,
+        list: impl Fn() -> Vec<Certificate> + Send + Sync + 'static,
+    ) {
+        self.inner.certificates.get_or_init(|| Box::new(list));
+    }
+
+    /// Returns the certificates that this member has loaded.
+    #[must_use]
+    pub fn certificates(&self) -> Vec<Certificate> {
+        self.inner.certificates.get().map(|list| list()).unwrap_or_default()
     }
 
     /// Waits until this member's database no longer holds the rows that a compaction removes.

@@ -6,6 +6,7 @@
 //! Invariants: a fault of any step stops the member, and all waiting requests get an error.
 //! Source:     ARCHITECTURE.md.
 
+mod certificates;
 mod handle;
 mod node;
 mod peer_api;
@@ -13,8 +14,11 @@ mod questions;
 mod requests;
 mod threads;
 
+pub use authors::{Authorship, Series};
+pub use certificates::Certificate;
 pub use handle::{Handle, Status};
 pub use member::requests::access;
+pub use member::requests::events::Touched;
 pub use member::shared::archiving::ArchiveStatus;
 pub use member::shared::history::{OverlayHistory, ViewSource};
 pub use member::shared::stats::{self, Stats};
@@ -25,7 +29,7 @@ pub use member::{SharedEvents, WatchCharge, WatchItem, WatchStats, WatchStream};
 pub use membership::Release;
 pub use mvcc::Limits as StoreLimits;
 pub use node::{Node, Start};
-pub use peer_api::status::{MemberStats, PeerStatus};
+pub use peer_api::status::{MemberStats, PeerStatus, Silence};
 pub use peer_api::version_json;
 pub use requests::leases::LeaseTtl;
 pub use requests::proposals::ProposeReply;

@@ -11,6 +11,7 @@
 mod address;
 mod api_options;
 mod bootstrap;
+mod certificates;
 mod check;
 mod clients;
 mod descriptors;

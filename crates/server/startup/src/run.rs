@@ -28,8 +28,8 @@ use crate::error::StartError;
 use crate::member_options::{console_options, grpc_options, limits_of, options_of, tuning_of};
 use crate::ports::{self, ClientPort};
 use crate::{
-    address, api_options, descriptors, dns_port, proxy_mode, ready, renewal, repair, shutdown,
-    waiting,
+    address, api_options, certificates, descriptors, dns_port, proxy_mode, ready, renewal, repair,
+    shutdown, waiting,
 };
 
 /// How long a start waits for the lock on the data directory, because the previous process may
@@ -133,6 +133,7 @@ async fn serve(config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit, St
     });
     let node = node.map_err(|source| StartError::System { operation: "start threads", source })?;
     let handle = node.handle().clone();
+    handle.list_certificates_with(certificates::lister(&config.security));
     peers.into_iter().try_for_each(|port| port.serve(handle.transport().clone()))?;
     tokio::spawn(advance_ticks(handle.clone(), known));
     tokio::spawn(waiting::log_until_leader(handle.clone(), initial));

@@ -57,6 +57,9 @@ pub struct ChildrenRequest {
     /// Greatest number of entries: 200 if 0, and at most 1,000.
     #[prost(int64, tag = "4")]
     pub limit: i64,
+    /// Whether each key comes with an excerpt, the time left of its lease, and the author of its last change.
+    #[prost(bool, tag = "5")]
+    pub with_details: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FindRequest {
@@ -85,6 +88,9 @@ pub struct FindRequest {
     /// Milliseconds after which the page ends, even if it is not full: 1,000 if 0, and at most 5,000.
     #[prost(int64, tag = "10")]
     pub budget_ms: i64,
+    /// As in ChildrenRequest.
+    #[prost(bool, tag = "11")]
+    pub with_details: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Page {
@@ -119,15 +125,27 @@ pub struct PageEntry {
     pub mod_revision: i64,
     #[prost(int64, tag = "7")]
     pub lease: i64,
-    /// v2: seconds until the node expires; 0 if it does not.
+    /// Seconds until the key expires; 0 if it does not. In v3, only the leader tells them, and only with `with_details`.
     #[prost(int64, tag = "8")]
     pub ttl: i64,
     /// Only if `with_values` was set.
     #[prost(bytes = "bytes", tag = "9")]
     pub value: ::prost::bytes::Bytes,
-    /// The part of the value around the match, if the match is in the value.
+    /// The part of the value around the match, if the match is in the value. Otherwise, with `with_details`, its first
+    /// 120 bytes.
     #[prost(bytes = "bytes", tag = "10")]
     pub excerpt: ::prost::bytes::Bytes,
+    /// With `with_details`: time and author of the last change, as in Change.
+    #[prost(int64, tag = "11")]
+    pub unix_ms: i64,
+    #[prost(string, tag = "12")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(string, tag = "13")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(string, tag = "14")]
+    pub certificate: ::prost::alloc::string::String,
+    #[prost(string, tag = "15")]
+    pub address: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SummaryRequest {
@@ -302,8 +320,26 @@ pub struct MembersResponse {
     pub compacted_revision: i64,
     #[prost(string, tag = "6")]
     pub cluster_version: ::prost::alloc::string::String,
+    /// This member's clock, in milliseconds since 1970.
+    #[prost(int64, tag = "7")]
+    pub unix_ms: i64,
+    /// Those that this member has loaded.
+    #[prost(message, repeated, tag = "8")]
+    pub certificates: ::prost::alloc::vec::Vec<Certificate>,
 }
+/// Of the certificates in one file, the one that expires first.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Certificate {
+    /// `client`, `peer`, `client CA` or `peer CA`.
+    #[prost(string, tag = "1")]
+    pub purpose: ::prost::alloc::string::String,
+    /// The common name, or the name of the file if there is none.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(int64, tag = "3")]
+    pub ends_unix_ms: i64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MemberState {
     #[prost(uint64, tag = "1")]
     pub id: u64,
@@ -332,6 +368,21 @@ pub struct MemberState {
     /// NOSPACE or CORRUPT.
     #[prost(string, repeated, tag = "11")]
     pub alarms: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "12")]
+    pub peer_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If the member does not answer: when this member has last heard from it, in milliseconds since 1970. 0 if it answers,
+    /// or has not been heard since this member's start.
+    #[prost(int64, tag = "13")]
+    pub silent_since_ms: i64,
+    /// Why it does not answer: `refused`, `timeout`, `unreachable`, `name`, `tls` or `other`. Empty if it answers.
+    #[prost(string, tag = "14")]
+    pub failure: ::prost::alloc::string::String,
+    /// The error in words.
+    #[prost(string, tag = "15")]
+    pub failure_text: ::prost::alloc::string::String,
+    /// Those that the member has loaded, if it tells them.
+    #[prost(message, repeated, tag = "16")]
+    pub certificates: ::prost::alloc::vec::Vec<Certificate>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SamplesRequest {
@@ -373,7 +424,89 @@ pub struct Sample {
     pub database_bytes: u64,
     #[prost(uint64, tag = "10")]
     pub used_bytes: u64,
+    /// Medians and 99th percentiles of the four durations above; 0 if there were none. They are estimated from buckets
+    /// that end at 1 ms, 2 ms, 4 ms and so on up to 8 s.
+    #[prost(float, tag = "11")]
+    pub read_p50_ms: f32,
+    #[prost(float, tag = "12")]
+    pub read_p99_ms: f32,
+    #[prost(float, tag = "13")]
+    pub write_p50_ms: f32,
+    #[prost(float, tag = "14")]
+    pub write_p99_ms: f32,
+    #[prost(float, tag = "15")]
+    pub log_sync_p50_ms: f32,
+    #[prost(float, tag = "16")]
+    pub log_sync_p99_ms: f32,
+    #[prost(float, tag = "17")]
+    pub commit_p50_ms: f32,
+    #[prost(float, tag = "18")]
+    pub commit_p99_ms: f32,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EventsRequest {
+    #[prost(bool, tag = "1")]
+    pub v2: bool,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub prefix: ::prost::bytes::Bytes,
+    /// A revision, or an index of v2. If it is negative, the response only tells the current one.
+    #[prost(int64, tag = "3")]
+    pub after: i64,
+    /// Whether values come whole.
+    #[prost(bool, tag = "4")]
+    pub with_values: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EventsResponse {
+    /// Oldest first; all of a revision or none.
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<KeyEvent>,
+    /// The next request's `after`. It advances even if no change was below the prefix.
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
+    /// Whether the response ends before the current revision because of a limit.
+    #[prost(bool, tag = "3")]
+    pub has_more: bool,
+    /// Whether the changes cannot be told: they are no longer kept, one revision has too many, or `after` is ahead of the
+    /// store. There are no events then, and `revision` is the current one.
+    #[prost(bool, tag = "4")]
+    pub has_gap: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyEvent {
+    /// That of a v2 directory ends with a slash. A deleted directory may lie above the prefix.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
+    #[prost(bool, tag = "3")]
+    pub is_delete: bool,
+    /// The first 256 bytes of the new value, or all of it with `with_values`.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub value: ::prost::bytes::Bytes,
+    #[prost(int64, tag = "5")]
+    pub value_size: i64,
+    #[prost(int64, tag = "6")]
+    pub lease: i64,
+    /// Time and author, as in Change.
+    #[prost(int64, tag = "7")]
+    pub unix_ms: i64,
+    #[prost(string, tag = "8")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(string, tag = "9")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(string, tag = "10")]
+    pub certificate: ::prost::alloc::string::String,
+    #[prost(string, tag = "11")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MakeLeaderRequest {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MakeLeaderResponse {}
 /// Generated client implementations.
 pub mod browse_client {
     #![allow(
@@ -679,6 +812,47 @@ pub mod browse_client {
             let path = http::uri::PathAndQuery::from_static("/etch.Browse/Samples");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("etch.Browse", "Samples"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The changes since a revision, oldest first. Answers at once from what this member has applied.
+        pub async fn events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EventsRequest>,
+        ) -> std::result::Result<tonic::Response<super::EventsResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::GoCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/etch.Browse/Events");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("etch.Browse", "Events"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes a voting member the leader, and returns when it leads. Any voting member takes this request.
+        pub async fn make_leader(
+            &mut self,
+            request: impl tonic::IntoRequest<super::MakeLeaderRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::MakeLeaderResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::GoCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/etch.Browse/MakeLeader");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("etch.Browse", "MakeLeader"));
             self.inner.unary(req, path, codec).await
         }
     }

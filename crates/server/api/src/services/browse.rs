@@ -2,11 +2,13 @@
 //!
 //! Owns:       the samples of the last hour; two threads for reads.
 //! Uses:       `browse` for pages of keys, `kubernetes` for objects, `runtime::Handle`.
-//! Never:      writes; shows or counts a key that the user may not read.
+//! Never:      writes to a store; shows or counts a key that the user may not read.
 //! Invariants: each response has a bounded size, and each scan a bounded time.
 //! Source:     docs/reference/console-api.md.
 
 mod changes;
+mod details;
+mod events;
 mod keys;
 mod leases;
 mod members;
@@ -16,9 +18,10 @@ mod values;
 mod worker;
 
 pub(crate) use changes::{changes, moment};
+pub(crate) use events::events;
 pub(crate) use keys::{children, find, summary};
 pub(crate) use leases::{leases, locks};
-pub(crate) use members::members;
+pub(crate) use members::{make_leader, members};
 pub(crate) use rights::{permitted, session};
 pub use samples::SAMPLE_INTERVAL;
 pub(crate) use samples::samples;

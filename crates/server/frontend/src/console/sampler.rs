@@ -1,27 +1,24 @@
 //! Turns the counters of `/metrics` into the samples that the console plots.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Instant, SystemTime};
 
 use api::{Api, METHODS, SAMPLE_INTERVAL};
 use executor::Priority;
 use proto::etch::Sample;
 use runtime::Handle;
 
+use super::durations::Durations;
 use crate::grpc::CallStats;
-
-/// How often something has happened, and how long that took in all.
-#[derive(Clone, Copy)]
-struct Total(u64, Duration);
 
 /// The counters at one moment.
 struct Reading {
     at: Instant,
-    reads: Total,
-    writes: Total,
-    v2: Total,
-    log_syncs: Total,
-    commits: Total,
+    reads: Durations,
+    writes: Durations,
+    v2_operations: u64,
+    log_syncs: Durations,
+    commits: Durations,
 }
 
 /// Takes samples until the member stops.
@@ -41,21 +38,27 @@ async fn take_samples(api: Arc<Api>, stats: Arc<CallStats>) {
         timer.fired().await;
         let (now, status) = (Reading::take(handle, &stats), handle.status());
         let seconds = (now.at - before.at).as_secs_f32();
-        let rate = |now: Total, before: Total| now.0.saturating_sub(before.0) as f32 / seconds;
-        let mean_ms = |now: Total, before: Total| {
-            let count = now.0.saturating_sub(before.0).max(1) as f32;
-            now.1.saturating_sub(before.1).as_secs_f32() * 1000.0 / count
-        };
+        let (reads, writes) = (now.reads.since(&before.reads), now.writes.since(&before.writes));
+        let log_syncs = now.log_syncs.since(&before.log_syncs);
+        let commits = now.commits.since(&before.commits);
         let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         api.record(Sample {
             time_ms: i64::try_from(time.as_millis()).unwrap_or(i64::MAX),
-            reads_per_second: rate(now.reads, before.reads),
-            writes_per_second: rate(now.writes, before.writes),
-            read_ms: mean_ms(now.reads, before.reads),
-            write_ms: mean_ms(now.writes, before.writes),
-            v2_per_second: rate(now.v2, before.v2),
-            log_sync_ms: mean_ms(now.log_syncs, before.log_syncs),
-            commit_ms: mean_ms(now.commits, before.commits),
+            reads_per_second: reads.count as f32 / seconds,
+            writes_per_second: writes.count as f32 / seconds,
+            v2_per_second: now.v2_operations.saturating_sub(before.v2_operations) as f32 / seconds,
+            read_ms: reads.mean_ms(),
+            read_p50_ms: reads.percentile_ms(0.5),
+            read_p99_ms: reads.percentile_ms(0.99),
+            write_ms: writes.mean_ms(),
+            write_p50_ms: writes.percentile_ms(0.5),
+            write_p99_ms: writes.percentile_ms(0.99),
+            log_sync_ms: log_syncs.mean_ms(),
+            log_sync_p50_ms: log_syncs.percentile_ms(0.5),
+            log_sync_p99_ms: log_syncs.percentile_ms(0.99),
+            commit_ms: commits.mean_ms(),
+            commit_p50_ms: commits.percentile_ms(0.5),
+            commit_p99_ms: commits.percentile_ms(0.99),
             database_bytes: status.db_size,
             used_bytes: status.db_size_in_use,
         });
@@ -74,16 +77,11 @@ impl Reading {
         let v2 = stats.v2.reads().into_iter().chain(stats.v2.writes());
         Self {
             at: Instant::now(),
-            reads: sum(calls(&["Range"]).chain(&call_stats.read_txns).map(|times| times.total())),
-            writes: sum(calls(&["Put", "DeleteRange", "Txn"]).map(|times| times.total())),
-            v2: Total(v2.flat_map(|(_, counts)| counts).sum(), Duration::ZERO),
-            log_syncs: sum([stats.wal_syncs.total()]),
-            commits: sum([stats.commits.total()]),
+            reads: Durations::of(calls(&["Range"]).chain(&call_stats.read_txns)),
+            writes: Durations::of(calls(&["Put", "DeleteRange", "Txn"])),
+            v2_operations: v2.flat_map(|(_, counts)| counts).sum(),
+            log_syncs: Durations::of([&stats.wal_syncs]),
+            commits: Durations::of([&stats.commits]),
         }
     }
-}
-
-fn sum(parts: impl IntoIterator<Item = (u64, Duration)>) -> Total {
-    let add = |sum: Total, (count, time)| Total(sum.0 + count, sum.1 + time);
-    parts.into_iter().fold(Total(0, Duration::ZERO), add)
 }

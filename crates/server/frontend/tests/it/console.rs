@@ -3,9 +3,11 @@
 
 use std::net::SocketAddr;
 
-use api::METHODS;
+use api::{Api, METHODS};
 use bytes::Bytes;
-use frontend::{ConsoleOptions, Scope};
+use frontend::grpc::Grpc;
+use frontend::http::HttpContext;
+use frontend::{ConsoleOptions, Router, Scope};
 use http::{HeaderMap, Request};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::rt::TokioIo;
@@ -251,4 +253,55 @@ async fn histories_and_leases_come_in_pages_without_gaps() {
         }
         assert_eq!(sizes, expected, "{request}");
     }
+}
+
+#[tokio::test]
+async fn a_read_only_console_lists_members_but_moves_no_leader() {
+    for (writes, expected) in [(false, 403), (true, 200)] {
+        let member = start(Some(writes)).await;
+        let client = Client::local(&member);
+        let request =
+            json!({"id": client.ok("cluster/member/list", json!({})).await["members"][0]["ID"]});
+        for path in ["etch/make-leader", "etch/make%2Dleader", "etch%2fmake-leader"] {
+            assert_eq!(client.call(path, request.clone()).await.0, expected, "{path}");
+        }
+        client.ok("etch/events", json!({})).await;
+    }
+}
+
+#[tokio::test]
+async fn a_header_marks_a_write_as_a_revert() {
+    let member = start(None).await;
+    let client = Client::local(&member);
+    let reverting = Client { headers: &[LOCAL, ("Grpc-Metadata-Etch-Cause", "revert")], ..client };
+    for client in [client, reverting] {
+        client.ok("kv/txn", json!({"success": [{"request_put": {"key": KEY}}]})).await;
+    }
+    let events = &client.ok("etch/events", json!({})).await["events"];
+    assert_eq!([&events[0]["cause"], &events[1]["cause"]], ["client", "revert"]);
+}
+
+#[tokio::test]
+async fn only_a_browser_is_sent_from_the_root_to_the_console() {
+    let mut member = start(None).await;
+    let program = Client { headers: &[LOCAL, ("accept", "*/*")], ..Client::local(&member) };
+    let browser = Client { headers: &[LOCAL, ("accept", "text/html,*/*;q=0.8")], ..program };
+    let (status, headers, _) = browser.send("GET", "/", "").await;
+    assert_eq!((status, headers["location"].as_bytes()), (302, &b"console/"[..]));
+    for (client, method, path) in [
+        (program, "GET", "/"),
+        (Client::local(&member), "GET", "/"),
+        (browser, "POST", "/"),
+        (browser, "GET", "/other"),
+        (Client { scope: Scope::Metrics, ..browser }, "GET", "/"),
+        (Client { scope: Scope::Grpc, ..browser }, "GET", "/"),
+    ] {
+        assert_eq!(client.send(method, path, "").await.0, 404, "{method} {path}");
+    }
+    let handle = member.node.handle().clone();
+    let grpc = Grpc::new(Api::new(handle.clone(), Setup::new().api), &Setup::new().grpc);
+    let context = HttpContext { console: None, ..HttpContext::new(&handle, true) };
+    member.router = Router::new(handle, grpc, context);
+    let browser = Client { headers: &[LOCAL, ("accept", "text/html")], ..Client::local(&member) };
+    assert_eq!(browser.send("GET", "/", "").await.0, 404, "without a console");
 }

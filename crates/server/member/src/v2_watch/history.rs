@@ -77,6 +77,17 @@ impl EventRows {
         &self,
         mut visit: impl FnMut(u64, &[u8]) -> Option<()>,
     ) -> Result<u64, HistoryFault> {
+        self.visit_while(|index, row| visit(index, row).map(ControlFlow::Continue))
+    }
+
+    /// Like [`EventRows::visit`], but also stops at the index for which `visit` breaks.
+    ///
+    /// # Errors
+    /// As [`EventRows::visit`].
+    pub(crate) fn visit_while(
+        &self,
+        mut visit: impl FnMut(u64, &[u8]) -> Option<ControlFlow<()>>,
+    ) -> Result<u64, HistoryFault> {
         let Range { mut start, end } = self.indexes;
         let mut malformed = None;
         let reader = Reader::new(&self.overlay, &self.view);
@@ -84,10 +95,11 @@ impl EventRows {
             if start >= end || key != row_key(start) {
                 return ControlFlow::Break(());
             }
-            if visit(start, row).is_none() {
+            let Some(flow) = visit(start, row) else {
                 malformed = Some(format!("malformed row of v2 event {start}"));
                 return ControlFlow::Break(());
-            }
+            };
+            flow?;
             start += 1;
             ControlFlow::Continue(())
         });

@@ -1,13 +1,14 @@
 //! `/etch/status` on the peer port: what a member tells the console of another one.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use http::StatusCode;
 use membership::Member;
 use peers::PeerReply;
-use peers::client::{Call, ServerVersions};
+use peers::client::{Call, ClientError, ServerVersions};
 use serde::{Deserialize, Serialize};
 
+use crate::certificates::Certificate;
 use crate::handle::Handle;
 use crate::peer_api::hash;
 
@@ -24,6 +25,9 @@ pub struct PeerStatus {
     /// `None` for a member that runs Go's etcd.
     #[serde(rename = "figures")]
     pub stats: Option<MemberStats>,
+    /// The certificates that the member has loaded.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub certificates: Vec<Certificate>,
 }
 
 /// The progress and the database of a member.
@@ -40,23 +44,49 @@ pub struct MemberStats {
     pub quota_bytes: i64,
 }
 
+/// Why a member has not told its state.
+#[derive(Debug)]
+pub struct Silence {
+    /// The error at its first URL.
+    pub error: ClientError,
+    /// When this member has last heard from it; `None` if it has not since its own start.
+    pub since: Option<SystemTime>,
+}
+
 impl Handle {
-    /// Asks a member for its state. Returns `None` if none of its URLs answers within a second.
-    pub async fn status_of(&self, member: &Member) -> Option<PeerStatus> {
+    /// Asks a member for its state.
+    ///
+    /// # Errors
+    /// None of its URLs answers within a second.
+    pub async fn status_of(&self, member: &Member) -> Result<PeerStatus, Silence> {
         if member.id == self.local() {
-            return Some(own(self));
+            return Ok(own(self));
         }
-        let calls = &self.inner().calls;
+        let mut first_error = None;
         for url in &member.peer_urls {
-            let Ok(answer) = calls.call(url, &Call::get(PATH), TIMEOUT).await else { continue };
-            if answer.status == StatusCode::OK {
-                return serde_json::from_slice(&answer.body).ok();
+            match self.status_at(url).await {
+                Ok(status) => return Ok(status),
+                Err(error) => first_error = first_error.or(Some(error)),
             }
-            let answer = calls.call(url, &Call::get("/version"), TIMEOUT).await.ok()?;
-            let versions: ServerVersions = serde_json::from_slice(&answer.body).ok()?;
-            return Some(PeerStatus { version: versions.etcdserver, stats: None });
         }
-        None
+        let heard_at = self.transport().heard_at(member.id);
+        let since = heard_at.and_then(|at| SystemTime::now().checked_sub(at.elapsed()));
+        Err(Silence { error: first_error.unwrap_or(ClientError::NoUrl), since })
+    }
+
+    async fn status_at(&self, url: &str) -> Result<PeerStatus, ClientError> {
+        let calls = &self.inner().calls;
+        let malformed = |error: serde_json::Error| ClientError::Malformed {
+            url: url.to_owned(),
+            reason: error.to_string(),
+        };
+        let answer = calls.call(url, &Call::get(PATH), TIMEOUT).await?;
+        if answer.status == StatusCode::OK {
+            return serde_json::from_slice(&answer.body).map_err(malformed);
+        }
+        let answer = calls.call(url, &Call::get("/version"), TIMEOUT).await?;
+        let versions: ServerVersions = serde_json::from_slice(&answer.body).map_err(malformed)?;
+        Ok(PeerStatus { version: versions.etcdserver, ..PeerStatus::default() })
     }
 }
 
@@ -73,5 +103,6 @@ fn own(handle: &Handle) -> PeerStatus {
         used_bytes: status.db_size_in_use,
         quota_bytes: handle.options().quota_bytes,
     };
-    PeerStatus { version: handle.announced_version(), stats: Some(stats) }
+    let (version, certificates) = (handle.announced_version(), handle.certificates());
+    PeerStatus { version, stats: Some(stats), certificates }
 }

@@ -5,9 +5,12 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use authors::{Selection, Series};
+use authors::{Authorship, Reader, Selection, Series};
+use member::requests::events::{self, Touched};
 use member::v2_watch::changes as v2_changes;
-use proto::etch::{ChangesRequest, ChangesResponse, MomentRequest, MomentResponse};
+use proto::etch::{
+    ChangesRequest, ChangesResponse, EventsRequest, EventsResponse, MomentRequest, MomentResponse,
+};
 use types::{EtcdError, Revision};
 
 use crate::ArchiveStatus;
@@ -50,6 +53,41 @@ impl Handle {
             settle(inner, selection.finish(state, &state.stamps()).map(Ok))
         })
         .await
+    }
+
+    /// Lists the oldest changes after the revision of a request that `is_wanted` accepts, as far as
+    /// this member has applied them.
+    ///
+    /// # Errors
+    /// The member stops.
+    pub async fn events(
+        &self,
+        request: EventsRequest,
+        is_wanted: impl Fn(Touched<'_>) -> bool + Send + 'static,
+    ) -> Result<EventsResponse, EtcdError> {
+        if let Some(response) = self.with_machine(|it| events::answer_from_memory(it, &request)) {
+            return Ok(response);
+        }
+        self.blocking(move |inner, _| {
+            settle(inner, events::list(&inner.shared.state, &request, &is_wanted).map(Ok))
+        })
+        .await
+    }
+
+    /// Returns the time and the author of each of these revisions, or indexes of the v2 tree. Blocks
+    /// while it reads the database.
+    ///
+    /// # Errors
+    /// `Stopped` if the database cannot be read.
+    pub fn authors_of(
+        &self,
+        series: Series,
+        revisions: impl Iterator<Item = i64>,
+    ) -> Result<Vec<Authorship>, EtcdError> {
+        let stamps = self.inner().shared.state.stamps();
+        let mut stamps = Reader::new(&stamps, series);
+        let found = revisions.map(|it| stamps.stamp(it.cast_unsigned()).map(Authorship::from));
+        settle(self.inner(), found.collect::<Result<_, _>>().map(Ok))
     }
 
     /// Finds the revision, or the index of the v2 tree, that was current at a time.

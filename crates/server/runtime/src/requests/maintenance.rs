@@ -119,11 +119,23 @@ impl Handle {
     /// `NotLeader`; `BadLeaderTransferee` if `target` is no voter; `LeaderChanged` if a third
     /// member wins; `TimeoutLeaderTransfer` after the request timeout.
     pub async fn move_leader(&self, target: NodeId) -> Result<(), EtcdError> {
-        let shared = &self.inner().shared;
-        if self.leader() != Some(shared.local) {
+        if self.leader() != Some(self.local()) {
             return Err(EtcdError::NotLeader);
         }
-        if target == shared.local {
+        self.transfer_leadership(self.local(), target).await
+    }
+
+    /// Like [`Handle::move_leader`], but on any member: raft passes the request on to the leader.
+    ///
+    /// # Errors
+    /// `NoLeader` instead of `NotLeader`; otherwise as [`Handle::move_leader`].
+    pub async fn make_leader(&self, target: NodeId) -> Result<(), EtcdError> {
+        self.transfer_leadership(self.leader().ok_or(EtcdError::NoLeader)?, target).await
+    }
+
+    async fn transfer_leadership(&self, former: NodeId, target: NodeId) -> Result<(), EtcdError> {
+        let shared = &self.inner().shared;
+        if target == former {
             return Ok(());
         }
         if !self.with_machine(|machine| machine.membership().voters().any(|it| it.id == target)) {
@@ -132,7 +144,7 @@ impl Handle {
         tracing::info!(local = %shared.local, %target, "leadership transfer starting");
         self.send(Input::TransferLeader(target));
         let mut raft = shared.raft.subscribe();
-        let moved = raft.wait_for(|view| view.leader.is_some_and(|leader| leader != shared.local));
+        let moved = raft.wait_for(|view| view.leader.is_some_and(|leader| leader != former));
         match tokio::time::timeout_at(self.deadline(), moved).await {
             Ok(Ok(view)) if view.leader == Some(target) => Ok(()),
             Ok(_) => Err(EtcdError::LeaderChanged),

@@ -19,6 +19,8 @@ fn sample(method: &Method) -> (&'static str, &'static str) {
         "Range" | "RangeStream" | "Put" | "DeleteRange" | "Unlock" => r#"{"key":`k`}"#,
         "History" | "Decode" => r#"{"key":`k`}"#,
         "Find" => r#"{"with_values":true}"#,
+        // Past values are open to all while auth is off, as for a watch from an old revision.
+        "Events" => r#"{"after":-1}"#,
         "Search" => r#"{"key":`k`,"text":`k`}"#,
         "Txn" => r#"{"success":[{"request_put":{"key":`k`}}]}"#,
         "Watch" => r#"{"create_request":{"key":`k`}}"#,
@@ -60,7 +62,7 @@ fn item_131_every_method_needs_a_login_and_most_need_more() {
             let is_for_all = method.name.starts_with("Lease")
                 || ["Status", "Alarm", "MemberList", "Members", "Samples", "Moment"].contains(&method.name)
                 // These leave out what the user may not read.
-                || ["Children", "Find", "Summary", "Locks"].contains(&method.name);
+                || ["Children", "Find", "Summary", "Locks", "Events"].contains(&method.name);
             let is_denied = refusal(&ann.call(name, request)) == Some("permission denied");
             assert_eq!(is_denied, !is_for_all, "{name}");
         }

@@ -5,6 +5,7 @@
 //! Invariants: without the feature `real`, the tests use only our server.
 
 mod auth;
+mod browse;
 mod calls;
 mod checklist_v2;
 mod checklist_v3;

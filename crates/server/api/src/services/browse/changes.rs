@@ -18,12 +18,10 @@ pub(crate) async fn changes(
         return Err(EtcdError::PermissionDenied.into());
     }
     // A hidden v2 key is shown to whoever names it, as by a get.
-    let (own, named) = (rights.clone(), request.key.iter().rposition(|byte| *byte == b'/'));
-    let named = if request.is_prefix { named.unwrap_or(0) } else { request.key.len() };
-    let may_read = move |key: &[u8]| {
-        let is_hidden = || key.get(named..).unwrap_or_default().windows(2).any(|it| it == b"/_");
-        own.may_read(key) && (!is_v2 || own.shows_hidden || !is_hidden())
-    };
+    let (own, prefix) = (rights.clone(), request.key.clone());
+    let may_hide = is_v2 && request.is_prefix;
+    let may_read =
+        move |key: &[u8]| own.may_read(key) && (!may_hide || own.lists_in_v2(&prefix, key));
     let response = call.handle().changes(request, may_read).await?;
     rights.confirm(call, is_v2).await?;
     Ok(response)

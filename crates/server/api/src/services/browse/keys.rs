@@ -7,11 +7,11 @@ use bytes::Bytes;
 use mvcc::Latest;
 use mvcc::kv::Pair;
 use proto::etch as pb;
-use runtime::Handle;
+use runtime::{Handle, Series};
 use types::error::GrpcCode;
 
 use super::rights::Rights;
-use super::{catch_up, number};
+use super::{catch_up, details, number};
 use crate::call::Call;
 use crate::error::{Error, Result};
 
@@ -35,6 +35,18 @@ struct Locked {
     handle: Handle,
     is_v2: bool,
     shows_hidden: bool,
+}
+
+impl Locked {
+    fn message(&self, page: Page, size: PageSize, with_details: bool) -> Result<pb::Page> {
+        let mut entries = entry_messages(&page.entries, size);
+        if with_details {
+            let series = if self.is_v2 { Series::V2 } else { Series::V3 };
+            details::add(&self.handle, series, &page.entries, &mut entries)?;
+        }
+        let next = page.next.unwrap_or_default().into();
+        Ok(pb::Page { entries, next, searched: number(page.searched) })
+    }
 }
 
 impl Source for Locked {
@@ -62,9 +74,9 @@ pub(crate) async fn children(call: &mut Call, request: pb::ChildrenRequest) -> R
     scan(call, request.v2, Length::OnePage, move |view| {
         let mut page = view.children(&request.prefix, &request.from, size, &lasts(BUDGET_DEFAULT));
         view.add_totals(&mut page, &lasts(TOTALS_BUDGET));
-        message(page, size)
+        view.source.message(page, size, request.with_details)
     })
-    .await
+    .await?
 }
 
 pub(crate) async fn find(call: &mut Call, request: pb::FindRequest) -> Result<pb::Page> {
@@ -81,7 +93,8 @@ pub(crate) async fn find(call: &mut Call, request: pb::FindRequest) -> Result<pb
             .transpose()
             .map_err(|error| Error::new(GrpcCode::InvalidArgument, format!("etch: {error}")))?;
         let span = Span::below(&request.prefix).starting_at(&request.from);
-        Ok(message(view.find(&span, pattern.as_ref(), size, &lasts(budget)), size))
+        let page = view.find(&span, pattern.as_ref(), size, &lasts(budget));
+        view.source.message(page, size, request.with_details)
     })
     .await?
 }
@@ -142,21 +155,22 @@ fn page_size(limit: i64, with_values: bool) -> PageSize {
     PageSize { entries: limit.unwrap_or(ENTRIES_DEFAULT).min(ENTRIES_MAX), with_values }
 }
 
-fn message(page: Page, size: PageSize) -> pb::Page {
+fn entry_messages(entries: &[Entry], size: PageSize) -> Vec<pb::PageEntry> {
     let now = number(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos());
-    let entry = |entry| match entry {
+    let entry = |entry: &Entry| match entry {
         Entry::Folder { prefix, totals, is_partial } => pb::PageEntry {
-            key: prefix.into(),
+            key: Bytes::copy_from_slice(prefix),
             is_folder: true,
             keys: number(totals.keys),
             bytes: number(totals.bytes),
-            is_partial,
+            is_partial: *is_partial,
             ..pb::PageEntry::default()
         },
         Entry::Row { row, found } => {
             let row = row.fields();
             let value = row.value.in_memory();
-            let excerpt = value.zip(found).map(|(value, at)| browse::excerpt(value, at.start));
+            let excerpt =
+                value.zip(found.as_ref()).map(|(value, at)| browse::excerpt(value, at.start));
             let value = value.filter(|_| size.with_values);
             pb::PageEntry {
                 key: Bytes::copy_from_slice(row.key),
@@ -171,9 +185,5 @@ fn message(page: Page, size: PageSize) -> pb::Page {
             }
         }
     };
-    pb::Page {
-        next: page.next.unwrap_or_default().into(),
-        searched: number(page.searched),
-        entries: page.entries.into_iter().map(entry).collect(),
-    }
+    entries.iter().map(entry).collect()
 }

@@ -47,6 +47,17 @@ impl Rights {
         self.readable[..after].last().is_some_and(|span| span.contains(key))
     }
 
+    pub(super) fn may_read_part_of(&self, span: &Span) -> bool {
+        self.readable.iter().any(|readable| readable.overlap(span).is_some())
+    }
+
+    /// Whether a v2 key is listed below a prefix. A hidden directory that the prefix names hides
+    /// nothing, as in a get.
+    pub(super) fn lists_in_v2(&self, prefix: &[u8], key: &[u8]) -> bool {
+        let named = prefix.iter().rposition(|byte| *byte == b'/').unwrap_or(0);
+        self.shows_hidden || !key.get(named..).unwrap_or_default().windows(2).any(|it| it == b"/_")
+    }
+
     async fn in_v3(call: &mut Call) -> Result<Self> {
         call.require_login_if_needed()?;
         call.authorize(|may| may.key_sets().map(drop)).await?;

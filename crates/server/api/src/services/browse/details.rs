@@ -1,0 +1,60 @@
+//! What `with_details` adds to the keys of a page.
+
+use std::time::{Duration, Instant};
+
+use browse::{Entry, Row};
+use bytes::Bytes;
+use mvcc::kv::KvView;
+use proto::etch as pb;
+use runtime::{Authorship, Handle, Series};
+use types::LeaseId;
+
+use crate::error::Result;
+
+/// How long values are read from the database for their excerpts. Later keys get none, unless their
+/// values are in memory.
+const LOAD_BUDGET: Duration = Duration::from_millis(250);
+
+/// Adds the details of `entries` to their `messages`. Blocks while it reads the database.
+pub(super) fn add(
+    handle: &Handle,
+    series: Series,
+    entries: &[Entry],
+    messages: &mut [pb::PageEntry],
+) -> Result<()> {
+    let rows: Vec<_> = (entries.iter().zip(messages))
+        .filter_map(|(entry, message)| match entry {
+            Entry::Row { row, found } => Some((row, found.is_some(), message)),
+            Entry::Folder { .. } => None,
+        })
+        .collect();
+    let authors = handle.authors_of(series, rows.iter().map(|(.., it)| it.mod_revision))?;
+    let began = Instant::now();
+    for ((row, has_match, message), author) in rows.into_iter().zip(authors) {
+        Authorship {
+            unix_ms: message.unix_ms,
+            cause: message.cause,
+            user: message.user,
+            certificate: message.certificate,
+            address: message.address,
+        } = author;
+        if message.lease != 0 {
+            message.ttl = handle.lease_seconds(LeaseId(message.lease)).map_or(0, |it| it.max(1));
+        }
+        if !has_match {
+            message.excerpt = beginning(handle, row, began).unwrap_or_default();
+        }
+    }
+    Ok(())
+}
+
+fn beginning(handle: &Handle, row: &Row<'_>, began: Instant) -> Option<Bytes> {
+    let cut = |value: &[u8]| Bytes::copy_from_slice(browse::excerpt(value, 0));
+    match (row.fields().value.in_memory(), row) {
+        (Some(value), _) => Some(cut(value)),
+        (None, Row::V3(latest)) if began.elapsed() < LOAD_BUDGET => {
+            Some(cut(KvView::parse(&handle.load_pair(latest)?).ok()?.value))
+        }
+        (None, _) => None,
+    }
+}

@@ -1,0 +1,33 @@
+//! The method `Events`.
+
+use browse::Span;
+use proto::etch as pb;
+use runtime::Touched;
+
+use super::rights::Rights;
+use crate::call::Call;
+use crate::error::Result;
+
+pub(crate) async fn events(
+    call: &mut Call,
+    request: pb::EventsRequest,
+) -> Result<pb::EventsResponse> {
+    let (rights, is_v2) = (Rights::of(call, request.v2).await?, request.v2);
+    let (own, prefix) = (rights.clone(), request.prefix.clone());
+    let is_wanted = move |touched: Touched<'_>| {
+        let (key, is_in_view) = match touched {
+            Touched::Key(key) => (key, key.starts_with(&prefix) && own.may_read(key)),
+            // As a page shows a folder to whoever may read a part of it.
+            Touched::Tree(key) => {
+                let shared = Span::below(key).overlap(&Span::below(&prefix));
+                (key, shared.is_some_and(|span| own.may_read_part_of(&span)))
+            }
+        };
+        is_in_view && (!is_v2 || key == prefix || own.lists_in_v2(&prefix, key))
+    };
+    let response = call.handle().events(request, is_wanted).await?;
+    if !response.events.is_empty() {
+        rights.confirm(call, is_v2).await?;
+    }
+    Ok(response)
+}

@@ -1,0 +1,70 @@
+//! Reads the changes of v3 keys from the bucket `key`.
+
+use std::ops::{Bound, ControlFlow};
+
+use apply::Machine;
+use backend::{Overlay, Reader};
+use mvcc::HistoryFault;
+use mvcc::kv::KvView;
+use proto::etch::{EventsRequest, EventsResponse};
+use types::{Bucket, Op, RevKey, Revision};
+
+use super::batch::{Batch, ROWS_MAX};
+use super::{Filter, Kept, Touched};
+use crate::shared::history::fault;
+use crate::shared::state::{Published, State};
+
+pub(super) fn kept(machine: &Machine) -> Kept {
+    let store = machine.store();
+    let current = store.current_revision().0;
+    let complete = store.unfinished_delete().map_or(current, |delete| delete.0 - 1);
+    Kept { forgotten: store.compacted_revision().0, complete, current }
+}
+
+pub(super) fn list(
+    state: &State,
+    request: &EventsRequest,
+    is_wanted: Filter<'_>,
+) -> Result<EventsResponse, HistoryFault> {
+    let from = RevKey::new(Revision(request.after.max(0).saturating_add(1)), 0).to_live();
+    let (kept, waiting, view) = {
+        let Published { machine, overlay } = &*state.read();
+        let kept = kept(machine);
+        if let Some(response) = kept.answer(request.after) {
+            return Ok(response);
+        }
+        (kept, first_rows(overlay, &from), state.view())
+    };
+    let mut overlay = Overlay::new();
+    overlay.extend(waiting);
+    let (mut batch, mut malformed) = (Batch::new(request), None);
+    let scanned = Reader::new(&overlay, &view).scan(Bucket::Key, &from, &mut |key, row| {
+        let (Some((at, is_delete)), Ok(pair)) = (RevKey::parse(key), KvView::parse(row)) else {
+            malformed = Some(HistoryFault(format!("malformed row of revision key {key:x?}")));
+            return ControlFlow::Break(());
+        };
+        if at.main.0 > kept.complete {
+            return ControlFlow::Break(());
+        }
+        batch.admit(at.main.0, row)?;
+        // A restore that raises the revision leaves a row without a key.
+        if !pair.key.is_empty() && is_wanted(Touched::Key(pair.key)) {
+            batch.push(at.main.0, pair.key, (!is_delete).then_some(pair.value), pair.lease);
+        }
+        ControlFlow::Continue(())
+    });
+    scanned.map_err(|error| fault(&error))?;
+    malformed.map_or_else(|| Ok(batch.finish(kept.complete, &kept)), Err)
+}
+
+/// Copies rows from the key `from` on, one more than a batch takes. Copying all of a large delete
+/// would hold the lock for too long.
+fn first_rows(overlay: &Overlay, from: &[u8]) -> Vec<Op> {
+    let layers = overlay.flushing().map(AsRef::as_ref).into_iter().chain([overlay.active()]);
+    layers
+        .filter_map(|rows| rows.bucket(Bucket::Key))
+        .flat_map(|rows| rows.range::<[u8], _>((Bound::Included(from), Bound::Unbounded)))
+        .take(ROWS_MAX + 1)
+        .map(|(key, value)| Op { bucket: Bucket::Key, key: key.clone(), value: value.clone() })
+        .collect()
+}

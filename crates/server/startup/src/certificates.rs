@@ -1,0 +1,38 @@
+//! Tells for what a member uses each of its certificate files.
+
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use config::Security;
+use runtime::Certificate;
+
+/// Returns a function that lists the certificates of these settings as they are loaded at the time.
+pub(crate) fn lister(security: &Security) -> impl Fn() -> Vec<Certificate> + use<> {
+    let (clients, peers) = (security.clients.as_ref(), security.peers.as_ref());
+    let files = [
+        ("client", clients.map(|it| it.cert.clone())),
+        ("client CA", clients.and_then(|it| it.trusted_ca.clone())),
+        ("peer", peers.map(|it| it.cert.clone())),
+        ("peer", security.to_peers.cert.clone()),
+        ("peer CA", security.to_peers.ca.clone()),
+    ];
+    let mut files: Vec<(&str, PathBuf)> =
+        files.into_iter().filter_map(|(purpose, path)| Some((purpose, path?))).collect();
+    files.dedup();
+    move || {
+        let ends = tls::certificate_ends();
+        let loaded =
+            |(purpose, path): &(&str, PathBuf)| Some(describe(purpose, path, ends.get(path)?));
+        files.iter().filter_map(loaded).collect()
+    }
+}
+
+fn describe(purpose: &str, path: &Path, end: &tls::CertificateEnd) -> Certificate {
+    let file_name = || path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let since_1970 = end.at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    Certificate {
+        purpose: purpose.to_owned(),
+        name: if end.name.is_empty() { file_name() } else { end.name.clone() },
+        ends_unix_ms: i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX),
+    }
+}
