@@ -23,7 +23,8 @@ use crate::kv::{DELETE, PUT, RANGE, TXN, each_operation};
 const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
 const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
 const SEARCH: &str = "/etch.Search/Search";
-const BROWSE: &str = "/etch.Browse/";
+/// The services that only etch has. Apart from the search, they know nothing of a namespace.
+const OWN_SERVICES: &str = "/etch.";
 const LOCK: &str = "/v3lockpb.Lock/Lock";
 const UNLOCK: &str = "/v3lockpb.Lock/Unlock";
 const CAMPAIGN: &str = "/v3electionpb.Election/Campaign";
@@ -61,9 +62,11 @@ impl Namespace {
             PROCLAIM => edit(&bytes, |it: &mut ProclaimRequest| self.add_to_leader(&mut it.leader)),
             RESIGN => edit(&bytes, |it: &mut ResignRequest| self.add_to_leader(&mut it.leader)),
             LEADER | OBSERVE => edit(&bytes, |it: &mut LeaderRequest| self.add(&mut it.name)),
-            _ if path.starts_with(BROWSE) => Err(Status::unimplemented(
-                "etch: a proxy with a namespace does not serve etch.Browse",
-            )),
+            _ if path.starts_with(OWN_SERVICES) => {
+                let service = path.split('/').nth(1).unwrap_or_default();
+                let text = format!("etch: a proxy with a namespace does not serve {service}");
+                Err(Status::unimplemented(text))
+            }
             _ => Ok(bytes),
         }
     }

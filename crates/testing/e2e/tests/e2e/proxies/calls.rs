@@ -37,6 +37,13 @@ fn a_namespace_hides_all_other_keys() {
     assert_eq!(won.leader.unwrap().name, "e");
     assert_eq!(through("del a --from-key"), "3\n");
     assert_eq!(etcdctl(member, "get a --from-key"), "z\noutside\n");
+    // These would show keys, or the prefixes of keys, outside the namespace.
+    for method in
+        ["Browse/Events", "History/Changes", "History/Moment", "Load/Top", "Archive/Status"]
+    {
+        let answer = client.unary_bytes(&format!("/etch.{method}"), &[], Vec::new().into());
+        assert_eq!(answer.map_err(|it| it.code).err(), Some(Code::Unimplemented), "{method}");
+    }
     for (method, size, code) in [
         ("Put", 0, Code::InvalidArgument),
         ("Put", 9, Code::Internal),
