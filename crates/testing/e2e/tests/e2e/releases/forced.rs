@@ -1,19 +1,26 @@
 //! Line 5: `--force-new-cluster` on the directories of three members of ours.
 
-use e2e::Program;
+use e2e::{Program, eventually};
 
 use super::contents::{self, Contents};
 use super::{SHORT_LOG, on_copy, put, start_with, v2};
-use crate::calls::Caller;
+use crate::calls::{Caller, PATIENCE};
 
 #[test]
 fn one_of_three_members_goes_on_alone() {
     let mut cluster = start_with("release-forced", &[Program::Ours; 3], &SHORT_LOG);
     let written = contents::write(cluster.member(0), "three", true);
-    // These reads are linearizable, so every member has all entries before it is killed.
+    // These reads are linearizable, so every member knows that all entries are committed.
     let all: Vec<Contents> = cluster.members().iter().map(Contents::of).collect();
     assert!(all.iter().all(|it| *it == written), "{all:?}");
     let _ = cluster.member_mut(2).terminate();
+    // Go's `--force-new-cluster` drops the entries behind the commit index in the log, which a member
+    // writes at a stop or with its next entry. This entry needs the logs of both remaining members,
+    // and changes no contents. The stop may have caused an election.
+    let caller = Caller::new(cluster.member(0).client());
+    eventually("a further entry", PATIENCE, || {
+        caller.call("lease/grant", r#"{"TTL":9000}"#).get("ID").cloned()
+    });
     cluster.members_mut().iter_mut().for_each(e2e::Etcd::kill9);
     for (number, contents) in all.into_iter().enumerate() {
         let expected = contents.alone(&format!("m{number}"));
