@@ -10,15 +10,18 @@ const onPath = ["chromium-headless-shell", "chromium"].flatMap((name) =>
   (process.env.PATH ?? "").split(delimiter).map((folder) => join(folder, name)),
 );
 
+/** How long a test waits for the page. A shorter time makes a failing test end sooner. */
+const patienceMs = Number(process.env.ETCH_PATIENCE_MS ?? 30_000);
+
 export default defineConfig<object, Options>({
   workers: 2,
   forbidOnly: true,
   reporter: "list",
   timeout: 120_000,
-  expect: { timeout: 30_000 },
+  expect: { timeout: patienceMs },
   use: {
     viewport: { width: 1280, height: 760 },
-    actionTimeout: 30_000,
+    actionTimeout: patienceMs,
     launchOptions: {
       executablePath: process.env.CHROMIUM ?? onPath.find(existsSync),
       // Names below `.test` stand for other sites; no other name is looked up.

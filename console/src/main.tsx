@@ -1,10 +1,12 @@
 /** Starts the console. */
 
+// The shared styles come first, so that those of a view outweigh them.
+import "./styles/index.css";
 import { render } from "preact";
 import { App } from "./app";
+import { onShortcut } from "./frame/shortcuts";
 import { refreshSession } from "./server/session";
 import { awaitHandover } from "./views/bulk/handover";
-import "./style.css";
 
 const SESSION_REFRESH_MS = 3000;
 
@@ -20,4 +22,5 @@ function loadLibraries(): void {
 
 void followSession().then(() => setTimeout(loadLibraries, 1000));
 awaitHandover();
+addEventListener("keydown", onShortcut);
 render(<App />, document.getElementById("console") as HTMLElement);

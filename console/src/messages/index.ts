@@ -5,6 +5,7 @@ import { bulk } from "./bulk";
 import { cluster } from "./cluster";
 import { general } from "./general";
 import { keys } from "./keys";
+import { past } from "./past";
 import { problems } from "./problems";
 import { services } from "./services";
 import { users } from "./users";
@@ -17,6 +18,7 @@ export const MESSAGES = {
   ...users,
   ...cluster,
   ...services,
+  ...past,
 };
 
 export type MessageName = keyof typeof MESSAGES;

@@ -4,27 +4,64 @@ import type { ComponentChildren } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type MessageName, t } from "../messages";
 import { reloadViews } from "../server/session";
+import { Button, type ButtonLook } from "./button";
 import { useAction } from "./hooks";
 import { Busy, Problem } from "./status";
 
-export function Dialog(props: { title: string; onClose: () => void; children: ComponentChildren }) {
+export interface DialogLook {
+  title: string;
+  /** The name of what the dialog acts on; it follows the title. */
+  subject?: string;
+  isWide?: boolean;
+}
+
+export function Dialog(
+  props: DialogLook & {
+    /** Called for Escape. The dialog stays open as long as it is rendered. */
+    onClose: () => void;
+    children: ComponentChildren;
+  },
+) {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
   useLayoutEffect(() => {
     const opener = document.activeElement;
     dialog.current?.showModal();
-    return () => queueMicrotask(() => opener instanceof HTMLElement && opener.focus());
+    const first = document.activeElement;
+    if (first instanceof HTMLInputElement && first.type === "text")
+      first.setSelectionRange(first.value.length, first.value.length);
+    // Whatever has asked for the focus meanwhile keeps it.
+    return () =>
+      queueMicrotask(() => {
+        if (opener instanceof HTMLElement && document.activeElement === document.body)
+          opener.focus();
+      });
   }, []);
+  const onCancel = (event: Event) => {
+    // A file input sends the same event when its picker is closed.
+    if (event.target !== dialog.current) return;
+    event.preventDefault();
+    props.onClose();
+  };
+  // The browser does not let a page refuse Escape twice in a row.
+  const onClosed = () => dialog.current?.isConnected && dialog.current.showModal();
   return (
-    <dialog ref={dialog} aria-labelledby={id} onClose={props.onClose}>
-      <h2 id={id}>{props.title}</h2>
+    <dialog
+      ref={dialog}
+      class={props.isWide ? "wide" : undefined}
+      aria-labelledby={id}
+      onCancel={onCancel}
+      onClose={onClosed}
+    >
+      <h2 id={id}>
+        {props.title} {props.subject && <span class="subject">{props.subject}</span>}
+      </h2>
       {props.children}
     </dialog>
   );
 }
 
-export interface FormProps {
-  title: string;
+export interface FormProps extends DialogLook {
   /** The text of the button; the title by default. */
   confirm?: string;
   busy?: MessageName;
@@ -45,19 +82,20 @@ export function FormDialog(props: FormProps & { onClose: () => void }) {
       reloadViews();
     });
   };
+  const { title, subject, isWide, onClose } = props;
   return (
-    <Dialog title={props.title} onClose={props.onClose}>
+    <Dialog {...{ title, subject, isWide, onClose }}>
       <form class="stack" onSubmit={submit}>
         {props.children}
         <Problem error={action.error} />
         <div class="row end">
           {action.isRunning && <Busy text={t(props.busy ?? "working")} />}
-          <button type="button" onClick={props.onClose}>
-            {t("cancel")}
-          </button>
-          <button type="submit" class={props.isDangerous ? "danger" : "primary"}>
-            {props.confirm ?? props.title}
-          </button>
+          <Button label={t("cancel")} onClick={onClose} />
+          <Button
+            type="submit"
+            label={props.confirm ?? title}
+            kind={props.isDangerous ? "danger" : "primary"}
+          />
         </div>
       </form>
     </Dialog>
@@ -65,14 +103,17 @@ export function FormDialog(props: FormProps & { onClose: () => void }) {
 }
 
 /** A button that opens a form. */
-export function FormButton(props: FormProps) {
+export function FormButton({
+  icon,
+  kind,
+  hidesLabel,
+  ...form
+}: FormProps & Omit<ButtonLook, "label">) {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button type="button" onClick={() => setOpen(true)}>
-        {props.title}
-      </button>
-      {isOpen && <FormDialog {...props} onClose={() => setOpen(false)} />}
+      <Button label={form.title} {...{ icon, kind, hidesLabel }} onClick={() => setOpen(true)} />
+      {isOpen && <FormDialog {...form} onClose={() => setOpen(false)} />}
     </>
   );
 }

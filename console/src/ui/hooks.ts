@@ -1,8 +1,10 @@
 /** Reads and actions that take time, with their state for a view. */
 
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import type { Bytes } from "../model/bytes";
 import { isStaleLogin } from "../server/http";
-import { generation, refreshSession } from "../server/session";
+import { type FollowOptions, follow, type News } from "../server/live";
+import { generation, refreshSession, type StoreName } from "../server/session";
 
 export interface Loaded<T> {
   /** Missing until the first answer. It stays while newer ones are awaited or fail. */
@@ -77,5 +79,28 @@ export function useAction(): Action {
 /** Returns the error, and refreshes the session at once if it says that the login has ended. */
 export function noticed(error: unknown): unknown {
   if (isStaleLogin(error)) void refreshSession();
+  return error;
+}
+
+/**
+ * Calls the newest `listener` with the changes below a prefix, about twice a second. Returns why the
+ * view is not live at present, if it is not.
+ */
+export function useLive(
+  store: StoreName,
+  prefix: Bytes,
+  listener: (news: News) => void,
+  options?: FollowOptions,
+): unknown {
+  const [error, setError] = useState<unknown>();
+  const newest = useRef(listener);
+  newest.current = listener;
+  useLayoutEffect(() => {
+    const onNews = (news: News) => {
+      setError(noticed(news.error));
+      if (!news.error) newest.current(news);
+    };
+    return follow(store, prefix, onNews, options);
+  }, [store, prefix]);
   return error;
 }

@@ -6,16 +6,17 @@ import type { Store } from "../server/store";
 import { v2 } from "../server/v2";
 import { v3 } from "../server/v3";
 
-/** The position of a view is its shortcut, so a new one goes to the end. */
 export const VIEWS = [
+  "overview",
   "keys",
+  "changes",
   "watch",
+  "services",
   "leases",
   "locks",
-  "users",
   "cluster",
   "metrics",
-  "services",
+  "users",
 ] as const;
 export type View = (typeof VIEWS)[number];
 /** An empty value removes its parameter. */
@@ -32,13 +33,15 @@ const parameters = computed<Parameters>(() => {
 });
 
 export const view = computed<View>(
-  () => VIEWS.find((name) => hash.value.split("?")[0] === `#/${name}`) ?? "keys",
+  () => VIEWS.find((name) => hash.value.split("?")[0] === `#/${name}`) ?? "overview",
 );
 
 export const parameter = (name: string): Bytes => (parameters.value[name] ?? NO_BYTES) as Bytes;
 
 /** Whether the view exists for both stores. */
-export const hasTwoStores = computed(() => ["keys", "watch", "users"].includes(view.value));
+export const hasTwoStores = computed(() =>
+  ["keys", "changes", "watch", "users"].includes(view.value),
+);
 
 export const store = computed<Store>(() =>
   hasTwoStores.value && parameter("store") === "v2" ? v2 : v3,

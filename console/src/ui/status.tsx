@@ -6,6 +6,7 @@ import { Refusal } from "../model/refusal";
 import { isStaleLogin } from "../server/http";
 import { reloadViews } from "../server/session";
 import type { Loaded } from "./hooks";
+import { Notice } from "./layout";
 
 /** The server's texts for which there is advice. */
 const ADVICE: [RegExp, MessageName][] = [
@@ -39,10 +40,10 @@ export function Busy({ text }: { text: string }) {
 export function Problem({ error, children }: { error: unknown; children?: ComponentChildren }) {
   if (!error) return null;
   return (
-    <div class="notice bad" role="alert">
+    <Notice tone="bad" role="alert">
       <span>{explain(error)}</span>
       {children}
-    </div>
+    </Notice>
   );
 }
 

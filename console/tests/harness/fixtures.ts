@@ -3,6 +3,7 @@
 import { test as base, expect } from "@playwright/test";
 import type { Language } from "../../src/messages";
 import { Cluster } from "./cluster";
+import { servePageFiles } from "./page-files";
 import { Ui } from "./ui";
 
 export interface Options {
@@ -31,6 +32,10 @@ export const test = base.extend<PerTest, Options & { cluster: Cluster }>({
     },
     { scope: "worker" },
   ],
+  context: async ({ context }, use) => {
+    await servePageFiles(context);
+    await use(context);
+  },
   ui: async ({ page, language }, use) => {
     const ui = new Ui(page, language);
     await use(ui);

@@ -95,6 +95,24 @@ export class Ui {
     await this.sees("saved");
   }
 
+  /** Opens a menu, and chooses one of its items. */
+  async choose(
+    item: MessageName,
+    menu: MessageName = "moreActions",
+    within?: Locator,
+  ): Promise<void> {
+    await this.click(menu, within);
+    const name = this.t(item);
+    const byRole = (role: "menuitem" | "menuitemradio") =>
+      this.page.getByRole(role, { name, exact: true });
+    await byRole("menuitem").or(byRole("menuitemradio")).click();
+  }
+
+  /** The messages that say what an action has done. */
+  get toasts(): Locator {
+    return this.page.getByRole("region", { name: this.t("messages") });
+  }
+
   /** Presses the dialog's own button, and waits until the dialog has closed. */
   async confirm(name: MessageName): Promise<void> {
     await this.click(name, this.dialog);

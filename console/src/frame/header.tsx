@@ -1,0 +1,76 @@
+/** The bar at the top: the view's name, its store, the cluster's health, preferences and the user. */
+
+import { CircleUser, LogIn, LogOut, Menu as MenuIcon, Search, Settings2 } from "lucide";
+import { t } from "../messages";
+import { rightsIn, session, signOut } from "../server/session";
+import { Button } from "../ui/button";
+import { Icon } from "../ui/icon";
+import { Menu } from "../ui/menu";
+import { hasTwoStores, linkTo, store, view } from "../ui/route";
+import { Health } from "./health";
+import { preferenceItems } from "./preference-items";
+import { overlay } from "./shortcuts";
+import { SIDEBAR } from "./sidebar";
+
+export function Header({ onSignIn }: { onSignIn: () => void }) {
+  const { user, isAuthOn } = rightsIn(store.value.name);
+  const name = user || (isAuthOn ? "" : rightsIn("v3").user);
+  const openPalette = () => {
+    overlay.value = "palette";
+  };
+  return (
+    <header>
+      <span class="narrow-only">
+        <Button
+          label={t("views")}
+          icon={MenuIcon}
+          kind="quiet"
+          hidesLabel
+          popovertarget={SIDEBAR}
+        />
+      </span>
+      <h1>{t(view.value)}</h1>
+      {session.value?.v2 && hasTwoStores.value && (
+        <nav class="switch" aria-label={t("store")}>
+          {["v3", "v2"].map((it) => (
+            <a
+              key={it}
+              href={linkTo(view.value, { store: it === "v2" ? it : "" })}
+              aria-current={it === store.value.name}
+            >
+              {it}
+            </a>
+          ))}
+        </nav>
+      )}
+      <div class="header-health">
+        <Health />
+      </div>
+      <button type="button" class="palette-button" aria-label={t("palette")} onClick={openPalette}>
+        <Icon of={Search} />
+        <kbd class="wide-only" aria-hidden="true">
+          Ctrl K
+        </kbd>
+      </button>
+      <Menu
+        label={t("preferences")}
+        icon={Settings2}
+        kind="quiet"
+        hidesLabel
+        items={preferenceItems()}
+      />
+      <span class="account">
+        {name ? (
+          <Menu
+            label={name}
+            icon={CircleUser}
+            kind="quiet"
+            items={[{ label: t("signOut"), icon: LogOut, onSelect: signOut }]}
+          />
+        ) : (
+          isAuthOn && <Button label={t("signIn")} icon={LogIn} onClick={onSignIn} />
+        )}
+      </span>
+    </header>
+  );
+}

@@ -1,0 +1,80 @@
+/** The messages that say what an action has done, and offer to undo it. */
+
+import { signal } from "@preact/signals";
+import { CircleAlert, CircleCheck, Undo2, X } from "lucide";
+import { useEffect, useState } from "preact/hooks";
+import { t } from "../messages";
+import { Button } from "./button";
+import { useAction } from "./hooks";
+import { Icon } from "./icon";
+import { explain } from "./status";
+
+interface Toast {
+  id: number;
+  text: string;
+  undo?: Undo;
+}
+
+/** Takes an action back, and reports that with `notify`. What it throws is shown in the message. */
+export type Undo = (signal: AbortSignal) => Promise<unknown>;
+
+const TOASTS_MAX = 3;
+const PLAIN_MS = 5000;
+const WITH_UNDO_MS = 60_000;
+
+const toasts = signal<Toast[]>([]);
+let count = 0;
+
+/** Shows a message. It replaces an older one with the same text. */
+export function notify(text: string, undo?: Undo): void {
+  const others = toasts.peek().filter((it) => it.text !== text);
+  toasts.value = [...others, { id: ++count, text, undo }].slice(-TOASTS_MAX);
+}
+
+export function Toasts() {
+  return (
+    <section class="toasts" aria-label={t("messages")} aria-live="polite">
+      {toasts.value.map((toast) => (
+        <Message key={toast.id} {...toast} />
+      ))}
+    </section>
+  );
+}
+
+function Message({ id, text, undo }: Toast) {
+  const action = useAction();
+  const [isHeld, setHeld] = useState(false);
+  const close = () => {
+    toasts.value = toasts.value.filter((it) => it.id !== id);
+  };
+  const stays = isHeld || action.isRunning || Boolean(action.error);
+  useEffect(() => {
+    if (stays) return;
+    const timer = setTimeout(close, undo ? WITH_UNDO_MS : PLAIN_MS);
+    return () => clearTimeout(timer);
+  }, [stays]);
+  return (
+    // biome-ignore lint/a11y/noStaticElementInteractions: it only stays while the user is at it
+    <div
+      class={action.error ? "toast bad" : "toast"}
+      onPointerEnter={() => setHeld(true)}
+      onPointerLeave={() => setHeld(false)}
+      onFocusIn={() => setHeld(true)}
+      onFocusOut={() => setHeld(false)}
+    >
+      <Icon of={action.error ? CircleAlert : CircleCheck} />
+      <p>{action.error ? explain(action.error) : action.isRunning ? t("undoingNow") : text}</p>
+      {undo && (
+        <Button
+          label={t("undoThis")}
+          icon={Undo2}
+          kind="quiet"
+          aria-disabled={action.isRunning}
+          // Newer messages may push this one out, which must not stop the work halfway.
+          onClick={() => action.run(() => undo(new AbortController().signal).then(close))}
+        />
+      )}
+      <Button label={t("dismiss")} icon={X} kind="quiet" hidesLabel onClick={close} />
+    </div>
+  );
+}

@@ -1,0 +1,1 @@
+export { Watch as Changes } from "./watch";

@@ -1,0 +1,1 @@
+export { ClusterView as Overview } from "../cluster/cluster";
