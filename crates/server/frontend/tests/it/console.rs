@@ -271,7 +271,9 @@ async fn a_read_only_console_lists_members_but_moves_no_leader() {
 
 #[tokio::test]
 async fn a_header_marks_a_write_as_a_revert() {
-    let member = start(None).await;
+    let mut setup = Setup::new();
+    setup.options.policies.records_authors = true;
+    let member = setup.start().await;
     let client = Client::local(&member);
     let reverting = Client { headers: &[LOCAL, ("Grpc-Metadata-Etch-Cause", "revert")], ..client };
     for client in [client, reverting] {
