@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn percentiles_are_those_of_the_time_between_two_readings() {
         // Each case has numbers of durations in microseconds, and the two percentiles in ms.
-        let cases: [(&[(usize, u64)], [f32; 2]); 6] = [
+        let cases: [(&[_], [f32; 2]); 6] = [
             (&[], [0.0, 0.0]),
             (&[(1, 300)], [0.3, 0.3]),
             (&[(100, 3000)], [3.0, 3.98]),
