@@ -129,9 +129,12 @@ async fn renewals_wake_no_watcher_and_entries_come_back() {
 async fn a_successor_keeps_the_key_until_it_leaves() {
     let site = Site::start(&[]);
     let (old, new) = (site.registrar(QUICK), site.registrar(QUICK));
-    for key in ["/removed", "/kept", "/closed"] {
+    // The loss is reported anew after a time without lost keys, so the one that stays lost is first.
+    for key in ["/kept", "/removed", "/closed"] {
         register(&old, key, "old").await;
         register(&new, key, "new").await;
+        old.resync();
+        old.settled().await.unwrap();
     }
     let taken = site.v3("/kept").await;
     old.remove("/removed");
