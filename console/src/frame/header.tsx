@@ -48,9 +48,7 @@ export function Header({ onSignIn }: { onSignIn: () => void }) {
       </div>
       <button type="button" class="palette-button" aria-label={t("palette")} onClick={openPalette}>
         <Icon of={Search} />
-        <kbd class="wide-only" aria-hidden="true">
-          Ctrl K
-        </kbd>
+        <kbd class="wide-only">Ctrl K</kbd>
       </button>
       <Menu
         label={t("preferences")}

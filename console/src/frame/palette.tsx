@@ -75,7 +75,7 @@ export function Palette({ onClose }: { onClose: () => void }) {
             >
               {choice.icon && <Icon of={choice.icon} />}
               <span class={choice.isKey ? "name" : undefined}>{choice.label}</span>
-              {choice.shortcut && <kbd aria-hidden="true">{choice.shortcut}</kbd>}
+              {choice.shortcut && <kbd>{choice.shortcut}</kbd>}
             </div>
           ))}
         </div>

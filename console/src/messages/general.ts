@@ -21,6 +21,15 @@ export const general = {
     "The browser has not allowed the copy. Select the text and copy it yourself.",
     "浏览器不允许复制。请选中文本后手动复制。",
   ],
+  leasesAre: [
+    "A lease deletes its keys when its owner stops renewing it. To make one:",
+    "租约的持有者停止续约后，其键会被删除。创建一个租约：",
+  ],
+  leaseRevoked: ["Revoked the lease {id}.", "已撤销租约 {id}。"],
+  locksAre: [
+    "Each lock and election appears here, with its holder and those who wait. To take one:",
+    "每个锁和选举都会连同持有者和等待者显示在这里。获取一个锁：",
+  ],
   seeWhatToDo: ["See what to do", "查看处理方法"],
   signInWithoutLeader: [
     "The cluster has no leader, so nobody can sign in: most of its members are down, or cut off from this one. Start them, and check their peer ports. A tab that is already signed in shows which ones they are.",

@@ -3,4 +3,28 @@
 export const past = {
   byExpiry: ["expired", "已过期"],
   byRevert: ["{name} (revert)", "{name}（回退）"],
+  changeTime: ["Time", "时间"],
+  changeAction: ["Change", "变更类型"],
+  changeAuthor: ["Author", "作者"],
+  createAction: ["created", "已创建"],
+  updateAction: ["updated", "已更新"],
+  writeAction: ["written", "已写入"],
+  deleteAction: ["deleted", "已删除"],
+  revertToMoment: ["Revert to a moment", "回退到某一时刻"],
+  showNewer: ["Show newer changes", "显示更新的变更"],
+  noChanges: ["No changes here", "这里没有变更"],
+  noChangesHint: [
+    "Each write below this prefix is listed here with its time and author, until it is compacted. So are deleted keys.",
+    "此前缀下的每次写入都会连同时间和作者列在这里，直到被压缩。已删除的键也是如此。",
+  ],
+  compactedUpTo: [
+    "Up to revision {revision}, a compaction has removed all but the last change of each key.",
+    "修订版本 {revision} 及之前的历史已被压缩，每个键只保留最后一次变更。",
+  ],
+  nothingWatched: ["Waiting for changes", "正在等待变更"],
+  nothingWatchedHint: [
+    "Writes below the prefix appear here as they happen. The view Changes has the earlier ones.",
+    "此前缀下的写入会实时显示在这里。更早的写入请见“变更”视图。",
+  ],
+  valueRestored: ["Restored {key}.", "已恢复 {key}。"],
 } as const;

@@ -1,6 +1,7 @@
 /** Texts for services, their instances and DNS. */
 
 export const services = {
+  allServices: ["All services", "所有服务"],
   loadingServices: ["Loading services…", "正在加载服务…"],
   servicesDenied: [
     "Services are stored below {prefix}, and your roles may read nothing there.",
@@ -74,5 +75,4 @@ export const services = {
     "启动一个程序，并在其健康期间注册它：",
   ],
   registerRunning: ["Or register one that already runs:", "或注册一个已在运行的程序："],
-  copied: ["Copied", "已复制"],
 } as const;

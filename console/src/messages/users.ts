@@ -47,4 +47,16 @@ export const users = {
   mayNotRead: ["{user} may not read it.", "{user} 不能读取。"],
   mayWrite: ["{user} may write it, through {roles}.", "{user} 可以写入，权限来自 {roles}。"],
   mayNotWrite: ["{user} may not write it.", "{user} 不能写入。"],
+  noUsers: [
+    "There are no users. Begin with one named root.",
+    "还没有用户。请先添加名为 root 的用户。",
+  ],
+  noRoles: [
+    "There are no roles. A role says which keys its users may read and write.",
+    "还没有角色。角色规定其用户可以读写哪些键。",
+  ],
+  accountAdded: ["Added {name}.", "已添加 {name}。"],
+  accountChanged: ["Changed {name}.", "已修改 {name}。"],
+  accountDeleted: ["Deleted {name}.", "已删除 {name}。"],
+  accountUndone: ["The change is undone.", "已撤销此修改。"],
 } as const;

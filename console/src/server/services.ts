@@ -4,13 +4,20 @@ import { type Bytes, NO_BYTES } from "../model/bytes";
 import { Refusal } from "../model/refusal";
 import type { Entry, Zones } from "../model/services";
 import { find, summary } from "./browse";
-import { v3 } from "./v3";
+import { follow, type News } from "./live";
 
 const RECORDS_MAX = 100_000;
 const RECORDS_MAX_BYTES = 64 * 2 ** 20;
 
-/** Yields the entries by key, and again after each change. It is the same map each time. */
-export async function* followEntries(zones: Zones, signal: AbortSignal) {
+/**
+ * Passes the entries to `show`, and again after changes. Returns when the signal fires, or when
+ * changes were missed, so that all must be read again.
+ */
+export async function followEntries(
+  zones: Zones,
+  show: (entries: Iterable<Entry>) => void,
+  signal: AbortSignal,
+): Promise<void> {
   const entries = new Map<Bytes, Entry>();
   const tooMany = new Refusal("tooManyRecords", { count: RECORDS_MAX });
   const put = (key: Bytes, value: Bytes, lease = "") => {
@@ -27,13 +34,25 @@ export async function* followEntries(zones: Zones, signal: AbortSignal) {
     for (const { key, value, lease } of page.entries) put(key, value, lease);
     from = page.next;
   } while (from);
-  yield entries;
-  // The pages are no snapshot. The watch repeats all that has happened since before the first one.
-  for await (const events of v3.watcher(zones.folder, revision + 1)(signal)) {
-    for (const { key, value, lease } of events) {
-      if (value === null) entries.delete(key);
-      else put(key, value, lease);
+  signal.throwIfAborted();
+  show(entries.values());
+
+  const ended = Promise.withResolvers<void>();
+  const onNews = ({ events, hasGap, error }: News) => {
+    try {
+      if (error) throw error;
+      if (hasGap) return ended.resolve();
+      for (const { key, value, lease } of events) {
+        if (value === null) entries.delete(key);
+        else put(key, value, lease);
+      }
+      if (events.length > 0) show(entries.values());
+    } catch (error) {
+      ended.reject(error);
     }
-    if (events.length > 0) yield entries;
-  }
+  };
+  // The pages are no snapshot. The events repeat all that has happened since before the first one.
+  const stop = follow("v3", zones.folder, onNews, { after: revision, withValues: true });
+  signal.onabort = () => ended.resolve();
+  await ended.promise.finally(stop);
 }

@@ -38,7 +38,11 @@ export function Time({ ms }: { ms: number }) {
   const date = new Date(ms);
   if (!ms || Number.isNaN(date.getTime())) return <span class="muted">–</span>;
   return (
-    <time dateTime={date.toISOString()} title={date.toISOString()}>
+    <time
+      class={isToday(ms) ? undefined : "dated"}
+      dateTime={date.toISOString()}
+      title={date.toISOString()}
+    >
       {clockText(ms)}
     </time>
   );

@@ -54,7 +54,6 @@ function Message({ id, text, undo }: Toast) {
     return () => clearTimeout(timer);
   }, [stays]);
   return (
-    // biome-ignore lint/a11y/noStaticElementInteractions: it only stays while the user is at it
     <div
       class={action.error ? "toast bad" : "toast"}
       onPointerEnter={() => setHeld(true)}

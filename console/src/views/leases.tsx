@@ -1,5 +1,6 @@
 /** The view Leases: a page of them, or one with all of its keys. */
 
+import { Timer, Trash2 } from "lucide";
 import { durationText, t } from "../messages";
 import { type Bytes, showShort } from "../model/bytes";
 import { only } from "../model/spans";
@@ -8,8 +9,10 @@ import { mayWrite, rightsIn } from "../server/session";
 import { Countdown, Facts, Table } from "../ui/controls";
 import { FormButton } from "../ui/dialog";
 import { useLoad } from "../ui/hooks";
+import { Command, Empty, Meter } from "../ui/layout";
 import { linkTo, parameter } from "../ui/route";
 import { Await } from "../ui/status";
+import { notify } from "../ui/toasts";
 import { VirtualList } from "../ui/virtual-list";
 
 const REFRESH_MS = 2000;
@@ -41,7 +44,10 @@ function LeasePage({ after }: { after: string }) {
         {({ leases, next }) => (
           <>
             {leases.length === 0 ? (
-              <p>{t("noLeases")}</p>
+              <Empty icon={Timer} title={t("noLeases")}>
+                <p>{t("leasesAre")}</p>
+                <Command text="etcdctl lease grant 60" />
+              </Empty>
             ) : (
               <Table
                 label={t("leases")}
@@ -53,7 +59,16 @@ function LeasePage({ after }: { after: string }) {
                       <LeaseLink id={id} />
                     </td>
                     <td>
-                      <Countdown endsAt={endsAt} />
+                      <div class="time-left">
+                        <Countdown endsAt={endsAt} />
+                        <Meter
+                          label={t("expiresIn")}
+                          share={(endsAt - performance.now()) / 1000 / grantedSeconds}
+                          text={durationText(
+                            Math.max(0, Math.round((endsAt - performance.now()) / 1000)),
+                          )}
+                        />
+                      </div>
                     </td>
                     <td>{durationText(grantedSeconds)}</td>
                     <td>
@@ -97,7 +112,15 @@ function OneLease({ id }: { id: string }) {
                   ]}
                 />
                 {rightsIn("v3").writes && found.keys.every((key) => mayWrite("v3", only(key))) && (
-                  <FormButton title={t("revoke")} isDangerous onSubmit={() => revoke(id)}>
+                  <FormButton
+                    title={t("revoke")}
+                    subject={leaseHex(id)}
+                    icon={Trash2}
+                    isDangerous
+                    onSubmit={() =>
+                      revoke(id).then(() => notify(t("leaseRevoked", { id: leaseHex(id) })))
+                    }
+                  >
                     <p>{t("revokeWarning", { count: found.keyCount })}</p>
                   </FormButton>
                 )}

@@ -1,10 +1,12 @@
 /** The view Locks: who holds each lock or leads each election, and who waits. */
 
+import { Lock } from "lucide";
 import { t } from "../messages";
 import { showShort } from "../model/bytes";
 import { locks } from "../server/leases";
 import { ParameterField, Table } from "../ui/controls";
 import { useLoad } from "../ui/hooks";
+import { Command, Empty } from "../ui/layout";
 import { parameter } from "../ui/route";
 import { Await } from "../ui/status";
 import { LeaseLink } from "./leases";
@@ -23,7 +25,10 @@ export function Locks() {
           <>
             {isCut && <p class="notice warn">{t("locksCut")}</p>}
             {locks.length === 0 ? (
-              <p>{t("noLocks")}</p>
+              <Empty icon={Lock} title={t("noLocks")}>
+                <p>{t("locksAre")}</p>
+                <Command text="etcdctl lock /locks/demo sleep 60" />
+              </Empty>
             ) : (
               <Table label={t("locks")} columns={columns}>
                 {locks.flatMap(({ name, contenders }) =>
@@ -35,7 +40,7 @@ export function Locks() {
                         </th>
                       )}
                       <td>
-                        <span class={place ? "tag" : "tag created"}>
+                        <span class={place ? "tag" : "tag good"}>
                           {t(place ? "waits" : "holds", { place })}
                         </span>
                       </td>

@@ -1,29 +1,30 @@
 /** The view Watch: the changes below a prefix, as they happen. */
 
-import { useEffect, useState } from "preact/hooks";
+import { Activity, Eraser, Pause, Play } from "lucide";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { t } from "../messages";
-import { type Bytes, showShort, slice } from "../model/bytes";
+import { type Bytes, NO_BYTES, slice } from "../model/bytes";
 import { Refusal } from "../model/refusal";
-import { isStaleLogin, renewToken } from "../server/http";
-import { rightsIn } from "../server/session";
-import type { WatchEvent } from "../server/store";
+import { follow, type News } from "../server/live";
+import { Button } from "../ui/button";
 import { ParameterField } from "../ui/controls";
 import { noticed } from "../ui/hooks";
-import { linkTo, parameter, store } from "../ui/route";
+import { Empty } from "../ui/layout";
+import { parameter, store } from "../ui/route";
 import { Busy, Problem } from "../ui/status";
-import { VirtualList } from "../ui/virtual-list";
+import { ChangeList, type ListedChange } from "./change-list";
 
 const EVENTS_MAX = 1000;
 /** Of each value, only the beginning is kept. */
 const VALUE_MAX_BYTES = 200;
-const RETRY_MS = 2000;
 
 interface Log {
   /** Newest first. */
-  events: WatchEvent[];
+  events: ListedChange[];
   /** Number of all events so far, kept or not. */
   count: number;
   isConnected: boolean;
+  hasGap?: boolean;
   error?: unknown;
 }
 
@@ -31,22 +32,24 @@ export function Watch() {
   const [log, setLog] = useWatch(parameter("prefix") || store.value.root, parameter("filter"));
   const [frozen, setFrozen] = useState<Log | null>(null);
   const clear = () => {
-    setLog({ ...log, events: [] });
+    setLog({ ...log, events: [], hasGap: false });
     setFrozen(frozen && { ...log, events: [] });
   };
+  const { events } = frozen ?? log;
   return (
     <div class="page fills">
       <div class="row bottom">
         <ParameterField label={t("prefix")} name="prefix" />
         <ParameterField label={t("filter")} name="filter" />
-        <button type="button" onClick={() => setFrozen(frozen ? null : log)}>
-          {t(frozen ? "resume" : "pause")}
-        </button>
-        <button type="button" onClick={clear}>
-          {t("clear")}
-        </button>
+        <Button
+          label={t(frozen ? "resume" : "pause")}
+          icon={frozen ? Play : Pause}
+          kind="primary"
+          onClick={() => setFrozen(frozen ? null : log)}
+        />
+        <Button label={t("clear")} icon={Eraser} kind="quiet" onClick={clear} />
       </div>
-      <Problem error={log.error} />
+      <Problem error={log.error ?? (log.hasGap && new Refusal("watchOvertaken"))} />
       {frozen ? (
         <small>{t("paused", { count: log.count - frozen.count })}</small>
       ) : log.isConnected ? (
@@ -54,73 +57,47 @@ export function Watch() {
       ) : (
         <Busy text={t("connecting")} />
       )}
-      <VirtualList label={t("changes")} items={(frozen ?? log).events}>
-        {({ key, value, revision }) => (
-          <>
-            <small>{revision}</small>
-            <small class={value === null ? "tag deleted" : "tag created"}>
-              {t(value === null ? "deleted" : "written")}
-            </small>
-            <a
-              class="name"
-              href={linkTo("keys", { key, tab: "history", before: String(revision + 1) })}
-            >
-              {showShort(key)}
-            </a>
-            <span class="excerpt">{value && showShort(value)}</span>
-          </>
-        )}
-      </VirtualList>
+      {events.length > 0 ? (
+        <ChangeList items={events} />
+      ) : (
+        <Empty icon={Activity} title={t("nothingWatched")}>
+          <p>{t("nothingWatchedHint")}</p>
+        </Empty>
+      )}
     </div>
   );
 }
 
-/** Collects the events whose key or value contains `filter`, and reconnects after a failure. */
+/** Collects the events whose key or value contains `filter`. */
 function useWatch(prefix: Bytes, filter: Bytes) {
   const [log, setLog] = useState<Log>({ events: [], count: 0, isConnected: false });
-  const matches = ({ key, value }: WatchEvent) => key.includes(filter) || value?.includes(filter);
-  // A slice of a string would keep all of it in memory.
-  const shortened = (it: WatchEvent) => ({
-    ...it,
-    value: it.value && structuredClone(slice(it.value, 0, VALUE_MAX_BYTES)),
-  });
-
-  const follow = async (signal: AbortSignal) => {
-    let watcher = store.value.watcher(prefix);
-    let gap: unknown;
-    while (!signal.aborted) {
-      try {
-        for await (const all of watcher(signal)) {
-          const found = all.filter(matches);
-          const added = found.slice(-EVENTS_MAX).reverse().map(shortened);
-          setLog(({ events, count }) => ({
-            events: [...added, ...events].slice(0, EVENTS_MAX),
-            count: count + found.length,
-            isConnected: true,
-            error: gap,
-          }));
-        }
-      } catch (error) {
-        if (signal.aborted) return;
-        setLog((log) => ({ ...log, isConnected: false, error: noticed(error) }));
-        if (isStaleLogin(error)) await renewToken().catch(() => false);
-        if (error instanceof Refusal && error.text === "watchOvertaken") {
-          [watcher, gap] = [store.value.watcher(prefix), error];
-        }
-        await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-      }
-    }
+  const matches = ({ key, value }: { key: Bytes; value: Bytes | null }) =>
+    key.includes(filter) || value?.includes(filter);
+  const onNews = ({ events, hasGap, error }: News) => {
+    const found = events.filter(matches);
+    const added = found.slice(-EVENTS_MAX).map(
+      (event): ListedChange => ({
+        ...event,
+        action: event.value === null ? "delete" : "write",
+        // A slice of a string would keep all of it in memory.
+        value: structuredClone(slice(event.value ?? NO_BYTES, 0, VALUE_MAX_BYTES)),
+      }),
+    );
+    setLog((log) => ({
+      events: [...added.toReversed(), ...log.events].slice(0, EVENTS_MAX),
+      count: log.count + found.length,
+      isConnected: !error,
+      hasGap: log.hasGap || hasGap,
+      error: noticed(error),
+    }));
   };
-
-  useEffect(() => {
-    const ended = new AbortController();
+  useLayoutEffect(() => {
     setLog((log) => ({
       events: log.events.filter((it) => it.key.startsWith(prefix) && matches(it)),
       count: log.count,
       isConnected: false,
     }));
-    void follow(ended.signal);
-    return () => ended.abort();
-  }, [prefix, filter, JSON.stringify(rightsIn(store.value.name).readable)]);
+    return follow(store.value.name, prefix, onNews, { after: "now", withValues: filter !== "" });
+  }, [prefix, filter]);
   return [log, setLog] as const;
 }

@@ -3,6 +3,7 @@
 import { expect } from "@playwright/test";
 import { base64 } from "../harness/cluster";
 import { below, STORES, test } from "../harness/fixtures";
+import { Ui } from "../harness/ui";
 
 for (const store of STORES) {
   test(`${store}: a watch is filtered and paused`, async ({ ui, cluster, home }) => {
@@ -21,12 +22,24 @@ for (const store of STORES) {
     await expect(keys).toHaveText(
       ["redcurrant", "redcurrant", "cherry", "apple"].map((it) => home + it),
     );
-    await expect(ui.page.getByRole("listitem").first()).toContainText(ui.t("deleted"));
+    await expect(ui.page.getByRole("listitem").first()).toContainText(ui.t("deleteAction"));
+    await expect(ui.page.getByRole("listitem").first()).toContainText(/\d\d:\d\d:\d\d.*root/);
     await ui.audit();
     await keys.nth(2).click();
     await expect(ui.editor("after")).toHaveText("dark red");
   });
 }
+
+test("seven tabs watch, and an eighth one works", async ({ ui, cluster, home, context }) => {
+  const tabs = [ui];
+  while (tabs.length < 8) tabs.push(new Ui(await context.newPage(), ui.language));
+  for (const tab of tabs) {
+    await tab.open(cluster, `watch?prefix=${home}`);
+    await tab.sees("watching", { count: 1000 });
+  }
+  await cluster.put({ [`${home}k`]: "for all" });
+  for (const { page } of tabs) await expect(page.getByRole("listitem")).toContainText("for all");
+});
 
 test("a user with some of the keys watches, and sees leases and locks, of those only", async ({
   ui,

@@ -69,10 +69,10 @@ test("10,000 instances are followed on a phone, also through a restart", async (
   expect(await ui.page.locator("tr, li").count()).toBeLessThan(100);
   expect(await ui.page.locator("main").evaluate((it) => it.scrollWidth)).toBe(360);
 
-  await ui.link("backToList").click();
+  await ui.link("allServices").click();
   await ui.enter("serviceFilter", "10.0.7.77:");
   await expect(ids).toHaveText(["1869"]);
-  // So far a watch has brought them. After a restart they are read in pages.
+  // So far events have brought them. After a restart they are read in pages.
   await cluster.members[0].kill();
   await cluster.members[0].start();
   await cluster.call("kv/deleterange", { key: base64(pairAt(1869)[0]) });
@@ -103,7 +103,7 @@ test("the commands follow the member's flags, and DNS agrees with the view", asy
   await ui.sees("brokenCount", { count: 3 });
   await expect(ui.page.locator("td.name")).toHaveText(["10.0.0.4:8080"]);
   await ui.sees("dnsOn", { addresses: `${host}:${port}` });
-  await ui.click("copy");
+  await ui.click("copyThisCommand");
   await ui.field("serviceFilter").press("Control+v");
   await expect(ui.field("serviceFilter")).toHaveValue(`dig @${host} -p ${port} web.shop.lan SRV`);
   const resolver = new Resolver();

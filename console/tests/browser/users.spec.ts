@@ -19,7 +19,7 @@ for (const store of STORES) {
     await ui.click("addRole");
     await ui.field("name", ui.dialog).fill(role);
     await ui.confirm("addRole");
-    await ui.click("addPermission", row(role));
+    await ui.choose("addPermission", "moreActions", row(role));
     await ui.field("key", ui.dialog).fill(home);
     await ui.confirm("addPermission");
     await ui.click("addUser");
@@ -29,10 +29,10 @@ for (const store of STORES) {
     await ui.sees("nameTaken", { name: "root" });
     await ui.field("userName", ui.dialog).fill(user);
     await ui.confirm("addUser");
-    await ui.click("grantRole", row(user));
+    await ui.choose("grantRole", "moreActions", row(user));
     await ui.field("role", ui.dialog).selectOption(role);
     await ui.confirm("grantRole");
-    await ui.click("changePassword", row(user));
+    await ui.choose("changePassword", "moreActions", row(user));
     await ui.field("password", ui.dialog).fill(passwordOf(user));
     await ui.confirm("changePassword");
 
@@ -43,12 +43,12 @@ for (const store of STORES) {
     await ask(`${home.slice(0, -1)}2/k`);
     await ui.sees("mayNotRead", { user });
 
-    await ui.click("signOut");
+    await ui.signOut();
     await ui.signIn(user);
     await ui.go(`users?store=${store}`);
     const permission = `${home}* · ${ui.t("READ")}`;
     await expect(ui.page.getByRole("listitem")).toHaveText([permission]);
-    await ui.click("signOut");
+    await ui.signOut();
     await ui.signIn("root");
 
     await row(role)
@@ -56,13 +56,15 @@ for (const store of STORES) {
       .click();
     await ui.confirm("remove");
     await expect(row(role)).not.toContainText(home);
+    await ui.click("undoThis", ui.toasts);
+    await expect(row(role)).toContainText(permission);
     await row(user)
       .getByRole("button", { name: ui.t("revokeRole", { role }) })
       .click();
     await ui.confirm("remove");
     await expect(row(user)).not.toContainText(role);
     for (const name of [user, role]) {
-      await ui.click("delete", row(name));
+      await ui.choose("delete", "moreActions", row(name));
       await ui.confirm("delete");
       await expect(row(name)).toHaveCount(0);
     }
@@ -105,4 +107,12 @@ test("auth is turned on in the console, and v2 then takes the root of v3", async
   await ui.go("keys?store=v2&key=/k");
   await ui.type("!");
   await ui.save();
+});
+
+test("without a leader, sign-in says why it cannot work", async ({ ui, startCluster }) => {
+  const cluster = await (await startCluster(2)).enableAuth();
+  for (const member of cluster.members) await member.kill();
+  await cluster.members[0].start();
+  await ui.open(cluster, "overview", "");
+  await expect(ui.dialog).toContainText(ui.t("signInWithoutLeader"));
 });

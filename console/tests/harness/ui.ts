@@ -42,6 +42,11 @@ export class Ui {
     await expect(dialog).toBeHidden();
   }
 
+  async signOut(): Promise<void> {
+    await this.page.locator(".account > button").click();
+    await this.page.getByRole("menuitem", { name: this.t("signOut") }).click();
+  }
+
   /** Follows a link within the page, as if it was pasted into the address bar. */
   async go(link: string): Promise<void> {
     await this.page.goto(this.page.url().replace(/#.*|$/, `#/${link}`));

@@ -1,21 +1,30 @@
 /** The changes of a key, each with its differences from the value before. */
 
+import "./history.css";
+import { RotateCcw } from "lucide";
 import { Editor } from "../../editor/editor";
 import { t } from "../../messages";
-import { type Bytes, NO_BYTES } from "../../model/bytes";
+import { type Bytes, NO_BYTES, showShort } from "../../model/bytes";
 import { formatsOf, isTextFormat, type TextFormat, toEditor } from "../../model/formats";
 import { Refusal } from "../../model/refusal";
 import { only } from "../../model/spans";
 import { decode, history, type Item, type PastChange } from "../../server/browse";
-import { mayWrite, reloadViews } from "../../server/session";
-import { useAction, useLoad } from "../../ui/hooks";
+import { type Author, changes } from "../../server/changes";
+import { generation, mayWrite, reloadViews, session } from "../../server/session";
+import { commit } from "../../server/undo";
+import { AuthorName } from "../../ui/author";
+import { Button } from "../../ui/button";
+import { useAction, useLoad, useRead } from "../../ui/hooks";
 import { go, linkWith, parameter, store } from "../../ui/route";
 import { Await, Busy, Problem } from "../../ui/status";
-import { replace } from "./drafts";
+import { Time } from "../../ui/time";
+import { ActionTag, type ListedChange } from "../change-list";
 
 export function History({ name, stored }: { name: Bytes; stored: Item | null }) {
   const before = Number(parameter("before")) || 0;
-  const loaded = useLoad(() => history(store.value.name, name, before), [name, before]);
+  const loaded = useRead(() => withAuthors(name, before), [name, before], {
+    version: generation.value + (stored?.revision ?? 0),
+  });
   const label = ({ revision, isDelete, isCompacted }: PastChange) =>
     t(isDelete ? "deletedAt" : isCompacted ? "compactedAt" : "changeAt", {
       revision: String(revision),
@@ -38,7 +47,21 @@ export function History({ name, stored }: { name: Bytes; stored: Item | null }) 
                   href={linkWith({ revision: String(it.revision) })}
                   aria-current={it === change}
                 >
-                  {label(it)}
+                  {it.author && (
+                    <span class="row apart">
+                      <Time ms={it.author.unixMs} />
+                      <ActionTag action={it.author.action} />
+                    </span>
+                  )}
+                  <small>
+                    {label(it)}
+                    {it.author && (
+                      <>
+                        {" "}
+                        · <AuthorName of={it.author} />
+                      </>
+                    )}
+                  </small>
                 </a>
               ))}
               {next > 0 && (
@@ -72,7 +95,10 @@ function Differences({
   const action = useAction();
   const restore = (value: Bytes) =>
     action.run(async () => {
-      if (await replace(store.value, name, stored, value))
+      const { revision = 0, lease = "" } = stored ?? {};
+      const ttl = stored?.ttl ? ((await store.value.get(name))?.ttl ?? 0) : 0;
+      const put = { kind: "put", key: name, value, revision, lease, ttl } as const;
+      if (await commit(store.value, [[put]], t("valueRestored", { key: showShort(name) })))
         return go(linkWith({ revision: "", before: "" }));
       reloadViews();
       throw new Refusal("changedAgain");
@@ -85,9 +111,12 @@ function Differences({
             value !== stored?.value &&
             mayWrite(store.value.name, only(name)) && (
               <div class="row">
-                <button type="button" onClick={() => restore(value)}>
-                  {t("restore")}
-                </button>
+                <Button
+                  label={t("restore")}
+                  icon={RotateCcw}
+                  kind="primary"
+                  onClick={() => restore(value)}
+                />
                 {action.isRunning && <Busy text={t("saving")} />}
               </div>
             )}
@@ -104,6 +133,21 @@ function Differences({
   );
 }
 
+/** Reads a page of a key's changes. Their authors need a leader, and are left out without one. */
+async function withAuthors(key: Bytes, before: number) {
+  const { name } = store.value;
+  const range = { before: before ? { revision: String(before) } : undefined, limit: 100 };
+  const [page, known] = await Promise.all([
+    history(name, key, before),
+    session.peek()?.hasLeader ? changes(name, { key, isFolder: false }, range) : null,
+  ]);
+  const authorOf = (change: PastChange): (Author & Pick<ListedChange, "action">) | undefined =>
+    known?.changes.find((it) =>
+      change.isCompacted ? it.revision <= change.revision : it.revision === change.revision,
+    );
+  return { ...page, changes: page.changes.map((it) => ({ ...it, author: authorOf(it) })) };
+}
+
 /** Reads the values before and after a change, in a format that suits both. */
 async function compare(key: Bytes, change: PastChange) {
   const [previous] = change.isCompacted
@@ -111,7 +155,8 @@ async function compare(key: Bytes, change: PastChange) {
     : (await history(store.value.name, key, change.revision)).changes;
   const revisions = [previous, change].map((it) => (it && !it.isDelete ? it.revision : 0));
   const items = await Promise.all(revisions.map((it) => (it ? store.value.get(key, it) : null)));
-  const value = items[1]?.value;
+  // A deletion offers the value that it has removed.
+  const value = items[change.isDelete ? 0 : 1]?.value;
   const lists = items.flatMap((item) => (item ? [formatsOf(key, item.value)] : []));
   const common = (lists.at(-1) ?? []).filter((format) =>
     lists.every((list) => list.includes(format)),

@@ -1,9 +1,11 @@
 /** The commands that register a service and ask DNS for it, ready to be copied. */
 
-import { useId, useRef, useState } from "preact/hooks";
+import { Network } from "lucide";
 import { t } from "../../messages";
 import { show } from "../../model/bytes";
 import { type Dns, digCommand, NO_DNS, type Zones } from "../../model/services";
+import { quoted } from "../../model/shell";
+import { Command, Empty } from "../../ui/layout";
 
 /** Whether and where this member answers, and how to ask for `name` unless that is empty. */
 export function DnsNote({ dns, name }: { dns: Dns; name: string }) {
@@ -24,8 +26,7 @@ export function FirstService({ dns, zones }: { dns: Dns; zones: Zones }) {
     NO_DNS.zones.includes(zone) ? "" : ` --zone ${quoted(zone || ".")}`,
   ].join("");
   return (
-    <div class="page narrow">
-      <h2>{t("noServices")}</h2>
+    <Empty icon={Network} title={t("noServices")}>
       <p>{t("servicesAre", { prefix: show(zones.folder), zones: dns.zones.join(", ") })}</p>
       <p>{t("registerProcess")}</p>
       <Command
@@ -34,31 +35,6 @@ export function FirstService({ dns, zones }: { dns: Dns; zones: Zones }) {
       <p>{t("registerRunning")}</p>
       <Command text={`etcdctl service register web --port 8000${flags}`} />
       <DnsNote dns={dns} name={`web.${zone}`} />
-    </div>
-  );
-}
-
-const quoted = (word: string) =>
-  /^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-
-function Command({ text }: { text: string }) {
-  const code = useRef<HTMLElement>(null);
-  const [copied, setCopied] = useState("");
-  const id = useId();
-  const copy = () => {
-    getSelection()?.selectAllChildren(code.current as HTMLElement);
-    // `navigator.clipboard` is missing from a page that comes from another machine without TLS.
-    if (document.execCommand("copy")) setCopied(text);
-  };
-  return (
-    <div class="command">
-      <code id={id} ref={code}>
-        {text}
-      </code>
-      <small role="status">{copied === text && t("copied")}</small>
-      <button type="button" aria-describedby={id} onClick={copy}>
-        {t("copy")}
-      </button>
-    </div>
+    </Empty>
   );
 }

@@ -1,5 +1,6 @@
 /** The view Services: their list on the left, the instances of one on the right. */
 
+import "./services.css";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { t } from "../../messages";
 import { show } from "../../model/bytes";
@@ -15,8 +16,6 @@ import { VirtualList } from "../../ui/virtual-list";
 import { DnsNote, FirstService } from "./commands";
 import { Instances } from "./instances";
 
-/** However fast instances come and go, the view is drawn at most this often. */
-const REDRAW_MS = 250;
 const RETRY_MS = 2000;
 
 export function Services() {
@@ -58,7 +57,7 @@ function Panes({ dns, zones, services }: { dns: Dns; zones: Zones; services: Ser
   // The keyboard would have to pass all other services on its way to the instances.
   const onChoose = () => requestAnimationFrame(() => detail.current?.focus());
   return (
-    <div class={key ? "keys services shows-key" : "keys services"}>
+    <div class={key ? "services shows-service" : "services"}>
       <section class="list" aria-label={t("services")}>
         <search>
           <ParameterField label={t("serviceFilter")} name="filter" />
@@ -76,7 +75,7 @@ function Panes({ dns, zones, services }: { dns: Dns; zones: Zones; services: Ser
                 {service.name}
               </a>
               {service.broken > 0 && (
-                <span class="tag deleted">{t("brokenCount", { count: service.broken })}</span>
+                <span class="tag bad">{t("brokenCount", { count: service.broken })}</span>
               )}
               <span class="tag">{t("instanceCount", { count: service.instances })}</span>
             </>
@@ -85,8 +84,8 @@ function Panes({ dns, zones, services }: { dns: Dns; zones: Zones; services: Ser
       </section>
       <section class="detail" aria-label={t("details")} ref={detail} tabIndex={-1}>
         {key && (
-          <a class="back" href={linkWith({ service: "" })}>
-            {t("backToList")}
+          <a class="narrow-only" href={linkWith({ service: "" })}>
+            {t("allServices")}
           </a>
         )}
         {chosen ? (
@@ -125,23 +124,10 @@ function OneService({ dns, service, filter }: { dns: Dns; service: Service; filt
 /** Follows the services. After a failure it reads all again, because the store may be a restored one. */
 function useServices(zones: Zones): Loaded<Service[]> {
   const [loaded, setLoaded] = useState<Loaded<Service[]>>({});
-  const follow = async (signal: AbortSignal) => {
-    let [timer, drawnAt] = [0, -REDRAW_MS];
-    const failed = new AbortController();
-    try {
-      for await (const entries of followEntries(zones, AbortSignal.any([signal, failed.signal]))) {
-        const draw = () => {
-          [timer, drawnAt] = [0, performance.now()];
-          if (!signal.aborted) setLoaded({ value: zones.services(entries.values()) });
-        };
-        timer ||= window.setTimeout(draw, drawnAt + REDRAW_MS - performance.now());
-      }
-    } catch (error) {
-      failed.abort();
-      clearTimeout(timer);
-      if (!signal.aborted) setLoaded(({ value }) => ({ value, error: noticed(error) }));
-    }
-  };
+  const follow = (signal: AbortSignal) =>
+    followEntries(zones, (entries) => setLoaded({ value: zones.services(entries) }), signal).catch(
+      (error) => signal.aborted || setLoaded(({ value }) => ({ value, error: noticed(error) })),
+    );
   useEffect(() => {
     const ended = new AbortController();
     void (async () => {

@@ -1,5 +1,6 @@
-/** The tables of users and of roles, with the buttons that change them. */
+/** The tables of users and of roles, with the actions that change them. */
 
+import { type IconNode, KeyRound, Plus, Shield, Trash2, Users } from "lucide";
 import { useState } from "preact/hooks";
 import { t } from "../../messages";
 import { parse, showShort } from "../../model/bytes";
@@ -14,13 +15,49 @@ import {
   type Role,
   type User,
 } from "../../server/accounts";
-import { mayManage } from "../../server/session";
+import { mayManage, reloadViews } from "../../server/session";
 import { Field, Select, Table } from "../../ui/controls";
-import { FormButton, FormDialog } from "../../ui/dialog";
+import { FormButton, FormDialog, type FormProps } from "../../ui/dialog";
+import { Card } from "../../ui/layout";
+import { Menu } from "../../ui/menu";
 import { store } from "../../ui/route";
+import { notify } from "../../ui/toasts";
+
+type Fields = (name: string) => string;
 
 const accounts = () => ACCOUNTS[store.value.name];
 const manages = () => mayManage(store.value.name);
+
+/** Makes a change, and offers its reverse. */
+async function change(
+  text: string,
+  make: () => Promise<unknown>,
+  reverse?: () => Promise<unknown>,
+) {
+  await make();
+  notify(text, reverse && (() => change(t("accountUndone"), reverse).then(reloadViews)));
+}
+
+const setRole = (name: string, role: string, isHeld: boolean) =>
+  change(
+    t("accountChanged", { name }),
+    () => accounts().setRole(name, role, isHeld),
+    () => accounts().setRole(name, role, !isHeld),
+  );
+
+function setGrant({ name, grants }: Role, grant: Grant, isHeld: boolean) {
+  const { from, until } = grant.span;
+  const old = grants.filter(({ span }) => span.from === from && span.until === until);
+  const reverse = async () => {
+    if (isHeld) await accounts().setGrant(name, grant, false);
+    for (const it of isHeld ? old : [grant]) await accounts().setGrant(name, it, true);
+  };
+  return change(
+    t("accountChanged", { name }),
+    () => accounts().setGrant(name, grant, isHeld),
+    reverse,
+  );
+}
 
 export function grantText({ span, access }: Grant): string {
   const from = showShort(span.from);
@@ -29,166 +66,189 @@ export function grantText({ span, access }: Grant): string {
   return `${isOneKey(span) ? from : range} · ${t(access)}`;
 }
 
+const Password = () => (
+  <Field
+    label={t("password")}
+    name="password"
+    type="password"
+    autocomplete="new-password"
+    required
+  />
+);
+
 export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
-  const password = (
-    <Field
-      label={t("password")}
-      name="password"
-      type="password"
-      autocomplete="new-password"
-      required
-    />
-  );
-  const grantable = (user: User) =>
-    [...new Set([...roles.map((role) => role.name), "root"])].filter(
-      (role) => !user.roles.includes(role),
+  const add = async (field: Fields) => {
+    const name = unused(field("name"), users);
+    await change(
+      t("accountAdded", { name }),
+      () => accounts().addUser(name, field("password")),
+      () => accounts().deleteUser(name),
     );
-  const add = async (field: (name: string) => string) =>
-    accounts().addUser(unused(field("name"), users), field("password"));
+  };
+  const forms = ({ name, roles: held }: User): RowForm[] => {
+    const grantable = [...new Set([...roles.map((role) => role.name), "root"])].filter(
+      (role) => !held.includes(role),
+    );
+    const grant: RowForm = {
+      title: t("grantRole"),
+      icon: Shield,
+      onSubmit: (field) => setRole(name, field("role"), true),
+      children: <Select label={t("role")} name="role" options={grantable.map((it) => [it, it])} />,
+    };
+    return [
+      ...(grantable.length > 0 ? [grant] : []),
+      {
+        title: t("changePassword"),
+        icon: KeyRound,
+        onSubmit: (field) =>
+          change(t("accountChanged", { name }), () =>
+            accounts().setPassword(name, field("password")),
+          ),
+        children: <Password />,
+      },
+      deletion(t("deleteUser", { name }), name, () => accounts().deleteUser(name)),
+    ];
+  };
+  const adding = manages() && (
+    <FormButton title={t("addUser")} icon={Plus} kind="primary" onSubmit={add}>
+      <Field label={t("userName")} name="name" required />
+      <Password />
+    </FormButton>
+  );
   return (
-    <>
-      <div class="row apart">
-        <h2>{t("users")}</h2>
-        {manages() && (
-          <FormButton title={t("addUser")} onSubmit={add}>
-            <Field label={t("userName")} name="name" required />
-            {password}
-          </FormButton>
-        )}
-      </div>
-      <Table label={t("users")} columns={[t("name"), t("roles"), t("actions")]}>
-        {users.map((user) => (
-          <tr key={user.name}>
-            <th scope="row">{user.name}</th>
-            <td>
-              <div class="row">
-                {user.roles.map((role) => (
-                  <Removable
-                    key={role}
-                    text={role}
-                    label={t("revokeRole", { role })}
-                    remove={() => accounts().setRole(user.name, role, false)}
-                  />
-                ))}
-              </div>
-            </td>
-            <td>
-              {manages() && (
+    <Card title={t("users")} icon={Users} actions={adding}>
+      {users.length === 0 ? (
+        <p class="muted">{t("noUsers")}</p>
+      ) : (
+        <Table label={t("users")} columns={[t("name"), t("roles"), t("actions")]}>
+          {users.map((user) => (
+            <tr key={user.name}>
+              <th scope="row">{user.name}</th>
+              <td>
                 <div class="row">
-                  {grantable(user).length > 0 && (
-                    <FormButton
-                      title={t("grantRole")}
-                      onSubmit={(field) => accounts().setRole(user.name, field("role"), true)}
-                    >
-                      <Select
-                        label={t("role")}
-                        name="role"
-                        options={grantable(user).map((role) => [role, role])}
-                      />
-                    </FormButton>
-                  )}
-                  <FormButton
-                    title={t("changePassword")}
-                    onSubmit={(field) => accounts().setPassword(user.name, field("password"))}
-                  >
-                    {password}
-                  </FormButton>
-                  <FormButton
-                    title={t("delete")}
-                    isDangerous
-                    onSubmit={() => accounts().deleteUser(user.name)}
-                  >
-                    <p>{t("deleteUser", { name: user.name })}</p>
-                  </FormButton>
+                  {user.roles.map((role) => (
+                    <Removable
+                      key={role}
+                      text={role}
+                      label={t("revokeRole", { role })}
+                      owner={user.name}
+                      remove={() => setRole(user.name, role, false)}
+                    />
+                  ))}
                 </div>
-              )}
-            </td>
-          </tr>
-        ))}
-      </Table>
-    </>
+              </td>
+              <RowActions subject={user.name} forms={forms(user)} />
+            </tr>
+          ))}
+        </Table>
+      )}
+    </Card>
   );
 }
 
 export function RoleTable({ roles }: { roles: Role[] }) {
-  const grant = (role: Role) => (field: (name: string) => string) => {
-    const span = (field("prefix") ? below : only)(parse(field("key")));
-    return accounts().setGrant(role.name, { span, access: field("access") as Access }, true);
+  const add = async (field: Fields) => {
+    const name = unused(field("name"), roles);
+    await change(
+      t("accountAdded", { name }),
+      () => accounts().addRole(name),
+      () => accounts().deleteRole(name),
+    );
   };
+  const forms = (role: Role): RowForm[] => [
+    {
+      title: t("addPermission"),
+      icon: Plus,
+      onSubmit: (field) => {
+        const span = (field("prefix") ? below : only)(parse(field("key")));
+        return setGrant(role, { span, access: field("access") as Access }, true);
+      },
+      children: (
+        <>
+          <Field label={t("key")} name="key" hint={t("keyHint")} required />
+          <label class="check">
+            <input type="checkbox" name="prefix" defaultChecked />
+            {t("isPrefix")}
+          </label>
+          <Select label={t("access")} name="access" options={ACCESSES.map((it) => [it, t(it)])} />
+        </>
+      ),
+    },
+    deletion(t("deleteRole", { name: role.name }), role.name, () =>
+      accounts().deleteRole(role.name),
+    ),
+  ];
+  const adding = manages() && (
+    <FormButton title={t("addRole")} icon={Plus} onSubmit={add}>
+      <Field label={t("name")} name="name" required />
+    </FormButton>
+  );
   return (
-    <>
-      <div class="row apart">
-        <h2>{t("roles")}</h2>
-        {manages() && (
-          <FormButton
-            title={t("addRole")}
-            onSubmit={async (field) => accounts().addRole(unused(field("name"), roles))}
-          >
-            <Field label={t("name")} name="name" required />
-          </FormButton>
-        )}
-      </div>
-      <Table label={t("roles")} columns={[t("name"), t("permissions"), t("actions")]}>
-        {roles.map((role) => (
-          <tr key={role.name}>
-            <th scope="row">{role.name}</th>
-            <td>
-              <div class="row">
-                {role.grants.map((it) => (
-                  <Removable
-                    key={grantText(it)}
-                    text={grantText(it)}
-                    label={t("removePermission", { permission: grantText(it) })}
-                    remove={
-                      role.name === "root"
-                        ? undefined
-                        : () => accounts().setGrant(role.name, it, false)
-                    }
-                  />
-                ))}
-              </div>
-            </td>
-            <td>
-              {manages() && role.name !== "root" && (
+    <Card title={t("roles")} icon={Shield} actions={adding}>
+      {roles.length === 0 ? (
+        <p class="muted">{t("noRoles")}</p>
+      ) : (
+        <Table label={t("roles")} columns={[t("name"), t("permissions"), t("actions")]}>
+          {roles.map((role) => (
+            <tr key={role.name}>
+              <th scope="row">{role.name}</th>
+              <td>
                 <div class="row">
-                  <FormButton title={t("addPermission")} onSubmit={grant(role)}>
-                    <Field label={t("key")} name="key" hint={t("keyHint")} required />
-                    <label class="check">
-                      <input type="checkbox" name="prefix" defaultChecked />
-                      {t("isPrefix")}
-                    </label>
-                    <Select
-                      label={t("access")}
-                      name="access"
-                      options={ACCESSES.map((it) => [it, t(it)])}
+                  {role.grants.map((it) => (
+                    <Removable
+                      key={grantText(it)}
+                      text={grantText(it)}
+                      label={t("removePermission", { permission: grantText(it) })}
+                      owner={role.name}
+                      remove={role.name === "root" ? undefined : () => setGrant(role, it, false)}
                     />
-                  </FormButton>
-                  <FormButton
-                    title={t("delete")}
-                    isDangerous
-                    onSubmit={() => accounts().deleteRole(role.name)}
-                  >
-                    <p>{t("deleteRole", { name: role.name })}</p>
-                  </FormButton>
+                  ))}
                 </div>
-              )}
-            </td>
-          </tr>
-        ))}
-      </Table>
-    </>
+              </td>
+              <RowActions subject={role.name} forms={role.name === "root" ? [] : forms(role)} />
+            </tr>
+          ))}
+        </Table>
+      )}
+    </Card>
   );
 }
 
-function Removable({
-  text,
-  label,
-  remove,
-}: {
+type RowForm = FormProps & { icon: IconNode };
+
+const deletion = (warning: string, name: string, remove: () => Promise<unknown>): RowForm => ({
+  title: t("delete"),
+  icon: Trash2,
+  isDangerous: true,
+  onSubmit: () => change(t("accountDeleted", { name }), remove),
+  children: <p>{warning}</p>,
+});
+
+/** A cell with a menu, of which each item opens a form. */
+function RowActions({ subject, forms }: { subject: string; forms: RowForm[] }) {
+  const [title, setTitle] = useState("");
+  const open = forms.find((form) => form.title === title);
+  const items = forms.map(({ title, icon, isDangerous }) => ({
+    label: title,
+    icon,
+    isDangerous,
+    onSelect: () => setTitle(title),
+  }));
+  return (
+    <td class="row-actions">
+      {manages() && <Menu label={t("moreActions")} kind="quiet" items={items} />}
+      {open && <FormDialog {...open} subject={subject} onClose={() => setTitle("")} />}
+    </td>
+  );
+}
+
+function Removable(props: {
   text: string;
   label: string;
+  owner: string;
   remove?: () => Promise<unknown>;
 }) {
+  const { text, label, owner, remove } = props;
   const [isAsking, setAsking] = useState(false);
   return (
     <div class="tag">
@@ -201,6 +261,7 @@ function Removable({
       {remove && isAsking && (
         <FormDialog
           title={label}
+          subject={owner}
           confirm={t("remove")}
           isDangerous
           onSubmit={remove}

@@ -1,5 +1,6 @@
 /** The view Users: the user's own permissions, or for root all users and roles. */
 
+import { Shield, ShieldQuestionMark } from "lucide";
 import { useState } from "preact/hooks";
 import { t } from "../../messages";
 import { parse } from "../../model/bytes";
@@ -8,6 +9,7 @@ import { mayManage, refreshSession, rightsIn } from "../../server/session";
 import { Field } from "../../ui/controls";
 import { FormButton } from "../../ui/dialog";
 import { useAction, useLoad } from "../../ui/hooks";
+import { Card, Notice } from "../../ui/layout";
 import { store } from "../../ui/route";
 import { Await, Busy, Problem } from "../../ui/status";
 import { grantText, RoleTable, UserTable } from "./tables";
@@ -24,8 +26,7 @@ export function Users() {
       {isRoot ? (
         <Accounts />
       ) : (
-        <>
-          <h2>{t("yourPermissions")}</h2>
+        <Card title={t("yourPermissions")} icon={Shield}>
           <ul class="row">
             {own.map(grantText).map((text) => (
               <li key={text} class="tag">
@@ -33,7 +34,7 @@ export function Users() {
               </li>
             ))}
           </ul>
-        </>
+        </Card>
       )}
       {(isRoot || user) && <Question user={user} isRoot={isRoot} />}
     </div>
@@ -48,7 +49,7 @@ function Accounts() {
       {({ users, roles }) => (
         <>
           {!rightsIn(name).isAuthOn && (
-            <div class="notice warn">
+            <Notice tone="warn">
               <span>{t("authOff")}</span>
               {mayManage(name) && users.some((user) => user.name === "root") && (
                 <FormButton
@@ -59,7 +60,7 @@ function Accounts() {
                   <p>{t("enableAuthWarning")}</p>
                 </FormButton>
               )}
-            </div>
+            </Notice>
           )}
           <UserTable users={users} roles={roles} />
           <RoleTable roles={roles} />
@@ -90,8 +91,7 @@ function Question({ user, isRoot }: { user: string; isRoot: boolean }) {
     no: "mayNotRead" | "mayNotWrite",
   ) => t(roles.length > 0 ? yes : no, { user: answer?.user ?? "", roles: roles.join(", ") });
   return (
-    <>
-      <h2>{t("mayQuestion")}</h2>
+    <Card title={t("mayQuestion")} icon={ShieldQuestionMark}>
       <form class="row bottom" onSubmit={submit} onInput={() => setAnswer(null)}>
         <Field label={t("userName")} name="user" defaultValue={user} readOnly={!isRoot} required />
         <Field label={t("key")} name="key" required />
@@ -103,6 +103,6 @@ function Question({ user, isRoot }: { user: string; isRoot: boolean }) {
         {answer &&
           `${sentence(answer.reading, "mayRead", "mayNotRead")} ${sentence(answer.writing, "mayWrite", "mayNotWrite")}`}
       </p>
-    </>
+    </Card>
   );
 }

@@ -1,0 +1,59 @@
+/** A list of changes with their times and authors, for the views Changes and Watch. */
+
+import "./change-list.css";
+import { t } from "../messages";
+import { type Bytes, showShort } from "../model/bytes";
+import type { Author } from "../server/changes";
+import { AuthorName } from "../ui/author";
+import { Tag } from "../ui/layout";
+import { linkTo } from "../ui/route";
+import { Time } from "../ui/time";
+import { VirtualList } from "../ui/virtual-list";
+
+const TONES = { create: "good", update: "info", write: "info", delete: "bad" } as const;
+
+export interface ListedChange extends Author {
+  key: Bytes;
+  revision: number;
+  action: keyof typeof TONES;
+  value: Bytes;
+}
+
+export function ActionTag({ action }: Pick<ListedChange, "action">) {
+  return <Tag tone={TONES[action]}>{t(`${action}Action`)}</Tag>;
+}
+
+/** Each key leads to the differences of that change. */
+export function ChangeList({ items }: { items: ListedChange[] }) {
+  return (
+    <div class="change-list">
+      <div class="line columns" aria-hidden="true">
+        {(["changeTime", "changeAction", "key", "value", "changeAuthor", "revision"] as const).map(
+          (it) => (
+            <small key={it}>{t(it)}</small>
+          ),
+        )}
+      </div>
+      <VirtualList label={t("changes")} items={items}>
+        {(change) => {
+          const { key, revision } = change;
+          const link = linkTo("keys", { key, tab: "history", before: String(revision + 1) });
+          return (
+            <>
+              <Time ms={change.unixMs} />
+              <span>
+                <ActionTag action={change.action} />
+              </span>
+              <a class="name" href={link} title={showShort(key)}>
+                <bdi>{showShort(key)}</bdi>
+              </a>
+              <span class="excerpt">{showShort(change.value)}</span>
+              <AuthorName of={change} />
+              <small>{revision}</small>
+            </>
+          );
+        }}
+      </VirtualList>
+    </div>
+  );
+}
