@@ -4,7 +4,6 @@ import { CircleUser, LogIn, LogOut, Menu as MenuIcon, Search, Settings2 } from "
 import { t } from "../messages";
 import { rightsIn, session, signOut } from "../server/session";
 import { Button } from "../ui/button";
-import { Icon } from "../ui/icon";
 import { Menu } from "../ui/menu";
 import { hasTwoStores, linkTo, store, view } from "../ui/route";
 import { Health } from "./health";
@@ -46,10 +45,14 @@ export function Header({ onSignIn }: { onSignIn: () => void }) {
       <div class="header-health">
         <Health />
       </div>
-      <button type="button" class="palette-button" aria-label={t("palette")} onClick={openPalette}>
-        <Icon of={Search} />
-        <kbd class="wide-only">Ctrl K</kbd>
-      </button>
+      <Button
+        label={t("palette")}
+        title={`${t("palette")} (Ctrl K)`}
+        icon={Search}
+        kind="quiet"
+        hidesLabel
+        onClick={openPalette}
+      />
       <Menu
         label={t("preferences")}
         icon={Settings2}

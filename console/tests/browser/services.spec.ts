@@ -19,7 +19,7 @@ test("a user sees the instances that it may read come and go", async ({ ui, clus
     below(folder, { "web/a": record("fd00::1", { weight: 5, tags: [markup] }), "web/z": "oops" }),
   );
   await ui.open(cluster, "leases", team);
-  await ui.page.keyboard.press("8");
+  await ui.page.keyboard.type("gs");
   const services = ui.page.getByRole("listitem");
   const instances = (count: number) => ui.t("instanceCount", { count });
   const [db, web] = [`db.${team}.service.internal`, `web.${team}.service.internal`];
