@@ -1,21 +1,16 @@
 /** Keys and values as files, for import and export. Keys are written as the console shows them. */
 
-import {
-  type Bytes,
-  fromArray,
-  fromBase64,
-  fromText,
-  parse,
-  show,
-  toBase64,
-  toText,
-} from "./bytes";
+import { type Bytes, fromBase64, fromText, parse, show, toBase64, toText } from "./bytes";
+import { readEnv } from "./env";
 import { readJson } from "./json";
+import { limiter } from "./limits";
 import { readProperties, writeProperties } from "./properties";
 import { Refusal } from "./refusal";
 
-export const FILE_FORMATS = ["json", "yaml", "properties"] as const;
-export type FileFormat = (typeof FILE_FORMATS)[number];
+export const EXPORT_FORMATS = ["json", "yaml", "properties"] as const;
+export const IMPORT_FORMATS = [...EXPORT_FORMATS, "env"] as const;
+export type ExportFormat = (typeof EXPORT_FORMATS)[number];
+export type ImportFormat = (typeof IMPORT_FORMATS)[number];
 
 export interface Pair {
   key: Bytes;
@@ -24,13 +19,29 @@ export interface Pair {
 
 /** An object with only this field stands for a value that is no UTF-8. */
 const BASE64 = "$base64";
+/** Also ends a YAML alias that holds itself. */
+const DEPTH_MAX = 100;
 
-export function formatOfFile(name: string): FileFormat | undefined {
-  const ending = name.toLowerCase().split(".").at(-1);
-  return FILE_FORMATS.find((format) => format === (ending === "yml" ? "yaml" : ending));
+/** Returns the format that the name of a file states, if it does. */
+export function formatOfFile(name: string): ImportFormat | undefined {
+  const parts = name
+    .toLowerCase()
+    .replace(/\.yml$/, ".yaml")
+    .split(".");
+  const stated = IMPORT_FORMATS.find((format) => format === parts.at(-1));
+  return stated ?? (parts.includes("env") ? "env" : undefined);
 }
 
-export async function writeFile(pairs: Pair[], format: FileFormat): Promise<string> {
+/** Returns the format that the first line of a text looks like. */
+export function formatOfText(text: string): ImportFormat {
+  const line = /^[ \t]*([^\s#!].{0,400})/m.exec(text)?.[1] ?? "{";
+  if (/^[{[]/.test(line)) return "json";
+  if (/^(export |[A-Z][A-Z\d_]*=)/.test(line)) return "env";
+  return /^[^:]*=/.test(line) ? "properties" : "yaml";
+}
+
+/** Writes keys with their full names. */
+export async function writeFile(pairs: Pair[], format: ExportFormat): Promise<string> {
   if (format === "properties") {
     const line = ({ key, value }: Pair): [string, string] => {
       const text = toText(value);
@@ -46,53 +57,71 @@ export async function writeFile(pairs: Pair[], format: FileFormat): Promise<stri
   return `${JSON.stringify(content, null, 2)}\n`;
 }
 
-/** Decodes a file as editors save it: in UTF-8 or UTF-16, with or without a byte order mark. */
-export function decodeFile(content: Uint8Array, format: FileFormat): string {
-  const start = fromArray(content.subarray(0, 2));
-  const isLittle = start === "\xff\xfe" || start[1] === "\0";
-  const isBig = start === "\xfe\xff" || start[0] === "\0";
-  try {
-    const encoding = isLittle ? "utf-16le" : isBig ? "utf-16be" : "utf-8";
-    return new TextDecoder(encoding, { fatal: true }).decode(content);
-  } catch {
-    // Latin-1 is the traditional encoding of this one format.
-    if (format === "properties") return new TextDecoder("latin1").decode(content);
-    throw new Refusal("badEncoding");
-  }
-}
-
-/** Reads a file. Nested objects and lists become folders; `etcdctl get -w json` is understood. */
-export async function readFile(text: string, format: FileFormat): Promise<Pair[]> {
+/**
+ * Reads a file. Nested objects and lists become folders. The output of `etcdctl get -w json` and
+ * of `consul kv export` is understood.
+ */
+export async function readFile(content: string, format: ImportFormat): Promise<Pair[]> {
+  const text = content.replace(/^\ufeff/, "");
   const pairs = new Map<Bytes, Bytes>();
-  const add = (key: Bytes, value: Bytes) => {
+  const count = limiter();
+  const add: Add = (key, value) => {
     if (pairs.has(key)) throw new Refusal("repeatedKey", { key: show(key) });
+    count({ key, value });
     pairs.set(key, value);
   };
-  if (format === "properties") {
-    for (const [key, value] of readProperties(text)) add(parse(key), fromText(value));
+  if (format === "properties" || format === "env") {
+    for (const [name, value] of (format === "env" ? readEnv : readProperties)(text))
+      flatten(name, value, add);
+  } else if (format === "json") {
+    addDocument(readJson(text), add);
   } else {
-    const documents =
-      format === "json" ? [readJson(text)] : (await import("./yaml")).readYaml(text);
-    for (const content of documents) {
-      if (!isObject(content) || Array.isArray(content)) throw new Refusal("noObject");
-      if (isObject(content.header) && Array.isArray(content.kvs)) {
-        for (const pair of content.kvs) add(decode(pair?.key, "kvs"), decode(pair?.value, "kvs"));
-      } else {
-        for (const [name, inner] of Object.entries(content)) flatten(name, inner, add);
-      }
-    }
+    for (const document of (await import("./yaml")).readYaml(text)) addDocument(document, add);
   }
   return [...pairs].map(([key, value]) => ({ key, value }));
 }
 
-function flatten(name: string, content: unknown, add: (key: Bytes, value: Bytes) => void): void {
-  if (!isObject(content)) {
-    add(parse(name), fromText(String(content ?? "")));
-  } else if (Object.keys(content).join() === BASE64) {
-    add(parse(name), decode(content[BASE64], name));
+type Add = (key: Bytes, value: Bytes) => void;
+
+function addDocument(content: unknown, add: Add): void {
+  if (!isObject(content)) throw new Refusal("noObject");
+  if (Array.isArray(content)) {
+    for (const entry of content) addConsulEntry(entry, add);
+  } else if (isObject(content.header) && (Array.isArray(content.kvs) || isEmptyRange(content))) {
+    for (const pair of Array.isArray(content.kvs) ? content.kvs : [])
+      add(decode(pair?.key, "kvs"), decode(pair?.value, "kvs"));
+  } else {
+    for (const [name, inner] of Object.entries(content)) flatten(name, inner, add);
+  }
+}
+
+/** Whether this is what etcdctl prints if it has found no key. */
+const isEmptyRange = ({ header, count, ...rest }: Record<string, unknown>): boolean =>
+  isObject(header) && "cluster_id" in header && Object.keys(rest).length === 0;
+
+/** Consul's command writes the names in lower case, its HTTP API with capitals. */
+function addConsulEntry(entry: unknown, add: Add): void {
+  // Without its flags, a list of keys with values could be anybody's, and need not be Base64.
+  if (!isObject(entry) || !("flags" in entry || "Flags" in entry)) throw new Refusal("noObject");
+  const name = entry.key ?? entry.Key;
+  if (typeof name !== "string") throw new Refusal("noObject");
+  const value = decode(entry.value ?? entry.Value, name);
+  const isFolder = name.endsWith("/") && value === "";
+  if (!isFolder) add(fromText(name), value);
+}
+
+function flatten(name: string, content: unknown, add: Add, depth = 0): void {
+  if (depth > DEPTH_MAX) throw new Refusal("tooDeep", { levels: DEPTH_MAX });
+  const children = isObject(content) ? Object.entries(content) : [];
+  if (children.length === 0) {
+    const text = isObject(content) ? JSON.stringify(content) : String(content ?? "");
+    if (/\p{Surrogate}/u.test(`${name} ${text}`)) throw new Refusal("halfCharacter", { key: name });
+    add(parse(name), fromText(text));
+  } else if (children.length === 1 && children[0]?.[0] === BASE64) {
+    add(parse(name), decode(children[0][1], name));
   } else {
     const folder = name.endsWith("/") ? name : `${name}/`;
-    for (const [child, inner] of Object.entries(content)) flatten(folder + child, inner, add);
+    for (const [child, inner] of children) flatten(folder + child, inner, add, depth + 1);
   }
 }
 

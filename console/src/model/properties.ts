@@ -10,6 +10,7 @@ export function readProperties(text: string): [string, string][] {
   for (let at = 0; at < lines.length; at++) {
     let line = lines[at] ?? "";
     if (line === "" || /^[#!]/.test(line)) continue;
+    if (/^\[[^=]*\]\s*$/.test(line)) throw new Refusal("iniSection", { line: at + 1 });
     while (continues(line)) line = line.slice(0, -1) + (lines[++at] ?? "");
     let end = 0;
     while (end < line.length && !" \t\f=:".includes(line.charAt(end))) {

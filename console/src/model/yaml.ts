@@ -1,7 +1,20 @@
 /** YAML, in a file of its own because the library is loaded only when it is needed. */
 
-import { isMap, parseAllDocuments, stringify, visit } from "yaml";
+import {
+  isCollection,
+  isMap,
+  isNode,
+  isScalar,
+  parseAllDocuments,
+  stringify,
+  visit,
+  type YAMLMap,
+} from "yaml";
 import { Refusal } from "./refusal";
+
+/** Any other tag, such as `!Ref` or `!vault`, gives a value a meaning that a key cannot keep. */
+const KNOWN_TAGS = /^(!?|!!(str|int|float|bool|null|timestamp|binary|map|seq|merge))$/;
+const ALIASES_MAX = 2000;
 
 function documents(text: string) {
   // All scalars stay text, as they are written: `010` is not 10, and `no` is not false.
@@ -19,20 +32,39 @@ export function checkYaml(text: string): void {
   documents(text);
 }
 
-/** Returns the content of each document that has any. */
+/** Returns the content of each document that has any. `!!binary` becomes `{ $base64 }`. */
 export function readYaml(text: string): unknown[] {
   const read = documents(text).map((document) => {
-    // The library's own check for repeated keys takes quadratic time.
-    visit(document, (_, node) => {
-      const seen = new Set<string>();
-      for (const key of isMap(node) ? node.items.map((pair) => String(pair.key)) : []) {
-        if (seen.has(key)) throw new Refusal("repeatedKey", { key });
-        seen.add(key);
-      }
+    visit(document, (place, node) => {
+      if (isMap(node)) checkKeys(node);
+      if (!isNode(node)) return;
+      const tag = node.tag?.replace("tag:yaml.org,2002:", "!!") ?? "";
+      if (!KNOWN_TAGS.test(tag) || (tag === "!!binary" && place === "key"))
+        throw new Refusal("unknownTag", { tag });
+      if (!isScalar(node) || place === "key") return;
+      const isNull = !tag && node.type === "PLAIN" && /^(~|null|Null|NULL)$/.test(`${node.value}`);
+      if (isNull || tag === "!!null") node.value = "";
+      if (tag === "!!binary") node.value = { $base64: node.source };
     });
-    return document.toJS() as unknown;
+    try {
+      return document.toJS({ maxAliasCount: ALIASES_MAX }) as unknown;
+    } catch (error) {
+      throw new Refusal("badYaml", { reason: (error as Error).message });
+    }
   });
   return read.filter((content) => content !== null && content !== "");
+}
+
+/** The library's own check for repeated keys takes quadratic time. */
+function checkKeys(map: YAMLMap): void {
+  const seen = new Set<string>();
+  for (const pair of map.items) {
+    const key = String(pair.key);
+    // A template's `{{ name }}` is such a map, whose key is another one.
+    if (isCollection(pair.key)) throw new Refusal("nestedName", { key });
+    if (seen.has(key)) throw new Refusal("repeatedKey", { key });
+    seen.add(key);
+  }
 }
 
 export const writeYaml = (content: object): string =>

@@ -1,60 +1,82 @@
 /** Changes to many keys: each is planned and shown first, and then made exactly as shown. */
 
 import { type Bytes, NO_BYTES, show } from "../model/bytes";
+import { limiter } from "../model/limits";
 import { Refusal } from "../model/refusal";
 import { below, only, type Target, within } from "../model/spans";
-import { find, type Item, summary } from "./browse";
+import { find, summary } from "./browse";
 import { protectedIn, reloadViews, rightsIn } from "./session";
-import type { Change, Step, Store } from "./store";
+import {
+  type Change,
+  isDirectory,
+  type Outcome,
+  type Step,
+  type Store,
+  type Stored,
+} from "./store";
 
-/** What the page holds at once for an export, import, copy or move. */
-export const KEYS_MAX = 100_000;
-export const BYTES_MAX = 128 * 2 ** 20;
 /** A v3 folder of any size is deleted without reading it, so only its first keys are listed. */
 const LISTED_MAX = 1000;
 
+export const EFFECTS = [
+  "created",
+  "replaced",
+  "deleted",
+  "skipped",
+  "leaseEnded",
+  "unchanged",
+] as const;
+export type Effect = (typeof EFFECTS)[number];
+
+/** What happens to one key. Values that do not help to judge that are left out. */
+export interface Line {
+  key: Bytes;
+  /** The key of which it is a copy. */
+  source?: Bytes;
+  effect: Effect;
+  before?: Bytes;
+  after?: Bytes;
+}
+
 export interface Plan {
-  lines: { key: Bytes; to?: Bytes; effect: "deleted" | "created" | "replaced" | "skipped" }[];
+  lines: Line[];
   /** Number of keys that change, which may be more than the lines show. */
   count: number;
   steps: Step[];
+  isRevert?: boolean;
 }
 
-/** A key to write, and the item that it is made from, if that is in the same store. */
+/** A key to write, and the one that it is made from, if that is in the same store. */
 export interface Write {
   key: Bytes;
   value: Bytes;
-  source?: Item;
+  source?: Stored;
 }
 
-/** Reads all items of some targets, in order. */
+/** Reads all keys and directories of some targets. A directory comes before its content. */
 export async function collect(
   store: Store,
   targets: Target[],
   signal: AbortSignal,
-): Promise<Item[]> {
-  const items: Item[] = [];
-  let bytes = 0;
-  const add = (item: Item) => {
-    bytes += item.key.length + item.value.length;
-    if (items.push(item) > KEYS_MAX || bytes > BYTES_MAX) throw tooMuch();
-  };
-  for (const { key, isFolder } of targets) {
-    signal.throwIfAborted();
-    const item = isFolder ? null : await store.get(key);
-    if (item) add(item);
-    for (let from = isFolder ? NO_BYTES : null; from !== null; ) {
+): Promise<Stored[]> {
+  const keys = targets.flatMap(({ key, isFolder }) => (isFolder ? [] : key));
+  const found = await store.lookUp(keys, signal);
+  const items = found.flatMap((item, at) => (item && item.key === keys[at] ? item : []));
+  const count = limiter();
+  items.forEach(count);
+  for (const { key } of targets.filter((target) => target.isFolder)) {
+    for (let from: Bytes | null = NO_BYTES; from !== null; ) {
       signal.throwIfAborted();
       const page = await find(store.name, key, from, { with_values: true, limit: 1000 });
-      page.entries.forEach(add);
+      page.entries.forEach(count);
+      items.push(...page.entries);
       from = page.next || null;
     }
   }
   return items;
 }
 
-export const tooMuch = () => new Refusal("tooMuch", { keys: KEYS_MAX, mib: BYTES_MAX / 2 ** 20 });
-
+/** Plans to delete some targets. */
 export async function planDelete(
   store: Store,
   targets: Target[],
@@ -68,13 +90,15 @@ export async function planDelete(
   );
   const plan: Plan = {
     lines: items.map(({ key }) => ({ key, effect: "deleted" })),
-    count: items.length,
+    count: items.filter(({ key }) => !isDirectory(store, key)).length,
     steps: items.toReversed().map((item) => [deletionOf(item)]),
   };
   for (const { key } of targets.filter(isSpan)) {
     signal.throwIfAborted();
     const { keys, revision } = await summary("v3", key);
-    const { entries } = await find("v3", key, NO_BYTES, { limit: LISTED_MAX });
+    if (keys === 0) continue;
+    const limit = LISTED_MAX - plan.lines.length;
+    const entries = limit > 0 ? (await find("v3", key, NO_BYTES, { limit })).entries : [];
     for (const entry of entries) plan.lines.push({ key: entry.key, effect: "deleted" });
     plan.count += keys;
     let spans = within(below(key), rightsIn("v3").readable);
@@ -95,38 +119,41 @@ export async function planDelete(
   return plan;
 }
 
-/** Plans an import, a copy or a move. A moved key takes its lease along; others keep theirs. */
+/** Plans an import, a duplicate or a move. A moved key takes its lease along; others keep theirs. */
 export async function planWrites(
   store: Store,
   writes: Write[],
   options: { replaces: boolean; moves: boolean },
   signal: AbortSignal,
 ): Promise<Plan> {
-  const sources = new Set(writes.map((write) => write.source?.key));
-  const clash = writes.find(({ key }) => key === "" || sources.has(key));
-  if (clash)
-    throw clash.key ? new Refusal("ontoItself", { key: show(clash.key) }) : new Refusal("emptyKey");
+  refuseClashes(writes);
   const existing = await store.lookUp(
     writes.map((write) => write.key),
     signal,
   );
   const plan: Plan = { lines: [], count: 0, steps: [] };
-  const [emptied, staying]: [Item[], Bytes[]] = [[], []];
+  const [emptied, staying]: [Stored[], Bytes[]] = [[], []];
   writes.forEach(({ key, value, source }, at) => {
     const old = existing[at];
-    const isSkipped = old && (old.isFolder || old.key !== key || !options.replaces);
-    const effect = isSkipped ? "skipped" : old ? "replaced" : "created";
-    plan.lines.push(source ? { key: source.key, to: key, effect } : { key, effect });
-    if (source?.isFolder && options.moves) emptied.push(source);
-    if (isSkipped) {
-      if (source && !source.isFolder) staying.push(source.key);
+    const isFile = !isDirectory(store, key);
+    const moved = options.moves ? source : undefined;
+    const isSame = old?.key === key && old.value === value && !(moved && isFile);
+    const isKept = old && (old.key !== key || !isFile || !options.replaces);
+    const effect = isSame ? "unchanged" : isKept ? "skipped" : old ? "replaced" : "created";
+    const before = isFile && !isSame && old?.key === key ? old.value : undefined;
+    const after = isFile && (!source || before !== undefined) ? value : undefined;
+    plan.lines.push({ key, source: source?.key, effect, before, after });
+    const movesDirectory = moved && isDirectory(store, moved.key);
+    if (movesDirectory) emptied.push(moved);
+    if (isSame || isKept) {
+      if (moved && !movesDirectory) staying.push(moved.key);
       return;
     }
-    const { lease = "", ttl = 0 } = (options.moves ? source : old) ?? {};
+    const { lease = "", ttl = 0 } = moved ?? old ?? {};
     const step: Step = [{ kind: "put", key, value, revision: old?.revision ?? 0, lease, ttl }];
-    if (source && options.moves && !source.isFolder) step.push(deletionOf(source));
+    if (moved && !movesDirectory) step.push(deletionOf(moved));
     plan.steps.push(step);
-    plan.count++;
+    if (isFile) plan.count++;
   });
   for (const directory of emptied.reverse()) {
     if (!staying.some((key) => key.startsWith(directory.key)))
@@ -136,30 +163,61 @@ export async function planWrites(
   return plan;
 }
 
-/** Makes the steps, and stops at the first group that meets somebody else's change. */
-export async function run(
-  store: Store,
-  steps: Step[],
-  progress: (done: number) => void = () => {},
-  signal?: AbortSignal,
-): Promise<boolean> {
-  refuseProtected(store, steps);
-  let done = 0;
-  try {
-    for (const group of store.groups(steps)) {
-      signal?.throwIfAborted();
-      const made = await store.write(group);
-      done += made;
-      progress(done);
-      if (made < group.length) return false;
-    }
-    return true;
-  } finally {
-    if (done > 0) reloadViews();
+function refuseClashes(writes: Write[]): void {
+  const sources = new Set(writes.map((write) => write.source?.key));
+  const seen = new Set<Bytes>();
+  for (const { key } of writes) {
+    if (key === "") throw new Refusal("emptyKey");
+    if (sources.has(key)) throw new Refusal("ontoItself", { key: show(key) });
+    if (seen.has(key)) throw new Refusal("repeatedKey", { key: show(key) });
+    seen.add(key);
   }
 }
 
-function refuseProtected(store: Store, steps: Step[]): void {
+export interface RunOptions {
+  isRevert?: boolean;
+  /** Leaves out the steps that meet somebody else's change, instead of stopping there. */
+  skipsChanged?: boolean;
+  /** Ends the work after the request that is on its way. */
+  signal?: AbortSignal;
+  onOutcome?: (outcome: Outcome, step: Step) => void;
+}
+
+/** Makes the steps. Returns false if it has stopped at somebody else's change. */
+export async function run(store: Store, steps: Step[], options: RunOptions = {}): Promise<boolean> {
+  refuseProtected(store, steps);
+  const { isRevert = false, skipsChanged, signal, onOutcome } = options;
+  let hasWritten = false;
+  const write = async (group: Step[]): Promise<boolean> => {
+    signal?.throwIfAborted();
+    const outcomes = await store.write(group, isRevert);
+    const isMade = outcomes.every((outcome) => outcome.isMade);
+    if (!isMade && skipsChanged && store.name === "v3" && group.length > 1) {
+      // A transaction does not tell which of its conditions has failed.
+      const half = Math.ceil(group.length / 2);
+      return (await write(group.slice(0, half))) && write(group.slice(half));
+    }
+    outcomes.forEach((outcome, at) => {
+      hasWritten ||= outcome.written.length > 0;
+      onOutcome?.(outcome, group[at] ?? []);
+    });
+    const error = outcomes.find((outcome) => outcome.error)?.error;
+    if (error) throw error;
+    return isMade || Boolean(skipsChanged);
+  };
+  const warn = (event: Event) => event.preventDefault();
+  if (steps.length > 1) addEventListener("beforeunload", warn);
+  try {
+    for (const group of store.groups(steps)) if (!(await write(group))) return false;
+    return true;
+  } finally {
+    removeEventListener("beforeunload", warn);
+    if (hasWritten) reloadViews();
+  }
+}
+
+/** Refuses steps that would change the keys of Kubernetes, unless the user has allowed that. */
+export function refuseProtected(store: Store, steps: Step[]): void {
   const spanOf = (change: Change) =>
     change.kind === "deleteSpan" ? change.span : only(change.key);
   if (steps.flat().some((change) => within(spanOf(change), protectedIn(store.name)).length > 0)) {
@@ -167,4 +225,9 @@ function refuseProtected(store: Store, steps: Step[]): void {
   }
 }
 
-const deletionOf = ({ key, revision }: Item): Change => ({ kind: "delete", key, revision });
+/** Deletes a key if it is still as it was read. */
+export const deletionOf = ({ key, revision }: Pick<Stored, "key" | "revision">): Change => ({
+  kind: "delete",
+  key,
+  revision,
+});

@@ -16,6 +16,31 @@ export type Change =
 /** Changes that belong together. v3 makes all or none of them; v2 makes them in order. */
 export type Step = Change[];
 
+/** What a key has held. */
+export type Stored = Pick<Item, "key" | "value" | "revision" | "lease" | "ttl">;
+
+/** A change that was made at `revision`, with what is needed to take it back. */
+export interface Written {
+  change: Change;
+  revision: number;
+  /** Missing for a key that is new, and for a span. */
+  before?: Stored;
+  /** The number of keys that it has changed. */
+  count: number;
+}
+
+/** What has become of a step. If it is not made and has no error, it has met somebody's change. */
+export interface Outcome {
+  isMade: boolean;
+  /** In v2, a step that is not made may have written its first changes. */
+  written: Written[];
+  error?: unknown;
+}
+
+/** Whether a key stands for a v2 directory, which is not counted among the keys. */
+export const isDirectory = (store: Store, key: Bytes): boolean =>
+  store.name === "v2" && key.endsWith("/");
+
 export interface WatchEvent {
   key: Bytes;
   /** `null` if the key was deleted. */
@@ -31,12 +56,12 @@ export interface Store {
   readonly root: Bytes;
   /** Reads a key as it is now, or as the change at `revision` has left it. */
   get(key: Bytes, revision?: number): Promise<Item | null>;
-  /** Reads some keys, perhaps without their values. */
-  lookUp(keys: Bytes[], signal: AbortSignal): Promise<(Item | null)[]>;
+  /** Reads some keys. In v2, a directory may stand in the place of a file, and the reverse. */
+  lookUp(keys: Bytes[], signal: AbortSignal): Promise<(Stored | null)[]>;
   /** Divides steps into the groups that `write` takes. */
   groups(steps: Step[]): Step[][];
-  /** Returns the number of steps that were made. The others have met somebody else's change. */
-  write(group: Step[]): Promise<number>;
+  /** Returns the outcome of each step. With `isRevert`, v3 records that as the cause. */
+  write(group: Step[], isRevert: boolean): Promise<Outcome[]>;
   /**
    * Returns a function that yields events, and on a later call continues where it has failed.
    * It begins now, or in v3 at the revision `first`.

@@ -1,15 +1,17 @@
 /** The v2 store, through the v2 API. As in the pages, the key of a directory ends with a slash. */
 
 import { type Bytes, fromText, NO_BYTES, show, toText, toUrl } from "../model/bytes";
+import { limiter } from "../model/limits";
 import { Refusal } from "../model/refusal";
 import { parentOf } from "../model/spans";
 import { find, type Item, summary } from "./browse";
 import { request, ServerError } from "./http";
-import type { Change, Step, Store } from "./store";
+import type { Change, Outcome, Step, Store, Written } from "./store";
 
 interface EventJson {
   action?: string;
   node?: { key: string; value?: string; dir?: boolean; ttl?: number; modifiedIndex: number };
+  prevNode?: EventJson["node"];
 }
 
 /** Browsers open six connections to a host, and the page needs one for other things. */
@@ -35,11 +37,15 @@ export const v2: Store = {
 
   async lookUp(keys, signal) {
     const found: (Item | null)[] = [];
+    const count = limiter();
     for (let at = 0; at < keys.length; at += PARALLEL) {
       signal.throwIfAborted();
       const some = keys.slice(at, at + PARALLEL);
       some.forEach(pathOf);
-      found.push(...(await Promise.all(some.map(occupant))));
+      for (const item of await Promise.all(some.map(occupant))) {
+        if (item) count(item);
+        found.push(item);
+      }
     }
     return found;
   },
@@ -56,17 +62,18 @@ export const v2: Store = {
     return groups;
   },
 
-  async write(group) {
-    const make = async (step: Step) => {
+  write(group) {
+    const make = async (step: Step): Promise<Outcome> => {
+      const written: Written[] = [];
       try {
-        for (const change of step) await write(change);
-        return true;
+        for (const change of step) written.push(await write(change));
+        return { isMade: true, written };
       } catch (error) {
-        if (error instanceof ServerError && CHANGED_MEANWHILE.includes(error.code)) return false;
-        throw error;
+        const isChanged = error instanceof ServerError && CHANGED_MEANWHILE.includes(error.code);
+        return { isMade: false, written, error: isChanged ? undefined : error };
       }
     };
-    return (await Promise.all(group.map(make))).filter(Boolean).length;
+    return Promise.all(group.map(make));
   },
 
   watcher(prefix) {
@@ -96,7 +103,7 @@ export const v2: Store = {
 async function occupant(key: Bytes): Promise<Item | null> {
   if (key === "/") return { key, isFolder: true, value: NO_BYTES, revision: 0, lease: "", ttl: 0 };
   const other = (key.endsWith("/") ? key.slice(0, -1) : `${key}/`) as Bytes;
-  return (await first(key, false)) ?? first(other, false);
+  return (await first(key, true)) ?? first(other, false);
 }
 
 /** Reads one node. The v2 API would send all children if it is a directory. */
@@ -122,19 +129,31 @@ function pathOf(key: Bytes): string {
   return `v2/keys${toUrl(key)}`;
 }
 
-async function write(change: Change): Promise<void> {
+async function write(change: Change): Promise<Written> {
   if (change.kind === "deleteSpan") throw new Error("v2 cannot delete a span");
+  const { key } = change;
+  const { node, prevNode } = await send(change);
+  const before = prevNode && {
+    key,
+    value: fromText(prevNode.value ?? ""),
+    revision: prevNode.modifiedIndex,
+    lease: "",
+    ttl: prevNode.ttl ?? 0,
+  };
+  return { change, revision: node?.modifiedIndex ?? 0, before, count: key.endsWith("/") ? 0 : 1 };
+}
+
+function send(change: Extract<Change, { key: Bytes }>): Promise<EventJson> {
   const isDirectory = change.key.endsWith("/");
   const path = pathOf(change.key);
   if (change.kind === "delete") {
     const condition = isDirectory ? "dir=true" : `prevIndex=${change.revision}`;
-    await request(`${path}?${condition}`, { method: "DELETE" }).catch(async (error) => {
+    return request<EventJson>(`${path}?${condition}`, { method: "DELETE" }).catch(async (error) => {
       const seemsEmpty =
         error?.code === NOT_EMPTY &&
         (await find("v2", change.key, NO_BYTES, { limit: 2 })).entries.length < 2;
       throw seemsEmpty ? new Refusal("hiddenNodes", { key: show(change.key) }) : error;
     });
-    return;
   }
   const value = toText(change.value);
   if (value === null || (isDirectory && value))
@@ -143,5 +162,5 @@ async function write(change: Change): Promise<void> {
   if (change.revision) body.set("prevIndex", String(change.revision));
   else body.set("prevExist", "false");
   if (change.ttl) body.set("ttl", String(change.ttl));
-  await request(`${path}?noValueOnSuccess=true`, { method: "PUT", body });
+  return request(path, { method: "PUT", body });
 }

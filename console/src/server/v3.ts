@@ -1,12 +1,13 @@
 /** The v3 store, through the JSON gateway. */
 
 import { type Bytes, fromBase64, NO_BYTES, toBase64 } from "../model/bytes";
+import { limiter } from "../model/limits";
 import { Refusal } from "../model/refusal";
-import { below, type Span, within } from "../model/spans";
+import { below, only, type Span, within } from "../model/spans";
 import type { Item } from "./browse";
-import { call, ServerError, stream } from "./http";
+import { call, credentials, request, ServerError, stream } from "./http";
 import { rightsIn, session } from "./session";
-import type { Change, Step, Store, WatchEvent } from "./store";
+import type { Change, Step, Store, Stored, WatchEvent, Written } from "./store";
 
 interface PairJson {
   key: string;
@@ -27,37 +28,50 @@ interface WatchJson {
 
 /** What a change adds to a request besides its keys and value. */
 const CHANGE_OVERHEAD_BYTES = 64;
+/** Each operation may return a value, so a member's higher limit would allow huge answers. */
+const OPERATIONS_MAX = 128;
+const LISTED_KEYS = 5000;
+
+interface TxnJson {
+  header: { revision: string };
+  succeeded?: boolean;
+  responses?: {
+    response_range?: { kvs?: PairJson[] };
+    response_put?: { prev_kv?: PairJson };
+    response_delete_range?: { deleted?: string; prev_kvs?: PairJson[] };
+  }[];
+}
 
 export const v3: Store = {
   name: "v3",
   root: NO_BYTES,
 
   async get(key, revision) {
-    const request = { key: toBase64(key), revision, serializable: !session.peek()?.hasLeader };
-    return itemOf((await call<{ kvs?: PairJson[] }>("kv/range", request)).kvs);
+    const range = { key: toBase64(key), revision, serializable: !session.peek()?.hasLeader };
+    return itemOf((await call<{ kvs?: PairJson[] }>("kv/range", range)).kvs);
   },
 
-  async lookUp(keys, signal) {
-    const found: (Item | null)[] = [];
-    for (const group of grouped(keys, (key) => [1, key.length + CHANGE_OVERHEAD_BYTES])) {
-      signal.throwIfAborted();
-      const success = group.map((key) => ({
-        request_range: { key: toBase64(key), keys_only: true },
-      }));
-      type Answer = { responses: { response_range: { kvs?: PairJson[] } }[] };
-      const { responses } = await call<Answer>("kv/txn", { success });
-      found.push(...responses.map((response) => itemOf(response.response_range.kvs)));
-    }
-    return found;
-  },
+  lookUp: (keys, signal) => readKeys(keys, 0, signal),
 
   groups: (steps: Step[]) =>
     grouped(steps, (step) => [step.length, step.reduce((sum, change) => sum + sizeOf(change), 0)]),
 
-  async write(group) {
+  async write(group, isRevert) {
     const changes = group.flat();
-    const request = { compare: changes.map(conditionOf), success: changes.map(operationOf) };
-    return (await call<{ succeeded?: boolean }>("kv/txn", request)).succeeded ? group.length : 0;
+    const txn = { compare: changes.map(conditionOf), success: changes.map(operationOf) };
+    const answer = await (isRevert ? sendRevert(txn) : call<TxnJson>("kv/txn", txn));
+    if (!answer.succeeded) return group.map(() => ({ isMade: false, written: [] }));
+    let at = 0;
+    const writtenOf = (change: Change): Written => {
+      const { response_put: put, response_delete_range: deleted } = answer.responses?.[at++] ?? {};
+      return {
+        change,
+        revision: Number(answer.header.revision),
+        before: itemOf(put?.prev_kv ? [put.prev_kv] : deleted?.prev_kvs) ?? undefined,
+        count: change.kind === "put" ? 1 : Number(deleted?.deleted ?? 0),
+      };
+    };
+    return group.map((step) => ({ isMade: true, written: step.map(writtenOf) }));
   },
 
   watcher(prefix, first = 0) {
@@ -94,6 +108,66 @@ export const v3: Store = {
   },
 };
 
+/** Reads some keys as they were at a revision, or with 0 as they are. */
+export async function readKeys(
+  keys: Bytes[],
+  revision: number,
+  signal: AbortSignal,
+): Promise<(Stored | null)[]> {
+  const found: (Stored | null)[] = [];
+  const count = limiter();
+  const serializable = !session.peek()?.hasLeader;
+  for (const group of grouped(keys, (key) => [1, key.length + CHANGE_OVERHEAD_BYTES])) {
+    signal.throwIfAborted();
+    const success = group.map((key) => ({
+      request_range: { key: toBase64(key), revision, serializable },
+    }));
+    for (const response of (await call<TxnJson>("kv/txn", { success })).responses ?? []) {
+      const item = itemOf(response.response_range?.kvs);
+      if (item) count(item);
+      found.push(item);
+    }
+  }
+  return found;
+}
+
+/** Yields the keys that a span had at a revision, in order and without their values. */
+export async function* listSpan(
+  span: Span,
+  revision: number,
+  signal: AbortSignal,
+): AsyncGenerator<Stored, undefined> {
+  for (let from = span.from; ; ) {
+    signal.throwIfAborted();
+    const range = { ...rangeOf({ ...span, from }), revision, keys_only: true, limit: LISTED_KEYS };
+    const { kvs = [], more } = await call<{ kvs?: PairJson[]; more?: boolean }>("kv/range", range);
+    yield* kvs.flatMap((pair) => itemOf([pair]) ?? []);
+    if (!more) return;
+    from = only(fromBase64(kvs.at(-1)?.key)).until;
+  }
+}
+
+/** Returns those leases of some keys that no longer exist. */
+export async function endedLeases(keys: Stored[], signal: AbortSignal): Promise<Set<string>> {
+  const ended = new Set<string>();
+  for (const ID of new Set(keys.flatMap(({ lease }) => lease || []))) {
+    signal.throwIfAborted();
+    if (Number((await call<{ TTL?: string }>("lease/timetolive", { ID })).TTL) < 0) ended.add(ID);
+  }
+  return ended;
+}
+
+function sendRevert(txn: object): Promise<TxnJson> {
+  const headers = {
+    "grpc-metadata-etch-cause": "revert",
+    // Read at each attempt, because the token may be renewed between them.
+    get "grpc-metadata-token"() {
+      return credentials.token;
+    },
+  };
+  return request("v3/kv/txn", { method: "POST", body: JSON.stringify(txn), headers });
+}
+
 export function rangeOf({ from, until }: Span) {
   const orZero = (key: Bytes) => toBase64(key || ("\0" as Bytes));
   return { key: orZero(from), range_end: orZero(until) };
@@ -115,8 +189,9 @@ function conditionOf(change: Change) {
 function operationOf(change: Change) {
   if (change.kind === "deleteSpan") return { request_delete_range: rangeOf(change.span) };
   const key = toBase64(change.key);
-  if (change.kind === "delete") return { request_delete_range: { key } };
-  return { request_put: { key, value: toBase64(change.value), lease: change.lease || "0" } };
+  if (change.kind === "delete") return { request_delete_range: { key, prev_kv: true } };
+  const value = toBase64(change.value);
+  return { request_put: { key, value, lease: change.lease || "0", prev_kv: true } };
 }
 
 function sizeOf(change: Change): number {
@@ -135,7 +210,7 @@ function grouped<T>(all: T[], cost: (one: T) => [number, number]): T[][] {
     const [operations, bytes] = cost(one);
     if (operations > operationsLeft || bytes > bytesLeft) {
       groups.push([]);
-      [operationsLeft, bytesLeft] = [maxTxnOps, maxRequestBytes / 2];
+      [operationsLeft, bytesLeft] = [Math.min(maxTxnOps, OPERATIONS_MAX), maxRequestBytes / 2];
     }
     groups.at(-1)?.push(one);
     operationsLeft -= operations;
@@ -143,3 +218,7 @@ function grouped<T>(all: T[], cost: (one: T) => [number, number]): T[][] {
   }
   return groups;
 }
+
+/** Whether a read has failed because its revision is no longer kept. */
+export const isCompacted = (error: unknown): boolean =>
+  error instanceof ServerError && error.message.includes("has been compacted");

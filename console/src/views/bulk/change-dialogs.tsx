@@ -1,55 +1,82 @@
-/** Deleting, copying and moving within one store. */
+/** Deleting, duplicating and moving within one store. */
 
 import { useState } from "preact/hooks";
 import { t } from "../../messages";
-import { join, parse, show, slice } from "../../model/bytes";
+import { type Bytes, parse, show } from "../../model/bytes";
+import { KEYS_MAX } from "../../model/limits";
+import { isWholeFolder, renamed, renamer } from "../../model/places";
 import { Refusal } from "../../model/refusal";
-import { asFolder, commonParent, type Target } from "../../model/spans";
+import { commonParent } from "../../model/spans";
 import { collect, planDelete, planWrites } from "../../server/plans";
 import { Check, Field } from "../../ui/controls";
+import { Notice } from "../../ui/layout";
 import { store } from "../../ui/route";
 import { type Ends, PlanDialog } from "./plan-dialog";
+import { folderName, type Subject, subjectText } from "./subject";
 
-export function DeleteDialog({ targets, ...ends }: Ends & { targets: Target[] }) {
-  const plan = (signal: AbortSignal) => planDelete(store.value, targets, signal);
-  return <PlanDialog title={t("delete")} plan={plan} inputs={[]} deletes {...ends} />;
+/** Lists the keys at once. */
+export function DeleteDialog({ targets, scope, ...ends }: Ends & Subject) {
+  return (
+    <PlanDialog
+      title={t("delete")}
+      subject={subjectText({ targets, scope })}
+      doneText="doneDelete"
+      plan={(signal) => planDelete(store.value, targets, signal)}
+      remarks={(plan) =>
+        plan && plan.count > KEYS_MAX && <Notice tone="warn">{t("willNotUndo")}</Notice>
+      }
+      name={folderName(targets)}
+      isReady
+      deletes
+      {...ends}
+    />
+  );
 }
 
-/** One target gets a new name; several get a new folder in place of the one that they share. */
+/** One key or folder gets a new name; several get a new folder in place of the one they share. */
 export function TransferDialog({
   targets,
+  scope,
   moves,
   ...ends
-}: Ends & { targets: Target[]; moves: boolean }) {
-  const single = targets.length === 1 ? targets[0] : undefined;
-  const source = single?.key ?? commonParent(targets);
-  const [destination, setDestination] = useState(show(source));
+}: Ends & Subject & { moves: boolean }) {
+  const single = renamed(targets);
+  const source = show(single?.key ?? commonParent(targets));
+  const name = folderName(targets);
+  const [destination, setDestination] = useState(source);
   const [replaces, setReplaces] = useState(false);
+  const [nests, setNests] = useState(false);
   const plan = async (signal: AbortSignal) => {
-    const isFolder = !single || (single.isFolder && source === asFolder(source));
-    const start = isFolder ? asFolder(parse(destination)) : parse(destination);
-    const holder = moves && targets.find((it) => it.isFolder && start.startsWith(it.key));
+    const rename = renamer(targets, parse(destination), nests);
+    const isInside = (key: Bytes) => rename(key) !== key && rename(key).startsWith(key);
+    const holder = moves && targets.find((it) => isWholeFolder(it) && isInside(it.key));
     if (holder) throw new Refusal("intoItself", { key: show(holder.key) });
     const writes = (await collect(store.value, targets, signal)).map((item) => ({
-      key: join(start, slice(item.key, source.length)),
+      key: rename(item.key),
       value: item.value,
       source: item,
     }));
     return planWrites(store.value, writes, { replaces, moves }, signal);
   };
+  const hint = !single ? "toFolderHint" : single.isFolder ? "folderToHint" : "keyToHint";
   return (
     <PlanDialog
       title={t(moves ? "move" : "duplicate")}
+      subject={subjectText({ targets, scope })}
+      doneText={moves ? "doneMove" : "doneDuplicate"}
       plan={plan}
-      inputs={[destination, replaces]}
+      typed={[destination]}
+      choices={[replaces, nests]}
+      isReady={destination !== source}
       {...ends}
     >
       <Field
         label={t("destination")}
-        hint={t("keyHint")}
+        hint={t(hint)}
         value={destination}
         onInput={(event) => setDestination(event.currentTarget.value)}
       />
+      {name && <Check label={t("keepFolderName", { name })} checked={nests} onChange={setNests} />}
       <Check label={t("replaceExisting")} checked={replaces} onChange={setReplaces} />
     </PlanDialog>
   );

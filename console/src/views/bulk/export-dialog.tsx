@@ -1,23 +1,40 @@
 /** Exports keys to a file, or to the console of another cluster. */
 
+import { Download, ExternalLink } from "lucide";
 import { useState } from "preact/hooks";
 import { t } from "../../messages";
-import { FILE_FORMATS, type FileFormat, type Pair, writeFile } from "../../model/files";
-import type { Target } from "../../model/spans";
+import {
+  EXPORT_FORMATS,
+  type ExportFormat,
+  type ImportFormat,
+  type Pair,
+  writeFile,
+} from "../../model/files";
 import { collect } from "../../server/plans";
+import { isDirectory } from "../../server/store";
+import { Button } from "../../ui/button";
 import { download, Field, Select } from "../../ui/controls";
 import { Dialog } from "../../ui/dialog";
 import { useAction, useLoad } from "../../ui/hooks";
 import { store } from "../../ui/route";
 import { Await, Problem } from "../../ui/status";
 import { handOver } from "./handover";
+import { folderName, type Subject, subjectText } from "./subject";
 
-export function ExportDialog({ targets, onClose }: { targets: Target[]; onClose: () => void }) {
+export const FORMAT_NAMES: Record<ImportFormat, string> = {
+  json: "JSON",
+  yaml: "YAML",
+  properties: "Properties",
+  env: ".env",
+};
+
+/** Reads the keys at once, so that the user sees their number. */
+export function ExportDialog({ onClose, ...subject }: Subject & { onClose: () => void }) {
   const loaded = useLoad(async (signal): Promise<Pair[]> => {
-    const items = await collect(store.value, targets, signal);
-    return items.flatMap(({ key, value, isFolder }) => (isFolder ? [] : [{ key, value }]));
+    const items = await collect(store.value, subject.targets, signal);
+    return items.flatMap(({ key, value }) => (isDirectory(store.value, key) ? [] : { key, value }));
   }, []);
-  const [format, setFormat] = useState<FileFormat>("json");
+  const [format, setFormat] = useState<ExportFormat>("json");
   const [address, setAddress] = useState("");
   const action = useAction();
   const submit = (work: () => unknown) => (event: SubmitEvent) => {
@@ -27,42 +44,41 @@ export function ExportDialog({ targets, onClose }: { targets: Target[]; onClose:
       onClose();
     });
   };
+  const name = /\w[\w.-]*/.exec(folderName(subject.targets))?.[0] ?? "keys";
   return (
-    <Dialog title={t("export")} onClose={onClose}>
+    <Dialog title={t("export")} subject={subjectText(subject)} onClose={onClose}>
       <div class="stack">
         <Await loaded={loaded} busy="readingKeys">
           {(pairs) => (
             <>
               <p role="status">{t("exportNote", { count: pairs.length })}</p>
               <form
-                class="row"
+                class="row apart export-way"
                 onSubmit={submit(async () =>
-                  download(`keys.${format}`, await writeFile(pairs, format)),
+                  download(`${name}.${format}`, await writeFile(pairs, format)),
                 )}
               >
                 <Select
                   label={t("format")}
-                  options={FILE_FORMATS.map((it) => [it, t(it)])}
+                  options={EXPORT_FORMATS.map((it) => [it, FORMAT_NAMES[it]])}
                   value={format}
                   onChange={setFormat}
                 />
-                <button type="submit" class="primary">
-                  {t("download")}
-                </button>
+                <Button type="submit" label={t("download")} icon={Download} kind="primary" />
               </form>
-              <h3>{t("toCluster")}</h3>
               <form
-                class="stack"
+                class="stack export-way"
                 onSubmit={submit(() => handOver(address, store.value.name, pairs))}
               >
+                <h3>{t("toCluster")}</h3>
                 <Field
                   label={t("otherConsole")}
                   hint={t("otherConsoleHint")}
                   value={address}
                   onInput={(event) => setAddress(event.currentTarget.value)}
                 />
-                <div class="row">
-                  <button type="submit">{t("openConsole")}</button>
+                <div class="row end">
+                  <Button type="submit" label={t("openConsole")} icon={ExternalLink} />
                 </div>
               </form>
             </>
@@ -70,9 +86,7 @@ export function ExportDialog({ targets, onClose }: { targets: Target[]; onClose:
         </Await>
         <Problem error={action.error} />
         <div class="row end">
-          <button type="button" onClick={onClose}>
-            {t("close")}
-          </button>
+          <Button label={t("close")} onClick={onClose} />
         </div>
       </div>
     </Dialog>

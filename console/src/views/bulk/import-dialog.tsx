@@ -2,20 +2,27 @@
 
 import { useId, useState } from "preact/hooks";
 import { t } from "../../messages";
-import { type Bytes, join, parse, show, slice } from "../../model/bytes";
+import { type Bytes, parse, show } from "../../model/bytes";
+import { decodeFile, ENCODINGS, type Encoding } from "../../model/encodings";
 import {
-  decodeFile,
-  FILE_FORMATS,
-  type FileFormat,
   formatOfFile,
+  formatOfText,
+  IMPORT_FORMATS,
+  type ImportFormat,
+  type Pair,
   readFile,
 } from "../../model/files";
-import { BYTES_MAX, KEYS_MAX, planWrites, tooMuch } from "../../server/plans";
+import { BYTES_MAX, limiter, tooMuch } from "../../model/limits";
+import { importedName, proposedCut } from "../../model/places";
+import { planWrites } from "../../server/plans";
 import { Check, Field, Select } from "../../ui/controls";
+import { Notice } from "../../ui/layout";
 import { store } from "../../ui/route";
+import { FORMAT_NAMES } from "./export-dialog";
 import type { Received } from "./handover";
 import { type Ends, PlanDialog } from "./plan-dialog";
 
+/** `prefix` is the folder that it proposes. With `received`, it asks for no file. */
 export function ImportDialog({
   prefix,
   received,
@@ -23,40 +30,59 @@ export function ImportDialog({
 }: Ends & { prefix: Bytes; received?: Received }) {
   const [file, setFile] = useState<File>();
   const [text, setText] = useState("");
-  const [format, setFormat] = useState<FileFormat>("json");
-  const [start, setStart] = useState(show(prefix));
+  const [encoding, setEncoding] = useState<Encoding | "">("");
+  const [chosenFormat, setFormat] = useState<ImportFormat>();
+  const [seenFormat, setSeenFormat] = useState<ImportFormat>("json");
+  const [folder, setFolder] = useState(show(prefix));
+  const [typedCut, setCut] = useState<string>();
+  const [proposed, setProposed] = useState("");
   const [replaces, setReplaces] = useState(false);
   const id = useId();
 
-  const plan = async (signal: AbortSignal) => {
+  const read = async (): Promise<Pair[]> => {
     if (file && file.size > BYTES_MAX) throw tooMuch();
-    const content = file ? decodeFile(new Uint8Array(await file.arrayBuffer()), format) : text;
-    const pairs = received?.pairs ?? (await readFile(content, format));
-    if (pairs.length > KEYS_MAX) throw tooMuch();
-    const before = parse(start);
-    const writes = pairs.map(({ key, value }) => ({
-      key: join(before, before.endsWith("/") && key.startsWith("/") ? slice(key, 1) : key),
-      value,
-    }));
+    const bytes = file && new Uint8Array(await file.arrayBuffer());
+    const content = bytes ? decodeFile(bytes, encoding || undefined) : text;
+    const format = chosenFormat ?? formatOfText(content);
+    setSeenFormat(format);
+    return readFile(content, format);
+  };
+  const plan = async (signal: AbortSignal) => {
+    const pairs = received?.pairs ?? (await read());
+    pairs.forEach(limiter());
+    signal.throwIfAborted();
+    const into = parse(folder);
+    const keys = pairs.map((pair) => pair.key);
+    const cut = typedCut === undefined ? proposedCut(keys, into) : parse(typedCut);
+    setProposed(show(cut));
+    const writes = pairs.map(({ key, value }) => ({ key: importedName(key, into, cut), value }));
     return planWrites(store.value, writes, { replaces, moves: false }, signal);
   };
   const onFile = (picked?: File) => {
     setFile(picked);
-    setFormat(formatOfFile(picked?.name ?? "") ?? format);
+    setFormat(formatOfFile(picked?.name ?? ""));
+    setEncoding("");
   };
+  const encodings = Object.entries(ENCODINGS) as [Encoding, string][];
 
   return (
     <PlanDialog
       title={t("import")}
+      subject={
+        folder ? t("subjectInto", { folder }) : t("subjectIntoStore", { store: store.value.name })
+      }
+      doneText="doneImport"
       plan={plan}
-      inputs={[file, text, format, start, replaces]}
+      typed={[text, folder, typedCut]}
+      choices={[file, encoding, chosenFormat, replaces]}
+      isReady={Boolean(received ?? file ?? text)}
       {...ends}
     >
       {received ? (
-        <p class="notice warn">{t("received", { origin: received.origin })}</p>
+        <Notice tone="warn">{t("received", { origin: received.origin })}</Notice>
       ) : (
         <>
-          <div class="row bottom">
+          <div class="plan-fields">
             <Field
               label={t("file")}
               type="file"
@@ -64,28 +90,47 @@ export function ImportDialog({
             />
             <Select
               label={t("format")}
-              options={FILE_FORMATS.map((it) => [it, t(it)])}
-              value={format}
+              options={IMPORT_FORMATS.map((it) => [it, FORMAT_NAMES[it]])}
+              value={chosenFormat ?? (file ? seenFormat : formatOfText(text))}
               onChange={setFormat}
             />
+            {file && (
+              <Select<Encoding | "">
+                label={t("encoding")}
+                options={[["", t("encodingUnicode")], ...encodings]}
+                value={encoding}
+                onChange={setEncoding}
+              />
+            )}
           </div>
-          <div class="field" hidden={Boolean(file)}>
-            <label for={id}>{t("content")}</label>
-            <textarea
-              id={id}
-              rows={5}
-              spellcheck={false}
-              value={text}
-              onInput={(event) => setText(event.currentTarget.value)}
-            />
-          </div>
+          {!file && (
+            <div class="field">
+              <label for={id}>{t("content")}</label>
+              <textarea
+                id={id}
+                rows={5}
+                spellcheck={false}
+                aria-describedby={`${id}-hint`}
+                value={text}
+                onInput={(event) => setText(event.currentTarget.value)}
+              />
+              <small id={`${id}-hint`}>{t("contentHint")}</small>
+            </div>
+          )}
         </>
       )}
-      <Field
-        label={t("addPrefix")}
-        value={start}
-        onInput={(event) => setStart(event.currentTarget.value)}
-      />
+      <div class="plan-fields">
+        <Field
+          label={t("intoFolder")}
+          value={folder}
+          onInput={(event) => setFolder(event.currentTarget.value)}
+        />
+        <Field
+          label={t("cutPrefix")}
+          value={typedCut ?? proposed}
+          onInput={(event) => setCut(event.currentTarget.value)}
+        />
+      </div>
       <Check label={t("replaceExisting")} checked={replaces} onChange={setReplaces} />
     </PlanDialog>
   );

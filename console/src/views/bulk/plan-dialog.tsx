@@ -1,94 +1,130 @@
 /** A dialog that shows what a change would hit, and makes exactly that change. */
 
+import { Undo2 } from "lucide";
 import type { ComponentChildren } from "preact";
-import { useMemo, useState } from "preact/hooks";
-import { t } from "../../messages";
-import { showShort } from "../../model/bytes";
-import { Refusal } from "../../model/refusal";
-import { type Plan, run } from "../../server/plans";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { type MessageName, t } from "../../messages";
+import type { Plan } from "../../server/plans";
+import { Button } from "../../ui/button";
+import { Field } from "../../ui/controls";
 import { Dialog } from "../../ui/dialog";
-import { useAction, useRead } from "../../ui/hooks";
-import { store } from "../../ui/route";
+import { useRead } from "../../ui/hooks";
+import { Meter, Notice } from "../../ui/layout";
 import { Busy, Problem } from "../../ui/status";
-import { VirtualList } from "../../ui/virtual-list";
+import { Preview } from "./preview";
+import { type Job, useJob } from "./use-job";
+import "./bulk.css";
 
 export interface Ends {
   onClose: () => void;
   onDone: () => void;
 }
 
-/** Without children, the preview comes at once; with them, when the user asks for it. */
-export function PlanDialog(
-  props: Ends & {
-    title: string;
-    plan: (signal: AbortSignal) => Promise<Plan>;
-    /** The preview is discarded when one of these changes. */
-    inputs: unknown[];
-    deletes?: boolean;
-    children?: ComponentChildren;
-  },
-) {
-  const inputs = useMemo(() => ({}), props.inputs);
-  const [asked, setAsked] = useState(props.children ? null : { inputs });
+interface Props<P extends Plan> extends Ends {
+  title: string;
+  subject: string;
+  /** The message at the end, with the number of keys as `count`. */
+  doneText: MessageName;
+  plan: (signal: AbortSignal) => Promise<P>;
+  /** The preview is discarded when one of these changes, and comes when the user asks for it. */
+  typed?: unknown[];
+  /** The preview is made at the start and when one of these changes, if `isReady`. */
+  choices?: unknown[];
+  isReady: boolean;
+  deletes?: boolean;
+  /** What the user types to delete many keys; by default their number. */
+  name?: string;
+  /** What there is to say about a plan, or about the reason why there is none. */
+  remarks?: (plan: P | undefined, error: unknown) => ComponentChildren;
+  children?: ComponentChildren;
+}
+
+/** From this number of keys on, a delete takes more than a click. */
+const MANY_KEYS = 5;
+
+/** Escape closes it, or stops the change while that runs. */
+export function PlanDialog<P extends Plan>(props: Props<P>) {
+  const { typed = [], choices = [], deletes } = props;
+  const inputs = useMemo(() => ({}), [...typed, ...choices]);
+  const [asked, setAsked] = useState<{ inputs: object }>();
+  const ask = () => setAsked({ inputs });
+  useLayoutEffect(() => {
+    if (props.isReady) ask();
+  }, choices);
   const isAsked = asked?.inputs === inputs;
   const { value: plan, error } = useRead(
     async (signal) => (isAsked ? props.plan(signal) : undefined),
     [asked, inputs],
   );
-  const [done, setDone] = useState(0);
-  const action = useAction();
-  const all = plan?.steps.length ?? 0;
+  const job = useJob(props.doneText, props.onDone, ask);
+  const isIdle = job.phase === "idle";
 
-  const confirm = (steps: Plan["steps"]) =>
-    action.run(async (signal) => {
-      let made = 0;
-      const progress = (count: number) => {
-        made = count;
-        setDone(count);
-      };
-      try {
-        progress(0);
-        if (!(await run(store.value, steps, progress, signal)))
-          throw new Refusal("changedMeanwhile", { done: made, all });
-        props.onDone();
-      } catch (error) {
-        setAsked({ inputs });
-        throw error;
-      }
-    });
+  const [answer, setAnswer] = useState("");
+  const doomed = deletes ? (plan?.count ?? 0) : deletionsOf(plan);
+  const needsAnswer = doomed >= MANY_KEYS;
+  const expected = props.name || String(doomed);
+  const isAllowed = Boolean(plan?.steps.length) && (!needsAnswer || answer.trim() === expected);
+
+  const form = useRef<HTMLFormElement>(null);
+  useLayoutEffect(() => {
+    const isLost = !form.current?.querySelector(":focus:enabled");
+    const next = needsAnswer && isIdle && deletes ? ".plan-answer input" : isLost && ".plan-leave";
+    if (next) form.current?.querySelector<HTMLElement>(next)?.focus();
+  }, [plan, job.phase]);
+  const leave = () => {
+    if (job.phase === "running") job.stop();
+    else if (job.phase !== "undoing") props.onClose();
+  };
+  const confirm = () => plan && isAllowed && job.start(plan);
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    if (!plan) setAsked({ inputs });
+    if (!plan) ask();
   };
 
   return (
-    <Dialog title={props.title} onClose={props.onClose}>
-      <form class="stack" onSubmit={submit}>
+    <Dialog title={props.title} subject={props.subject} isWide={!deletes} onClose={leave}>
+      <form ref={form} class="stack" onSubmit={submit}>
         {props.children && (
-          <fieldset class="stack" disabled={action.isRunning}>
+          <fieldset class="stack" disabled={!isIdle}>
             {props.children}
           </fieldset>
         )}
-        <Problem error={error ?? action.error} />
+        <Problem error={job.error} />
+        <Problem error={error} />
+        <Progress job={job} />
         {isAsked && !plan && !error && <Busy text={t("planning")} />}
-        {plan && <Preview plan={plan} deletes={props.deletes} />}
+        {isIdle && props.remarks?.(plan, error)}
+        {isIdle && plan && (
+          <>
+            <p role="status">{summaryOf(plan, deletes)}</p>
+            <Preview lines={plan.lines} />
+          </>
+        )}
+        {isIdle && needsAnswer && (
+          <div class="plan-answer">
+            <Field
+              label={t(props.name ? "typeFolderName" : "typeKeyCount", { expected })}
+              value={answer}
+              onInput={(event) => setAnswer(event.currentTarget.value)}
+              onKeyDown={(event) => event.key === "Enter" && !event.isComposing && confirm()}
+            />
+          </div>
+        )}
         <div class="row end">
-          {action.isRunning && <Busy text={t("progress", { done, all })} />}
-          <button type="button" onClick={props.onClose}>
-            {t("cancel")}
+          <button type="button" class="plan-leave" onClick={leave}>
+            {t(job.phase === "running" ? "stopJob" : job.hasWritten ? "leaveJob" : "cancel")}
           </button>
-          <button type="submit" hidden={Boolean(plan)}>
-            {t("preview")}
-          </button>
+          {job.hasWritten && (isIdle || job.phase === "stopped") && (
+            <Button label={t("undoThis")} icon={Undo2} onClick={job.undo} />
+          )}
+          {!plan && <Button type="submit" label={t("preview")} kind="primary" />}
           {plan && (
-            <button
-              type="button"
-              class={props.deletes ? "danger" : "primary"}
-              disabled={all === 0}
-              onClick={() => confirm(plan.steps)}
-            >
-              {props.title}
-            </button>
+            <Button
+              label={job.phase === "stopped" ? t("continueJob") : props.title}
+              kind={doomed > 0 ? "danger" : "primary"}
+              disabled={!isAllowed || (!isIdle && job.phase !== "stopped")}
+              onClick={confirm}
+            />
           )}
         </div>
       </form>
@@ -96,26 +132,30 @@ export function PlanDialog(
   );
 }
 
-function Preview({ plan: { count, lines }, deletes }: { plan: Plan; deletes?: boolean }) {
-  return (
-    <>
-      <p role="status">
-        {t(deletes ? "willDelete" : "willChange", { count })}{" "}
-        {lines.length < count && t("firstListed", { count: lines.length })}
-      </p>
-      <VirtualList label={t("preview")} items={lines}>
-        {({ key, to, effect }) => {
-          const text = to ? `${showShort(key)} → ${showShort(to)}` : showShort(key);
-          return (
-            <>
-              <span class="name" title={text}>
-                {text}
-              </span>
-              {!deletes && <small class={`tag ${effect}`}>{t(effect)}</small>}
-            </>
-          );
-        }}
-      </VirtualList>
-    </>
-  );
+function Progress({ job: { phase, done, all, hasWritten } }: { job: Job }) {
+  if (phase === "undoing") return <Busy text={t("undoingNow")} />;
+  if (phase === "running") {
+    const text = t("progress", { done, all });
+    return (
+      <>
+        <Busy text={text} />
+        <Meter label={t("progressLabel")} share={done / all} text={text} />
+      </>
+    );
+  }
+  return phase === "stopped" || hasWritten ? (
+    <Notice tone="warn" role="status">
+      {t("stoppedAfter", { done, all })} {t("stoppedChoices")}
+    </Notice>
+  ) : null;
+}
+
+const deletionsOf = (plan?: Plan): number =>
+  plan?.lines.filter((line) => line.effect === "deleted").length ?? 0;
+
+function summaryOf({ count, lines, steps }: Plan, deletes?: boolean): string {
+  if (steps.length === 0) return t("willChangeNothing");
+  if (count === 0) return t("willChangeDirectories");
+  const cut = lines.length < count ? ` ${t("firstListed", { count: lines.length })}` : "";
+  return t(deletes ? "willDelete" : "willChange", { count }) + cut;
 }

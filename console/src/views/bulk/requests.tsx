@@ -5,13 +5,15 @@ import { CopyPlus, Download, FolderInput, Trash2 } from "lucide";
 import { useEffect } from "preact/hooks";
 import { t } from "../../messages";
 import { type Bytes, NO_BYTES } from "../../model/bytes";
-import { spanOf, type Target } from "../../model/spans";
+import { outermost, spanOf, type Target } from "../../model/spans";
 import { mayWrite, rightsIn } from "../../server/session";
+import type { MenuItem } from "../../ui/menu";
 import { store } from "../../ui/route";
 import { DeleteDialog, TransferDialog } from "./change-dialogs";
 import { ExportDialog } from "./export-dialog";
 import { received } from "./handover";
 import { ImportDialog } from "./import-dialog";
+import { RevertDialog } from "./revert-dialog";
 
 type TargetsKind = "export" | "copy" | "move" | "delete";
 
@@ -25,11 +27,11 @@ const request = signal<BulkRequest | null>(null);
 
 /** Opens a dialog, in a view that holds a `BulkDialog`. */
 export function openBulk(asked: BulkRequest): void {
-  request.value = asked;
+  request.value = "targets" in asked ? { ...asked, targets: outermost(asked.targets) } : asked;
 }
 
 /** Returns the menu items for some targets that the user may use. */
-export function bulkItems(targets: Target[], scope?: string) {
+export function bulkItems(targets: Target[], scope?: string): MenuItem[] {
   const { name } = store.value;
   const { writes, writable } = rightsIn(name);
   const mayChange = targets.every((target) => mayWrite(name, spanOf(target)));
@@ -70,12 +72,19 @@ export function BulkDialog({ onDone }: { onDone?: () => void }) {
     case "import":
       return <ImportDialog prefix={asked.prefix} {...ends} />;
     case "revert":
-      return null;
+      return <RevertDialog prefix={asked.prefix} revision={asked.revision} {...ends} />;
     case "export":
-      return <ExportDialog targets={asked.targets} onClose={onClose} />;
+      return <ExportDialog targets={asked.targets} scope={asked.scope} onClose={onClose} />;
     case "delete":
-      return <DeleteDialog targets={asked.targets} {...ends} />;
+      return <DeleteDialog targets={asked.targets} scope={asked.scope} {...ends} />;
     default:
-      return <TransferDialog targets={asked.targets} moves={asked.kind === "move"} {...ends} />;
+      return (
+        <TransferDialog
+          targets={asked.targets}
+          scope={asked.scope}
+          moves={asked.kind === "move"}
+          {...ends}
+        />
+      );
   }
 }

@@ -1,0 +1,79 @@
+/** Moments as people type them: the forms of `etcdctl revert`, and their Chinese equivalents. */
+
+import { Refusal } from "./refusal";
+
+export type Moment = { revision: number } | { ms: number };
+
+const UNITS: [RegExp, number][] = [
+  [/^(s|secs?|seconds?|秒钟?)$/, 1],
+  [/^(m|mins?|minutes?|分钟?)$/, 60],
+  [/^(h|hrs?|hours?|个?小时)$/, 3600],
+  [/^(d|days?|天)$/, 86_400],
+  [/^(w|weeks?|周|个?星期)$/, 604_800],
+];
+const AMOUNT = /(\d+(?:\.\d+)?) ?(\p{L}+) ?/gu;
+const DAY = /^(?:(\d{4})[-/.年](\d\d?)[-/.月](\d\d?)日?|(today|今天)|(yesterday|昨天))(?:t|,? ?)/;
+const TIME =
+  /^(\d\d?):(\d\d?)(?::(\d\d?)(?:[.,](\d+))?)? ?(am|pm)? ?(z|utc|(?:utc)?([+-])(\d\d)(?::?([0-5]\d))?)?$/;
+const HALF_HOUR_MS = 1_800_000;
+
+/** Reads a time, which is local unless it names a zone, or a number, which is a revision. */
+export function parseMoment(typed: string, now: number): Moment {
+  const text = typed.normalize("NFKC").trim().toLowerCase().replace(/\s+/g, " ");
+  const digits = /^(?:revision |rev |修订版本 ?)?(\d{1,15}|\d{1,3}(?:,\d{3}){1,4})$/.exec(
+    text,
+  )?.[1];
+  const revision = Number(digits?.replaceAll(",", ""));
+  if (revision > 0) return { revision };
+  const ms = ago(text, now) ?? absolute(text, now);
+  if (ms === null || ms <= 0) throw new Refusal("badMoment", { text: typed });
+  if (ms > now) throw new Refusal("futureMoment", { text: typed });
+  return { ms };
+}
+
+function ago(text: string, now: number): number | null {
+  if (text === "now" || text === "现在") return now;
+  const amounts = text.replace(/^-| ?(ago|[之以]?前)$/g, "").replace(/^an? /, "1 ");
+  if (!amounts || amounts.replace(AMOUNT, "")) return null;
+  let ms = now;
+  for (const [, count, unit = ""] of amounts.matchAll(AMOUNT)) {
+    const seconds = UNITS.find(([names]) => names.test(unit))?.[1];
+    if (!seconds) return null;
+    ms -= Math.round(Number(count) * seconds * 1000);
+  }
+  return ms;
+}
+
+function absolute(text: string, now: number): number | null {
+  const [start = "", year, month, day, today, yesterday] = DAY.exec(text) ?? [];
+  const time = text.slice(start.length) || (start && "0:00");
+  if (year) return on(Number(year), Number(month) - 1, Number(day), time);
+  const daysAgo = (days: number) => {
+    const date = new Date(now);
+    date.setDate(date.getDate() - days);
+    return on(date.getFullYear(), date.getMonth(), date.getDate(), time);
+  };
+  if (yesterday) return daysAgo(1);
+  // A time of day alone is the last one that has passed.
+  const ms = daysAgo(0);
+  return !today && ms !== null && ms > now ? daysAgo(1) : ms;
+}
+
+function on(year: number, month: number, day: number, time: string): number | null {
+  const [, h, m, s = "0", fraction = "", half, zone, sign, zoneHours = "0", zoneMinutes = "0"] =
+    TIME.exec(time) ?? [];
+  if (!h || Number(h) > (half ? 12 : 23) || Number(m) > 59 || Number(s) > 59) return null;
+  const hour = half ? (Number(h) % 12) + (half === "pm" ? 12 : 0) : Number(h);
+  const millis = Number(fraction.padEnd(3, "0").slice(0, 3));
+  const parts = [year, month, day, hour, Number(m), Number(s), millis] as const;
+  const asUtc = new Date(Date.UTC(...parts));
+  if (asUtc.getUTCMonth() !== month || year < 1970) return null;
+  const offset = (Number(zoneHours) * 60 + Number(zoneMinutes)) * (sign === "-" ? -60_000 : 60_000);
+  if (zone) return asUtc.getTime() - offset;
+  const local = new Date(...parts).getTime();
+  const showsIt = (ms: number) =>
+    ms - new Date(ms).getTimezoneOffset() * 60_000 === asUtc.getTime();
+  if (!showsIt(local) || [1, 2].some((steps) => showsIt(local + steps * HALF_HOUR_MS)))
+    throw new Refusal("ambiguousMoment", { text: time });
+  return local;
+}

@@ -1,0 +1,95 @@
+/** Plans to give the v3 keys below a prefix the values that they had, as `etcdctl revert` does. */
+
+import type { Bytes } from "../model/bytes";
+import { KEYS_MAX, tooMuch } from "../model/limits";
+import type { Moment } from "../model/moments";
+import { Refusal } from "../model/refusal";
+import { below, type Span, within } from "../model/spans";
+import { clockText } from "../ui/time";
+import { summary } from "./browse";
+import { moment } from "./changes";
+import { deletionOf, type Plan, refuseProtected } from "./plans";
+import { rightsIn } from "./session";
+import { endedLeases, isCompacted, listSpan, readKeys, v3 } from "./v3";
+
+/** The revision to go back to. For a time, `MomentResponse` describes the other fields. */
+export interface Chosen {
+  revision: number;
+  unixMs?: number;
+  unknown?: number;
+  disordered?: number;
+}
+
+/** Returns the changes that lead from the present state to that of a moment. */
+export async function planRevert(
+  prefix: Bytes,
+  to: Moment,
+  signal: AbortSignal,
+): Promise<Plan & { chosen: Chosen }> {
+  const chosen = "revision" in to ? to : await choose(to.ms);
+  const [old, { revision: now }] = [chosen.revision, await summary("v3", prefix)];
+  if (old > now) throw new Refusal("futureRevision", { revision: String(now) });
+  const keys: Bytes[] = [];
+  try {
+    for (const span of within(below(prefix), rightsIn("v3").readable)) {
+      for await (const key of changedKeys(span, old, now, signal))
+        if (keys.push(key) > KEYS_MAX) throw tooMuch();
+    }
+    return { ...(await planKeys(keys, old, now, signal)), chosen };
+  } catch (error) {
+    throw isCompacted(error) ? new Refusal("revertCompacted", { revision: String(old) }) : error;
+  }
+}
+
+async function choose(ms: number): Promise<Chosen> {
+  const found = await moment("v3", ms);
+  if (found.revision === 0) {
+    throw found.oldestUnixMs
+      ? new Refusal("momentCompacted", { oldest: clockText(found.oldestUnixMs, true) })
+      : new Refusal("momentUnknown");
+  }
+  if (found.revision === 1) throw new Refusal("momentBeforeAll");
+  return found;
+}
+
+/** Yields the keys that were created, written or deleted between two revisions. */
+async function* changedKeys(span: Span, old: number, now: number, signal: AbortSignal) {
+  const [earlier, later] = [listSpan(span, old, signal), listSpan(span, now, signal)];
+  let [before, after] = [(await earlier.next()).value, (await later.next()).value];
+  for (;;) {
+    const first = before && (!after || before.key < after.key) ? before : after;
+    if (!first) return;
+    const [existed, exists] = [before?.key === first.key, after?.key === first.key];
+    if (!exists || first.revision > old) yield first.key;
+    if (existed) before = (await earlier.next()).value;
+    if (exists) after = (await later.next()).value;
+  }
+}
+
+async function planKeys(keys: Bytes[], old: number, now: number, signal: AbortSignal) {
+  const [earlier, later] = [await readKeys(keys, old, signal), await readKeys(keys, now, signal)];
+  const ended = await endedLeases(
+    earlier.flatMap((pair) => pair ?? []),
+    signal,
+  );
+  const plan: Plan = { lines: [], count: 0, steps: [], isRevert: true };
+  keys.forEach((key, at) => {
+    const [wanted, present] = [earlier[at], later[at]];
+    const line = { key, before: present?.value, after: wanted?.value };
+    const revision = present?.revision ?? 0;
+    if (!wanted) {
+      plan.lines.push({ ...line, effect: "deleted" });
+      plan.steps.push([deletionOf({ key, revision })]);
+      return;
+    }
+    const { value, lease } = wanted;
+    // A client that has written the same value with a new lease has restored the key itself.
+    if (value === present?.value && (lease === present.lease || ended.has(lease))) return;
+    const effect = ended.has(lease) ? "leaseEnded" : present ? "replaced" : "created";
+    plan.lines.push({ ...line, effect });
+    // Without its lease, the key would live forever.
+    if (!ended.has(lease)) plan.steps.push([{ kind: "put", key, value, revision, lease, ttl: 0 }]);
+  });
+  refuseProtected(v3, plan.steps);
+  return { ...plan, count: plan.steps.length };
+}

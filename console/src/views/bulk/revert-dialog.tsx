@@ -1,0 +1,115 @@
+/** Reverts a folder to a moment. */
+
+import { useState } from "preact/hooks";
+import { type MessageName, t } from "../../messages";
+import { type Bytes, toText } from "../../model/bytes";
+import { type Moment, parseMoment } from "../../model/moments";
+import { Refusal } from "../../model/refusal";
+import { quoted } from "../../model/shell";
+import { type Chosen, planRevert } from "../../server/revert";
+import { Button } from "../../ui/button";
+import { Field } from "../../ui/controls";
+import { Dialog } from "../../ui/dialog";
+import { Command, Notice } from "../../ui/layout";
+import { store } from "../../ui/route";
+import { clockText } from "../../ui/time";
+import { type Ends, PlanDialog } from "./plan-dialog";
+import { subjectText } from "./subject";
+
+const PROPOSALS = ["fiveMinutesAgo", "anHourAgo", "aDayAgo"] as const;
+/** The refusals after which only etcdctl helps, with the flags that it needs then. */
+const FOR_ETCDCTL: Partial<Record<MessageName, string>> = {
+  revertCompacted: ' --from "$ETCD_ARCHIVE_URL"',
+  momentCompacted: ' --from "$ETCD_ARCHIVE_URL"',
+  tooMuch: "",
+};
+
+/** With `revision`, the preview for it comes at once. */
+export function RevertDialog({
+  prefix,
+  revision,
+  ...ends
+}: Ends & { prefix: Bytes; revision?: number }) {
+  // The moment stays as it was at the first preview, although "5 minutes ago" moves on.
+  const [typed, setTyped] = useState<{ text: string; moment?: Moment }>({
+    text: revision ? String(revision) : "",
+  });
+  const [picks, setPicks] = useState(0);
+  const subject = subjectText({ targets: [{ key: prefix, isFolder: true }] });
+  if (store.value.name === "v2") {
+    return (
+      <Dialog title={t("revertFolder")} subject={subject} onClose={ends.onClose}>
+        <div class="stack">
+          <Notice>{t("revertNeedsV3")}</Notice>
+          <div class="row end">
+            <Button label={t("close")} onClick={ends.onClose} />
+          </div>
+        </div>
+      </Dialog>
+    );
+  }
+  const plan = async (signal: AbortSignal) => {
+    typed.moment ??= parseMoment(typed.text, Date.now());
+    return planRevert(prefix, typed.moment, signal);
+  };
+  const advice = (error: unknown) => {
+    const flags = error instanceof Refusal ? FOR_ETCDCTL[error.text] : undefined;
+    const command = typed.moment && flags !== undefined && commandOf(prefix, typed.moment, flags);
+    return command && <Command text={command} />;
+  };
+  return (
+    <PlanDialog
+      title={t("revertFolder")}
+      subject={subject}
+      doneText="doneRevert"
+      plan={plan}
+      typed={[typed]}
+      choices={[picks]}
+      isReady={typed.text !== ""}
+      remarks={(plan, error) => (plan ? <Choice {...plan.chosen} /> : advice(error))}
+      {...ends}
+    >
+      <Field
+        label={t("revertTo")}
+        hint={t("revertToHint")}
+        value={typed.text}
+        required
+        onInput={(event) => setTyped({ text: event.currentTarget.value })}
+      />
+      <div class="row">
+        {PROPOSALS.map((name) => (
+          <Button
+            key={name}
+            label={t(name)}
+            onClick={() => {
+              setTyped({ text: t(name) });
+              setPicks(picks + 1);
+            }}
+          />
+        ))}
+      </div>
+    </PlanDialog>
+  );
+}
+
+function Choice({ revision, unixMs, unknown, disordered }: Chosen) {
+  const values = { revision: String(revision), time: unixMs ? clockText(unixMs) : "" };
+  return (
+    <Notice tone={unknown || disordered ? "warn" : "info"}>
+      <p>{t(unixMs ? "backToTime" : "backToRevision", values)}</p>
+      {unknown ? <p>{t("revisionsWithoutTime", { count: unknown })}</p> : null}
+      {disordered ? <p>{t("revisionsDisordered", { count: disordered })}</p> : null}
+    </Notice>
+  );
+}
+
+/** Returns nothing for a prefix that cannot be typed into a shell. */
+function commandOf(prefix: Bytes, moment: Moment, flags: string): string | null {
+  const text = toText(prefix);
+  if (text === null || /\p{Cc}/u.test(text)) return null;
+  const to =
+    "revision" in moment
+      ? `--to-revision ${moment.revision}`
+      : `--to-time ${new Date(moment.ms).toISOString()}`;
+  return `etcdctl revert${flags} ${to} --prefix ${text.startsWith("-") ? "-- " : ""}${quoted(text)}`;
+}

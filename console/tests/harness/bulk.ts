@@ -1,0 +1,27 @@
+/** The ways into and out of the dialogs for many keys. */
+
+import { expect } from "@playwright/test";
+import type { MessageName } from "../../src/messages";
+import type { Ui } from "./ui";
+
+/** Chooses an action for the key or folder that is shown. */
+export const choose = (ui: Ui, name: MessageName): Promise<void> => ui.click(name, ui.details);
+
+/** Chooses an action for what is ticked. */
+export const chooseForSelection = (ui: Ui, name: MessageName): Promise<void> =>
+  ui.click(name, ui.page.getByRole("region", { name: ui.t("keys"), exact: true }));
+
+/** Selects a row of the tree. */
+export const tick = (ui: Ui, name: string): Promise<void> =>
+  ui.row(name).locator(".box").dispatchEvent("click");
+
+/** Gives a file to the dialog Import. */
+export const pickFile = (ui: Ui, name: string, buffer: Buffer): Promise<void> =>
+  ui.field("file", ui.dialog).setInputFiles({ name, mimeType: "text/plain", buffer });
+
+/** Presses Undo in the newest message, and waits until that has gone. */
+export async function undo(ui: Ui): Promise<void> {
+  const button = await ui.button("undoThis", ui.toasts).last().elementHandle();
+  await button?.click();
+  await expect.poll(() => button?.evaluate((it) => it.isConnected)).toBe(false);
+}

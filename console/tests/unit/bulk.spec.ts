@@ -1,0 +1,77 @@
+/** The names that keys get in a move or an import, and the moments of a revert. */
+
+import { expect, test } from "@playwright/test";
+import type { Bytes } from "../../src/model/bytes";
+import { parseMoment } from "../../src/model/moments";
+import { importedName, proposedCut, renamer } from "../../src/model/places";
+
+test("a move cuts no name apart", () => {
+  const cases: [string, boolean, string, boolean, string, string][] = [
+    ["/a/k", false, "/b", false, "/a/k", "/b"],
+    ["/a/k", false, "/b/", false, "/a/k", "/b/k"],
+    ["/a/d/", true, "/b", false, "/a/d/k", "/b/k"],
+    ["/a/d/", true, "/b", true, "/a/d/k", "/b/d/k"],
+    ["/a/test", true, "/b", false, "/a/testing", "/b/testing"],
+    ["te", true, "b/", false, "test", "b/test"],
+  ];
+  for (const [target, isFolder, to, nests, key, expected] of cases) {
+    const rename = renamer([{ key: target as Bytes, isFolder }], to as Bytes, nests);
+    expect(rename(key as Bytes)).toBe(expected);
+  }
+});
+
+test("an import doubles no path", () => {
+  const cases: [string[], string, string[]][] = [
+    [["/f/", "/f//a", "/f/f/b"], "/f/", ["/f/", "/f//a", "/f/f/b"]],
+    [["/f/a", "/f/b/c"], "/f", ["/f/a", "/f/b/c"]],
+    [["/f/test", "/f/testing"], "/f/test", ["/f/test", "/f/testing"]],
+    [["/f/a", "/f/b/c"], "/g", ["/g/a", "/g/b/c"]],
+    [["/f/a", "b"], "", ["/f/a", "b"]],
+    [["/f/a", "b"], "/", ["/f/a", "/b"]],
+    [["f/a"], "/f/", ["/f/a"]],
+    [["db/port"], "/f/", ["/f/db/port"]],
+    [["port"], "db.", ["db.port"]],
+  ];
+  for (const [keys, folder, expected] of cases as [Bytes[], Bytes, string[]][]) {
+    const cut = proposedCut(keys, folder);
+    expect(keys.map((key) => importedName(key, folder, cut))).toEqual(expected);
+  }
+});
+
+test("moments are read as people type them", () => {
+  const zone = process.env.TZ;
+  process.env.TZ = "Europe/Berlin";
+  try {
+    const read = (text: string) => parseMoment(text, Date.parse("2026-12-24T18:00Z"));
+    const times = {
+      "2026-12-24T17:50Z": [
+        "10 minutes ago",
+        "10m",
+        " 10 分钟前",
+        "600 s",
+        "18:50",
+        "6:50 PM",
+        "today 18:50",
+        "2026/12/24 18：50",
+        "2026-12-24T19:50:00+02:00",
+      ],
+      "2026-12-24T16:30Z": ["1h30m", "1.5 hours ago", "2026-12-24 16:30 UTC"],
+      "2026-12-23T18:30Z": ["19:30", "yesterday 19:30", "昨天19:30", "2026年12月23日 19:30:00"],
+      "2026-12-23T18:00Z": ["a day ago", "1d"],
+      "2026-06-30T22:00Z": ["2026-07-01"],
+    };
+    for (const [time, texts] of Object.entries(times))
+      for (const text of texts) expect(read(text), text).toEqual({ ms: Date.parse(time) });
+    expect(["1234", "revision 1,234"].map(read)).toEqual([{ revision: 1234 }, { revision: 1234 }]);
+    const refused = {
+      badMoment: ["", "0", "ago", "2 months ago", "01/02/2026", "2026-02-30", "25:00"],
+      futureMoment: ["today 23:00"],
+      ambiguousMoment: ["2026-10-25 02:30", "2026-03-29 02:30"],
+    };
+    for (const [reason, texts] of Object.entries(refused))
+      for (const text of texts) expect(() => read(text), text).toThrow(reason);
+  } finally {
+    if (zone === undefined) delete process.env.TZ;
+    else process.env.TZ = zone;
+  }
+});
