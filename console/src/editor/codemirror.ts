@@ -3,13 +3,13 @@
  * shadow root, because there CodeMirror needs no `<style>` element, which the page's policy forbids.
  */
 
-import { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
+import { defaultKeymap, history, historyKeymap, insertNewline } from "@codemirror/commands";
 import { json } from "@codemirror/lang-json";
 import { yaml } from "@codemirror/lang-yaml";
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from "@codemirror/language";
 import { MergeView } from "@codemirror/merge";
 import { searchKeymap } from "@codemirror/search";
-import { EditorState, type Extension, Transaction } from "@codemirror/state";
+import { Compartment, EditorState, type Extension, Transaction } from "@codemirror/state";
 import {
   EditorView,
   highlightSpecialChars,
@@ -18,13 +18,19 @@ import {
   lineNumbers,
 } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
+import { t } from "../messages";
+import { sharedEnds } from "../model/differences";
 import type { TextFormat } from "../model/formats";
 import styles from "./editor.css?inline";
+import { exactText, keepLineEnds, setLineEnds } from "./exact-text";
+import { foldField, folding, hasFolds } from "./folding";
 
 export interface Side {
   label: string;
   text: string;
   format: TextFormat;
+  /** The name of a field of YAML or JSON whose content is folded at first. */
+  foldedField?: string;
   /** Without this, the text is read-only. */
   onChange?: (text: string) => void;
 }
@@ -32,6 +38,7 @@ export interface Side {
 export interface Mounted {
   /** Replaces the text, or that of the right side. */
   show(text: string): void;
+  focus(): void;
   destroy(): void;
 }
 
@@ -42,57 +49,71 @@ const colors = HighlightStyle.define([
   { tag: tags.comment, color: "var(--muted)" },
 ]);
 
+const undoHistory = new Compartment();
+
 const sheet = new CSSStyleSheet();
 sheet.replaceSync(styles);
 
 /** Shows one text, or its differences from a text on its left. */
-export function mount(host: HTMLElement, side: Side, left?: Side, takeLabel = ""): Mounted {
+export function mount(host: HTMLElement, side: Side, left?: Side): Mounted {
   const root = host.shadowRoot ?? host.attachShadow({ mode: "open" });
   if (!root.adoptedStyleSheets.includes(sheet)) root.adoptedStyleSheets.push(sheet);
   const whole = left
     ? new MergeView({
-        a: { doc: stateOf(left).doc, extensions: extensionsOf(left) },
-        b: { doc: stateOf(side).doc, extensions: extensionsOf(side) },
+        a: { doc: left.text, extensions: extensionsOf(left) },
+        b: { doc: side.text, extensions: extensionsOf(side) },
         root,
         parent: root,
         diffConfig: { scanLimit: 5000, timeout: 250 },
         collapseUnchanged: side.onChange ? undefined : { margin: 6, minSize: 20 },
         revertControls: side.onChange && "a-to-b",
-        renderRevertControl: () => takeButton(takeLabel),
+        renderRevertControl: () => takeButton(t("takeTheirs")),
       })
-    : new EditorView({ state: stateOf(side), root, parent: root });
+    : new EditorView({ doc: side.text, extensions: extensionsOf(side), root, parent: root });
   const view = whole instanceof MergeView ? whole.b : whole;
+  if (side.foldedField) foldField(view, side.foldedField);
   return {
     show(text) {
-      if (text !== view.state.sliceDoc()) {
-        view.dispatch({
-          changes: { from: 0, to: view.state.doc.length, insert: text },
-          // Undoing somebody else's change would overwrite it without a conflict.
-          annotations: [Transaction.remote.of(true), Transaction.addToHistory.of(false)],
-        });
-      }
+      if (text === exactText(view.state)) return;
+      const wasFolded = hasFolds(view.state);
+      replaceText(view, text);
+      if (side.foldedField && wasFolded) foldField(view, side.foldedField);
     },
+    focus: () => view.focus(),
     destroy: () => whole.destroy(),
   };
 }
 
-const stateOf = (side: Side) =>
-  EditorState.create({ doc: side.text, extensions: extensionsOf(side) });
+/** Changes only the part that differs, so that the cursor and the scrolling stay. */
+function replaceText(view: EditorView, text: string): void {
+  const [old, now] = [view.state.doc, view.state.toText(text)];
+  const [start, end] = sharedEnds(old.toString(), now.toString());
+  view.dispatch({
+    changes: { from: start, to: old.length - end, insert: now.slice(start, now.length - end) },
+    // Undoing somebody else's change would overwrite it without a conflict.
+    effects: [setLineEnds(text), undoHistory.reconfigure([])],
+    annotations: Transaction.remote.of(true),
+  });
+  view.dispatch({ effects: undoHistory.reconfigure(history()) });
+}
 
-function extensionsOf({ label, format, onChange }: Side): Extension {
+function extensionsOf({ label, text, format, onChange }: Side): Extension {
+  const language = format === "json" ? json() : format === "yaml" ? yaml() : null;
   return [
-    // By default, CodeMirror would turn every carriage return into a line feed.
-    EditorState.lineSeparator.of("\n"),
+    keepLineEnds(text),
     EditorState.readOnly.of(!onChange),
     EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" }),
     EditorView.updateListener.of(({ docChanged, transactions, state }) => {
       const isShown = transactions.some((it) => it.annotation(Transaction.remote));
-      if (docChanged && !isShown) onChange?.(state.sliceDoc());
+      if (docChanged && !isShown) onChange?.(exactText(state));
     }),
     format === "hex" ? [] : [EditorView.lineWrapping, highlightTrailingWhitespace()],
-    format === "json" ? json() : format === "yaml" ? yaml() : [],
     lineNumbers(),
-    history(),
+    // By default, Enter also adds and removes blanks, which in plain text may have a meaning.
+    language
+      ? [language, folding()]
+      : keymap.of([{ key: "Enter", run: insertNewline, shift: insertNewline }]),
+    undoHistory.of(history()),
     highlightSpecialChars(),
     bracketMatching(),
     syntaxHighlighting(colors),

@@ -1,13 +1,22 @@
 /** Puts CodeMirror into the page. */
 
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { t } from "../messages";
+import { unusualEnds } from "../model/line-ends";
 import { useLoad } from "../ui/hooks";
 import { Await } from "../ui/status";
 import type { Mounted, Side } from "./codemirror";
 
 /** One text; or with `left`, the differences between two. */
-export function Editor({ left, ...side }: Side & { left?: Pick<Side, "label" | "text"> }) {
+export function Editor({
+  left,
+  takesFocus,
+  ...side
+}: Side & {
+  left?: Pick<Side, "label" | "text">;
+  /** Asked after each rendering in which the editor is ready. */
+  takesFocus?: () => boolean;
+}) {
+  const hadFocus = useRef(false);
   const library = useLoad(() => import("./codemirror"), []);
   const host = useRef<HTMLDivElement>(null);
   const mounted = useRef<Mounted | null>(null);
@@ -23,12 +32,18 @@ export function Editor({ left, ...side }: Side & { left?: Pick<Side, "label" | "
       host.current,
       right,
       left && { ...left, format: side.format },
-      t("takeTheirs"),
     );
     mounted.current = editor;
-    return () => editor.destroy();
+    if (hadFocus.current) editor.focus();
+    return () => {
+      hadFocus.current = document.activeElement === host.current;
+      editor.destroy();
+    };
   }, [library.value, side.format, side.label, !side.onChange, left?.text]);
   useLayoutEffect(() => mounted.current?.show(side.text), [side.text]);
+  useLayoutEffect(() => {
+    if (mounted.current && takesFocus?.()) mounted.current.focus();
+  });
   return (
     <>
       <Await loaded={library} busy="loadingEditor">
@@ -36,8 +51,9 @@ export function Editor({ left, ...side }: Side & { left?: Pick<Side, "label" | "
       </Await>
       {left && (
         <div class="sides" aria-hidden="true">
-          <span>{left.label}</span>
-          <span>{side.label}</span>
+          {[left, side].map(({ label, text }) => (
+            <span key={label}>{[label, unusualEnds(text)].filter(Boolean).join(" · ")}</span>
+          ))}
         </div>
       )}
       <div class="editor" ref={host} />

@@ -2,10 +2,11 @@
 
 import { CircleUser, LogIn, LogOut, Menu as MenuIcon, Search, Settings2 } from "lucide";
 import { t } from "../messages";
-import { rightsIn, session, signOut } from "../server/session";
+import { rightsIn, session } from "../server/session";
 import { Button } from "../ui/button";
 import { Menu } from "../ui/menu";
 import { hasTwoStores, linkTo, store, view } from "../ui/route";
+import { signOutWithDrafts } from "../views/keys/drafts";
 import { Health } from "./health";
 import { preferenceItems } from "./preference-items";
 import { overlay } from "./shortcuts";
@@ -66,7 +67,7 @@ export function Header({ onSignIn }: { onSignIn: () => void }) {
             label={name}
             icon={CircleUser}
             kind="quiet"
-            items={[{ label: t("signOut"), icon: LogOut, onSelect: signOut }]}
+            items={[{ label: t("signOut"), icon: LogOut, onSelect: signOutWithDrafts }]}
           />
         ) : (
           isAuthOn && <Button label={t("signIn")} icon={LogIn} onClick={onSignIn} />

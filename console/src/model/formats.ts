@@ -1,7 +1,7 @@
 /** The ways to show a value. Each one gives back the same bytes for an unchanged text. */
 
 import { type Bytes, fromText, hex, toBase64, toText } from "./bytes";
-import { checkJson, compact, indent, isJson } from "./json";
+import { checkJson, indent, isJson, spaceLike } from "./json";
 import { Refusal } from "./refusal";
 
 export type TextFormat = "text" | "json" | "yaml" | "hex";
@@ -35,13 +35,13 @@ export function formatsOf(key: Bytes, value: Bytes): [Format, ...Format[]] {
   if (imageType(value)) best.push("image");
   if (text === null || text.includes("\0")) best.push("hex");
   else if (isObject) best.push("json");
-  else if (/\.ya?ml$/.test(key) || text.startsWith("---\n")) best.push("yaml");
+  else if (/\.ya?ml$/.test(key) || /^---\r?\n/.test(text)) best.push("yaml");
   const others: Format[] = text === null ? [] : ["text", "json", "yaml", "hex"];
   return [...new Set([...best, ...others])] as [Format, ...Format[]];
 }
 
-/** JSON on one line is edited with indentation, and stored on one line again. */
-const isOneLineJson = (text: string): boolean => !text.trim().includes("\n") && isJson(text);
+/** JSON on one line is edited with indentation, and stored on one line with its blanks again. */
+const isOneLineJson = (text: string): boolean => !/[\r\n]/.test(text.trim()) && isJson(text);
 
 export function toEditor(value: Bytes, format: TextFormat): string {
   if (format === "hex") {
@@ -58,9 +58,7 @@ export function fromEditor(text: string, format: TextFormat, original: Bytes): B
   if (format === "hex") return fromHex(text);
   const before = toText(original) ?? "";
   if (format !== "json" || !isOneLineJson(before) || !isJson(text)) return fromText(text);
-  if (compact(text) === compact(before)) return original;
-  const lead = before.slice(0, before.length - before.trimStart().length);
-  return fromText(lead + compact(text) + before.slice(before.trimEnd().length));
+  return fromText(spaceLike(before, text));
 }
 
 /** Throws a refusal if a text is not what its format promises. */

@@ -1,5 +1,6 @@
 /** Reads and formats JSON by its tokens, because `JSON.parse` would round large numbers. */
 
+import { differences } from "./differences";
 import { Refusal } from "./refusal";
 
 /** Deeper levels are indented no further, or the text could grow with the square of its length. */
@@ -70,6 +71,53 @@ export function fieldsOf(text: string): [string, string][] | null {
 }
 
 export const compact = (json: string): string => tokens(json).join("");
+
+/**
+ * Writes `edited` with the blanks of `original`. Tokens that were neighbours there keep the blanks
+ * between them; others get those that the original has first in such a place.
+ */
+export function spaceLike(original: string, edited: string): string {
+  const [old, now] = [tokens(original), tokens(edited)];
+  const kindOf = (token = "") => (/^[{}[\],:]/.test(token) ? token : "value");
+  const placeOf = (all: string[], at: number) => {
+    const [before, after] = [kindOf(all[at - 1]), kindOf(all[at])];
+    return before === "," || before === ":" ? before : `${before} ${after}`;
+  };
+  const usual = new Map<string, string>();
+  let end = 0;
+  const blanks = old.map((token, at) => {
+    const blank = original.slice(end, original.indexOf(token, end));
+    end += blank.length + token.length;
+    if (at > 0 && !usual.has(placeOf(old, at))) usual.set(placeOf(old, at), blank);
+    return blank;
+  });
+  if (!usual.has(",")) usual.set(",", usual.get(":") ?? "");
+
+  // For each new token, the position of the old one whose place it has; -1 for none.
+  const origins: number[] = [];
+  let next = 0;
+  const keepUntil = (until: number) => {
+    while (next < until) origins.push(next++);
+  };
+  const hasSameShape =
+    old.length === now.length && old.every((it, at) => kindOf(it) === kindOf(now[at]));
+  for (const { from, until, parts } of hasSameShape ? [] : differences(old, now)) {
+    if (parts.length === until - from) continue;
+    keepUntil(from);
+    for (const _ of parts) origins.push(-1);
+    next = until;
+  }
+  keepUntil(old.length);
+
+  const spaced = now.map((token, at) => {
+    if (at === 0) return blanks[0] + token;
+    const origin = origins[at] ?? -1;
+    const isKept =
+      origin > 0 && origins[at - 1] === origin - 1 && placeOf(old, origin) === placeOf(now, at);
+    return ((isKept ? blanks[origin] : usual.get(placeOf(now, at))) ?? "") + token;
+  });
+  return spaced.join("") + original.slice(end);
+}
 
 export function indent(json: string): string {
   let depth = 0;

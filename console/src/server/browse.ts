@@ -2,6 +2,7 @@
 
 import { type Bytes, fromBase64, NO_BYTES, toBase64 } from "../model/bytes";
 import type { Target } from "../model/spans";
+import { type Author, type AuthorJson, authorOf } from "./changes";
 import { call } from "./http";
 import type { StoreName } from "./session";
 
@@ -24,7 +25,12 @@ export interface Totals {
 /** A line of a page. Its value is empty unless the query has asked for values. */
 export interface Entry extends Item, Totals {
   isPartial: boolean;
+  /** The match in the value; or else, with details, the value's first bytes. */
   excerpt: Bytes;
+  /** Of the last change. Only with details, which also give a v3 key the `ttl` of its lease. */
+  author: Author;
+  /** When `ttl` ends, on the clock of `performance.now()`. */
+  endsAt: number;
 }
 
 export interface Page {
@@ -40,6 +46,7 @@ export interface Query {
   ignores_case?: boolean;
   searches_values?: boolean;
   with_values?: boolean;
+  with_details?: boolean;
   limit?: number;
 }
 
@@ -52,15 +59,21 @@ export interface PastChange {
 type Texts<Names extends string> = Partial<Record<Names, string>>;
 type EntryJson = Texts<
   "key" | "keys" | "bytes" | "mod_revision" | "lease" | "ttl" | "value" | "excerpt"
-> & {
-  is_folder?: boolean;
-  is_partial?: boolean;
-};
+> &
+  AuthorJson & {
+    is_folder?: boolean;
+    is_partial?: boolean;
+  };
 
 export const PAGE_ENTRIES = 200;
 
-export function children(store: StoreName, prefix: Bytes, from: Bytes): Promise<Page> {
-  return page("etch/children", { ...place(store, prefix, from), limit: PAGE_ENTRIES });
+export function children(
+  store: StoreName,
+  prefix: Bytes,
+  from: Bytes,
+  options: Pick<Query, "with_details" | "limit"> = {},
+): Promise<Page> {
+  return page("etch/children", { ...place(store, prefix, from), limit: PAGE_ENTRIES, ...options });
 }
 
 export function find(store: StoreName, prefix: Bytes, from: Bytes, query: Query): Promise<Page> {
@@ -126,6 +139,8 @@ async function page(method: string, request: object): Promise<Page> {
     bytes: Number(json.bytes ?? 0),
     isPartial: json.is_partial ?? false,
     excerpt: fromBase64(json.excerpt),
+    author: authorOf(json),
+    endsAt: performance.now() + 1000 * Number(json.ttl ?? 0),
   });
   return {
     entries: (found.entries ?? []).map(entry),

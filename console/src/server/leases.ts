@@ -52,6 +52,10 @@ export async function leaseEnd(id: string): Promise<number> {
   return leaseOf(id, "0", found.TTL).endsAt;
 }
 
+/** Returns the ID of a new lease. */
+export const grant = async (seconds: number): Promise<string> =>
+  (await call<{ ID: string }>("lease/grant", { TTL: seconds })).ID;
+
 export const revoke = (id: string): Promise<unknown> => call("lease/revoke", { ID: id });
 
 export async function locks(prefix: Bytes): Promise<{ locks: Lock[]; isCut: boolean }> {

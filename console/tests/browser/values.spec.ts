@@ -53,6 +53,155 @@ test("editing keeps the lease, the bytes and trailing blanks", async ({ ui, clus
   expect(await ui.download("download")).toEqual(Buffer.from([0x0f, 0xff, 0, 1]));
 });
 
+test("an edit changes only what was typed", async ({ ui, cluster, home }) => {
+  const { keyboard } = ui.page;
+  const press = async (...keys: string[]) => {
+    for (const key of keys) await keyboard.press(key);
+  };
+  const paste = (text: string) =>
+    ui.editor().evaluate((editor, text) => {
+      const clipboardData = new DataTransfer();
+      clipboardData.setData("text/plain", text);
+      editor.dispatchEvent(new ClipboardEvent("paste", { clipboardData }));
+    }, text);
+  const cases: [string, () => Promise<unknown>, string][] = [
+    ["a=1\r\nb=2\r\n", () => press("End", "0", "Enter", "c"), "a=10\r\nc\r\nb=2\r\n"],
+    ["a\r\nb", () => paste("1\n2\r\n"), "1\r\n2\r\na\r\nb"],
+    ["a\rb\r", () => press("End", "Enter", "c"), "a\rc\rb\r"],
+    [
+      " a\n b\r\nc\rd\n",
+      () => press("End", "Enter", "ArrowDown", "End", "Delete", "Control+z", "x"),
+      " a\n\n bx\r\nc\rd\n",
+    ],
+    [
+      '{"a": 1,  "b" : [1, 2]}',
+      () => press("ArrowDown", "End", "ArrowLeft", "0"),
+      '{"a": 10,  "b" : [1, 2]}',
+    ],
+  ];
+  await cluster.put(Object.fromEntries(cases.map(([value], at) => [home + at, value])));
+  await ui.open(cluster, `keys?prefix=${home}`);
+  for (const [at, [, edit, expected]] of cases.entries()) {
+    await ui.row(String(at)).click();
+    await expect(ui.details.getByRole("heading")).toHaveText(home + at);
+    await ui.editor().press("Control+Home");
+    await edit();
+    await ui.save();
+    expect.soft(String((await cluster.pair(home + at))?.value)).toBe(expected);
+  }
+});
+
+test("after New key, typing goes into the editor", async ({ ui, cluster, home }) => {
+  await ui.open(cluster, `keys?prefix=${home}`);
+  await ui.click("newKey");
+  await expect(ui.field("key", ui.dialog)).toBeFocused();
+  await ui.page.keyboard.press("End");
+  await ui.page.keyboard.type("port\n");
+  await expect(ui.editor()).toBeFocused();
+  await ui.page.keyboard.type("5432");
+  await ui.save();
+  expect(await cluster.content(home)).toEqual({ port: "5432" });
+});
+
+test("an unsaved edit is marked, survives a reload, and ends with the login", async ({
+  ui,
+  cluster,
+  home,
+}) => {
+  ui.page.on("dialog", (dialog) => dialog.accept());
+  await cluster.put({ [`${home}k`]: "a" });
+  await ui.open(cluster, `keys?prefix=${home}&key=${home}k`);
+  await ui.type("b");
+  await ui.page.reload();
+  await expect(ui.editor()).toHaveText("ab");
+  const marks = ui.page.getByRole("img", { name: ui.t("unsavedEdit") });
+  await expect(ui.row("k").locator(marks)).toBeVisible();
+  await expect(ui.details.locator(marks)).toBeVisible();
+  await ui.save();
+  await expect(marks).toHaveCount(0);
+
+  await ui.type("secret");
+  await ui.page.getByRole("button", { name: "root" }).click();
+  await ui.page.getByRole("menuitem", { name: ui.t("signOut") }).click();
+  await ui.signIn("root");
+  await expect(ui.editor()).toHaveText("ab");
+  expect(await ui.page.evaluate(() => JSON.stringify(sessionStorage))).not.toContain("secret");
+  expect(await cluster.content(home)).toEqual({ k: "ab" });
+});
+
+test("edits of adjacent lines are merged, with their line ends", async ({ ui, cluster, home }) => {
+  await cluster.put({ [`${home}k`]: "a=1\r\nb=2\r\n" });
+  await ui.open(cluster, `keys?key=${home}k`);
+  await ui.type("my ", "Home");
+  await cluster.put({ [`${home}k`]: "a=1\r\nb=3\r\n" });
+  await ui.sees("changedWhileEditing");
+  await expect(ui.editor()).toHaveText("my a=1b=2");
+  await ui.click("mergeTheirs");
+  await ui.sees("conflictMerged");
+  await ui.save();
+  expect(await cluster.content(home)).toEqual({ k: "my a=1\r\nb=3\r\n" });
+});
+
+test("a key gets a new lease, an existing one or none, and each can be undone", async ({
+  ui,
+  cluster,
+  home,
+}) => {
+  const leaseOfKey = async () => (await cluster.pair(`${home}k`))?.lease;
+  await ui.open(cluster, `keys?prefix=${home}&new=1`);
+  await ui.field("key", ui.dialog).fill(`${home}k`);
+  await ui.field("keyExpires").selectOption("ttl");
+  await ui.field("ttlSeconds").fill("3000");
+  await ui.audit();
+  await ui.confirm("create");
+  await ui.type("v");
+  await ui.save();
+  const first = await leaseOfKey();
+  expect(await cluster.call("lease/timetolive", { ID: first })).toMatchObject({
+    grantedTTL: "3000",
+  });
+  await expect(ui.details.getByRole("timer")).toHaveText(/^(4\d|50):\d\d$/);
+  await expect(ui.details.locator(".facts")).toContainText(/\d\d:\d\d:\d\d.*root/);
+
+  const other = await cluster.grantLease(600);
+  await ui.type(" typed");
+  await ui.click("setExpiry");
+  await ui.field("keyExpires").selectOption("lease");
+  await ui.field("leaseIdField").fill("no ID");
+  await ui.click("applyExpiry");
+  await ui.sees("badLeaseId");
+  await ui.field("leaseIdField").fill(BigInt(other).toString(16));
+  await ui.confirm("applyExpiry");
+  await expect(ui.details.getByRole("link", { name: BigInt(other).toString(16) })).toBeVisible();
+  await ui.save();
+  expect(await cluster.pair(`${home}k`)).toMatchObject({
+    lease: other,
+    value: Buffer.from("v typed"),
+  });
+
+  await ui.click("setExpiry");
+  await ui.field("keyExpires").selectOption("never");
+  await ui.confirm("applyExpiry");
+  expect(await leaseOfKey()).toBeUndefined();
+  await ui.button("undoThis", ui.toasts).last().click();
+  await expect.poll(leaseOfKey).toBe(other);
+});
+
+test("a key, its value and the commands for it are copied", async ({ ui, cluster, home }) => {
+  await cluster.put({ [`${home}it's`]: "-$(a)\r\n" });
+  await ui.page.context().grantPermissions(["clipboard-read"]);
+  await ui.open(cluster, `keys?key=${home}it's`);
+  const copied = () => ui.page.evaluate(() => navigator.clipboard.readText());
+  await ui.click("copyKeyName");
+  expect(await copied()).toBe(`${home}it's`);
+  await ui.choose("copyValue");
+  expect(await copied()).toBe("-$(a)\r\n");
+  await ui.choose("copyGetCommand");
+  expect(await copied()).toBe(`etcdctl get '${home}it'\\''s'`);
+  await ui.choose("copyPutCommand");
+  expect(await copied()).toBe(`etcdctl put -- '${home}it'\\''s' $'-$(a)\\x0d\\n'`);
+});
+
 test("typing goes on after a save, before the key has been loaded again", async ({
   ui,
   cluster,
@@ -78,16 +227,15 @@ test("undo does not take back somebody else's change, and a deleted key looks de
   await ui.type("mine");
   await ui.save();
   await cluster.put({ [`${home}k`]: "theirs" });
-  await ui.click("refresh");
   await expect(ui.editor()).toHaveText("theirs");
   for (const key of ["Control+z", "Control+z"]) await ui.editor().press(key);
   await expect(ui.editor()).toHaveText("theirs");
-  await ui.click("delete");
+  await ui.choose("delete");
   await ui.confirm("delete");
   await ui.sees("absent");
 });
 
-test("editing a v2 key keeps its time to live", async ({ ui, cluster, home }) => {
+test("a v2 key keeps its time to live, or gets another one", async ({ ui, cluster, home }) => {
   await cluster.v2("PUT", `keys${home}k`, { value: "a+b &", ttl: 3000 });
   await ui.open(cluster, `keys?store=v2&key=${home}k`);
   await expect(ui.page.getByRole("timer")).toHaveText(/^(4\d|50):\d\d$/);
@@ -98,6 +246,18 @@ test("editing a v2 key keeps its time to live", async ({ ui, cluster, home }) =>
     `keys${home}k`,
   );
   expect([node.value, node.ttl > 2400]).toEqual(["a+b & ", true]);
+
+  const ttl = async () =>
+    (await cluster.v2<{ node: { ttl?: number } }>("GET", `keys${home}k`)).node.ttl;
+  await ui.click("setExpiry");
+  await ui.field("ttlSeconds").fill("9000");
+  await ui.confirm("applyExpiry");
+  expect(await ttl()).toBeGreaterThan(8000);
+  await expect(ui.page.getByRole("timer")).toHaveText(/^2:\d\d:\d\d$/);
+  await ui.click("setExpiry");
+  await ui.field("keyExpires").selectOption("never");
+  await ui.confirm("applyExpiry");
+  expect(await ttl()).toBeUndefined();
 });
 
 test("images are shown, and a script in one does not run", async ({ ui, cluster, home }) => {
@@ -144,7 +304,7 @@ test("Kubernetes objects are readable in each encoding, and protected", async ({
     below(folder, {
       protobuf: configMap("new"),
       cbor: CBOR,
-      json: '{"kind":"Gadget"}',
+      json: '{"kind":"Gadget","metadata":{"managedFields":[{"manager":"kubectl"}],"name":"g"}}',
       secret: "k8s:enc:aescbc:v1:key1:abc",
     }),
   );
@@ -157,24 +317,33 @@ test("Kubernetes objects are readable in each encoding, and protected", async ({
     await ui.row(name).click();
     await expect(ui.editor()).toContainText(text);
   }
+  await ui.row("json").click();
+  for (const format of ["json", "kubernetes"]) {
+    await ui.field("format").selectOption(format);
+    await expect(ui.editor()).toContainText(format === "json" ? '"name": "g"' : "name: g");
+    await expect(ui.editor()).not.toContainText("kubectl");
+    await ui.editor().getByRole("button").click();
+    await expect(ui.editor()).toContainText("kubectl");
+  }
+  await ui.row("protobuf").click();
   await ui.link("history").click();
   await expect(ui.editor("before")).toContainText("mode: old");
   await ui.row("secret").click();
   await ui.sees("encrypted", { provider: "aescbc:key1" });
-  await expect(ui.button("save").or(ui.button("delete"))).toHaveCount(0);
+  await expect(ui.button("save").or(ui.button("setExpiry"))).toHaveCount(0);
 
-  await ui.click("copy");
+  await ui.choose("duplicate");
   await ui.field("destination").fill(`${folder}copy`);
   await ui.click("preview");
   await ui.sees("kubernetesProtected");
   await ui.click("cancel");
   await ui.go("keys?folder=/");
-  await ui.click("delete");
+  await ui.choose("delete");
   await ui.sees("kubernetesProtected");
   await ui.click("cancel");
   await ui.go(`keys?key=${folder}secret`);
   await ui.field("allowKubernetes").check();
-  await ui.click("delete");
+  await ui.choose("delete");
   await ui.confirm("delete");
   expect(Object.keys(await cluster.content(folder))).toEqual(["cbor", "json", "protobuf"]);
 });
@@ -213,7 +382,7 @@ for (const store of STORES) {
     for (const value of ["first", "second"])
       await cluster.put({ [`${home}k`]: value, [`${home}k2`]: "" }, store);
     await ui.open(cluster, `keys?store=${store}&key=${home}k`);
-    await ui.click("delete");
+    await ui.choose("delete");
     await ui.confirm("delete");
     await ui.sees("absent");
     await ui.link("history").click();

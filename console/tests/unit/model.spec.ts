@@ -1,5 +1,6 @@
 /** Keys and values as text, without a browser. */
 
+import { execFileSync } from "node:child_process";
 import { expect, test } from "@playwright/test";
 import { durationText, MESSAGES, sizeText } from "../../src/messages";
 import { type Bytes, fromText, fromUrl, parse, show, toText, toUrl } from "../../src/model/bytes";
@@ -7,6 +8,7 @@ import { formatsOf, fromEditor, isTextFormat, toEditor } from "../../src/model/f
 import { indent } from "../../src/model/json";
 import { merge } from "../../src/model/merge";
 import { below, commonParent, covers, outermost, within } from "../../src/model/spans";
+import { putCommand } from "../../src/views/keys/commands";
 import { awkwardBytes } from "./awkward";
 
 const bytes = (text: string) => text as Bytes;
@@ -33,13 +35,29 @@ test("JSON keeps its numbers, strings and line style", () => {
   const edited = (original: string, text: string) =>
     toText(fromEditor(text, "json", fromText(original)));
   expect(edited(' {"a": 1} \n', '{\n  "a": 1\n}')).toBe(' {"a": 1} \n');
-  expect(edited(' {"a": 1} \n', '{\n  "a": "x y"\n}')).toBe(' {"a":"x y"} \n');
+  expect(edited(' {"a": 1} \n', '{\n  "a": "x y"\n}')).toBe(' {"a": "x y"} \n');
+  expect(edited('{"a": 1}', '{"a":1,"b":[2,3]}')).toBe('{"a": 1, "b": [2, 3]}');
+  expect(edited('{ "a":1,  "b" :2,"c":3 }', '{"b":2,"c":4}')).toBe('{ "b" :2,"c":4 }');
   expect(edited('{\n\t"a": 1\n}', '{\n\t"a": 2\n}')).toBe('{\n\t"a": 2\n}');
 });
 
 test("edits are merged line by line, and a clash keeps the user's lines", () => {
   expect(merge("A\nb\nc", "a\nb\nc", "a\nb\nC")).toEqual({ text: "A\nb\nC", clashes: false });
   expect(merge("A\nb\nc", "a\nb\nc", "1\nb\nC")).toEqual({ text: "A\nb\nC", clashes: true });
+  expect(merge("A\r\nb", "a\r\nb", "a\r\nB")).toEqual({ text: "A\r\nB", clashes: false });
+  expect(merge("a\rb\rc", "a\rb", "a\rB")).toEqual({ text: "a\rB\rc", clashes: false });
+  expect(merge("b\nc", "a\nb\nc", "a\nc")).toEqual({ text: "c", clashes: false });
+  expect(merge("a\n1", "a", "a\n2")).toEqual({ text: "a\n1", clashes: true });
+  expect(merge("a\n1", "a", "a\n1")).toEqual({ text: "a\n1", clashes: false });
+});
+
+test("a shell hands the bytes of a copied command to etcdctl", () => {
+  const values = awkwardBytes()
+    .filter((it) => !it.includes("\0"))
+    .slice(0, 300);
+  const script = values.map((value) => putCommand("v3", bytes("k"), value)).join("\n");
+  const input = `etcdctl() { printf '%s\\0' "\${!#}"; }\n${script}`;
+  expect(execFileSync("bash", { input }).toString("latin1").split("\0")).toEqual([...values, ""]);
 });
 
 test("spans and folders", () => {

@@ -1,93 +1,62 @@
-/** The right side of the view Keys. */
+/** The right side for a key: its facts, its actions, and its value or history. */
 
-import { useMemo } from "preact/hooks";
-import { sizeText, t } from "../../messages";
-import { type Bytes, showShort } from "../../model/bytes";
-import { below, covers, foldersAbove, only, parentOf, type Span } from "../../model/spans";
-import { summary } from "../../server/browse";
-import { leaseHex } from "../../server/leases";
-import { KUBERNETES, rightsIn, writesKubernetes } from "../../server/session";
-import { Check, Countdown, Facts } from "../../ui/controls";
-import { useLoad } from "../../ui/hooks";
-import { linkTo, linkWith, parameter, store } from "../../ui/route";
+import { Clipboard, Eye, Terminal, Timer } from "lucide";
+import { useState } from "preact/hooks";
+import { durationText, sizeText, t } from "../../messages";
+import { type Bytes, show, showShort, toBase64, toText } from "../../model/bytes";
+import { only, parentOf } from "../../model/spans";
+import type { Item } from "../../server/browse";
+import { changes } from "../../server/changes";
+import { leaseEnd, leaseHex } from "../../server/leases";
+import { mayWrite } from "../../server/session";
+import { AuthorName, authorText } from "../../ui/author";
+import { Button, CopyButton, copy } from "../../ui/button";
+import { Countdown, Facts } from "../../ui/controls";
+import { useRead } from "../../ui/hooks";
+import { Menu, type MenuItem } from "../../ui/menu";
+import { go, linkTo, linkWith, parameter, store } from "../../ui/route";
 import { Await } from "../../ui/status";
-import { openBulk } from "../bulk/requests";
-import { Actions } from "./actions";
+import { Time } from "../../ui/time";
+import { bulkItems } from "../bulk/requests";
+import { fitsCommand, getCommand, putCommand } from "./commands";
+import { draftOf } from "./drafts";
+import { ExpiryDialog } from "./expiry";
+import { useFollowed } from "./following";
+import { Head, KubernetesSwitch } from "./head";
 import { History } from "./history";
+import { EditMark } from "./row-parts";
 import { ValueEditor } from "./value";
 
-export function FolderDetail({ prefix }: { prefix: Bytes }) {
-  const totals = useLoad(() => summary(store.value.name, prefix), [prefix]);
-  const { writes, writable } = rightsIn(store.value.name);
-  const target = { key: prefix, isFolder: true };
-  return (
-    <>
-      <Path folder={parentOf(target)} />
-      <h2 class="key">{showShort(prefix) || t("allKeys")}</h2>
-      <Await loaded={totals} busy="counting">
-        {({ keys, bytes }) => (
-          <Facts
-            facts={[
-              [t("keys"), t("keyCount", { count: keys })],
-              [t("size"), sizeText(bytes)],
-            ]}
-          />
-        )}
-      </Await>
-      <div class="row">
-        <Actions targets={[target]} />
-        {writes && writable.length > 0 && (
-          <button
-            type="button"
-            onClick={() => {
-              openBulk({ kind: "import", prefix });
-            }}
-          >
-            {t("import")}
-          </button>
-        )}
-      </div>
-      <div class="row">
-        <a href={linkTo("watch", { prefix })}>{t("watch")}</a>
-        {parameter("folder") && <a href={linkWith({ prefix, folder: "" })}>{t("listOnlyThis")}</a>}
-      </div>
-      <KubernetesSwitch span={below(prefix)} />
-    </>
-  );
-}
+/** Renewing a lease changes no key, so no event tells of it. */
+const LEASE_REFRESH_MS = 3000;
 
 export function KeyDetail({ name }: { name: Bytes }) {
-  const loaded = useLoad(() => store.value.get(name), [name]);
+  const target = { key: name, isFolder: false };
+  const loaded = useFollowed(target, () => store.value.get(name));
   const item = loaded.value;
-  const endsAt = useMemo(() => performance.now() + 1000 * (item?.ttl ?? 0), [item]);
+  const [setsExpiry, setSetsExpiry] = useState(false);
   const showsHistory = parameter("tab") === "history";
+  const title = (
+    <>
+      <h2 class="key">{showShort(name)}</h2>
+      <EditMark of={target} />
+      <CopyButton label={t("copyKeyName")} text={toText(name) ?? show(name)} />
+    </>
+  );
   return (
     <>
-      <a class="back" href={linkWith({ key: "" })}>
-        {t("backToList")}
-      </a>
-      <Path folder={parentOf({ key: name, isFolder: false })} />
-      <h2 class="key">{showShort(name)}</h2>
-      {item && (
-        <div class="row apart">
-          <Facts
-            facts={[
-              [t("revision"), String(item.revision)],
-              [t("size"), sizeText(item.value.length)],
-              [
-                t("lease"),
-                item.lease && (
-                  <a href={linkTo("leases", { id: item.lease })}>{leaseHex(item.lease)}</a>
-                ),
-              ],
-              [t("expiresIn"), item.ttl > 0 && <Countdown endsAt={endsAt} />],
-            ]}
+      <Head folder={parentOf(target)} title={title}>
+        {item && mayWrite(store.value.name, only(name)) && (
+          <Button
+            label={t("setExpiry")}
+            icon={Timer}
+            kind="quiet"
+            onClick={() => setSetsExpiry(true)}
           />
-          <div class="row">
-            <Actions targets={[item]} />
-          </div>
-        </div>
-      )}
+        )}
+        {item && <Menu label={t("moreActions")} items={itemsFor(item)} />}
+      </Head>
+      {item ? <KeyFacts item={item} /> : <PlannedExpiry name={name} />}
       <KubernetesSwitch span={only(name)} />
       <nav class="tabs" aria-label={t("details")}>
         <a href={linkWith({ tab: "", revision: "", before: "" })} aria-current={!showsHistory}>
@@ -106,44 +75,69 @@ export function KeyDetail({ name }: { name: Bytes }) {
           )
         }
       </Await>
+      {item && setsExpiry && <ExpiryDialog item={item} onClose={() => setSetsExpiry(false)} />}
     </>
   );
 }
 
-/** Links to a folder and those above it. */
-function Path({ folder }: { folder: Bytes }) {
-  const folders = foldersAbove(folder).slice(-12);
-  const link = (prefix: string) => linkWith({ prefix: "", key: "", folder: prefix, tab: "" });
+function itemsFor(item: Item): MenuItem[] {
+  const { key, value } = item;
+  const { name } = store.value;
+  const text = toText(value);
+  const commands = [
+    { label: t("copyGetCommand"), icon: Terminal, onSelect: () => copy(getCommand(name, item)) },
+    {
+      label: t("copyPutCommand"),
+      icon: Terminal,
+      onSelect: () => copy(putCommand(name, key, value)),
+    },
+  ];
+  return [
+    {
+      label: t(text === null ? "copyValueAsBase64" : "copyValue"),
+      icon: Clipboard,
+      onSelect: () => copy(text ?? toBase64(value)),
+    },
+    ...(fitsCommand(key) ? commands : []),
+    { label: t("watch"), icon: Eye, onSelect: () => go(linkTo("watch", { prefix: key })) },
+    ...bulkItems([item]),
+  ];
+}
+
+function KeyFacts({ item }: { item: Item }) {
+  const { key, lease, revision, ttl } = item;
+  const author = useRead(
+    async () =>
+      (await changes(store.value.name, { key, isFolder: false }, { limit: 1 })).changes[0],
+    [key],
+    { version: revision },
+  ).value;
+  const endsAt = useRead(
+    async () => (lease ? leaseEnd(lease) : ttl && performance.now() + 1000 * ttl),
+    [lease, ttl > 0],
+    { version: revision, everyMs: lease ? LEASE_REFRESH_MS : 0 },
+  ).value;
   return (
-    <nav class="path" aria-label={t("path")}>
-      <a href={link("")}>{t("allKeys")}</a>
-      {folders.map((key) => (
-        <a key={key} href={link(key)}>
-          {showShort(key.slice(parentOf({ key, isFolder: true }).length) as Bytes)}
-        </a>
-      ))}
-    </nav>
+    <Facts
+      facts={[
+        [t("size"), sizeText(item.value.length)],
+        [t("revision"), String(revision)],
+        [t("changedColumn"), author?.unixMs ? <Time ms={author.unixMs} /> : null],
+        [t("authorColumn"), author && authorText(author) && <AuthorName of={author} />],
+        [t("lease"), lease && <a href={linkTo("leases", { id: lease })}>{leaseHex(lease)}</a>],
+        [t("expiresIn"), endsAt ? <Countdown endsAt={endsAt} /> : null],
+      ]}
+    />
   );
 }
 
-function KubernetesSwitch({ span }: { span: Span }) {
-  const { writes, writable } = rightsIn("v3");
-  if (
-    store.value.name !== "v3" ||
-    !writes ||
-    !covers([KUBERNETES], span) ||
-    !covers(writable, span)
-  )
-    return null;
+/** The expiry that a new key gets when it is saved. */
+function PlannedExpiry({ name }: { name: Bytes }) {
+  const { lease, ttl } = draftOf(store.value, name)?.expiry ?? {};
+  if (!lease && !ttl) return null;
   return (
-    <div class="notice warn">
-      <Check
-        label={t("allowKubernetes")}
-        checked={writesKubernetes.value}
-        onChange={(on) => {
-          writesKubernetes.value = on;
-        }}
-      />
-    </div>
+    <Facts
+      facts={[lease ? [t("lease"), leaseHex(lease)] : [t("ttlColumn"), durationText(ttl ?? 0)]]}
+    />
   );
 }

@@ -1,13 +1,15 @@
-/** Edits that are not saved yet. They outlive a change of view, a lost member and a lost login. */
+/** Edits that are not saved yet. They outlive a change of view, a lost member or login, and a reload. */
 
-import { signal } from "@preact/signals";
-import { type Bytes, NO_BYTES, toText } from "../../model/bytes";
+import { computed, effect, signal } from "@preact/signals";
+import { t } from "../../messages";
+import { type Bytes, NO_BYTES, showShort, toText } from "../../model/bytes";
 import { check, fromEditor, type TextFormat, toEditor } from "../../model/formats";
 import { merge } from "../../model/merge";
 import type { Item } from "../../server/browse";
-import { run } from "../../server/plans";
-import { reloadViews } from "../../server/session";
+import { reloadViews, rightsIn, type StoreName, signOut } from "../../server/session";
 import type { Store } from "../../server/store";
+import { keep, kept, notKept } from "./kept-drafts";
+import { type Expiry, write } from "./writes";
 
 export interface Draft {
   /** What was stored when the editing began, or at the last conflict. */
@@ -16,27 +18,82 @@ export interface Draft {
   original: Bytes;
   format: TextFormat;
   text: string;
+  /** For a new key. */
+  expiry?: Expiry;
   conflict?: "conflictMerged" | "conflictClash" | "conflictDeleted";
 }
 
-const drafts = signal<ReadonlyMap<string, Draft>>(new Map());
-
-addEventListener("beforeunload", (event) => {
-  if (drafts.value.size > 0) event.preventDefault();
-});
-
-export const draftOf = (store: Store, key: Bytes): Draft | undefined =>
-  drafts.value.get(store.name + key);
-
-export function setDraft(store: Store, key: Bytes, draft: Draft | null): void {
-  const next = new Map(drafts.value);
-  if (draft) next.set(store.name + key, draft);
-  else next.delete(store.name + key);
-  drafts.value = next;
+interface Owned {
+  store: StoreName;
+  /** Empty without a login; whoever signs in takes such a draft over. */
+  user: string;
+  key: Bytes;
+  draft: Draft;
 }
 
+const drafts = signal<ReadonlyMap<string, Owned>>(kept());
+/** Who has last signed in to each store. That stays when the login ends. */
+const users = signal({ v3: "", v2: "" });
+
+const isOwn = ({ store, user }: Owned): boolean => user === "" || user === users.value[store];
+const own = computed(() => [...drafts.value.values()].filter(isOwn));
+
+/** Whether the user has an unsaved edit. */
+export const hasDrafts = computed(() => own.value.length > 0);
+
+effect(() => {
+  for (const store of ["v3", "v2"] as const) {
+    const { user } = rightsIn(store);
+    if (!user || user === users.peek()[store]) continue;
+    users.value = { ...users.peek(), [store]: user };
+    const next = new Map(drafts.peek());
+    for (const [id, it] of next) {
+      if (it.store === store && it.user === "") next.set(id, { ...it, user });
+      else if (it.store === store && it.user !== user) next.delete(id);
+    }
+    change(next);
+  }
+});
+
+// A page cannot tell a reload from the end of its tab.
+addEventListener("beforeunload", (event) => {
+  if (hasDrafts.value) event.preventDefault();
+});
+
+function change(next: ReadonlyMap<string, Owned>): void {
+  drafts.value = next;
+  keep(next);
+}
+
+export function draftOf(store: Store, key: Bytes): Draft | undefined {
+  const found = drafts.value.get(store.name + key);
+  return found && isOwn(found) ? found.draft : undefined;
+}
+
+/** Returns the keys that have a draft. */
+export const editedKeys = (store: Store): Bytes[] =>
+  own.value.filter((it) => it.store === store.name).map((it) => it.key);
+
+/** Whether the draft of a key is too large to outlive a reload. */
+export const isTooLargeToKeep = (store: Store, key: Bytes): boolean =>
+  notKept.value.has(store.name + key);
+
+export function setDraft({ name: store }: Store, key: Bytes, draft: Draft | null): void {
+  const next = new Map(drafts.value);
+  if (draft) next.set(store + key, { store, user: users.value[store], key, draft });
+  else next.delete(store + key);
+  change(next);
+}
+
+/** Forgets all drafts, also those in the tab's storage. */
 export function dropDrafts(): void {
-  drafts.value = new Map();
+  change(new Map());
+}
+
+/** Signs out, and leaves no draft in the tab. The browser still asks first if there is one. */
+export function signOutWithDrafts(): void {
+  keep(new Map());
+  signOut();
 }
 
 export function newDraft(base: Item | null, original: Bytes, format: TextFormat): Draft {
@@ -47,16 +104,12 @@ export const bytesOf = ({ text, format, original }: Draft): Bytes =>
   fromEditor(text, format, original);
 
 /** Writes a value if the key is still `base`, and keeps its lease or what is left of its TTL. */
-export async function replace(
+export const replace = (
   store: Store,
   key: Bytes,
   base: Item | null,
   value: Bytes,
-): Promise<boolean> {
-  const ttl = base?.ttl ? ((await store.get(key))?.ttl ?? 0) : 0;
-  const { revision = 0, lease = "" } = base ?? {};
-  return run(store, [[{ kind: "put", key, value, revision, lease, ttl }]]);
-}
+): Promise<boolean> => write(store, key, base, value, t("keySaved", { key: showShort(key) }));
 
 /**
  * Saves a draft. If somebody else has changed the key, merges their value into the draft instead and
@@ -70,7 +123,14 @@ export async function save(
 ): Promise<boolean> {
   await check(draft.text, draft.format);
   const value = bytesOf(draft);
-  const isWritten = await replace(store, key, draft.base, value);
+  const isWritten = await write(
+    store,
+    key,
+    draft.base,
+    value,
+    t("keySaved", { key: showShort(key) }),
+    draft.base ? undefined : draft.expiry,
+  );
   const stored = await store.get(key);
   onStored(stored);
   // The user may have typed on meanwhile.
@@ -80,7 +140,9 @@ export async function save(
     setDraft(
       store,
       key,
-      latest.text === draft.text ? null : { ...latest, base: stored, conflict: undefined },
+      latest.text === draft.text
+        ? null
+        : { ...latest, base: stored, expiry: undefined, conflict: undefined },
     );
   } else if (isWritten && latest.text === draft.text) {
     setDraft(store, key, null);
@@ -91,7 +153,8 @@ export async function save(
   return isWritten || stored?.value === value;
 }
 
-function merged(draft: Draft, stored: Item | null): Draft {
+/** Returns the draft with the changes that others have made since its base. */
+export function merged(draft: Draft, stored: Item | null): Draft {
   if (!stored) return { ...draft, base: null, conflict: "conflictDeleted" };
   if (draft.format === "hex" || toText(stored.value) === null) {
     // Lines of a hex dump shift with each inserted byte, so they are not merged.

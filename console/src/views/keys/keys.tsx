@@ -1,171 +1,124 @@
-/** The view Keys: the list on the left, a key or folder on the right. */
+/** The view Keys: the tree on the left, a folder, a search or a key on the right. */
 
-import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { type MessageName, t } from "../../messages";
-import { type Bytes, fromText, parse, show, toText } from "../../model/bytes";
-import { Refusal } from "../../model/refusal";
+import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { t } from "../../messages";
+import { type Bytes, showShort } from "../../model/bytes";
 import { foldersAbove, outermost, parentOf, spanOf, type Target } from "../../model/spans";
-import { generation, mayWrite, reloadViews, rightsIn } from "../../server/session";
-import { Check, Field, ParameterField } from "../../ui/controls";
-import { FormButton } from "../../ui/dialog";
-import { go, linkWith, parameter, store } from "../../ui/route";
-import { Problem } from "../../ui/status";
+import { mayWrite } from "../../server/session";
+import { ParameterField } from "../../ui/controls";
+import { useLive } from "../../ui/hooks";
+import { Notice } from "../../ui/layout";
+import { go, parameter, store } from "../../ui/route";
+import { explain } from "../../ui/status";
 import { BulkDialog, openBulk } from "../bulk/requests";
-import { Actions } from "./actions";
-import { FolderDetail, KeyDetail } from "./detail";
-import { KeyTree, type Selection } from "./key-tree";
+import { KeyDetail } from "./detail";
+import { editedKeys } from "./drafts";
+import { FolderDetail } from "./folder";
+import { spread, useFollower } from "./following";
+import { KeyTree } from "./key-tree";
+import { linkedQuery, linkOf } from "./links";
 import { Listing } from "./listing";
+import { NewKeyDialog } from "./new-key";
+import { EditMark } from "./row-parts";
+import { SearchBar } from "./search-bar";
+import { NOTHING } from "./selection";
+import { SelectionBar } from "./selection-bar";
+import { Splitter, treeWidth } from "./splitter";
+import "./keys.css";
 
 export function Keys() {
-  const prefix = parameter("prefix") || store.value.root;
-  const pattern = toText(parameter("search")) ?? "";
-  const options = ["flat", "regex", "case", "keysOnly"].map((name) => Boolean(parameter(name)));
-  const listing = useMemo(() => {
-    const [isFlat, is_regex, matchesCase, isKeysOnly] = options;
-    const query = { pattern, is_regex, ignores_case: !matchesCase, searches_values: !isKeysOnly };
-    return new Listing(store.value.name, prefix, pattern || isFlat ? query : null);
-  }, [prefix, pattern, ...options]);
-  const [selection, setSelection] = useState<Selection>(new Map());
-  const key = parameter("key") || parameter("folder");
-  const shown = key ? { key, isFolder: !parameter("key") } : null;
+  const { name, root } = store.value;
+  const prefix = parameter("prefix") || root;
+  const [key, folder] = [parameter("key"), parameter("folder") || prefix];
+  const query = linkedQuery();
+  const tree = useMemo(() => new Listing(name, prefix, "tree"), [prefix]);
+  // Most stores have all keys in the folder `/`, and a table with that one row would tell nothing.
+  void tree.version.value;
+  const [only, second] = tree.top.entries;
+  const isAllInSlash = !folder && !query && only?.key === "/" && only.isFolder && !second;
+  const listed = isAllInSlash ? only.key : folder;
+  const table = useMemo(
+    () => new Listing(name, listed, "table", query),
+    [listed, JSON.stringify(query), Boolean(key && !query)],
+  );
+  useFollower(tree);
+  useFollower(table);
+  const followed = [key || prefix, folder].every((it) => it.startsWith(prefix)) ? prefix : root;
+  const liveError = useLive(name, followed, spread);
+  // A phone does not draw the tree.
+  useEffect(() => tree.loadMore(tree.top), [tree]);
 
-  useLayoutEffect(() => setSelection(new Map()), [listing]);
-  useEffect(() => generation.subscribe((now) => listing.refresh(now)), [listing]);
+  const shown = key ? { key, isFolder: false } : { key: folder, isFolder: true };
   useEffect(() => {
-    for (const folder of shown ? foldersAbove(parentOf(shown)) : []) {
-      if (folder.length > prefix.length) listing.setOpen(folder, true);
+    for (const above of foldersAbove(shown.key)) {
+      if (above.length > prefix.length) tree.setOpen(above, true);
     }
-  }, [listing, key]);
+  }, [tree, shown.key]);
 
-  const selected = outermost([...selection.values()]);
-  const onShow = ({ key, isFolder }: Target) =>
-    go(
-      linkWith({
-        key: isFolder ? "" : key,
-        folder: isFolder ? key : "",
-        tab: "",
-        revision: "",
-        before: "",
-      }),
-    );
+  const [selection, onSelect] = useState(NOTHING);
+  useLayoutEffect(() => onSelect(NOTHING), [prefix, folder, JSON.stringify(query)]);
   const onDelete = (target: Target) => {
-    const targets = selected.length > 0 ? selected : [target];
-    if (targets.every((it) => mayWrite(store.value.name, spanOf(it))))
-      openBulk({ kind: "delete", targets });
+    const targets = selection.size > 0 ? outermost([...selection.values()]) : [target];
+    if (targets.every((it) => mayWrite(name, spanOf(it)))) openBulk({ kind: "delete", targets });
   };
-  void listing.version.value;
-  const { entries, next, error, searched } = listing.top;
-  const isEmpty = entries.length === 0 && next === null;
+  const ticks = { selection, onSelect, onDelete };
+  const left = key && query ? table : tree;
+  void left.version.value;
+
   return (
-    <div class={parameter("key") ? "keys shows-key" : "keys"}>
-      <section class="list" aria-label={t("keys")}>
-        <Toolbar
-          pattern={pattern}
-          folder={shown?.isFolder ? shown.key : shown ? parentOf(shown) : prefix}
-        />
-        {selected.length > 0 && (
-          <div class="notice">
-            <b role="status">{t("selected", { count: selection.size })}</b>
-            <Actions targets={selected} />
-            <button type="button" onClick={() => setSelection(new Map())}>
-              {t("clearSelection")}
-            </button>
-          </div>
-        )}
-        <Problem error={error} />
-        <small role="status">
-          {pattern
-            ? searched > 0 && t("searchResult", { found: entries.length, count: searched })
-            : isEmpty && t("noKeys")}
-        </small>
-        {!isEmpty && (
-          <KeyTree
-            key={listing}
-            listing={listing}
-            shown={shown}
-            selection={selection}
-            onSelect={setSelection}
-            onShow={onShow}
-            onDelete={onDelete}
-          />
-        )}
-      </section>
-      <section class="detail" aria-label={t("details")}>
-        {shown && !shown.isFolder ? (
-          <KeyDetail key={key} name={key} />
-        ) : (
-          <FolderDetail prefix={key || prefix} />
-        )}
-      </section>
-      <BulkDialog onDone={() => setSelection(new Map())} />
-    </div>
+    <>
+      {liveError && (
+        <Notice tone="warn" role="status">
+          {t("keysNotLive", { reason: explain(liveError) })}
+        </Notice>
+      )}
+      <div class={key ? "keys shows-key" : "keys"} style={{ "--tree": `${treeWidth.value}px` }}>
+        <SearchBar />
+        <section class="list" aria-label={t("keys")}>
+          <ParameterField label={t("prefix")} name="prefix" />
+          {left.rows().length === 0 ? (
+            <p class="lines muted">{t("noKeysShort")}</p>
+          ) : (
+            <KeyTree
+              key={left}
+              listing={left}
+              // Beside a search, nothing can be ticked or deleted that was not found.
+              ticks={query?.pattern && left === tree ? undefined : ticks}
+              shown={shown}
+              onShow={(target) => go(linkOf(target))}
+            />
+          )}
+        </section>
+        <Splitter />
+        <section class="detail" aria-label={t("details")}>
+          {key ? (
+            <KeyDetail key={key} name={key} />
+          ) : (
+            <FolderDetail key={table} folder={folder} listing={table} ticks={ticks} />
+          )}
+          <SelectionBar {...ticks} />
+          <OtherEdits shown={key} />
+        </section>
+      </div>
+      {parameter("new") && <NewKeyDialog folder={key ? parentOf(shown) : listed} />}
+      <BulkDialog onDone={() => onSelect(NOTHING)} />
+    </>
   );
 }
 
-function Toolbar({ pattern, folder }: { pattern: string; folder: Bytes }) {
-  const search = useRef<HTMLInputElement>(null);
-  useLayoutEffect(() => {
-    if (search.current) search.current.value = pattern;
-  }, [pattern]);
-  const submit = (changed = {}) =>
-    go(linkWith({ search: fromText(search.current?.value ?? ""), ...changed }));
-  const option = (label: MessageName, name: string, isInverse = false) => (
-    <Check
-      label={t(label)}
-      checked={Boolean(parameter(name)) !== isInverse}
-      onChange={(checked) => submit({ [name]: checked !== isInverse ? "1" : "" })}
-    />
-  );
-  const create = async (field: (name: string) => string) => {
-    const key = parse(field("key"));
-    if (!key) throw new Refusal("emptyKey");
-    go(linkWith({ key, folder: "", tab: "" }));
-  };
-  const { writes, writable } = rightsIn(store.value.name);
+/** Leads back to unsaved edits, also of keys that do not exist yet. */
+function OtherEdits({ shown }: { shown: Bytes }) {
+  const keys = editedKeys(store.value).filter((key) => key !== shown);
+  if (keys.length === 0) return null;
   return (
-    <>
-      <div class="row bottom">
-        <ParameterField label={t("prefix")} name="prefix" />
-        <button type="button" onClick={reloadViews}>
-          {t("refresh")}
-        </button>
-        {writes && writable.length > 0 && (
-          <FormButton title={t("newKey")} confirm={t("create")} onSubmit={create}>
-            <Field
-              label={t("key")}
-              name="key"
-              defaultValue={show(folder)}
-              hint={t("keyHint")}
-              required
-            />
-          </FormButton>
-        )}
-      </div>
-      <search>
-        <form
-          class="row"
-          onSubmit={(event) => {
-            event.preventDefault();
-            submit();
-          }}
-        >
-          <input
-            ref={search}
-            type="search"
-            aria-label={t("searchHint")}
-            placeholder={t("searchHint")}
-            spellcheck={false}
-            onInput={(event) => event.currentTarget.value === "" && submit()}
-          />
-          <button type="submit">{t("search")}</button>
-        </form>
-      </search>
-      <div class="row">
-        {option("inValues", "keysOnly", true)}
-        {option("regex", "regex")}
-        {option("matchCase", "case")}
-        {option("flatList", "flat")}
-      </div>
-    </>
+    <nav class="other-edits" aria-label={t("unsavedEdits")}>
+      <small>{t("unsavedEdits")}</small>
+      {keys.map((key) => (
+        <a key={key} href={linkOf({ key, isFolder: false })}>
+          <EditMark of={{ key, isFolder: false }} />
+          {showShort(key)}
+        </a>
+      ))}
+    </nav>
   );
 }

@@ -1,21 +1,18 @@
-/** The pages that have been loaded of a tree, a flat list or a search, and the rows they make. */
+/** The pages that have been loaded of a tree, a folder or a search, kept current. */
 
 import { signal } from "@preact/signals";
-import { type Bytes, NO_BYTES } from "../../model/bytes";
-import {
-  children,
-  type Entry,
-  find,
-  PAGE_ENTRIES,
-  type Page,
-  type Query,
-  summary,
-} from "../../server/browse";
-import { generation, type StoreName } from "../../server/session";
+import { type Bytes, NO_BYTES, slice } from "../../model/bytes";
+import { children, type Entry, find, PAGE_ENTRIES, type Query, summary } from "../../server/browse";
+import type { StoreName } from "../../server/session";
 import { noticed } from "../../ui/hooks";
+import type { Follower } from "./following";
+import { Pacer } from "./pacer";
 
-/** A refresh reads at most this many entries of a list again; the others follow on scrolling. */
-const REFRESHED_MAX = 2000;
+/** So many entries are loaded to sort them, to select all, or as the result of a search. */
+export const TABLE_MAX = 5000;
+const LARGE_PAGE = 1000;
+/** After the pointer has moved over a list, its rows stay in place for this long. */
+const HOLD_MS = 800;
 
 /** The entries of one folder or query, as far as they have been loaded. */
 export interface List {
@@ -23,11 +20,16 @@ export interface List {
   entries: Entry[];
   /** Where the next page begins, or `null` after the last one. */
   next: Bytes | null;
+  /** How many entries the user has asked for. */
+  wanted: number;
   searched: number;
   /** Whether the last page has run out of time, so that the user decides about the next one. */
   isPaused: boolean;
-  /** Identifies the read in progress. */
-  reading: object | null;
+  isLoading: boolean;
+  /** The keys of the first and the last entry that may be out of date; `null` for all to the end. */
+  stale?: { first: Bytes; last: Bytes | null };
+  /** Reads of one list take turns. */
+  turn: Promise<void>;
   error?: unknown;
 }
 
@@ -39,20 +41,21 @@ export interface Row {
   entry?: Entry;
 }
 
-export class Listing {
+export class Listing implements Follower {
   /** Grows with each change, for the views. */
   readonly version = signal(0);
   readonly top: List;
+  readonly pacer = new Pacer(() => this.refresh());
   private readonly open = new Map<Bytes, List>();
   private readonly counting = new WeakSet<Entry>();
-  private generation = generation.peek();
   private counted: Promise<void> = Promise.resolve();
 
-  /** Without a query, the keys are shown as a tree. */
+  /** A tree has folders that open, a table has details. With a query, there are only keys. */
   constructor(
     private readonly store: StoreName,
     prefix: Bytes,
-    readonly query: Query | null,
+    readonly kind: "tree" | "table",
+    readonly query: Query | null = null,
   ) {
     this.top = emptyList(prefix);
   }
@@ -70,23 +73,40 @@ export class Listing {
   isOpen = (folder: Bytes): boolean => this.open.has(folder);
 
   setOpen(folder: Bytes, isOpen: boolean): void {
-    if (this.query || isOpen === this.isOpen(folder)) return;
+    if (this.kind !== "tree" || isOpen === this.isOpen(folder)) return;
     if (isOpen) this.open.set(folder, emptyList(folder));
     else this.open.delete(folder);
     this.version.value++;
   }
 
+  /** Loads the next page, or all that a search finds in its time. After an error, tries again. */
   loadMore(list: List): void {
-    if (!list.reading) void this.read(list, list.next === null ? emptyList(list.prefix) : list, 0);
+    if (list.isLoading) return;
+    if (list.error && list.stale) this.pacer.hurry();
+    void this.load(list, list.entries.length + (this.query?.pattern ? TABLE_MAX : PAGE_ENTRIES));
   }
 
-  /** Reads all again in a new generation. The old entries stay until the new ones are there. */
-  refresh(now: number): void {
-    if (now === this.generation) return;
-    this.generation = now;
-    for (const list of [this.top, ...this.open.values()]) {
-      void this.read(list, emptyList(list.prefix), Math.min(list.entries.length, REFRESHED_MAX));
+  /** Loads as many entries as a table sorts. */
+  fill = (): Promise<void> => this.load(this.top, TABLE_MAX);
+
+  /** Keeps the rows in place, because the user aims at one. */
+  holdStill = (): void => this.pacer.hold(HOLD_MS);
+
+  touch(keys: Bytes[] | null): boolean {
+    const lists = this.lists().filter((list) => list.wanted > 0);
+    for (const list of lists) {
+      // Deleting a v2 directory is one change, which names none of the keys in it.
+      if (!keys || keys.some((key) => key.endsWith("/") && list.prefix.startsWith(key)))
+        markStale(list, NO_BYTES, null);
+      for (const key of keys ?? []) {
+        if (!key.startsWith(list.prefix)) continue;
+        const end = this.query ? 0 : key.indexOf("/", list.prefix.length) + 1;
+        const name = end ? slice(key, 0, end) : key;
+        if (list.next === null || name < list.next || list.isLoading)
+          markStale(list, name, this.query && key.endsWith("/") ? null : name);
+      }
     }
+    return lists.some((list) => list.stale);
   }
 
   /** Fetches the size of a folder for which its page had no time, one folder after the other. */
@@ -107,40 +127,125 @@ export class Listing {
     });
   }
 
-  /** Continues from `from` for one page, or until there are `wanted` entries; then updates `list`. */
-  private async read(list: List, from: List, wanted: number): Promise<void> {
-    const reading = {};
-    let result: List = { ...from, reading: null, error: undefined };
-    Object.assign(list, { reading, error: undefined });
+  private lists = (): List[] => [this.top, ...this.open.values()];
+
+  private load(list: List, wanted: number): Promise<void> {
+    Object.assign(list, {
+      wanted: Math.max(list.wanted, wanted),
+      isLoading: true,
+      error: undefined,
+    });
     this.version.value++;
-    try {
-      do {
-        const page = await this.page(list.prefix, result.next ?? NO_BYTES);
-        result = {
-          ...result,
-          entries: result.entries.concat(page.entries),
-          next: page.next || null,
-          searched: result.searched + page.searched,
-          isPaused: Boolean(this.query?.pattern) && page.entries.length < PAGE_ENTRIES,
-        };
-      } while (result.next !== null && !result.isPaused && result.entries.length < wanted);
-    } catch (error) {
-      result = { ...list, reading: null, error: noticed(error) };
-    }
-    if (list.reading !== reading) return;
-    const [only, second] = result.entries;
-    if (list.entries.length === 0 && only?.isFolder && !second) this.setOpen(only.key, true);
-    Object.assign(list, result);
-    this.version.value++;
+    return this.inTurn(list, async () => {
+      list.isLoading = true;
+      try {
+        while (list.next !== null && list.entries.length < wanted) {
+          const page = await this.page(list, list.next, wanted - list.entries.length);
+          const [only, second] = page.entries;
+          if (!list.next && only?.isFolder && !second) this.setOpen(only.key, true);
+          keepSizes([], page.entries);
+          list.entries = list.entries.concat(page.entries);
+          list.next = page.next || null;
+          list.searched += page.searched;
+          list.isPaused = page.isPaused;
+          this.version.value++;
+          if (list.isPaused) break;
+        }
+      } finally {
+        list.isLoading = false;
+      }
+    });
   }
 
-  private page(prefix: Bytes, from: Bytes): Promise<Page> {
-    return this.query
-      ? find(this.store, prefix, from, this.query)
-      : children(this.store, prefix, from);
+  private async refresh(): Promise<void> {
+    for (const list of this.lists()) {
+      if (list.stale) await this.inTurn(list, () => this.readStale(list));
+    }
+    // Adding up folders belongs to the cost of this refresh, and so lengthens the pause.
+    await this.counted;
+  }
+
+  /** Reads the stale stretch of a list again. The old entries stay until the new ones are there. */
+  private async readStale(list: List): Promise<void> {
+    if (!list.stale) return;
+    const { first, last } = list.stale;
+    list.stale = undefined;
+    if (list.next && first >= list.next) return;
+    const most = list.wanted + PAGE_ENTRIES;
+    let entries = list.entries.filter((it) => it.key < first);
+    let [next, searched] = [first as Bytes | null, 0];
+    const isInside = (key: Bytes) =>
+      (last === null || key <= last) && (!list.next || key < list.next);
+    try {
+      do {
+        const missing = first === last ? 1 : list.wanted - entries.length;
+        const page = await this.page(list, next ?? NO_BYTES, missing);
+        entries = entries.concat(page.entries);
+        [next, searched] = [page.next || null, searched + page.searched];
+      } while (next !== null && isInside(next) && entries.length < most && list.next !== NO_BYTES);
+    } catch (error) {
+      markStale(list, first, last);
+      throw error;
+    }
+    keepSizes(list.entries, entries);
+    const end = next;
+    if (end !== null && !isInside(end) && (list.next === null || end < list.next)) {
+      entries = entries.concat(list.entries.filter((it) => it.key >= end));
+      next = list.next;
+    } else if (first === NO_BYTES) list.searched = searched;
+    list.next = entries[most]?.key ?? next;
+    list.entries = entries.slice(0, most);
+    list.error = undefined;
+  }
+
+  private inTurn(list: List, read: () => Promise<void>): Promise<void> {
+    list.turn = list.turn.then(async () => {
+      await read().catch((error) => {
+        list.error = noticed(error);
+      });
+      this.version.value++;
+    });
+    return list.turn;
+  }
+
+  private async page({ prefix }: List, from: Bytes, missing: number) {
+    const limit = Math.min(LARGE_PAGE, missing > 0 ? missing : PAGE_ENTRIES);
+    const options = { limit, with_details: this.kind === "table" };
+    if (!this.query)
+      return { ...(await children(this.store, prefix, from, options)), isPaused: false };
+    const page = await find(this.store, prefix, from, { ...this.query, ...options });
+    return {
+      ...page,
+      // An action on a v2 directory would reach keys that were not found.
+      entries: page.entries.filter((entry) => !entry.isFolder),
+      isPaused: Boolean(this.query.pattern) && page.entries.length < limit,
+    };
   }
 }
 
 function emptyList(prefix: Bytes): List {
-  return { prefix, entries: [], next: NO_BYTES, searched: 0, isPaused: false, reading: null };
+  return {
+    prefix,
+    entries: [],
+    next: NO_BYTES,
+    wanted: 0,
+    searched: 0,
+    isPaused: false,
+    isLoading: false,
+    turn: Promise.resolve(),
+  };
+}
+
+function markStale(list: List, first: Bytes, last: Bytes | null): void {
+  const old = list.stale ?? { first, last };
+  list.stale = {
+    first: old.first < first ? old.first : first,
+    last: old.last === null || last === null ? null : old.last > last ? old.last : last,
+  };
+}
+
+/** Lets a folder show its last known size until it has been added up again; 0 if there is none. */
+function keepSizes(old: Entry[], fresh: Entry[]): void {
+  const sizes = new Map(old.filter((it) => it.isFolder).map((it) => [it.key, it.bytes]));
+  for (const entry of fresh) if (entry.isPartial) entry.bytes = sizes.get(entry.key) ?? 0;
 }

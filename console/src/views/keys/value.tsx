@@ -1,5 +1,7 @@
 /** Shows and edits the value of a key. */
 
+import { signal } from "@preact/signals";
+import { Download, FileUp, Save } from "lucide";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Editor } from "../../editor/editor";
 import { t } from "../../messages";
@@ -12,22 +14,48 @@ import {
   type TextFormat,
   toEditor,
 } from "../../model/formats";
+import { unusualEnds } from "../../model/line-ends";
 import { Refusal } from "../../model/refusal";
 import { only } from "../../model/spans";
 import { decode, type Item } from "../../server/browse";
-import { mayWrite, rightsIn, session } from "../../server/session";
+import { generation, mayWrite, rightsIn, session } from "../../server/session";
+import { Button } from "../../ui/button";
 import { download, Select } from "../../ui/controls";
-import { useAction, useLoad } from "../../ui/hooks";
+import { useAction, useRead } from "../../ui/hooks";
+import { Notice, Tag } from "../../ui/layout";
 import { store } from "../../ui/route";
 import { Await, Busy, Problem } from "../../ui/status";
-import { bytesOf, type Draft, draftOf, newDraft, save, setDraft } from "./drafts";
+import {
+  bytesOf,
+  type Draft,
+  draftOf,
+  isTooLargeToKeep,
+  merged,
+  newDraft,
+  save,
+  setDraft,
+} from "./drafts";
+
+/** The key whose editor takes the focus as soon as it is there. */
+export const keyToFocus = signal<Bytes | null>(null);
+
+/** Kubernetes notes there who has set which field, which is often most of an object. */
+const MANAGED_FIELDS = "managedFields";
 
 export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null }) {
   // After a save, the editor must not fall back to the old value until the key is loaded again.
   const [newer, setNewer] = useState<{ item: Item | null; than: Item | null }>();
-  const stored = newer && newer.than === loaded ? newer.item : loaded;
-  useLayoutEffect(() => setNewer(undefined), [loaded]);
-  const draft = draftOf(store.value, name);
+  // A read that has begun before the save may still bring the old value.
+  const isBehind =
+    newer && (newer.than === loaded || (loaded && loaded.revision < (newer.item?.revision ?? 0)));
+  const stored = isBehind ? newer.item : loaded;
+  useLayoutEffect(() => {
+    if (!isBehind) setNewer(undefined);
+  }, [loaded]);
+  const typed = draftOf(store.value, name);
+  // A write that has kept the value, such as that of a new TTL, is no conflict.
+  const isSameValue = typed?.base?.value === stored?.value;
+  const draft = typed && isSameValue ? { ...typed, base: stored } : typed;
   const value = draft?.original ?? stored?.value ?? NO_BYTES;
   const possible = useMemo(() => formatsOf(name, value), [value]);
   const formats = possible.filter(
@@ -43,7 +71,7 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
   const current = draft ?? unchanged;
   const theirs = useMemo(
     () => draft?.conflict && draft.base && toEditor(draft.base.value, draft.format),
-    [draft?.base, draft?.format, draft?.conflict],
+    [draft?.base?.value, draft?.format, draft?.conflict],
   );
   const [isSaved, setSaved] = useState(false);
   const action = useAction();
@@ -56,6 +84,23 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
     setSaved(false);
     setDraft(store.value, name, next);
   };
+  const onEdit = (text: string) => {
+    if (!current) return;
+    const isUndone =
+      stored &&
+      isSameValue &&
+      current.original === stored.value &&
+      text === unchanged?.text &&
+      !current.conflict;
+    choose(current.format);
+    change(isUndone ? null : { ...current, text });
+  };
+  const takesFocus = () => {
+    if (keyToFocus.peek() !== name) return false;
+    keyToFocus.value = null;
+    return true;
+  };
+  const ends = useMemo(() => unusualEnds(unchanged?.text ?? ""), [unchanged]);
   const onSave = () => {
     if (!current || !isWritable || (stored && !draft)) return;
     choose(current.format);
@@ -76,13 +121,8 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
       if (!picked) return;
       if (picked.size > (session.value?.maxRequestBytes ?? 0)) throw new Refusal("tooLarge");
       const bytes = fromArray(new Uint8Array(await picked.arrayBuffer()));
-      change(
-        newDraft(
-          draft ? draft.base : stored,
-          bytes,
-          formatsOf(name, bytes).find(isTextFormat) as TextFormat,
-        ),
-      );
+      const fitting = formatsOf(name, bytes).find(isTextFormat) as TextFormat;
+      change({ ...newDraft(draft ? draft.base : stored, bytes, fitting), expiry: draft?.expiry });
       if (file.current) file.current.value = "";
     });
   const onKeyDown = (event: KeyboardEvent) => {
@@ -97,49 +137,58 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
       <div class="row">
         <Select
           label={t("format")}
+          hidesLabel
           options={formats.map((it) => [it, t(it)])}
           value={format}
           onChange={onFormat}
         />
+        {ends && <Tag>{ends}</Tag>}
+        {stored && (
+          <Button
+            label={t("download")}
+            icon={Download}
+            kind="quiet"
+            hidesLabel
+            onClick={() => download(name, toArray(stored.value))}
+          />
+        )}
         {isWritable && (
           <>
-            <button
-              type="button"
-              class="primary"
-              aria-disabled={Boolean(stored && !draft)}
-              onClick={onSave}
-            >
-              {t("save")}
-            </button>
-            <button type="button" onClick={() => file.current?.click()}>
-              {t("loadFile")}
-            </button>
+            <Button
+              label={t("loadFile")}
+              icon={FileUp}
+              kind="quiet"
+              hidesLabel
+              onClick={() => file.current?.click()}
+            />
             <input ref={file} type="file" hidden onChange={onFile} />
           </>
         )}
-        {stored && (
-          <button type="button" onClick={() => download(name, toArray(stored.value))}>
-            {t("download")}
-          </button>
-        )}
-        {draft && (
-          <button type="button" onClick={() => change(null)}>
-            {t("discard")}
-          </button>
-        )}
-        {action.isRunning ? (
-          <Busy text={t("saving")} />
-        ) : (
-          <small role="status">
-            {draft ? t("unsaved") : !stored ? t("absent") : isSaved && t("saved")}
-          </small>
-        )}
+        <div class="row end saving">
+          {action.isRunning ? (
+            <Busy text={t("saving")} />
+          ) : (
+            <small role="status">
+              {draft ? t("unsaved") : !stored ? t("absent") : isSaved && t("saved")}
+            </small>
+          )}
+          {draft && <Button label={t("discard")} kind="quiet" onClick={() => change(null)} />}
+          {isWritable && (
+            <Button
+              label={t("save")}
+              icon={Save}
+              kind="primary"
+              aria-disabled={Boolean(stored && !draft)}
+              onClick={onSave}
+            />
+          )}
+        </div>
       </div>
       <Problem error={action.error} />
       {draft?.conflict && (
-        <p class="notice warn" role="alert">
+        <Notice tone="warn" role="alert">
           {t(draft.conflict)}
-        </p>
+        </Notice>
       )}
       {format === "image" && <img class="stored" src={imageUrl(value)} alt={t("storedImage")} />}
       {format === "kubernetes" && stored && <KubernetesObject item={stored} />}
@@ -149,8 +198,25 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
           text={current.text}
           format={current.format}
           left={typeof theirs === "string" ? { label: t("theirs"), text: theirs } : undefined}
-          onChange={isWritable ? (text) => change({ ...current, text }) : undefined}
+          onChange={isWritable ? onEdit : undefined}
+          foldedField={possible.includes("kubernetes") ? MANAGED_FIELDS : undefined}
+          takesFocus={takesFocus}
         />
+      )}
+      {/* These stand below the editor, so that it does not move while the user types. */}
+      {draft && !isSameValue && !action.isRunning && (
+        <Notice tone="warn" role="alert">
+          {t(stored ? "changedWhileEditing" : "deletedWhileEditing")}
+          {stored && (
+            <Button
+              label={t("mergeTheirs")}
+              onClick={() => action.run(async () => change(merged(draft, stored)))}
+            />
+          )}
+        </Notice>
+      )}
+      {draft && isTooLargeToKeep(store.value, name) && (
+        <Notice role="status">{t("editTooLargeToKeep")}</Notice>
       )}
     </div>
   );
@@ -158,12 +224,14 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
 
 function KubernetesObject({ item }: { item: Item }) {
   // The item's own revision may be before the last compaction, so the current value is decoded.
-  const loaded = useLoad(() => decode(item.key, 0), [item.key, item.revision]);
+  const loaded = useRead(() => decode(item.key, 0), [item.key], {
+    version: item.revision + generation.value,
+  });
   return (
     <Await loaded={loaded} busy="loadingValue">
       {({ yaml, encrypted_with, damage = "" }) =>
         yaml ? (
-          <Editor label={t("value")} text={yaml} format="yaml" />
+          <Editor label={t("value")} text={yaml} format="yaml" foldedField={MANAGED_FIELDS} />
         ) : (
           <p class="notice">
             {encrypted_with

@@ -1,0 +1,57 @@
+/** Repeats a read when asked to, but so seldom that a busy store costs the member little. */
+
+const PAUSE_MIN_MS = 400;
+const PAUSE_MAX_MS = 15_000;
+/** The pause after a read is this many times as long as the read. */
+const PAUSE_FACTOR = 10;
+
+export class Pacer {
+  private isWanted = false;
+  private isRunning = false;
+  private isStopped = false;
+  private pausedUntil = 0;
+  private heldUntil = 0;
+  private timer = 0;
+
+  /** `read` must not fail. */
+  constructor(private readonly read: () => Promise<unknown>) {}
+
+  /** Asks for one more read, after the pause. */
+  ask(): void {
+    this.isWanted = true;
+    clearTimeout(this.timer);
+    if (this.isRunning || this.isStopped) return;
+    const waitMs = Math.max(this.pausedUntil, this.heldUntil) - performance.now();
+    if (waitMs > 0) this.timer = window.setTimeout(() => this.ask(), waitMs);
+    else void this.run();
+  }
+
+  /** Asks for a read without a pause, because the user waits for it. */
+  hurry(): void {
+    [this.pausedUntil, this.heldUntil] = [0, 0];
+    this.ask();
+  }
+
+  /** Begins no read for a while, unless it is hurried. */
+  hold(ms: number): void {
+    this.heldUntil = performance.now() + ms;
+  }
+
+  /** Ends the reading for good. */
+  stop(): void {
+    this.isStopped = true;
+    clearTimeout(this.timer);
+  }
+
+  private async run(): Promise<void> {
+    const began = performance.now();
+    [this.isRunning, this.isWanted, this.pausedUntil] = [true, false, began];
+    await this.read();
+    const now = performance.now();
+    const pauseMs = Math.min(PAUSE_MAX_MS, Math.max(PAUSE_MIN_MS, PAUSE_FACTOR * (now - began)));
+    // `hurry` may have cleared it meanwhile.
+    if (this.pausedUntil) this.pausedUntil = now + pauseMs;
+    this.isRunning = false;
+    if (this.isWanted) this.ask();
+  }
+}

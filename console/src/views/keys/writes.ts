@@ -1,0 +1,39 @@
+/** Writes one key. */
+
+import type { Bytes } from "../../model/bytes";
+import type { Item } from "../../server/browse";
+import { grant, revoke } from "../../server/leases";
+import type { Store } from "../../server/store";
+import { commit } from "../../server/undo";
+
+/** An existing lease, or seconds to live, or neither. In v3, seconds stand for a new lease. */
+export type Expiry = Pick<Item, "lease" | "ttl">;
+
+/**
+ * Writes a value if the key is still `base`, and then shows `doneText` with Undo. Without an
+ * `expiry`, the key keeps its lease or what is left of its TTL.
+ */
+export async function write(
+  store: Store,
+  key: Bytes,
+  base: Item | null,
+  value: Bytes,
+  doneText: string,
+  expiry?: Expiry,
+): Promise<boolean> {
+  const { lease, ttl } = expiry ?? {
+    lease: base?.lease ?? "",
+    ttl: base?.ttl ? ((await store.get(key))?.ttl ?? 0) : 0,
+  };
+  const granted = store.name === "v3" && ttl ? await grant(ttl) : "";
+  const end = granted ? { lease: granted, ttl: 0 } : { lease, ttl };
+  const revision = base?.revision ?? 0;
+  const isWritten = await commit(
+    store,
+    [[{ kind: "put", key, value, revision, ...end }]],
+    doneText,
+  );
+  // After an error the lease stays, because the key may have been written all the same.
+  if (granted && !isWritten) await revoke(granted);
+  return isWritten;
+}
