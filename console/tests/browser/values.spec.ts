@@ -210,9 +210,13 @@ test("typing goes on after a save, before the key has been loaded again", async 
   await cluster.put({ [`${home}k`]: "a" });
   await ui.open(cluster, `keys?key=${home}k`);
   await ui.type("b");
-  // Only the first read after the write is answered, which is that of the save itself.
-  let reads = 0;
-  await ui.page.route("**/kv/range", (route) => (++reads === 1 ? route.continue() : undefined));
+  // A gap makes the view read the key, and that read is never answered.
+  await new Promise((resolve) => {
+    void ui.page.route("**/kv/range", resolve, { times: 1 });
+    void ui.page.route("**/etch/events", (route) => route.fulfill({ json: { has_gap: true } }), {
+      times: 1,
+    });
+  });
   await ui.save();
   await ui.type("c");
   await expect(ui.editor()).toHaveText("abc");

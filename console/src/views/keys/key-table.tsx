@@ -141,7 +141,8 @@ export function KeyTable(
               >
                 {row.entry ? (
                   <Cells
-                    entry={row.entry}
+                    // A copy, because adding up a folder changes its entry in place.
+                    entry={{ ...row.entry }}
                     name={slice(row.entry.key, props.base.length)}
                     link={linkOf(row.entry)}
                     isTicked={ticks.selection.has(rowId(row))}

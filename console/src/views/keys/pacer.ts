@@ -2,14 +2,18 @@
 
 const PAUSE_MIN_MS = 400;
 const PAUSE_MAX_MS = 15_000;
-/** The pause after a read is this many times as long as the read. */
+/** In the long run, the pauses are this many times as long as the reads. */
 const PAUSE_FACTOR = 10;
+/** So much of a quiet time counts as pause, so that a few changes in a row are shown at once. */
+const CREDIT_MS = 10_000;
 
 export class Pacer {
   private isWanted = false;
   private isRunning = false;
   private isStopped = false;
   private pausedUntil = 0;
+  /** When the pauses for all reads so far would end. */
+  private owedUntil = Number.NEGATIVE_INFINITY;
   private heldUntil = 0;
   private timer = 0;
 
@@ -48,9 +52,10 @@ export class Pacer {
     [this.isRunning, this.isWanted, this.pausedUntil] = [true, false, began];
     await this.read();
     const now = performance.now();
-    const pauseMs = Math.min(PAUSE_MAX_MS, Math.max(PAUSE_MIN_MS, PAUSE_FACTOR * (now - began)));
+    const owed = Math.max(this.owedUntil, began - CREDIT_MS) + (1 + PAUSE_FACTOR) * (now - began);
+    this.owedUntil = Math.min(owed, now + PAUSE_MAX_MS);
     // `hurry` may have cleared it meanwhile.
-    if (this.pausedUntil) this.pausedUntil = now + pauseMs;
+    if (this.pausedUntil) this.pausedUntil = Math.max(this.owedUntil, now + PAUSE_MIN_MS);
     this.isRunning = false;
     if (this.isWanted) this.ask();
   }
