@@ -39,7 +39,7 @@ export default defineConfig<object, Options>({
       testIgnore: "other-sites.spec.ts",
       use: { language: "zh", locale: "zh-CN", colorScheme: "dark" },
     },
-    { name: "screenshots", testDir: "tests/tools", testMatch: "screenshots.ts" },
+    { name: "screenshots", testDir: "tests/tools", testMatch: "screenshots.ts", timeout: 900_000 },
     { name: "measure", testDir: "tests/tools", testMatch: "measure.ts", timeout: 900_000 },
   ],
 });

@@ -127,8 +127,8 @@ export class Cluster {
     return this;
   }
 
-  async logIn(): Promise<void> {
-    const login = { name: "root", password: passwordOf("root") };
+  async logIn(name = "root"): Promise<void> {
+    const login = { name, password: passwordOf(name) };
     this.token = (await this.call<{ token: string }>("auth/authenticate", login)).token;
   }
 

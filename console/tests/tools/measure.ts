@@ -1,12 +1,13 @@
 /** Measures the console on a member with a million keys, and fails where it misses its goals. */
 
 import { readFileSync, writeFileSync } from "node:fs";
-import { expect } from "@playwright/test";
-import { base64 } from "../harness/cluster";
+import { expect, type Locator } from "@playwright/test";
+import { base64, type Cluster } from "../harness/cluster";
 import { test } from "../harness/fixtures";
 
 const KEYS = 1_000_000;
 const ROUNDS = 9;
+const WRITES_PER_SECOND = 1000;
 
 /** 100 folders of 10,000 keys, written in an order that scatters them over the server's memory. */
 function pairAt(at: number): [string, string] {
@@ -15,6 +16,27 @@ function pairAt(at: number): [string, string] {
     `/app-${number % 100}/${String(number).padStart(8, "0")}`,
     `value-${number}-`.padEnd(256, "abcdefg"),
   ];
+}
+
+/** Changes keys all over the store, ten in a request. The returned function stops, and tells the rate. */
+function writeSteadily(cluster: Cluster): () => Promise<number> {
+  const began = performance.now();
+  const seconds = () => (performance.now() - began) / 1000;
+  const requests: Promise<unknown>[] = [];
+  let count = 0;
+  const put = () => {
+    const [key, value] = pairAt(count++);
+    return { request_put: { key: base64(key), value: base64(value) } };
+  };
+  const timer = setInterval(() => {
+    while (count < seconds() * WRITES_PER_SECOND)
+      requests.push(cluster.call("kv/txn", { success: Array.from({ length: 10 }, put) }));
+  }, 10);
+  return async () => {
+    clearInterval(timer);
+    await Promise.all(requests);
+    return count / seconds();
+  };
 }
 
 test("a million keys", async ({ ui, startCluster }) => {
@@ -78,7 +100,7 @@ test("a million keys", async ({ ui, startCluster }) => {
   });
   await report("first view, in the browser", 200, async () => {
     await ui.page.goto("about:blank");
-    await ui.page.goto(`${cluster.url}/console/`);
+    await ui.page.goto(`${cluster.url}/console/#/keys`);
     const ms = Number(await ui.page.evaluate(() => Reflect.get(window, "firstViewMs")));
     await expect(ui.page.getByText(ui.t("counting"))).toHaveCount(0);
     return ms;
@@ -117,4 +139,28 @@ test("a million keys", async ({ ui, startCluster }) => {
   const added = megabytes("VmHWM") - idle;
   console.log(`memory: ${idle.toFixed(0)} MB idle, at most ${added.toFixed(1)} MB more`);
   expect(added).toBeLessThan(20);
+
+  const stopWriting = writeSteadily(cluster);
+  await ui.page.goto(`${cluster.url}/console/#/keys?key=/app-7/live`);
+  await report("first view beside the writes", 400, async () => {
+    await ui.page.reload();
+    return Number(await ui.page.evaluate(() => Reflect.get(window, "firstViewMs")));
+  });
+  const untilShown = (shown: Locator) =>
+    timed(async (round) => {
+      const text = `news ${round} ${Date.now()}`;
+      await cluster.put({ "/app-7/0000": text, "/app-7/live": text });
+      await shown.getByText(text).first().waitFor();
+    });
+  await report("from a put to the open key", 1500, untilShown(ui.editor()));
+  await ui.go("keys?folder=/app-7/");
+  await report("from a put to the folder's table", 3000, untilShown(ui.page.getByRole("main")));
+  await report(
+    "a frame of the page beside the writes",
+    50,
+    timed(() => ui.page.evaluate(() => new Promise(requestAnimationFrame))),
+  );
+  const rate = await stopWriting();
+  console.log(`writes a second meanwhile: ${rate.toFixed(0)}`);
+  expect(rate).toBeGreaterThan(0.9 * WRITES_PER_SECOND);
 });
