@@ -5,6 +5,7 @@ import { bulk } from "./bulk";
 import { cluster } from "./cluster";
 import { general } from "./general";
 import { keys } from "./keys";
+import { overview } from "./overview";
 import { past } from "./past";
 import { problems } from "./problems";
 import { services } from "./services";
@@ -18,6 +19,7 @@ export const MESSAGES = {
   ...users,
   ...cluster,
   ...services,
+  ...overview,
   ...past,
 };
 

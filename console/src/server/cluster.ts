@@ -1,18 +1,36 @@
 /** Members, their load, and maintenance. Fields are those of the JSON, which omits zeros. */
 
 import { signal } from "@preact/signals";
-import { fromBase64, toArray } from "../model/bytes";
+import type { MessageName } from "../messages";
+import { type Bytes, fromBase64, toArray, toBase64 } from "../model/bytes";
 import { Refusal } from "../model/refusal";
 import { call, ServerError, stream } from "./http";
+import { rightsIn, type StoreName } from "./session";
 
 export type Alarm = "NOSPACE" | "CORRUPT";
 
+/** Why a member has not answered. */
+export type Failure = "refused" | "timeout" | "unreachable" | "name" | "tls" | "other";
+
+export interface Certificate {
+  purpose: "client" | "peer" | "client CA" | "peer CA";
+  name?: string;
+  ends_unix_ms?: string;
+}
+
 export interface Member {
   id: string;
+  /** Missing until the member has started. */
   name?: string;
+  peer_urls?: string[];
   client_urls?: string[];
   is_learner?: boolean;
+  /** Missing if the member has not answered. */
   version?: string;
+  silent_since_ms?: string;
+  failure?: Failure;
+  failure_text?: string;
+  certificates?: Certificate[];
   has_figures?: boolean;
   lag?: string;
   database_bytes?: string;
@@ -28,16 +46,46 @@ export interface Cluster {
   revision: string;
   compacted_revision?: string;
   cluster_version?: string;
+  /** The clock and the certificates of the member that answers. */
+  unix_ms: string;
+  certificates?: Certificate[];
 }
+
+/** What this member knows of the archive. Only the writer's knowledge is current. */
+export interface Archive {
+  url?: string;
+  is_writer?: boolean;
+  safe_unix_ms?: string;
+  safe_revision?: string;
+  error?: string;
+  unix_ms: string;
+}
+
+/** The traffic of one user, address, method or prefix. */
+export interface Usage {
+  name: Bytes;
+  requests: number;
+  bytes: number;
+}
+
+export const GROUPINGS = ["addresses", "users", "prefixes", "methods"] as const;
+export type Grouping = (typeof GROUPINGS)[number];
+export type Traffic = Record<Grouping, Usage[]> & { seconds: number };
+
+export interface KeyCount {
+  keys: number;
+  /** Whether the counting has stopped before the end. */
+  isPartial: boolean;
+}
+
+/** What the member measures the duration of. */
+export type Timed = "read" | "write" | "log_sync" | "commit";
 
 export type Figure =
   | "reads_per_second"
   | "writes_per_second"
   | "v2_per_second"
-  | "read_ms"
-  | "write_ms"
-  | "log_sync_ms"
-  | "commit_ms"
+  | `${Timed}_${"ms" | "p50_ms" | "p99_ms"}`
   | "database_bytes"
   | "used_bytes";
 
@@ -46,9 +94,73 @@ export type Sample = { time_ms: string } & Partial<Record<Figure, number | strin
 /** The last answer, which tells where to go when this member is gone. */
 export const knownCluster = signal<Cluster | null>(null);
 
+/** The member waits a second for the others, so a much later answer means that it is stuck. */
+const HEALTH_PATIENCE_MS = 10_000;
+/** A user with more spans than this gets a lower bound of the number of keys. */
+const COUNTED_SPANS_MAX = 20;
+
+/** The cluster's reasons to refuse a change of its members, with the advice for each. */
+const MEMBER_ADVICE: [RegExp, MessageName][] = [
+  [/unhealthy cluster|not enough started members/, "tooFewConnected"],
+  [/in sync with leader/, "learnerBehind"],
+  [/too many learner/, "tooManyLearners"],
+  [/Peer URLs already exists/, "peerUrlTaken"],
+  [/URLs are invalid/, "badPeerUrl"],
+];
+
+let [asked, answered] = [0, 0];
+
+/** Asks for the state of all members, and updates `knownCluster` unless that is newer. */
 export async function cluster(): Promise<Cluster> {
-  knownCluster.value = await call<Cluster>("etch/members");
-  return knownCluster.value;
+  const turn = ++asked;
+  const found = await call<Cluster>("etch/members", {}, AbortSignal.timeout(HEALTH_PATIENCE_MS));
+  if (turn > answered) [answered, knownCluster.value] = [turn, found];
+  return found;
+}
+
+export const archive = (): Promise<Archive> =>
+  call("etch/archive", {}, AbortSignal.timeout(HEALTH_PATIENCE_MS));
+
+/** Counts the requests to this member for a while. */
+export async function traffic(durationMs: number, signal: AbortSignal): Promise<Traffic> {
+  type Row = Partial<Record<"name" | "requests" | "received_bytes" | "sent_bytes", string>>;
+  type Top = Partial<Record<Grouping, Row[]>> & { duration_ms?: string };
+  const top = await call<Top>("etch/top", { duration_ms: durationMs }, signal);
+  const rows = (grouping: Grouping): Usage[] =>
+    (top[grouping] ?? []).map((row) => ({
+      name: fromBase64(row.name),
+      requests: Number(row.requests ?? 0),
+      bytes: Number(row.received_bytes ?? 0) + Number(row.sent_bytes ?? 0),
+    }));
+  return {
+    seconds: Number(top.duration_ms ?? durationMs) / 1000,
+    addresses: rows("addresses"),
+    users: rows("users"),
+    prefixes: rows("prefixes"),
+    methods: rows("methods"),
+  };
+}
+
+/** Counts the keys that the user may read. Needs no quorum. */
+export async function countKeys(store: StoreName): Promise<KeyCount> {
+  if (store === "v2") {
+    const sum = await call<{ keys?: string; next?: string }>("etch/summary", { v2: true });
+    return { keys: Number(sum.keys ?? 0), isPartial: Boolean(sum.next) };
+  }
+  const { readable } = rightsIn("v3");
+  // In a range, a zero byte stands for the first key, or for no end.
+  const bound = (key: Bytes) => toBase64((key || "\0") as Bytes);
+  let keys = 0;
+  for (const { from, until } of readable.slice(0, COUNTED_SPANS_MAX)) {
+    const range = {
+      key: bound(from),
+      range_end: bound(until),
+      count_only: true,
+      serializable: true,
+    };
+    keys += Number((await call<{ count?: string }>("kv/range", range)).count ?? 0);
+  }
+  return { keys, isPartial: readable.length > COUNTED_SPANS_MAX };
 }
 
 /** Returns the address of a member's console, if a browser can open it. */
@@ -83,8 +195,29 @@ export async function freeSpace(signal: AbortSignal): Promise<void> {
   await disarm("NOSPACE");
 }
 
-export async function removeMember(id: string): Promise<void> {
-  await call("cluster/member/remove", { ID: id });
+/** Adds a member that has yet to start, and returns it. */
+export async function addMember(peerUrl: string, isLearner: boolean): Promise<Member> {
+  type Added = { member: { ID: string; peerURLs: string[] } };
+  const request = { peerURLs: [peerUrl], isLearner };
+  const { member } = await changeMembers<Added>("cluster/member/add", request);
+  return { id: member.ID, peer_urls: member.peerURLs, is_learner: isLearner };
+}
+
+export const promoteMember = (id: string): Promise<unknown> =>
+  changeMembers("cluster/member/promote", { ID: id });
+
+export const removeMember = (id: string): Promise<unknown> =>
+  changeMembers("cluster/member/remove", { ID: id });
+
+export const makeLeader = (id: string): Promise<unknown> =>
+  changeMembers("etch/make-leader", { id });
+
+function changeMembers<T>(method: string, request: object): Promise<T> {
+  return call<T>(method, request).catch((error) => {
+    const isMeant = ([text]: [RegExp, MessageName]) => text.test(error.message);
+    const advice = error instanceof ServerError && MEMBER_ADVICE.find(isMeant)?.[1];
+    throw advice ? new Refusal(advice) : error;
+  });
 }
 
 /** Disarms the alarms of one kind: all of them, or those of one member. */

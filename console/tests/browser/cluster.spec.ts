@@ -3,8 +3,10 @@
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { expect } from "@playwright/test";
-import { ETCDUTL } from "../harness/cluster";
+import type { MessageName } from "../../src/messages";
+import { ETCDUTL, freePorts, Member, ownAddress } from "../harness/cluster";
 import { test } from "../harness/fixtures";
+import { leaderName, listMembers } from "../harness/members";
 
 test("members are listed, a snapshot is downloaded, and the history is compacted", async ({
   ui,
@@ -16,9 +18,7 @@ test("members are listed, a snapshot is downloaded, and the history is compacted
   const revision = (await cluster.pair(`${home}later`))?.mod_revision ?? "";
   await ui.open(cluster, "cluster");
   const rows = ui.page.locator("tbody tr");
-  await expect(rows).toHaveText(
-    [1, 2, 3].map((it) => new RegExp(`^etcd-${it}.*\\(etch\\)0\\d.*GiB`)),
-  );
+  await expect(rows).toHaveText([1, 2, 3].map((it) => new RegExp(`etcd-${it}.*GiB.*\\(etch\\)$`)));
   await expect(rows.getByText(ui.t("leader"), { exact: true })).toHaveCount(1);
   await ui.audit();
 
@@ -31,14 +31,78 @@ test("members are listed, a snapshot is downloaded, and the history is compacted
 
   await ui.click("defragment");
   await ui.confirm("defragment");
+  await ui.sees("defragmented", { name: "etcd-1" });
   await ui.click("compact");
   await ui.field("revision").fill(revision);
   await ui.confirm("compact");
+  await ui.sees("historyCompacted", { revision });
   await ui.go(`keys?key=${home}k&tab=history`);
-  await expect(ui.page.getByRole("navigation", { name: ui.t("history") })).toHaveText(
+  await expect(ui.page.getByRole("navigation", { name: ui.t("history") })).toContainText(
     ui.t("compactedAt", { revision }),
   );
   await expect(ui.editor("after")).toHaveText("2");
+});
+
+test("a member is added, started, promoted, made leader and removed", async ({
+  ui,
+  startCluster,
+}, info) => {
+  const cluster = await startCluster(1);
+  const host = ownAddress();
+  const [clientUrl = "", peerUrl = ""] = (await freePorts(host, 2)).map(
+    (port) => `http://${host}:${port}`,
+  );
+  const choose = async (name: string, item: MessageName) => {
+    await ui.page.getByRole("button", { name: ui.t("actionsFor", { name }) }).click();
+    await ui.page.getByRole("menuitem", { name: ui.t(item) }).click();
+    await expect(ui.dialog.getByRole("heading")).toContainText(name);
+  };
+  await ui.open(cluster, "cluster", "");
+  await ui.click("addMember");
+  await ui.field("name", ui.dialog).fill("it's");
+  await ui.field("peerUrl").fill("10.0.0.14");
+  await ui.click("addMember", ui.dialog);
+  await ui.sees("badPeerUrl");
+  await ui.field("asLearner").uncheck();
+  await ui.sees("thenNoQuorum");
+  await ui.audit();
+  await ui.field("asLearner").check();
+  await ui.field("peerUrl").fill(peerUrl);
+  await ui.click("addMember", ui.dialog);
+  await ui.sees("memberAdded", { name: "it's" });
+  expect(await listMembers(cluster)).toContainEqual(
+    expect.objectContaining({ peerURLs: [peerUrl], isLearner: true }),
+  );
+  await ui.field("clientUrl").fill(clientUrl);
+  await ui.audit();
+  // A shell takes the command apart, as it would for the user.
+  const command = await ui.dialog.locator("code").innerText();
+  const words = execFileSync("sh", ["-c", `printf '%s\\n' ${command}`], { encoding: "utf8" });
+  const flags = [...words.trim().split("\n").slice(1), `--data-dir=${info.outputPath("data")}`];
+  await ui.confirm("close");
+  await ui.sees("notStartedTitle", { address: peerUrl });
+
+  const added = new Member("it's", clientUrl, [...flags, "--election-timeout=5000"]);
+  cluster.members.push(added);
+  await added.start();
+  await choose("it's", "promote");
+  await ui.sees("quorumAfter", { needed: 2, voters: 2, up: 2 });
+  await ui.confirm("promote");
+  await ui.sees("memberPromoted", { name: "it's" });
+  await choose("it's", "makeLeader");
+  await ui.confirm("makeLeader");
+  await ui.sees("leaderMoved", { name: "it's" });
+  expect(await leaderName(cluster)).toBe("it's");
+  await choose("etcd-1", "makeLeader");
+  await ui.confirm("makeLeader");
+  await choose("it's", "removeMember");
+  await ui.sees("thenNoneMayFail");
+  await ui.audit();
+  // A cluster refuses to remove a voter until that has been connected for five seconds.
+  await expect.poll(() => added.uptimeMs).toBeGreaterThan(6000);
+  await ui.confirm("removeMember");
+  await ui.sees("memberRemoved", { name: "it's" });
+  expect(await listMembers(cluster)).toMatchObject([{ name: "etcd-1" }]);
 });
 
 test("each alarm has a button that solves it", async ({ ui, startCluster }) => {
@@ -52,29 +116,29 @@ test("each alarm has a button that solves it", async ({ ui, startCluster }) => {
   await ui.open(cluster, "keys?key=/small");
   await ui.click("save");
   await ui.sees("noSpace");
-  await ui.link("hasAlarm").click();
+  await ui.link("seeWhatToDo").click();
   await ui.click("freeSpace");
   await ui.audit();
   await ui.confirm("freeSpace");
+  await ui.sees("spaceFreed");
   await expect(ui.page.getByRole("alert")).toHaveCount(0);
   await cluster.put({ "/small": "fits" });
 
-  const { members } = await cluster.call<{ members: { ID: string; name: string }[] }>(
-    "cluster/member/list",
-  );
-  const memberID = members.find(({ name }) => name === "etcd-3")?.ID;
+  // Removing the leader would cost an election.
+  const suspect = (await leaderName(cluster)) === "etcd-3" ? "etcd-2" : "etcd-3";
+  const memberID = (await listMembers(cluster)).find(({ name }) => name === suspect)?.ID;
   await cluster.call("maintenance/alarm", { action: "ACTIVATE", alarm: "CORRUPT", memberID });
-  await ui.sees("CORRUPT", { names: "etcd-3" });
+  await ui.sees("CORRUPT", { names: suspect });
   await ui.click("disarm");
   await ui.confirm("disarm");
   await expect(ui.page.getByRole("alert")).toHaveCount(0);
   await cluster.call("maintenance/alarm", { action: "ACTIVATE", alarm: "CORRUPT", memberID });
-  const remove = { name: ui.t("removeMember", { name: "etcd-3" }) };
-  await ui.page.getByRole("button", remove).click();
+  await ui.page.getByRole("button", { name: ui.t("removeNamed", { name: suspect }) }).click();
   // A cluster refuses changes of its members until they have been connected for five seconds.
   await expect.poll(() => cluster.members[0].uptimeMs).toBeGreaterThan(6000);
-  await ui.dialog.getByRole("button", remove).click();
-  await expect(ui.page.locator("tbody tr")).toHaveCount(2);
+  await ui.confirm("removeMember");
+  const members = ui.page.getByRole("table", { name: ui.t("members") });
+  await expect(members.locator("tbody tr")).toHaveCount(2);
   await expect(ui.page.getByRole("alert")).toHaveCount(0);
   await cluster.put({ "/small": "works" });
 });
@@ -104,6 +168,9 @@ test("a member dies while a key is edited", async ({ ui, startCluster }) => {
   await ui.link("cluster").click();
   await expect(ui.page.getByRole("row", { name: "etcd-3" })).toContainText(ui.t("unreachable"));
   await second?.kill();
+  await ui.sees("noQuorumAdvice");
+  await expect(ui.button("addMember")).toHaveCount(0);
+  await ui.link("metrics").click();
   await ui.sees("noLeader");
   await ui.go("keys?key=/k");
   await expect(ui.editor()).toHaveText("stored typed");

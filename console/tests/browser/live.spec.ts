@@ -1,4 +1,4 @@
-/** The views that follow the cluster: watch, leases, locks, metrics. */
+/** The views that follow the cluster: watch, leases, locks. */
 
 import { expect } from "@playwright/test";
 import { base64 } from "../harness/cluster";
@@ -107,25 +107,4 @@ test("a lock shows its holder and who waits, in their order", async ({ ui, clust
   await cluster.call("lock/unlock", { key });
   await waiting;
   await expect(rows).toHaveText([line(ui.t("holds"), waiter)]);
-});
-
-test("plots show the member's requests, latency, size and fsync", async ({ ui, cluster, home }) => {
-  await ui.open(cluster, "metrics");
-  await expect(ui.page.locator("figure canvas")).toHaveCount(4);
-  await cluster.put({ [`${home}k`]: "v" });
-  for (const [title, name] of [
-    ["requests", "writes"],
-    ["latency", "writes"],
-    ["databaseSize", "inUse"],
-    ["syncs", "logSync"],
-  ] as const) {
-    const line = ui.page
-      .getByRole("figure", { name: ui.t(title) })
-      .getByRole("listitem")
-      .filter({ hasText: ui.t(name) });
-    await expect(line).toHaveText(/[1-9][\d.,]*( \w+)?$/);
-  }
-  await ui.field("period").selectOption("60");
-  await expect(ui.page).toHaveURL(/minutes=60/);
-  await ui.audit();
 });

@@ -1,38 +1,15 @@
-/** The alarms of the cluster, each with the button that solves it. */
+/** The buttons that solve an alarm. */
 
 import { t } from "../../messages";
-import {
-  type Alarm,
-  type Cluster,
-  disarm,
-  freeSpace,
-  type Member,
-  removeMember,
-} from "../../server/cluster";
-import { mayManage } from "../../server/session";
+import { type Alarm, type Cluster, disarm, freeSpace } from "../../server/cluster";
+import { Button } from "../../ui/button";
 import { FormButton } from "../../ui/dialog";
+import { notify } from "../../ui/toasts";
+import { openMemberDialog } from "./member-dialogs";
+import { nameOf } from "./members";
 
-export const nameOf = (member: Member): string => member.name || BigInt(member.id).toString(16);
-
-export function Alarms({ cluster }: { cluster: Cluster }) {
-  const alarm = (kind: Alarm) => {
-    const members = cluster.members.filter((member) => member.alarms?.includes(kind));
-    return (
-      members.length > 0 && (
-        <div class="notice bad" role="alert">
-          <span>{t(kind, { names: members.map(nameOf).sort().join(", ") })}</span>
-          {mayManage("v3") &&
-            (kind === "NOSPACE" ? <FreeSpace /> : <Repair suspects={members} cluster={cluster} />)}
-        </div>
-      )
-    );
-  };
-  return (
-    <>
-      {alarm("CORRUPT")}
-      {alarm("NOSPACE")}
-    </>
-  );
+export function AlarmButtons({ alarm, cluster }: { alarm: Alarm; cluster: Cluster }) {
+  return alarm === "NOSPACE" ? <FreeSpace /> : <Repair cluster={cluster} />;
 }
 
 function FreeSpace() {
@@ -41,7 +18,7 @@ function FreeSpace() {
       title={t("freeSpace")}
       busy="compacting"
       isDangerous
-      onSubmit={(_, signal) => freeSpace(signal)}
+      onSubmit={(_, signal) => freeSpace(signal).then(() => notify(t("spaceFreed")))}
     >
       <p>{t("freeSpaceWarning")}</p>
     </FormButton>
@@ -49,26 +26,27 @@ function FreeSpace() {
 }
 
 /** A member is offered for removal only if the majority is not suspected. */
-function Repair({ suspects, cluster }: { suspects: Member[]; cluster: Cluster }) {
+function Repair({ cluster }: { cluster: Cluster }) {
+  const suspects = cluster.members.filter((member) => member.alarms?.includes("CORRUPT"));
   const isMinority = 2 * suspects.length < cluster.members.length;
-  const remove = (id: string) => removeMember(id).then(() => disarm("CORRUPT", id));
   return (
     <>
       {suspects.map(
         (member) =>
           isMinority &&
           member.id !== cluster.local && (
-            <FormButton
+            <Button
               key={member.id}
-              title={t("removeMember", { name: nameOf(member) })}
-              isDangerous
-              onSubmit={() => remove(member.id)}
-            >
-              <p>{t("removeMemberWarning")}</p>
-            </FormButton>
+              label={t("removeNamed", { name: nameOf(member) })}
+              onClick={() => openMemberDialog("remove", member)}
+            />
           ),
       )}
-      <FormButton title={t("disarm")} isDangerous onSubmit={() => disarm("CORRUPT")}>
+      <FormButton
+        title={t("disarm")}
+        isDangerous
+        onSubmit={() => disarm("CORRUPT").then(() => notify(t("alarmDisarmed")))}
+      >
         <p>{t("disarmWarning")}</p>
       </FormButton>
     </>

@@ -1,0 +1,43 @@
+/** The last known health of the cluster, which the header and the views share. */
+
+import { computed, signal } from "@preact/signals";
+import { t } from "../../messages";
+import { Refusal } from "../../model/refusal";
+import { type Archive, archive, cluster, knownCluster } from "../../server/cluster";
+import { rightsIn } from "../../server/session";
+import { clockText } from "../../ui/time";
+import { type Finding, findingsOf } from "./findings";
+
+export const knownArchive = signal<Archive | null>(null);
+/** Why the last attempt to ask for the members has failed. */
+export const clusterError = signal<unknown>(null);
+/** When the member has last answered, by the clock of the browser. */
+export const answeredAt = signal(0);
+
+/** Whether what is known of the cluster may have changed unseen. */
+export const isOld = computed(() => Boolean(clusterError.value) || !rightsIn("v3").isAdmitted);
+
+export const isGone = computed(
+  () => clusterError.value instanceof Refusal && clusterError.value.text === "offline",
+);
+
+/** All that needs attention, the worst first. */
+export const findings = computed<Finding[]>(() => {
+  if (!knownCluster.value) return [];
+  if (!isGone.value) return findingsOf(knownCluster.value, knownArchive.value);
+  const advice = t("oldState", { time: clockText(answeredAt.value) });
+  return [{ id: "gone", tone: "bad", short: t("goneShort"), title: t("goneTitle"), advice }];
+});
+
+/** Asks for the members and the archive. A failure is also kept in `clusterError`. */
+export async function refreshHealth(): Promise<void> {
+  try {
+    knownArchive.value = await archive();
+    await cluster();
+    answeredAt.value = Date.now();
+    clusterError.value = null;
+  } catch (error) {
+    clusterError.value = error;
+    throw error;
+  }
+}
