@@ -190,3 +190,18 @@ test("plots show requests, size, and percentiles of latency and fsync, by the cl
   await expect(ui.page).toHaveURL(/minutes=60/);
   await ui.audit();
 });
+
+test("a hidden tab asks for nothing until it is shown", async ({ ui, cluster }) => {
+  const asked: string[] = [];
+  ui.page.on("request", (request) => asked.push(request.url()));
+  const setHidden = (value: boolean) => {
+    Object.defineProperty(document, "hidden", { value, configurable: true });
+    document.dispatchEvent(new Event("visibilitychange"));
+  };
+  await ui.page.addInitScript(setHidden, true);
+  await ui.open(cluster, "overview");
+  await ui.sees("loadingMembers");
+  expect(asked.filter((url) => /etch\/(members|top|samples|summary)/.test(url))).toEqual([]);
+  await ui.page.evaluate(setHidden, false);
+  await expect(card(ui, "busiest").getByRole("table")).toContainText("root");
+});
