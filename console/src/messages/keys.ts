@@ -14,7 +14,7 @@ export const keys = {
     "Try a shorter text, or check the options in the search field.",
     "请尝试更短的文本，或检查搜索框中的选项。",
   ],
-  actOnFound: ["{count:key|keys} found", "找到的 {count} 个键"],
+  actOnFound: ["Actions for {count} found", "操作找到的 {count} 个键"],
   scopeFound: ["the {count:key|keys} found", "找到的 {count} 个键"],
   scopeFoundSoFar: ["the {count:key|keys} found so far", "目前找到的 {count} 个键"],
   scopeSelected: ["the {count} selected entries", "所选的 {count} 项"],

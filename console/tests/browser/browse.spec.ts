@@ -121,9 +121,7 @@ test("a folder's table shows details, sorts and selects", async ({ ui, cluster, 
     /\d\d:\d\d:\d\d/,
     "root",
   ]);
-  await expect(entry(ui, "a").locator(".of-ttlColumn")).toHaveText(
-    new RegExp(`^(\\d\\d:\\d\\d|${ui.t("lease")})$`),
-  );
+  await expect(entry(ui, "a").getByRole("timer")).toHaveText(/^(4\d|50):\d\d$/);
   await ui.click("size", table(ui));
   await expect(listed(ui)).toHaveText(["b", "a", "c"]);
   await ui.click("changedColumn", table(ui));

@@ -3,11 +3,10 @@
 import { ArrowDown, ArrowUp } from "lucide";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { sizeText, t } from "../../messages";
-import { type Bytes, show, showShort, slice } from "../../model/bytes";
+import { type Bytes, fromText, show, showShort, slice } from "../../model/bytes";
 import type { Target } from "../../model/spans";
 import type { Entry } from "../../server/browse";
 import { AuthorName, authorText } from "../../ui/author";
-import { Countdown } from "../../ui/controls";
 import { Icon } from "../../ui/icon";
 import { Notice } from "../../ui/layout";
 import { go } from "../../ui/route";
@@ -17,13 +16,15 @@ import { Matches, matcherOf } from "./matches";
 import { EditMark, EndOfList, Kind } from "./row-parts";
 import { ROW_PIXELS, type RowsProps, rowId, useRows } from "./rows";
 import { idOf, NOTHING, withTargets } from "./selection";
+import { TimeLeft } from "./time-left";
 
 /** The columns, each with what it sorts by. */
 const COLUMNS = {
   name: (entry: Entry) => entry.key,
   value: (entry: Entry) => entry.excerpt,
   size: (entry: Entry) => entry.bytes,
-  ttlColumn: (entry: Entry) => (entry.ttl > 0 ? entry.endsAt : Number.POSITIVE_INFINITY),
+  ttlColumn: (entry: Entry) =>
+    entry.ttl > 0 ? entry.endsAt : entry.lease ? Number.MAX_VALUE : Number.POSITIVE_INFINITY,
   changedColumn: (entry: Entry) => entry.revision,
   authorColumn: (entry: Entry) => authorText(entry.author),
 };
@@ -87,7 +88,7 @@ export function KeyTable(
       {isSorted && next !== null && !isLoading && (
         <Notice role="status">{t("sortedInPart", { count: entries.length })}</Notice>
       )}
-      <div class="lines key-table" ref={scroller}>
+      <div class={listing.query ? "lines key-table has-paths" : "lines key-table"} ref={scroller}>
         <table
           // biome-ignore lint/a11y/noNoninteractiveElementToInteractiveRole: a grid is a table with a cursor
           role="grid"
@@ -193,7 +194,7 @@ function Cells(props: {
       <td class="of-name">
         <Kind isFolder={entry.isFolder} />
         <a class="name" href={props.link} tabIndex={-1} title={showShort(entry.key)}>
-          {name ? <Matches bytes={name} matcher={matcher} /> : t("thisFolder")}
+          <bdo dir="ltr">{name ? <Matches bytes={name} matcher={matcher} /> : t("thisFolder")}</bdo>
         </a>
         <EditMark of={entry} />
       </td>
@@ -204,7 +205,11 @@ function Cells(props: {
           <small>{t(entry.excerpt.startsWith("k8s") ? "kubernetesObject" : "binaryValue")}</small>
         ) : (
           <span class="excerpt" title={show(entry.excerpt)}>
-            <Matches bytes={entry.excerpt} matcher={props.marksValue ? matcher : null} cutsLead />
+            <Matches
+              bytes={onOneLine(entry.excerpt)}
+              matcher={props.marksValue ? matcher : null}
+              cutsLead
+            />
           </span>
         )}
       </td>
@@ -212,13 +217,16 @@ function Cells(props: {
         {isCounting ? (props.hasFailed ? "–" : t("counting")) : sizeText(entry.bytes)}
       </td>
       <td class="of-ttlColumn">
-        {entry.ttl > 0 ? <Countdown endsAt={entry.endsAt} /> : entry.lease && t("lease")}
+        {(entry.ttl > 0 || entry.lease) && <TimeLeft key={entry.lease} entry={entry} />}
       </td>
       <td class="of-changedColumn">{!entry.isFolder && <Time ms={entry.author.unixMs} />}</td>
       <td class="of-authorColumn">{!entry.isFolder && <AuthorName of={entry.author} />}</td>
     </>
   );
 }
+
+const onOneLine = (excerpt: Bytes): Bytes =>
+  excerpt.replace(/[\r\n]+\s*/g, fromText(" ↵ ")) as Bytes;
 
 const isBinary = (excerpt: Bytes): boolean => excerpt.includes("\0");
 

@@ -5,7 +5,7 @@ import type { Query } from "../../server/browse";
 
 const SHOWN_MAX = 400;
 /** So many characters stay before the first match in a value, so that a narrow column shows it. */
-const LEAD_MAX = 14;
+const LEAD_MAX = 10;
 /** The member's matcher never backtracks, but the browser's may do so for ages with these. */
 const BACKTRACKS = /\)[*+{]|(?:[*+?{].*){4}/;
 
