@@ -184,7 +184,6 @@ export const keys = {
   restore: ["Restore this value", "恢复此值"],
   copy: ["Copy", "复制"],
   deleted: ["deleted", "已删除"],
-  written: ["written", "已写入"],
   filter: ["Filter", "过滤"],
   changes: ["Changes", "变更"],
   pause: ["Pause", "暂停"],

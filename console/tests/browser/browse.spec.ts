@@ -79,7 +79,7 @@ for (const store of STORES) {
     await ui.sees("denied");
     await ui.go(`keys?store=${store}&folder=${home}a/`);
     await ui.choose("delete");
-    await ui.sees("willDelete", { count: store === "v2" ? 2 : 1 });
+    await ui.sees("willDelete", { count: 1 });
     await ui.confirm("delete");
     expect(await cluster.content(home, store)).toEqual({
       "a/secret/k": "2",
@@ -289,6 +289,7 @@ test("100,000 children are paged, and a search continues where its budget ends",
   await ui.choose("delete");
   await ui.sees("willDelete", { count: 100_000 });
   await ui.sees("firstListed", { count: 1000 });
+  await ui.dialog.getByRole("textbox").fill("100000");
   await ui.confirm("delete");
   expect(
     await cluster.call("kv/range", { key: base64("\0"), range_end: base64("\0") }),

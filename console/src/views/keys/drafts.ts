@@ -103,14 +103,6 @@ export function newDraft(base: Item | null, original: Bytes, format: TextFormat)
 export const bytesOf = ({ text, format, original }: Draft): Bytes =>
   fromEditor(text, format, original);
 
-/** Writes a value if the key is still `base`, and keeps its lease or what is left of its TTL. */
-export const replace = (
-  store: Store,
-  key: Bytes,
-  base: Item | null,
-  value: Bytes,
-): Promise<boolean> => write(store, key, base, value, t("keySaved", { key: showShort(key) }));
-
 /**
  * Saves a draft. If somebody else has changed the key, merges their value into the draft instead and
  * returns false. `onStored` is called with the stored item before the draft is removed or changed.
