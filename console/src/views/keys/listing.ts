@@ -116,7 +116,10 @@ export class Listing implements Follower {
     this.counted = this.counted.then(async () => {
       try {
         if (list.error || !isStillShown()) return;
+        const began = performance.now();
         const { keys, bytes } = await summary(this.store, entry.key);
+        // Each refresh brings this work again.
+        this.pacer.charge(began);
         Object.assign(entry, { keys, bytes, isPartial: false });
       } catch (error) {
         list.error = noticed(error);
@@ -161,8 +164,6 @@ export class Listing implements Follower {
     for (const list of this.lists()) {
       if (list.stale) await this.inTurn(list, () => this.readStale(list));
     }
-    // Adding up folders belongs to the cost of this refresh, and so lengthens the pause.
-    await this.counted;
   }
 
   /** Reads the stale stretch of a list again. The old entries stay until the new ones are there. */

@@ -41,6 +41,15 @@ export class Pacer {
     this.heldUntil = performance.now() + ms;
   }
 
+  /** Lengthens the pause for work that has begun at a time and has just ended. */
+  charge(began: number): void {
+    const now = performance.now();
+    const owed = Math.max(this.owedUntil, began - CREDIT_MS) + (1 + PAUSE_FACTOR) * (now - began);
+    this.owedUntil = Math.min(owed, now + PAUSE_MAX_MS);
+    // `hurry` may have cleared it meanwhile.
+    if (this.pausedUntil) this.pausedUntil = Math.max(this.owedUntil, now + PAUSE_MIN_MS);
+  }
+
   /** Ends the reading for good. */
   stop(): void {
     this.isStopped = true;
@@ -51,11 +60,7 @@ export class Pacer {
     const began = performance.now();
     [this.isRunning, this.isWanted, this.pausedUntil] = [true, false, began];
     await this.read();
-    const now = performance.now();
-    const owed = Math.max(this.owedUntil, began - CREDIT_MS) + (1 + PAUSE_FACTOR) * (now - began);
-    this.owedUntil = Math.min(owed, now + PAUSE_MAX_MS);
-    // `hurry` may have cleared it meanwhile.
-    if (this.pausedUntil) this.pausedUntil = Math.max(this.owedUntil, now + PAUSE_MIN_MS);
+    this.charge(began);
     this.isRunning = false;
     if (this.isWanted) this.ask();
   }
