@@ -2,6 +2,7 @@
 
 import { computed, signal } from "@preact/signals";
 import { type Bytes, fromUrl, NO_BYTES, toUrl } from "../model/bytes";
+import { rightsIn } from "../server/session";
 import type { Store } from "../server/store";
 import { v2 } from "../server/v2";
 import { v3 } from "../server/v3";
@@ -43,8 +44,13 @@ export const hasTwoStores = computed(() =>
   ["keys", "changes", "watch", "users"].includes(view.value),
 );
 
+/** A user whom only v2 knows gets an overview of that store. */
+const isV2Overview = computed(
+  () => view.value === "overview" && !rightsIn("v3").isAdmitted && Boolean(rightsIn("v2").user),
+);
+
 export const store = computed<Store>(() =>
-  hasTwoStores.value && parameter("store") === "v2" ? v2 : v3,
+  isV2Overview.value || (hasTwoStores.value && parameter("store") === "v2") ? v2 : v3,
 );
 
 /** Returns a link to a view of the same store. */

@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { expect, type Locator } from "@playwright/test";
 import type { MessageName, Values } from "../../src/messages";
-import { freePorts, type Member, ownAddress } from "../harness/cluster";
+import { freePorts, type Member, ownAddress, passwordOf } from "../harness/cluster";
 import { test } from "../harness/fixtures";
 import { leaderName, listMembers } from "../harness/members";
 import type { Ui } from "../harness/ui";
@@ -204,4 +204,20 @@ test("a hidden tab asks for nothing until it is shown", async ({ ui, cluster }) 
   expect(asked.filter((url) => /etch\/(members|top|samples|summary)/.test(url))).toEqual([]);
   await ui.page.evaluate(setHidden, false);
   await expect(card(ui, "busiest").getByRole("table")).toContainText("root");
+});
+
+test("a user whom only v2 knows gets an overview of that store", async ({ ui, cluster, home }) => {
+  const user = `${ui.language}-only-v2`;
+  await cluster.put({ [`${home}k`]: "v" }, "v2");
+  const permissions = { kv: { read: [`${home}*`] } };
+  await cluster.v2("PUT", `auth/roles/${user}`, { role: user, permissions });
+  await cluster.v2("PUT", `auth/users/${user}`, {
+    user,
+    password: passwordOf(user),
+    roles: [user],
+  });
+  await ui.open(cluster, "overview", user);
+  await expect(stat(ui, "keys")).toContainText(`1${ui.t("readableInStore", { store: "v2" })}`);
+  await expect(health(ui)).toContainText(ui.t("hasLeaderNow"));
+  await expect(ui.page.getByRole("alert")).toHaveCount(0);
 });
