@@ -15,7 +15,7 @@ import { store, type View, view } from "./ui/route";
 import { Toasts } from "./ui/toasts";
 import { Changes } from "./views/changes";
 import { ClusterView } from "./views/cluster/cluster";
-import { dropDrafts } from "./views/keys/drafts";
+import { hasDrafts } from "./views/keys/drafts";
 import { Keys } from "./views/keys/keys";
 import { Leases } from "./views/leases";
 import { Locks } from "./views/locks";
@@ -49,17 +49,13 @@ export function App() {
   const main = useRef<HTMLElement>(null);
   // When a login ends, the view stays with all that was typed, unless another user follows.
   const users = useRef<Partial<Record<string, string>>>({}).current;
-  const previous = users[name];
   if (isAdmitted) users[name] = user;
 
   useEffect(() => setSigningIn(needsSignIn), [needsSignIn]);
-  useEffect(() => {
-    if (previous && isAdmitted && user && previous !== user) dropDrafts();
-  }, [user]);
   const title = [t(view.value), session.value?.memberName, "etch"].filter(Boolean).join(" · ");
   useEffect(() => {
-    document.title = title;
-  }, [title]);
+    document.title = hasDrafts.value ? `● ${title}` : title;
+  }, [title, hasDrafts.value]);
 
   const closeOverlay = () => {
     overlay.value = null;

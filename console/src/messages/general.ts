@@ -46,8 +46,6 @@ export const general = {
   views: ["Views", "视图"],
   store: ["Store", "存储"],
   skipToContent: ["Skip to content", "跳到正文"],
-  language: ["Language", "语言"],
-  theme: ["Theme", "主题"],
   themeAuto: ["Theme of the system", "跟随系统主题"],
   themeLight: ["Light theme", "浅色主题"],
   themeDark: ["Dark theme", "深色主题"],

@@ -41,15 +41,6 @@ export interface Outcome {
 export const isDirectory = (store: Store, key: Bytes): boolean =>
   store.name === "v2" && key.endsWith("/");
 
-export interface WatchEvent {
-  key: Bytes;
-  /** `null` if the key was deleted. */
-  value: Bytes | null;
-  revision: number;
-  /** v3 only. */
-  lease?: string;
-}
-
 export interface Store {
   readonly name: StoreName;
   /** The prefix of all keys. */
@@ -62,9 +53,4 @@ export interface Store {
   groups(steps: Step[]): Step[][];
   /** Returns the outcome of each step. With `isRevert`, v3 records that as the cause. */
   write(group: Step[], isRevert: boolean): Promise<Outcome[]>;
-  /**
-   * Returns a function that yields events, and on a later call continues where it has failed.
-   * It begins now, or in v3 at the revision `first`.
-   */
-  watcher(prefix: Bytes, first?: number): (signal: AbortSignal) => AsyncGenerator<WatchEvent[]>;
 }

@@ -3,8 +3,7 @@
 import { type Bytes, fromText, NO_BYTES, show, toText, toUrl } from "../model/bytes";
 import { limiter } from "../model/limits";
 import { Refusal } from "../model/refusal";
-import { parentOf } from "../model/spans";
-import { find, type Item, summary } from "./browse";
+import { find, type Item } from "./browse";
 import { request, ServerError } from "./http";
 import type { Change, Outcome, Step, Store, Written } from "./store";
 
@@ -20,7 +19,6 @@ const NOT_FOUND = 100;
 const NOT_EMPTY = 108;
 /** The other codes say: compare failed, is a directory, exists. */
 const CHANGED_MEANWHILE = [NOT_FOUND, NOT_EMPTY, 101, 102, 105];
-const HISTORY_CLEARED = 401;
 
 export const v2: Store = {
   name: "v2",
@@ -74,28 +72,6 @@ export const v2: Store = {
       }
     };
     return Promise.all(group.map(make));
-  },
-
-  watcher(prefix) {
-    const folder = parentOf({ key: prefix, isFolder: false }) || this.root;
-    let next = 0;
-    return async function* (signal) {
-      next ||= (await summary("v2", "\xff" as Bytes)).revision + 1;
-      yield [];
-      for (;;) {
-        const path = `v2/keys${toUrl(folder)}?wait=true&recursive=true&waitIndex=${next}`;
-        const { node, action = "" } = await request<EventJson>(path, { signal }).catch((error) => {
-          throw error?.code === HISTORY_CLEARED ? new Refusal("watchOvertaken") : error;
-        });
-        if (!node) throw new Refusal("offline");
-        next = node.modifiedIndex + 1;
-        const key = fromText(node.dir ? `${node.key}/` : node.key);
-        const isDelete = /delete|expire/i.test(action);
-        const value = isDelete ? null : fromText(node.value ?? "");
-        if (key.startsWith(prefix) || prefix.startsWith(key))
-          yield [{ key, value, revision: next - 1 }];
-      }
-    };
   },
 };
 

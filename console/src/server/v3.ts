@@ -2,28 +2,17 @@
 
 import { type Bytes, fromBase64, NO_BYTES, toBase64 } from "../model/bytes";
 import { limiter } from "../model/limits";
-import { Refusal } from "../model/refusal";
-import { below, only, type Span, within } from "../model/spans";
+import { only, type Span } from "../model/spans";
 import type { Item } from "./browse";
-import { call, credentials, request, ServerError, stream } from "./http";
-import { rightsIn, session } from "./session";
-import type { Change, Step, Store, Stored, WatchEvent, Written } from "./store";
+import { call, credentials, request, ServerError } from "./http";
+import { session } from "./session";
+import type { Change, Step, Store, Stored, Written } from "./store";
 
 interface PairJson {
   key: string;
   value?: string;
   mod_revision: string;
   lease?: string;
-}
-
-interface WatchJson {
-  header: { revision?: string };
-  watch_id?: string;
-  created?: boolean;
-  canceled?: boolean;
-  cancel_reason?: string;
-  compact_revision?: string;
-  events?: { type?: "DELETE"; kv: PairJson }[];
 }
 
 /** What a change adds to a request besides its keys and value. */
@@ -72,39 +61,6 @@ export const v3: Store = {
       };
     };
     return group.map((step) => ({ isMade: true, written: step.map(writtenOf) }));
-  },
-
-  watcher(prefix, first = 0) {
-    // A watcher is refused as a whole if it covers one key that the user may not read.
-    const parts = within(below(prefix), rightsIn("v3").readable).map((span) => ({
-      span,
-      next: first,
-    }));
-    return async function* (signal) {
-      if (parts.length === 0) throw new Refusal("denied");
-      const requests = parts.map(({ span, next }, at) => ({
-        create_request: { ...rangeOf(span), start_revision: next, watch_id: at + 1 },
-      }));
-      for await (const responses of stream<WatchJson>("watch", requests, signal)) {
-        const events: WatchEvent[] = [];
-        const ended = responses.find((response) => response.canceled);
-        for (const response of responses) {
-          const part = parts[Number(response.watch_id) - 1];
-          if (!part || response.canceled) continue;
-          if (response.created) part.next ||= Number(response.header.revision) + 1;
-          for (const { type, kv } of response.events ?? []) {
-            const value = type === "DELETE" ? null : fromBase64(kv.value);
-            const revision = Number(kv.mod_revision);
-            events.push({ key: fromBase64(kv.key), value, revision, lease: kv.lease });
-            part.next = revision + 1;
-          }
-        }
-        yield events;
-        if (ended?.compact_revision) throw new Refusal("watchOvertaken");
-        if (ended) throw new ServerError(ended.cancel_reason ?? "", 0);
-      }
-      throw new Refusal("offline");
-    };
   },
 };
 

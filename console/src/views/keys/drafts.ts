@@ -85,11 +85,6 @@ export function setDraft({ name: store }: Store, key: Bytes, draft: Draft | null
   change(next);
 }
 
-/** Forgets all drafts, also those in the tab's storage. */
-export function dropDrafts(): void {
-  change(new Map());
-}
-
 /** Signs out, and leaves no draft in the tab. The browser still asks first if there is one. */
 export function signOutWithDrafts(): void {
   keep(new Map());
