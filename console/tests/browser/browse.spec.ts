@@ -7,10 +7,6 @@ import type { Ui } from "../harness/ui";
 
 const table = (ui: Ui): Locator => ui.page.getByRole("grid");
 const listed = (ui: Ui): Locator => table(ui).locator(".name");
-const entry = (ui: Ui, name: string): Locator =>
-  table(ui)
-    .getByRole("row")
-    .filter({ has: ui.page.getByRole("link", { name, exact: true }) });
 
 for (const store of STORES) {
   test(`${store}: tree, flat list and search`, async ({ ui, cluster, home }) => {
@@ -21,7 +17,7 @@ for (const store of STORES) {
     await ui.open(cluster, `keys?store=${store}&prefix=${home}`);
     await expect(ui.names).toHaveText(["db/", "name"]);
     const bytes = 2 * home.length + "db/hostpg.internaldb/port5432".length;
-    await expect(entry(ui, "db/")).toContainText(`${ui.t("keyCount", { count: 2 })}${bytes} B`);
+    await expect(ui.entry("db/")).toContainText(`${ui.t("keyCount", { count: 2 })}${bytes} B`);
     await ui.row("db/").click();
     await ui.row("port").click();
     await expect(ui.editor()).toHaveText("5432");
@@ -32,7 +28,7 @@ for (const store of STORES) {
     await expect(listed(ui)).toHaveText(["db/host", "db/port", "name"]);
     await ui.enter("searchHint", "INTERNAL");
     await expect(listed(ui)).toHaveText([`${home}db/host`]);
-    await expect(entry(ui, `${home}db/host`)).toContainText("pg.internal");
+    await expect(ui.entry(`${home}db/host`)).toContainText("pg.internal");
     await expect(table(ui).locator("mark")).toHaveText(["internal"]);
     await ui.click("matchCase");
     await ui.sees("searchResult", { found: 0, count: 3 });
@@ -58,12 +54,12 @@ for (const store of STORES) {
     );
     await cluster.addUser(user, below(home, { "a/own/": "READWRITE", "b/": "READ" } as const));
     await ui.open(cluster, `keys?store=${store}`, user);
-    await expect(entry(ui, store === "v2" ? home.slice(1) : home)).toContainText(
+    await expect(ui.entry(store === "v2" ? home.slice(1) : home)).toContainText(
       ui.t("keyCount", { count: 2 }),
     );
     await ui.enter("searchHint", "k");
     await expect(listed(ui)).toHaveText([`${home}a/own/k`, `${home}b/k`]);
-    await entry(ui, `${home}b/k`).click();
+    await ui.entry(`${home}b/k`).click();
     await expect(ui.editor()).toHaveAttribute("aria-readonly", "true");
     await expect(ui.button("save").or(ui.button("setExpiry"))).toHaveCount(0);
     await ui.click("moreActions");
@@ -112,7 +108,7 @@ test("a folder's table shows details, sorts and selects", async ({ ui, cluster, 
   await cluster.put(below(home, { b: "the longest value", c: "x" }));
   await cluster.put(below(home, { a: "leased" }), "v3", await cluster.grantLease(3000));
   await ui.open(cluster, `keys?folder=${home}`);
-  await expect(entry(ui, "b").getByRole("gridcell")).toHaveText([
+  await expect(ui.entry("b").getByRole("gridcell")).toHaveText([
     "",
     "b",
     "the longest value",
@@ -121,14 +117,14 @@ test("a folder's table shows details, sorts and selects", async ({ ui, cluster, 
     /\d\d:\d\d:\d\d/,
     "root",
   ]);
-  await expect(entry(ui, "a").getByRole("timer")).toHaveText(/^(4\d|50):\d\d$/);
+  await expect(ui.entry("a").getByRole("timer")).toHaveText(/^(4\d|50):\d\d$/);
   await ui.click("size", table(ui));
   await expect(listed(ui)).toHaveText(["b", "a", "c"]);
   await ui.click("changedColumn", table(ui));
   await expect(listed(ui)).toHaveText(["a", "c", "b"]);
   await ui.field("selectAllKeys").check();
   await ui.sees("selected", { count: 3 });
-  await entry(ui, "c").getByRole("checkbox").uncheck();
+  await ui.entry("c").getByRole("checkbox").uncheck();
   await ui.audit();
   await ui.click("delete");
   await ui.confirm("delete");
@@ -169,16 +165,19 @@ for (const store of STORES) {
     cluster,
     home,
   }) => {
-    await cluster.put(below(home, { "a/1": "one", k: "old" }), store);
+    await cluster.put(below(home, { "a/1": "one", "b/1": "", k: "old" }), store);
     await ui.open(cluster, `keys?store=${store}&prefix=${home}&key=${home}a/1`);
     await expect(ui.editor()).toHaveText("one");
-    await expect(ui.names).toHaveText(["a/", "1", "k"]);
+    await expect(ui.names).toHaveText(["a/", "1", "b/", "k"]);
     await cluster.put(below(home, { "a/1": "uno", "a/2": "" }), store);
     await expect(ui.editor()).toHaveText("uno");
-    await expect(ui.names).toHaveText(["a/", "1", "2", "k"]);
+    await expect(ui.names).toHaveText(["a/", "1", "2", "b/", "k"]);
+    await cluster.put(below(home, { "a/3": "" }), store);
+    await expect(ui.row("a/").locator("small")).toHaveText("3");
+    await expect(ui.names).toHaveText(["a/", "1", "2", "3", "b/", "k"]);
 
     await ui.go(`keys?store=${store}&prefix=${home}`);
-    await expect(entry(ui, "k")).toContainText("old");
+    await expect(ui.entry("k")).toContainText("old");
     await cluster.put(below(home, { k: "new" }), store);
     if (store === "v2") await cluster.v2("DELETE", `keys${home}a?recursive=true`);
     else
@@ -186,10 +185,10 @@ for (const store of STORES) {
         key: base64(`${home}a/`),
         range_end: base64(`${home}a0`),
       });
-    await expect(entry(ui, "k")).toContainText("new");
-    await expect(listed(ui)).toHaveText(["k"]);
-    await expect(ui.names).toHaveText(["k"]);
-    expect(await cluster.content(home, store)).toEqual({ k: "new" });
+    await expect(ui.entry("k")).toContainText("new");
+    await expect(listed(ui)).toHaveText(["b/", "k"]);
+    await expect(ui.names).toHaveText(["b/", "k"]);
+    expect(await cluster.content(home, store)).toEqual({ "b/1": "", k: "new" });
   });
 }
 
@@ -263,15 +262,13 @@ test("100,000 children are paged, and a search continues where its budget ends",
   const cluster = await startCluster(1, ["--max-txn-ops=1000"]);
   await cluster.putMany(100_000, (at) => [`/many/${String(at).padStart(6, "0")}`, "v"], 1000);
   await ui.open(cluster, "keys", "");
-  await expect(entry(ui, "/many/")).toContainText(
-    `${ui.t("keyCount", { count: 100_000 })}1.24 MiB`,
-  );
+  await expect(ui.entry("/many/")).toContainText(`${ui.t("keyCount", { count: 100_000 })}1.24 MiB`);
   await expect(ui.row("000000")).toBeVisible();
   await ui.page.getByRole("tree").press("End");
   await expect(ui.row("000201")).toBeAttached();
   expect(await ui.names.count()).toBeLessThan(60);
 
-  await entry(ui, "/many/").click();
+  await ui.entry("/many/").click();
   await ui.click("changedColumn", table(ui));
   await ui.sees("sortedInPart", { count: 5000 });
   expect(await listed(ui).count()).toBeLessThan(60);
@@ -327,10 +324,10 @@ test("a folder whose size cannot be fetched says so, and is tried again", async 
   await ui.page.route("**/etch/summary", (route) => route.abort());
   await ui.page.route("**/etch/events", (route) => route.abort());
   await ui.open(cluster, `keys?prefix=${home}`);
-  await expect(entry(ui, "a/")).toContainText("–");
+  await expect(ui.entry("a/")).toContainText("–");
   await ui.page.unroute("**/etch/summary");
   await table(ui).getByText(ui.t("tryAgain")).click();
-  await expect(entry(ui, "a/")).toContainText(`${home.length + "a/kv".length} B`);
+  await expect(ui.entry("a/")).toContainText(`${home.length + "a/kv".length} B`);
   // The list may be fetched again just now, and the handler must not outlive the page.
   await ui.page.unrouteAll({ behavior: "ignoreErrors" });
 });

@@ -67,6 +67,12 @@ export class Ui {
 
   row = (name: string): Locator =>
     this.page.getByRole("treeitem").filter({ has: this.page.getByText(name, { exact: true }) });
+  /** A row of a folder's table. */
+  entry = (name: string): Locator =>
+    this.page
+      .getByRole("grid")
+      .getByRole("row")
+      .filter({ has: this.page.getByRole("link", { name, exact: true }) });
   button = (name: MessageName, within: Locator | Page = this.page): Locator =>
     within.getByRole("button", { name: this.t(name), exact: true });
   click = (name: MessageName, within?: Locator): Promise<void> => this.button(name, within).click();

@@ -18,7 +18,7 @@ const HOLD_MS = 800;
 export interface List {
   prefix: Bytes;
   entries: Entry[];
-  /** Where the next page begins, or `null` after the last one. */
+  /** The key at which the next page begins, which may lie inside a folder; or `null` after the last one. */
   next: Bytes | null;
   /** How many entries the user has asked for. */
   wanted: number;
@@ -100,8 +100,7 @@ export class Listing implements Follower {
         markStale(list, NO_BYTES, null);
       for (const key of keys ?? []) {
         if (!key.startsWith(list.prefix)) continue;
-        const end = this.query ? 0 : key.indexOf("/", list.prefix.length) + 1;
-        const name = end ? slice(key, 0, end) : key;
+        const name = this.entryKey(list, key);
         if (list.next === null || name < list.next || list.isLoading)
           markStale(list, name, this.query && key.endsWith("/") ? null : name);
       }
@@ -132,6 +131,12 @@ export class Listing implements Follower {
 
   private lists = (): List[] => [this.top, ...this.open.values()];
 
+  /** Returns the key of the entry that stands for a key in a list: its folder there, or itself. */
+  private entryKey(list: List, key: Bytes): Bytes {
+    const end = this.query ? 0 : key.indexOf("/", list.prefix.length) + 1;
+    return end ? slice(key, 0, end) : key;
+  }
+
   private load(list: List, wanted: number): Promise<void> {
     Object.assign(list, {
       wanted: Math.max(list.wanted, wanted),
@@ -160,7 +165,8 @@ export class Listing implements Follower {
     });
   }
 
-  private async refresh(): Promise<void> {
+  /** Reads again what `touch` has marked. */
+  async refresh(): Promise<void> {
     for (const list of this.lists()) {
       if (list.stale) await this.inTurn(list, () => this.readStale(list));
     }
@@ -176,7 +182,7 @@ export class Listing implements Follower {
     let entries = list.entries.filter((it) => it.key < first);
     let [next, searched] = [first as Bytes | null, 0];
     const isInside = (key: Bytes) =>
-      (last === null || key <= last) && (!list.next || key < list.next);
+      (last === null || this.entryKey(list, key) <= last) && (!list.next || key < list.next);
     try {
       do {
         const missing = first === last ? 1 : list.wanted - entries.length;
@@ -191,7 +197,7 @@ export class Listing implements Follower {
     keepSizes(list.entries, entries);
     const end = next;
     if (end !== null && !isInside(end) && (list.next === null || end < list.next)) {
-      entries = entries.concat(list.entries.filter((it) => it.key >= end));
+      entries = entries.concat(list.entries.filter((it) => it.key >= this.entryKey(list, end)));
       next = list.next;
     } else if (first === NO_BYTES) list.searched = searched;
     list.next = entries[most]?.key ?? next;
