@@ -17,7 +17,6 @@ export const keys = {
   actOnFound: ["Actions for {count} found", "操作找到的 {count} 个键"],
   scopeFound: ["the {count:key|keys} found", "找到的 {count} 个键"],
   scopeFoundSoFar: ["the {count:key|keys} found so far", "目前找到的 {count} 个键"],
-  scopeSelected: ["the {count} selected entries", "所选的 {count} 项"],
   folderContent: ["Content of the folder", "文件夹内容"],
   folderChanges: ["Recent changes", "最近的变更"],
   ttlColumn: ["TTL", "TTL"],

@@ -2,7 +2,7 @@
 
 import { expect, type Route } from "@playwright/test";
 import { EXPORT_FORMATS } from "../../src/model/files";
-import { choose, chooseForSelection, pickFile, tick, undo } from "../harness/bulk";
+import { choose, pickFile, tick, undo } from "../harness/bulk";
 import { below, STORES, test } from "../harness/fixtures";
 import { Ui } from "../harness/ui";
 
@@ -15,7 +15,7 @@ for (const store of STORES) {
     await cluster.put(below(home, { one: "1", "test/a": "2", "test2/a": "3", two: "4" }), store);
     await ui.open(cluster, `keys?store=${store}&prefix=${home}`);
     for (const name of ["one", "test/"]) await tick(ui, name);
-    await chooseForSelection(ui, "delete");
+    await ui.click("delete", ui.details);
     await expect(ui.dialog).toHaveAccessibleName(
       `${ui.t("delete")} ${ui.t("subjectItemsIn", { count: 2, folder: home })}`,
     );

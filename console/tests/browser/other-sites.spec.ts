@@ -129,7 +129,8 @@ test("under an unknown name the console opens only with auth; its own port serve
   const own = `http://${host}:${await freePorts(host, 1)}`;
   const cluster = await startCluster(1, [`--listen-console-urls=${own}`], "127.0.0.1");
   await ui.page.goto(own);
-  await ui.sees("noKeys");
+  await ui.go("keys");
+  await ui.sees("storeIsEmpty", { store: "v3" });
   expect((await fetch(`${own}/v3/kv/range`, { method: "POST" })).status).toBe(404);
 
   await ui.open({ url: cluster.url.replace("127.0.0.1", "unknown.test") }, "keys?key=/k", "");

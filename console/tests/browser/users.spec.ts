@@ -112,6 +112,7 @@ test("auth is turned on in the console, and v2 then takes the root of v3", async
 test("without a leader, sign-in says why it cannot work", async ({ ui, startCluster }) => {
   const cluster = await (await startCluster(2, ["--election-timeout=2000"])).enableAuth();
   await cluster.members[1]?.kill();
+  await expect.poll(() => cluster.call("etch/session")).not.toHaveProperty("has_leader");
   await ui.open(cluster, "overview", "");
   await expect(ui.dialog).toContainText(ui.t("signInWithoutLeader"));
 });

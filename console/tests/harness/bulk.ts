@@ -5,15 +5,12 @@ import type { MessageName } from "../../src/messages";
 import type { Ui } from "./ui";
 
 /** Chooses an action for the key or folder that is shown. */
-export const choose = (ui: Ui, name: MessageName): Promise<void> => ui.click(name, ui.details);
+export const choose = (ui: Ui, name: MessageName): Promise<void> =>
+  ui.choose(name, "moreActions", ui.details);
 
-/** Chooses an action for what is ticked. */
-export const chooseForSelection = (ui: Ui, name: MessageName): Promise<void> =>
-  ui.click(name, ui.page.getByRole("region", { name: ui.t("keys"), exact: true }));
-
-/** Selects a row of the tree. */
+/** Selects a row of the table. */
 export const tick = (ui: Ui, name: string): Promise<void> =>
-  ui.row(name).locator(".box").dispatchEvent("click");
+  ui.entry(name).getByRole("checkbox").check();
 
 /** Gives a file to the dialog Import. */
 export const pickFile = (ui: Ui, name: string, buffer: Buffer): Promise<void> =>

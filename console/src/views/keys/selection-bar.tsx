@@ -14,8 +14,7 @@ export function SelectionBar(props: {
 }) {
   const count = props.selection.size;
   if (count === 0) return null;
-  const scope = count > 1 ? t("scopeSelected", { count }) : undefined;
-  const items = bulkItems(outermost([...props.selection.values()]), scope);
+  const items = bulkItems(outermost([...props.selection.values()]));
   return (
     <div class="selection-bar">
       <Button

@@ -1,0 +1,127 @@
+/** Taking changes back: Undo in the message after a write, and the revert of a folder. */
+
+import { expect } from "@playwright/test";
+import { choose, pickFile, undo } from "../harness/bulk";
+import { base64 } from "../harness/cluster";
+import { below, STORES, test } from "../harness/fixtures";
+
+for (const store of STORES) {
+  test(`${store}: each change is undone, but not over somebody else's`, async ({
+    ui,
+    cluster,
+    home,
+  }) => {
+    const pairs = below("app/", { a: "1", "deep/b": "2", timed: "3" });
+    await cluster.put(below(home, pairs), store);
+    const timed = `${home}app/timed`;
+    const lease = await cluster.grantLease(3600);
+    if (store === "v3") await cluster.put({ [timed]: "3" }, store, lease);
+    else await cluster.v2("PUT", `keys${timed}`, { value: "3", ttl: 3600 });
+    const undoAll = async () => {
+      expect(await cluster.content(home, store)).not.toEqual(pairs);
+      await undo(ui);
+      await ui.sees("undoneAll");
+      expect(await cluster.content(home, store)).toEqual(pairs);
+      if (store === "v3") return expect(await cluster.pair(timed)).toMatchObject({ lease });
+      const { node } = await cluster.v2<{ node: { ttl: number } }>("GET", `keys${timed}`);
+      expect(node.ttl).toBeGreaterThan(3400);
+    };
+    const folder = `keys?store=${store}&prefix=${home}app/`;
+    await ui.open(cluster, folder);
+    await choose(ui, "delete");
+    await ui.confirm("delete");
+    await undoAll();
+    for (const action of ["duplicate", "move"] as const) {
+      await ui.go(folder);
+      await choose(ui, action);
+      await ui.enter("destination", `${home}far/away`);
+      await ui.confirm(action);
+      await undoAll();
+    }
+
+    await ui.go(folder);
+    await choose(ui, "import");
+    await ui.field("replaceExisting").check();
+    await pickFile(ui, "a.json", Buffer.from('{"a": "x", "timed": "x", "new": {"c": "x"}}'));
+    await ui.confirm("import");
+    await cluster.put({ [`${home}app/a`]: "theirs" }, store);
+    await undo(ui);
+    await ui.sees("undoKeptChanged", { count: 1 });
+    expect(await cluster.content(home, store)).toEqual({ ...pairs, "app/a": "theirs" });
+  });
+}
+
+test("a folder is reverted to a time, and that is undone", async ({ ui, cluster, home }) => {
+  const [live, ended] = [await cluster.grantLease(3600), await cluster.grantLease(3600)];
+  const app = `${home}app/`;
+  await cluster.put(below(app, { changed: "1", same: "2" }));
+  await cluster.put({ [`${app}deleted`]: "3" }, "v3", live);
+  await cluster.put({ [`${app}expired`]: "4" }, "v3", ended);
+  const revision = (await cluster.pair(`${app}expired`))?.mod_revision ?? "";
+  const then = Date.now();
+  await expect.poll(Date.now).toBeGreaterThan(then);
+  await cluster.put({
+    ...below(app, { changed: "5", same: "2", added: "6" }),
+    [`${home}app2`]: "7",
+  });
+  await cluster.call("kv/deleterange", { key: base64(`${app}deleted`) });
+  await cluster.call("lease/revoke", { ID: ended });
+  const present = await cluster.content(home);
+
+  await ui.open(cluster, `keys?folder=${app}`);
+  await choose(ui, "revertFolder");
+  await ui.enter("revertTo", "soon");
+  await ui.sees("badMoment", { text: "soon" });
+  await ui.enter("revertTo", new Date(then).toISOString());
+  await expect(ui.dialog).toContainText(ui.t("backToTime", { revision }).slice(0, -2));
+  await expect(ui.dialog.getByRole("listitem")).toContainText(
+    (["effectDeleted", "effectReplaced", "effectCreated", "effectLeaseEnded"] as const).map((it) =>
+      ui.t(it),
+    ),
+  );
+  await ui.audit();
+  await ui.confirm("revertFolder");
+  expect(await cluster.content(home)).toEqual({
+    ...below("app/", { changed: "1", same: "2", deleted: "3" }),
+    app2: "7",
+  });
+  expect(await cluster.pair(`${app}deleted`)).toMatchObject({ lease: live });
+  expect(
+    await cluster.call("etch/changes", { key: base64(`${app}changed`), limit: 1 }),
+  ).toMatchObject({ changes: [{ cause: "revert", user: "root" }] });
+  await undo(ui);
+  expect(await cluster.content(home)).toEqual(present);
+});
+
+test("what cannot come back is named: an ended lease, and a compacted past", async ({
+  ui,
+  startCluster,
+}) => {
+  const cluster = await startCluster(1);
+  const lease = await cluster.grantLease(3600);
+  await cluster.put({ "/my app/leased": "1" }, "v3", lease);
+  await cluster.put({ "/my app/plain": "2" });
+  await ui.open(cluster, "keys?prefix=/my%20app/", "");
+  await choose(ui, "delete");
+  await ui.confirm("delete");
+  await cluster.call("lease/revoke", { ID: lease });
+  await undo(ui);
+  await ui.sees("undoKeptEnded", { count: 1 });
+  expect(await cluster.content("/my app/")).toEqual({ plain: "2" });
+
+  const revision = (await cluster.pair("/my app/plain"))?.mod_revision ?? "";
+  await choose(ui, "delete");
+  await ui.confirm("delete");
+  await cluster.call("kv/compaction", { revision: Number(revision) + 1 });
+  await ui.click("undoThis", ui.toasts);
+  await ui.sees("undoCompacted", { revision });
+  await choose(ui, "revertFolder");
+  await ui.enter("revertTo", revision);
+  await ui.sees("revertCompacted", { revision });
+  await expect(ui.dialog.getByRole("code")).toHaveText(
+    `etcdctl revert --from "$ETCD_ARCHIVE_URL" --to-revision ${revision} --prefix '/my app/'`,
+  );
+  await ui.click("anHourAgo");
+  await expect(ui.dialog.getByRole("code")).toContainText("--to-time");
+  expect(await cluster.content("/my app/")).toEqual({});
+});
