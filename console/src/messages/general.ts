@@ -71,6 +71,10 @@ export const general = {
     "The v2 API is off. To use it, start the member with --enable-v2=true.",
     "v2 API 未启用。如需使用，请使用 --enable-v2=true 启动成员。",
   ],
+  waitsForLeader: [
+    "This can only be read while the cluster has a leader. Waiting for one…",
+    "只有在集群有领导者时才能读取此内容。正在等待领导者…",
+  ],
   noLeader: [
     "The cluster has no leader. You see what this member has, and changes will fail. Start the members that are down.",
     "集群没有领导者。当前显示的是本成员的数据，修改将会失败。请启动已停止的成员。",

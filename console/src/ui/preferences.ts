@@ -10,6 +10,13 @@ export const theme = signal<Theme>(
   storedTheme === "light" || storedTheme === "dark" ? storedTheme : "auto",
 );
 
+const darkSystem = matchMedia("(prefers-color-scheme: dark)");
+/** Styles follow the system by themselves; what is drawn on a canvas needs this. */
+export const isSystemDark = signal(darkSystem.matches);
+darkSystem.addEventListener("change", ({ matches }) => {
+  isSystemDark.value = matches;
+});
+
 /** Shortcuts of one character get in the way of speech input, so they can be switched off. */
 export const hasShortcuts = signal(localStorage.getItem("etch-shortcuts") !== "false");
 

@@ -4,7 +4,7 @@ import type { ComponentChildren } from "preact";
 import { type MessageName, t } from "../messages";
 import { Refusal } from "../model/refusal";
 import { isStaleLogin } from "../server/http";
-import { reloadViews } from "../server/session";
+import { reloadViews, session } from "../server/session";
 import type { Loaded } from "./hooks";
 import { Notice } from "./layout";
 
@@ -51,9 +51,12 @@ export function Problem({ error, children }: { error: unknown; children?: Compon
 export function Await<T>(props: {
   loaded: Loaded<T>;
   busy: MessageName;
+  /** The member answers this read only when the cluster has a leader. */
+  needsLeader?: boolean;
   children: (value: T) => ComponentChildren;
 }) {
   const { value, error } = props.loaded;
+  const busy = props.needsLeader && !session.value?.hasLeader ? "waitsForLeader" : props.busy;
   return (
     <>
       <Problem error={error}>
@@ -61,7 +64,7 @@ export function Await<T>(props: {
           {t("tryAgain")}
         </button>
       </Problem>
-      {value === undefined ? !error && <Busy text={t(props.busy)} /> : props.children(value)}
+      {value === undefined ? !error && <Busy text={t(busy)} /> : props.children(value)}
     </>
   );
 }

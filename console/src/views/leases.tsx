@@ -39,8 +39,8 @@ const keyLink = (key: Bytes) => (
 function LeasePage({ after }: { after: string }) {
   const loaded = useLoad(() => leases(after), [after], REFRESH_MS);
   return (
-    <div class="page">
-      <Await loaded={loaded} busy="loadingLeases">
+    <div class="page leases">
+      <Await loaded={loaded} busy="loadingLeases" needsLeader>
         {({ leases, next }) => (
           <>
             {leases.length === 0 ? (
@@ -99,7 +99,7 @@ function OneLease({ id }: { id: string }) {
       <h2 class="key">
         {t("lease")} {leaseHex(id)}
       </h2>
-      <Await loaded={loaded} busy="loadingLeases">
+      <Await loaded={loaded} busy="loadingLeases" needsLeader>
         {(found) =>
           found ? (
             <>

@@ -154,6 +154,9 @@ test("an outage is explained, and what is known stays when the member is gone", 
   await expect(stat(ui, "leaderTitle")).toContainText(ui.t("nobody"));
   await expect(stat(ui, "keys").getByRole("link")).toHaveText("0");
   await ui.audit();
+  await ui.go("leases");
+  await ui.sees("waitsForLeader");
+  await ui.go("overview");
 
   await local.kill();
   await ui.sees("goneTitle");

@@ -15,8 +15,11 @@ const checkout = (timeout: number, providers: string[]) =>
     features: { one_click: true, gift_cards: false },
   });
 
+const session = (at: number) =>
+  JSON.stringify({ customer: 10_000 + ((at * 37) % 9000), items: at % 5, locale: "de" });
+
 export async function fill(cluster: Cluster): Promise<void> {
-  await cluster.putMany(24_000, (at) => [`/sessions/${(at * 7919).toString(16)}`, "s".repeat(180)]);
+  await cluster.putMany(24_000, (at) => [`/sessions/${(at * 7919).toString(16)}`, session(at)]);
   await cluster.put({ "/registry/configmaps/shop/settings": configMap("production") });
   await addServices(cluster);
   for (const at of [1, 2, 3]) {
@@ -73,7 +76,7 @@ export async function keepBusy(cluster: Cluster): Promise<() => Promise<unknown>
     for (let at = 0; !isEnded; at++) {
       const reads = Math.round(4 + 2 * Math.sin(Date.now() / 9000) + Math.random());
       await Promise.all([
-        cluster.put({ [`/sessions/${((at % 500) * 7919).toString(16)}`]: "t".repeat(180) }),
+        cluster.put({ [`/sessions/${((at % 500) * 7919).toString(16)}`]: session(at) }),
         ...Array.from({ length: reads }, () => cluster.call("kv/range", { key: base64(KEY) })),
         new Promise((resolve) => setTimeout(resolve, 40 + 20 * Math.random())),
       ]);

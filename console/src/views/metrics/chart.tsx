@@ -5,7 +5,7 @@ import type uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import { language, type MessageName, t } from "../../messages";
 import type { Figure, Sample } from "../../server/cluster";
-import { theme } from "../../ui/preferences";
+import { isSystemDark, theme } from "../../ui/preferences";
 import { clockText } from "../../ui/time";
 import { valuesOf } from "./samples";
 import "./chart.css";
@@ -54,7 +54,7 @@ export function ChartView(props: {
       resizes.disconnect();
       made.destroy();
     };
-  }, [periodMs, language.value, theme.value]);
+  }, [periodMs, language.value, theme.value, isSystemDark.value]);
   useEffect(() => plot.current?.setData(data), [shown]);
 
   const at = Math.min(pointed ?? times.length, times.length - 1);

@@ -45,7 +45,7 @@ function Accounts() {
   const { name } = store.value;
   const loaded = useLoad(() => ACCOUNTS[name].list(), []);
   return (
-    <Await loaded={loaded} busy="loadingUsers">
+    <Await loaded={loaded} busy="loadingUsers" needsLeader>
       {({ users, roles }) => (
         <>
           {!rightsIn(name).isAuthOn && (
