@@ -37,6 +37,8 @@ export default defineConfig<object, Options>({
       name: "zh",
       testDir: "tests/browser",
       testIgnore: "other-sites.spec.ts",
+      // The twins for v2 and the tests of size and time show no further text.
+      grepInvert: /v2: |0,000 |1\.5 MiB|seven tabs|hidden tab|a transaction holds|next paint/,
       use: { language: "zh", locale: "zh-CN", colorScheme: "dark" },
     },
     { name: "screenshots", testDir: "tests/tools", testMatch: "screenshots.ts", timeout: 900_000 },

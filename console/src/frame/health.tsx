@@ -75,9 +75,8 @@ function Details({ cluster, onLeave }: { cluster: Cluster | null; onLeave: () =>
 }
 
 function summaryOfFindings(): [Tone, string] {
-  const [worst, ...others] = findings.value;
-  if (!worst) return ["good", t("healthy")];
-  return [worst.tone, others.length > 0 ? `${worst.short} +${others.length}` : worst.short];
+  const [worst] = findings.value;
+  return worst ? [worst.tone, worst.short] : ["good", t("healthy")];
 }
 
 /** What anybody may know, without a login. */

@@ -6,18 +6,20 @@ import { Field } from "../ui/controls";
 import { FormDialog } from "../ui/dialog";
 import { Notice } from "../ui/layout";
 import { go, linkTo, store } from "../ui/route";
+import { clearToasts } from "../ui/toasts";
 
 /** `user` is the one whose login has ended, if any. */
 export function SignIn({ user, onClose }: { user?: string; onClose: () => void }) {
   const onSubmit = async (field: (name: string) => string) => {
     await signIn({ name: field("name"), password: field("password") });
+    if (field("name") !== user) clearToasts();
     if (!rightsIn(store.value.name).isAdmitted && rightsIn("v2").user)
       go(linkTo("keys", { store: "v2" }));
   };
   return (
     <FormDialog
       title={t("signIn")}
-      subject={session.value?.memberName}
+      subject={session.value?.memberName && t("onMember", { name: session.value.memberName })}
       busy="signingIn"
       onSubmit={onSubmit}
       onClose={onClose}

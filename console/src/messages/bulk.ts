@@ -38,7 +38,7 @@ export const bulk = {
   encoding: ["Encoding", "编码"],
   encodingUnicode: ["UTF-8 or UTF-16", "UTF-8 或 UTF-16"],
   intoFolder: ["Into the folder", "导入到文件夹"],
-  cutPrefix: ["In place of this start of the file's keys", "替换文件中键的此前缀"],
+  cutPrefix: ["Prefix to drop from the file's keys", "从文件的键中去掉的前缀"],
   subjectItems: ["{count:selected item|selected items}", "所选的 {count} 项"],
   subjectItemsIn: [
     "{count:selected item|selected items} in {folder}",
@@ -62,6 +62,10 @@ export const bulk = {
   ],
   keepFolderName: ["Put them into a folder “{name}” there", "在目标中保留文件夹“{name}”这一层"],
   willChangeNothing: ["There is nothing to change.", "没有需要修改的内容。"],
+  willOnlySkip: [
+    "This skips {count:key|keys} with another value. To overwrite, choose “Replace keys that exist”.",
+    "将跳过 {count} 个值不同的键。如需覆盖，请勾选“覆盖已存在的键”。",
+  ],
   willChangeDirectories: ["This changes only directories.", "仅修改目录。"],
   willNotUndo: [
     "These are too many keys for Undo. Only etcdctl revert could bring them back.",
@@ -190,8 +194,8 @@ export const bulk = {
     "没有任何修订版本带有时间：Go 版 etcd 和 --record-authors=false 不记录时间。请输入修订版本号。",
   ],
   momentBeforeAll: [
-    "That time lies before the first change, so all keys would be deleted. Check the time, or enter revision 1.",
-    "该时间早于第一次修改，所有键都将被删除。请检查时间，或输入修订版本 1。",
+    "The store was still empty at that time. Choose a later one: the view Changes lists them.",
+    "该时间存储还是空的。请选择更晚的时间，可在“变更”视图中查看。",
   ],
   unknownEncoding: [
     "The file is neither UTF-8 nor UTF-16. Choose its encoding, and check the values in the preview.",

@@ -36,7 +36,7 @@ export const cluster = {
   inUse: ["In use", "已使用"],
   fileSize: ["File", "文件大小"],
   ofQuota: ["{used} of {quota}", "{used} / {quota}"],
-  clusterVersion: ["Cluster version", "集群版本"],
+  clusterVersion: ["Cluster version (the oldest that may join)", "集群版本（可加入的最低版本）"],
   compactedRevision: ["History from", "历史起点"],
   maintenance: ["Maintenance", "维护"],
   snapshot: ["Download snapshot", "下载快照"],
@@ -107,6 +107,7 @@ export const cluster = {
   peerUrl: ["Peer URL", "成员间 URL"],
   peerUrlHint: ["Where the other members will reach it.", "其他成员用来连接它的地址。"],
   clientUrl: ["Client URL", "客户端 URL"],
+  clientUrlHint: ["A guess. Check that its port is free.", "此为推测值，请确认其端口未被占用。"],
   asLearner: ["Add it as a learner", "作为学习者添加"],
   learnerNote: [
     "A learner copies the data but has no vote, so it cannot endanger the quorum.",
@@ -128,6 +129,7 @@ export const cluster = {
   promoteNote: ["The learner gets a vote.", "该学习者将获得投票权。"],
   memberPromoted: ["{name} votes now.", "{name} 已获得投票权。"],
   makeLeader: ["Make leader", "设为领导者"],
+  handOver: ["Hand over to", "将领导权交给"],
   makeLeaderNote: [
     "The leader hands over to this member. Writes pause for a moment.",
     "当前领导者将把领导权交给此成员。写入会短暂停顿。",

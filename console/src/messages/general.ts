@@ -52,10 +52,8 @@ export const general = {
   signIn: ["Sign in", "登录"],
   signOut: ["Sign out", "退出登录"],
   signingIn: ["Checking the password…", "正在验证密码…"],
-  signInNeeded: [
-    "Sign in to see the {store} store. What you have typed is kept.",
-    "请登录以查看 {store} 存储。已输入的内容会保留。",
-  ],
+  signInNeeded: ["Sign in to see the {store} store.", "请登录以查看 {store} 存储。"],
+  onMember: ["on {name}", "{name}"],
   userName: ["User name", "用户名"],
   password: ["Password", "密码"],
   connecting: ["Connecting to the member…", "正在连接成员…"],

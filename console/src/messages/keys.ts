@@ -60,10 +60,14 @@ export const keys = {
   expiresAfterTtl: ["After a time", "一段时间后"],
   expiresWithNewLease: ["After a time, with a new lease", "一段时间后（新建租约）"],
   expiresWithLease: ["With an existing lease", "随现有租约"],
-  ttlSeconds: ["Seconds to live", "存活秒数"],
+  timeToLive: ["Time to live", "存活时间"],
   ttlHint: [
-    "Then the key is deleted. An hour has 3600, a day 86400.",
-    "到期后键将被删除。一小时为 3600，一天为 86400。",
+    "Seconds, or 15m, 1h, 7d. Then the key is deleted.",
+    "秒数，或 15m、1h、7d。到期后键将被删除。",
+  ],
+  badTtl: [
+    "Enter a time to live such as 90, 15m or 1h, of at least a second.",
+    "请输入至少一秒的存活时间，例如 90、15m 或 1h。",
   ],
   leaseIdField: ["ID of the lease", "租约 ID"],
   leaseIdHint: [
@@ -74,7 +78,8 @@ export const keys = {
     "That is no ID of a lease. Enter up to 16 hex digits, such as 694d77aa9e38260f.",
     "这不是租约 ID。请输入最多 16 位十六进制数，例如 694d77aa9e38260f。",
   ],
-  expiryChanged: ["Changed when {key} expires.", "已修改 {key} 的过期方式。"],
+  expiryChanged: ["Changed the expiry of {key}.", "已修改 {key} 的过期方式。"],
+  readOnlyKey: ["read-only", "只读"],
   keySaved: ["Wrote {key}", "已写入 {key}"],
   keyExistsAlready: [
     "{key} exists already, so it was opened as it is.",

@@ -67,6 +67,13 @@ export const overview = {
     "Start it, or remove it if it was added by mistake.",
     "请启动它；如果是误添加的，请将其移除。",
   ],
+  twoVotersShort: ["Only two voters", "只有两个投票成员"],
+  twoVotersTitle: [
+    "Only two members vote, so any failure stops the cluster",
+    "只有两个成员有投票权，任何故障都会使集群停止",
+  ],
+  promoteAdvice: ["Promote the learner {name}.", "请提升学习者 {name}。"],
+  addThirdAdvice: ["Add a third member under Cluster.", "请在“集群”中添加第三个成员。"],
   noSpaceShort: ["Database full", "数据库已满"],
   noSpaceAdvice: [
     "Drop the history to free space, delete keys, or raise --quota-backend-bytes.",
@@ -114,7 +121,7 @@ export const overview = {
   leaderTitle: ["Leader", "领导者"],
   nobody: ["None", "无"],
   atRevision: ["Revision {revision}", "修订版本 {revision}"],
-  quota: ["Quota", "配额"],
+  quota: ["Quota used", "已用配额"],
   quotaOf: ["Quota of {name}", "{name} 的配额"],
   shareOfQuota: ["{percent} of {quota}", "占 {quota} 的 {percent}"],
   noQuota: ["No quota is set", "未设置配额"],
@@ -177,8 +184,8 @@ export const overview = {
   ],
   seenBy: ["As {name} sees it", "{name} 所见的状态"],
   noQuorumAdvice: [
-    "Writes and sign-ins fail here. Start the members that are down, or mend the network: nothing is lost then.",
-    "此处的写入和登录都会失败。请启动已停止的成员或修复网络，这样不会丢失数据。",
+    "Clients of this member cannot write, sign in, or read the usual way. Start the members that are down, or mend the network: nothing is lost then.",
+    "本成员的客户端无法写入、登录或进行常规读取。请启动已停止的成员或修复网络，这样不会丢失数据。",
   ],
   ifMajorityLost: ["If they cannot come back", "如果它们无法恢复"],
   recoverAdvice: [
@@ -187,8 +194,8 @@ export const overview = {
   ],
   ifDataLost: ["If its data is lost", "如果其数据已丢失"],
   replaceAdvice: [
-    "Replace it, then start it with an empty data directory and the settings that this prints.",
-    "请替换它，然后使用空的数据目录和此命令输出的配置启动。",
+    "Under Cluster, remove it and add a new member, on any machine. Or run this, and start the member at its old address with an empty data directory and the settings that it prints.",
+    "请在“集群”中移除它，再在任意机器上添加新成员。也可以运行此命令，然后在原地址使用空的数据目录和命令输出的配置启动该成员。",
   ],
   inStore: ["In {store}", "{store} 存储"],
   readableInStore: ["That you may read in {store}", "{store} 中你可读取的键"],

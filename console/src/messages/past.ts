@@ -11,6 +11,7 @@ export const past = {
   writeAction: ["written", "已写入"],
   deleteAction: ["deleted", "已删除"],
   revertToMoment: ["Revert to a moment", "回退到某一时刻"],
+  revertToBefore: ["Revert to before this change", "回退到此变更之前"],
   showNewer: ["Show newer changes", "显示更新的变更"],
   noChanges: ["No changes here", "这里没有变更"],
   noChangesHint: [

@@ -32,8 +32,12 @@ export const users = {
     "要删除角色 {name} 吗？其用户将立即失去相应权限。",
   ],
   authOff: [
-    "Auth is off: everybody who reaches this store may do everything. To turn it on, first add the user root with the role root.",
-    "认证未启用：任何能访问此存储的人都可以执行所有操作。如需启用，请先添加拥有 root 角色的 root 用户。",
+    "Auth is off: everybody who reaches this store may do everything. To turn it on, first add the user root.",
+    "认证未启用：任何能访问此存储的人都可以执行所有操作。如需启用，请先添加 root 用户。",
+  ],
+  rootLacksRole: [
+    "The user root lacks the role root. Grant it in the menu of that user.",
+    "root 用户缺少 root 角色。请在该用户的菜单中授予。",
   ],
   enableAuth: ["Turn on auth", "启用认证"],
   enableAuthWarning: [
@@ -56,7 +60,21 @@ export const users = {
     "还没有角色。角色规定其用户可以读写哪些键。",
   ],
   accountAdded: ["Added {name}.", "已添加 {name}。"],
-  accountChanged: ["Changed {name}.", "已修改 {name}。"],
+  passwordAgain: ["Repeat the password", "再次输入密码"],
+  passwordsDiffer: [
+    "The two passwords differ. Type them again.",
+    "两次输入的密码不一致，请重新输入。",
+  ],
+  passwordChanged: ["Changed the password of {name}.", "已修改 {name} 的密码。"],
+  roleGranted: ["{name} has the role {role} now.", "已授予 {name} 角色 {role}。"],
+  roleRevoked: ["{name} has lost the role {role}.", "已撤销 {name} 的角色 {role}。"],
+  permissionAdded: ["{name} permits {permission} now.", "已为 {name} 添加权限 {permission}。"],
+  permissionRemoved: [
+    "{name} no longer permits {permission}.",
+    "已移除 {name} 的权限 {permission}。",
+  ],
+  noPermissions: ["None yet. Add one in this row's menu.", "暂无。请在本行的菜单中添加。"],
+  forAccount: ["for {name}", "（{name}）"],
   accountDeleted: ["Deleted {name}.", "已删除 {name}。"],
   accountUndone: ["The change is undone.", "已撤销此修改。"],
 } as const;

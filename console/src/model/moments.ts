@@ -19,7 +19,7 @@ const HALF_HOUR_MS = 1_800_000;
 
 /** Reads a time, which is local unless it names a zone, or a number, which is a revision. */
 export function parseMoment(typed: string, now: number): Moment {
-  const text = typed.normalize("NFKC").trim().toLowerCase().replace(/\s+/g, " ");
+  const text = normalized(typed);
   const digits = /^(?:revision |rev |修订版本 ?)?(\d{1,15}|\d{1,3}(?:,\d{3}){1,4})$/.exec(
     text,
   )?.[1];
@@ -31,15 +31,30 @@ export function parseMoment(typed: string, now: number): Moment {
   return { ms };
 }
 
+/** Reads a length of time such as `1h 30m`, or a number of seconds. Rounds up to whole seconds. */
+export function parseSeconds(typed: string): number | null {
+  const text = normalized(typed);
+  const ms = /^\d+$/.test(text) ? 1000 * Number(text) : lengthMs(text);
+  return ms === null ? null : Math.ceil(ms / 1000);
+}
+
+const normalized = (typed: string): string =>
+  typed.normalize("NFKC").trim().toLowerCase().replace(/\s+/g, " ");
+
 function ago(text: string, now: number): number | null {
   if (text === "now" || text === "现在") return now;
-  const amounts = text.replace(/^-| ?(ago|[之以]?前)$/g, "").replace(/^an? /, "1 ");
+  const ms = lengthMs(text.replace(/^-| ?(ago|[之以]?前)$/g, ""));
+  return ms === null ? null : now - ms;
+}
+
+function lengthMs(text: string): number | null {
+  const amounts = text.replace(/^an? /, "1 ");
   if (!amounts || amounts.replace(AMOUNT, "")) return null;
-  let ms = now;
+  let ms = 0;
   for (const [, count, unit = ""] of amounts.matchAll(AMOUNT)) {
     const seconds = UNITS.find(([names]) => names.test(unit))?.[1];
     if (!seconds) return null;
-    ms -= Math.round(Number(count) * seconds * 1000);
+    ms += Math.round(Number(count) * seconds * 1000);
   }
   return ms;
 }

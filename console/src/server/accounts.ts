@@ -75,7 +75,11 @@ const v3: Accounts = {
     const { roles = [] } = await call<{ roles?: string[] }>("auth/role/list");
     return { users: await inBatches(users, user), roles: await inBatches(roles, role) };
   },
-  addUser: (name, password) => call("auth/user/add", { name, password }),
+  async addUser(name, password) {
+    await call("auth/user/add", { name, password });
+    // As in v2. Auth cannot be turned on without it.
+    if (name === "root") await this.setRole(name, "root", true);
+  },
   setPassword: (name, password) => call("auth/user/changepw", { name, password }),
   deleteUser: (name) => call("auth/user/delete", { name }),
   setRole: (user, role, isHeld) =>

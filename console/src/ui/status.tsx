@@ -16,6 +16,7 @@ const ADVICE: [RegExp, MessageName][] = [
   [/has been compacted|outdated and cleared/, "compacted"],
   [/timed out|no leader|leader changed|server stopped/, "unavailable"],
   [/not supported for learner/, "learner"],
+  [/root user does not have root role/, "rootLacksRole"],
   [/requested lease not found/, "leaseGone"],
   [/^etch: (regex|the pattern|Compiled)/, "badPattern"],
 ];

@@ -31,6 +31,11 @@ export function notify(text: string, undo?: Undo): void {
   toasts.value = [...others, { id: ++count, text, undo }].slice(-TOASTS_MAX);
 }
 
+/** Removes all messages, whose Undo belongs to the user who got them. */
+export function clearToasts(): void {
+  toasts.value = [];
+}
+
 export function Toasts() {
   return (
     <section class="toasts" aria-label={t("messages")} aria-live="polite">

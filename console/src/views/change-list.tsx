@@ -1,10 +1,12 @@
 /** A list of changes with their times and authors, for the views Changes and Watch. */
 
 import "./change-list.css";
+import { Undo2 } from "lucide";
 import { t } from "../messages";
 import { type Bytes, showShort } from "../model/bytes";
 import type { Author } from "../server/changes";
 import { AuthorName } from "../ui/author";
+import { Button } from "../ui/button";
 import { Tag } from "../ui/layout";
 import { linkTo } from "../ui/route";
 import { Time } from "../ui/time";
@@ -23,10 +25,14 @@ export function ActionTag({ action }: Pick<ListedChange, "action">) {
   return <Tag tone={TONES[action]}>{t(`${action}Action`)}</Tag>;
 }
 
-/** Each key leads to the differences of that change. */
-export function ChangeList({ items }: { items: ListedChange[] }) {
+/** Each key leads to the differences of that change. With `onRevert`, each line has a button. */
+export function ChangeList(props: {
+  items: ListedChange[];
+  onRevert?: (revision: number) => void;
+}) {
+  const { items, onRevert } = props;
   return (
-    <div class="change-list">
+    <div class={onRevert ? "change-list reverts" : "change-list"}>
       <div class="line columns" aria-hidden="true">
         {(["changeTime", "changeAction", "key", "value", "changeAuthor", "revision"] as const).map(
           (it) => (
@@ -50,6 +56,15 @@ export function ChangeList({ items }: { items: ListedChange[] }) {
               <span class="excerpt">{showShort(change.value)}</span>
               <AuthorName of={change} />
               <small>{revision}</small>
+              {onRevert && (
+                <Button
+                  label={t("revertToBefore")}
+                  icon={Undo2}
+                  kind="quiet"
+                  hidesLabel
+                  onClick={() => onRevert(revision)}
+                />
+              )}
             </>
           );
         }}

@@ -4,7 +4,7 @@ import { ArrowUp, History, RotateCcw } from "lucide";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { t } from "../messages";
 import type { Bytes } from "../model/bytes";
-import { below } from "../model/spans";
+import { below, commonParent } from "../model/spans";
 import { changes, type KeyChange, type Place } from "../server/changes";
 import { mayWrite, reloadViews } from "../server/session";
 import { Button } from "../ui/button";
@@ -31,19 +31,28 @@ export function Changes() {
   useLayoutEffect(() => setNewest(0), [prefix]);
   useLive(name, prefix, ({ events }) => setNewest(events.at(-1)?.revision ?? newest));
   const hasNewer = !revision && loaded.value && newest > (loaded.value.changes[0]?.revision ?? 0);
+  const mayRevert = name === "v3" && mayWrite(name, below(prefix));
+  const revertToBefore = (at: number) => {
+    const { changes = [], next } = loaded.value ?? {};
+    // A revision that goes on in another page may have keys in any folder.
+    const isCut = at === Number(revision) || (next && at === changes.at(-1)?.revision);
+    const keys = changes.filter((it) => it.revision === at).map((it) => it.key);
+    const narrowest =
+      keys.length === 1 ? keys[0] : commonParent(keys.map((key) => ({ key, isFolder: false })));
+    const scope = !isCut && narrowest?.startsWith(prefix) ? narrowest : prefix;
+    openBulk({ kind: "revert", prefix: scope, revision: at - 1 });
+  };
   return (
     <div class="page fills">
       <div class="row bottom">
         <ParameterField label={t("prefix")} name="prefix" />
-        {name === "v3" &&
-          mayWrite(name, below(prefix)) &&
-          Boolean(loaded.value?.changes.length) && (
-            <Button
-              label={t("revertToMoment")}
-              icon={RotateCcw}
-              onClick={() => openBulk({ kind: "revert", prefix })}
-            />
-          )}
+        {mayRevert && Boolean(loaded.value?.changes.length) && (
+          <Button
+            label={t("revertToMoment")}
+            icon={RotateCcw}
+            onClick={() => openBulk({ kind: "revert", prefix })}
+          />
+        )}
         {hasNewer && (
           <Button label={t("showNewer")} icon={ArrowUp} kind="primary" onClick={reloadViews} />
         )}
@@ -52,7 +61,7 @@ export function Changes() {
         {({ changes, next, compactedRevision }) => (
           <>
             {changes.length > 0 ? (
-              <ChangeList items={changes} />
+              <ChangeList items={changes} onRevert={mayRevert ? revertToBefore : undefined} />
             ) : (
               <Empty icon={History} title={t("noChanges")}>
                 <p>{t("noChangesHint")}</p>

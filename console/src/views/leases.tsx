@@ -4,6 +4,7 @@ import { Timer, Trash2 } from "lucide";
 import { durationText, t } from "../messages";
 import { type Bytes, showShort } from "../model/bytes";
 import { only } from "../model/spans";
+import { etcdctl } from "../server/etcdctl";
 import { lease, leaseHex, leases, revoke } from "../server/leases";
 import { mayWrite, rightsIn } from "../server/session";
 import { Countdown, Facts, Table } from "../ui/controls";
@@ -46,7 +47,7 @@ function LeasePage({ after }: { after: string }) {
             {leases.length === 0 ? (
               <Empty icon={Timer} title={t("noLeases")}>
                 <p>{t("leasesAre")}</p>
-                <Command text="etcdctl lease grant 60" />
+                <Command text={`${etcdctl()} lease grant 60`} />
               </Empty>
             ) : (
               <Table

@@ -3,6 +3,7 @@
 import { Lock } from "lucide";
 import { t } from "../messages";
 import { showShort } from "../model/bytes";
+import { etcdctl } from "../server/etcdctl";
 import { locks } from "../server/leases";
 import { ParameterField, Table } from "../ui/controls";
 import { useLoad } from "../ui/hooks";
@@ -27,7 +28,7 @@ export function Locks() {
             {locks.length === 0 ? (
               <Empty icon={Lock} title={t("noLocks")}>
                 <p>{t("locksAre")}</p>
-                <Command text="etcdctl lock /locks/demo sleep 60" />
+                <Command text={`${etcdctl()} lock /locks/demo sleep 60`} />
               </Empty>
             ) : (
               <Table label={t("locks")} columns={columns}>

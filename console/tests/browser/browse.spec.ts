@@ -231,7 +231,7 @@ test("an empty store says how to begin, and where the keys are", async ({ ui, st
   await cluster.put({ "/old": "1" }, "v2");
   await ui.open(cluster, "keys", "");
   await ui.sees("storeIsEmpty", { store: "v3" });
-  await expect(ui.details).toContainText("etcdctl put /greeting hello");
+  await expect(ui.details).toContainText(`etcdctl --endpoints=${cluster.url} put /greeting hello`);
   await ui.audit();
   await ui.link("showOtherStore", { store: "v2" }).click();
   await expect(listed(ui)).toHaveText(["old"]);

@@ -89,11 +89,13 @@ test("a member is added, started, promoted, made leader and removed", async ({
   await ui.sees("quorumAfter", { needed: 2, voters: 2, up: 2 });
   await ui.confirm("promote");
   await ui.sees("memberPromoted", { name: "it's" });
+  await ui.sees("addThirdAdvice");
   await choose("it's", "makeLeader");
   await ui.confirm("makeLeader");
   await ui.sees("leaderMoved", { name: "it's" });
   expect(await leaderName(cluster)).toBe("it's");
-  await choose("etcd-1", "makeLeader");
+  await ui.page.getByRole("button", { name: ui.t("actionsFor", { name: "it's" }) }).click();
+  await ui.page.getByRole("menuitem", { name: `${ui.t("handOver")} etcd-1` }).click();
   await ui.confirm("makeLeader");
   await choose("it's", "removeMember");
   await ui.sees("thenNoneMayFail");

@@ -79,8 +79,9 @@ for (const store of STORES) {
       const buffer = await ui.download("download", ui.dialog);
       await cluster.put({ [`${home}from/键`]: format }, store);
       await choose(ui, "import");
-      await ui.field("replaceExisting").check();
       await pickFile(ui, `keys.${format}`, buffer);
+      await ui.sees("willOnlySkip", { count: 1 });
+      await ui.field("replaceExisting").check();
       await ui.sees("willChange", { count: 1 });
       await ui.confirm("import");
       expect(await cluster.content(`${home}from/`, store)).toEqual(pairs);

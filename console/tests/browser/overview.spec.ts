@@ -143,7 +143,7 @@ test("an outage is explained, and what is known stays when the member is gone", 
   await expect(down.locator("b")).toHaveText(/\d+:\d\d:\d\d/);
   await expect(down).toContainText(ui.t("failureRefused", { address: addressOf(other) }));
   await down.getByText(ui.t("ifDataLost")).click();
-  await expect(down.getByText("etcdctl member replace")).toBeVisible();
+  await expect(down.getByText(/^etcdctl .* member replace/)).toBeVisible();
   await expect(stat(ui, "quorum")).toContainText(ui.t("noneMayFail"));
 
   await leader.kill();

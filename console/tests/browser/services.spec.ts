@@ -54,7 +54,7 @@ test("10,000 instances are followed on a phone, also through a restart", async (
   await ui.page.setViewportSize({ width: 360, height: 740 });
   await ui.open(cluster, "services", "");
   await expect(ui.page.locator("code").first()).toHaveText(
-    "etcdctl service run web --port 8000 -- python3 -m http.server 8000",
+    `etcdctl --endpoints=${cluster.url} service run web --port 8000 -- python3 -m http.server 8000`,
   );
   const pairAt = (at: number): [string, string] => [
     `${ZONE}${at < 5000 ? "big" : `small-${at}`}/${String(at).padStart(4, "0")}`,

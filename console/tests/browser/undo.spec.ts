@@ -93,6 +93,19 @@ test("a folder is reverted to a time, and that is undone", async ({ ui, cluster,
   expect(await cluster.content(home)).toEqual(present);
 });
 
+test("a deleted folder comes back from its line in Changes", async ({ ui, cluster, home }) => {
+  const folder = below("teams/pay/", { a: "1", "deep/b": "2" });
+  await cluster.put(below(home, { ...folder, "teams/other": "old" }));
+  const [key, range_end] = [`${home}teams/pay/`, `${home}teams/pay0`].map(base64);
+  await cluster.call("kv/deleterange", { key, range_end });
+  await cluster.put({ [`${home}teams/other`]: "later" });
+  await ui.open(cluster, `changes?prefix=${home}`);
+  await ui.click("revertToBefore", ui.page.getByRole("listitem").nth(1));
+  await ui.sees("willChange", { count: 2 });
+  await ui.confirm("revertFolder");
+  expect(await cluster.content(home)).toEqual({ ...folder, "teams/other": "later" });
+});
+
 test("what cannot come back is named: an ended lease, and a compacted past", async ({
   ui,
   startCluster,
@@ -119,7 +132,7 @@ test("what cannot come back is named: an ended lease, and a compacted past", asy
   await ui.enter("revertTo", revision);
   await ui.sees("revertCompacted", { revision });
   await expect(ui.dialog.getByRole("code")).toHaveText(
-    `etcdctl revert --from "$ETCD_ARCHIVE_URL" --to-revision ${revision} --prefix '/my app/'`,
+    `etcdctl --endpoints=${cluster.url} revert --from "$ETCD_ARCHIVE_URL" --to-revision ${revision} --prefix '/my app/'`,
   );
   await ui.click("anHourAgo");
   await expect(ui.dialog.getByRole("code")).toContainText("--to-time");

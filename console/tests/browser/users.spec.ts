@@ -25,15 +25,20 @@ for (const store of STORES) {
     await ui.click("addUser");
     await ui.field("userName", ui.dialog).fill("root");
     await ui.field("password", ui.dialog).fill("first");
+    await ui.field("passwordAgain").fill("frist");
     await ui.click("addUser", ui.dialog);
     await ui.sees("nameTaken", { name: "root" });
     await ui.field("userName", ui.dialog).fill(user);
+    await ui.click("addUser", ui.dialog);
+    await ui.sees("passwordsDiffer");
+    await ui.field("passwordAgain").fill("first");
     await ui.confirm("addUser");
     await ui.choose("grantRole", "moreActions", row(user));
     await ui.field("role", ui.dialog).selectOption(role);
     await ui.confirm("grantRole");
     await ui.choose("changePassword", "moreActions", row(user));
     await ui.field("password", ui.dialog).fill(passwordOf(user));
+    await ui.field("passwordAgain").fill(passwordOf(user));
     await ui.confirm("changePassword");
 
     await ask(`${home}k`);
@@ -98,12 +103,16 @@ test("auth is turned on in the console, and v2 then takes the root of v3", async
 }) => {
   const cluster = await startCluster(1);
   await cluster.put({ "/k": "old world" }, "v2");
-  await cluster.call("auth/user/add", { name: "root", password: passwordOf("root") });
-  await cluster.call("auth/user/grant", { user: "root", role: "root" });
   await ui.open(cluster, "users", "");
+  await ui.click("addUser");
+  await ui.field("userName", ui.dialog).fill("root");
+  for (const name of ["password", "passwordAgain"] as const)
+    await ui.field(name).fill(passwordOf("root"));
+  await ui.confirm("addUser");
   await ui.click("enableAuth");
   await ui.click("enableAuth", ui.dialog);
   await ui.signIn("root");
+  await expect(ui.toasts).toBeEmpty();
   await ui.go("keys?store=v2&key=/k");
   await ui.type("!");
   await ui.save();

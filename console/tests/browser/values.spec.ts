@@ -151,7 +151,9 @@ test("a key gets a new lease, an existing one or none, and each can be undone", 
   await ui.open(cluster, `keys?prefix=${home}&new=1`);
   await ui.field("key", ui.dialog).fill(`${home}k`);
   await ui.field("keyExpires").selectOption("ttl");
-  await ui.field("ttlSeconds").fill("3000");
+  await ui.enter("timeToLive", "0");
+  await ui.sees("badTtl");
+  await ui.field("timeToLive").fill("50m");
   await ui.audit();
   await ui.confirm("create");
   await ui.type("v");
@@ -197,9 +199,10 @@ test("a key, its value and the commands for it are copied", async ({ ui, cluster
   await ui.choose("copyValue");
   expect(await copied()).toBe("-$(a)\r\n");
   await ui.choose("copyGetCommand");
-  expect(await copied()).toBe(`etcdctl get '${home}it'\\''s'`);
+  const etcdctl = `etcdctl --endpoints=${cluster.url} --user=root`;
+  expect(await copied()).toBe(`${etcdctl} get '${home}it'\\''s'`);
   await ui.choose("copyPutCommand");
-  expect(await copied()).toBe(`etcdctl put -- '${home}it'\\''s' $'-$(a)\\x0d\\n'`);
+  expect(await copied()).toBe(`${etcdctl} put -- '${home}it'\\''s' $'-$(a)\\x0d\\n'`);
 });
 
 test("typing goes on after a save, before the key has been loaded again", async ({
@@ -254,7 +257,7 @@ test("a v2 key keeps its time to live, or gets another one", async ({ ui, cluste
   const ttl = async () =>
     (await cluster.v2<{ node: { ttl?: number } }>("GET", `keys${home}k`)).node.ttl;
   await ui.click("setExpiry");
-  await ui.field("ttlSeconds").fill("9000");
+  await ui.field("timeToLive").fill("9000");
   await ui.confirm("applyExpiry");
   expect(await ttl()).toBeGreaterThan(8000);
   await expect(ui.page.getByRole("timer")).toHaveText(/^2:\d\d:\d\d$/);

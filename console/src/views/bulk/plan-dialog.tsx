@@ -154,7 +154,11 @@ const deletionsOf = (plan?: Plan): number =>
   plan?.lines.filter((line) => line.effect === "deleted").length ?? 0;
 
 function summaryOf({ count, lines, steps }: Plan, deletes?: boolean): string {
-  if (steps.length === 0) return t("willChangeNothing");
+  const skipped = lines.filter((line) => line.effect === "skipped" && line.before !== undefined);
+  if (steps.length === 0)
+    return skipped.length > 0
+      ? t("willOnlySkip", { count: skipped.length })
+      : t("willChangeNothing");
   if (count === 0) return t("willChangeDirectories");
   const cut = lines.length < count ? ` ${t("firstListed", { count: lines.length })}` : "";
   return t(deletes ? "willDelete" : "willChange", { count }) + cut;

@@ -6,6 +6,7 @@ import { type Bytes, toText } from "../../model/bytes";
 import { type Moment, parseMoment } from "../../model/moments";
 import { Refusal } from "../../model/refusal";
 import { quoted } from "../../model/shell";
+import { etcdctl } from "../../server/etcdctl";
 import { type Chosen, planRevert } from "../../server/revert";
 import { Button } from "../../ui/button";
 import { Field } from "../../ui/controls";
@@ -111,5 +112,5 @@ function commandOf(prefix: Bytes, moment: Moment, flags: string): string | null 
     "revision" in moment
       ? `--to-revision ${moment.revision}`
       : `--to-time ${new Date(moment.ms).toISOString()}`;
-  return `etcdctl revert${flags} ${to} --prefix ${text.startsWith("-") ? "-- " : ""}${quoted(text)}`;
+  return `${etcdctl()} revert${flags} ${to} --prefix ${text.startsWith("-") ? "-- " : ""}${quoted(text)}`;
 }

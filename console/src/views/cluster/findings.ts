@@ -2,6 +2,7 @@
 
 import { language, type MessageName, t } from "../../messages";
 import type { Alarm, Archive, Certificate, Cluster, Failure, Member } from "../../server/cluster";
+import { etcdctl } from "../../server/etcdctl";
 import { clockText } from "../../ui/time";
 import { percentText } from "../metrics/units";
 import {
@@ -31,6 +32,8 @@ export interface Finding {
   alarm?: Alarm;
   /** A member that was added and has yet to start. */
   newMember?: Member;
+  /** A learner whose promotion is the remedy. */
+  learner?: Member;
 }
 
 /** A certificate, with the names of the members that use it. */
@@ -71,6 +74,7 @@ export function findingsOf(cluster: Cluster, archive: Archive | null): Finding[]
     ...ofAlarm(cluster, "CORRUPT", "corruptShort", "corruptAdvice"),
     ...ofAlarm(cluster, "NOSPACE", "noSpaceShort", "noSpaceAdvice"),
     ...silent.map((member) => (member.name ? ofDown(member, cluster) : ofNotStarted(member))),
+    ...ofTwoVoters(cluster),
     ...ofQuota(cluster),
     ...ofCertificates(cluster),
     ...(archive ? ofArchive(archive) : []),
@@ -113,6 +117,15 @@ function ofQuorum(cluster: Cluster): Finding[] {
   return [{ id: "leader", tone: "bad", short, title, advice }];
 }
 
+/** A replacement that was left half done ends here. */
+function ofTwoVoters({ members }: Cluster): Finding[] {
+  if (quorumOf(members).voters !== 2 || !members.every(answers)) return [];
+  const learner = members.find((member) => member.is_learner);
+  const [short, title] = [t("twoVotersShort"), t("twoVotersTitle")];
+  const advice = learner ? t("promoteAdvice", { name: nameOf(learner) }) : t("addThirdAdvice");
+  return [{ id: "voters", tone: "warn", short, title, advice, learner }];
+}
+
 function ofAlarm(
   cluster: Cluster,
   alarm: Alarm,
@@ -127,7 +140,7 @@ function ofAlarm(
 
 function ofDown(member: Member, cluster: Cluster): Finding {
   const [name, since] = [nameOf(member), Number(member.silent_since_ms ?? 0)];
-  const command = `etcdctl member replace ${idOf(member)}`;
+  const command = `${etcdctl()} member replace ${idOf(member)}`;
   return {
     id: member.id,
     tone: "warn",

@@ -101,6 +101,7 @@ function Start({ cluster, member }: Props) {
           />
           <Field
             label={t("clientUrl")}
+            hint={t("clientUrlHint")}
             value={clientUrl}
             onInput={(event) => setClientUrl(event.currentTarget.value)}
           />
@@ -136,8 +137,9 @@ function Lead({ member }: Props) {
   const name = nameOf(member);
   return (
     <FormDialog
-      title={t("makeLeader")}
+      title={t("handOver")}
       subject={name}
+      confirm={t("makeLeader")}
       onSubmit={() => makeLeader(member.id).then(() => notify(t("leaderMoved", { name })))}
       onClose={close}
     >

@@ -133,6 +133,15 @@ function itemsOf(member: Member, cluster: Cluster): MenuItem[] {
   if (!mayChangeMembers(cluster)) return items;
   if (role === "follower")
     items.unshift({ label: t("makeLeader"), icon: Crown, onSelect: opens("lead") });
+  if (role === "leader") {
+    const followers = sorted(cluster.members).filter((it) => roleOf(it, cluster) === "follower");
+    const handOver = (it: Member): MenuItem => ({
+      label: `${t("handOver")} ${nameOf(it)}`,
+      icon: Crown,
+      onSelect: () => openMemberDialog("lead", it),
+    });
+    items.unshift(...followers.map(handOver));
+  }
   if (role === "isLearner")
     items.unshift({ label: t("promote"), icon: ArrowUpFromLine, onSelect: opens("promote") });
   if (member.is_learner || quorumOf(cluster.members).voters > 1)

@@ -12,6 +12,7 @@ import { clockText } from "../../ui/time";
 import { AlarmButtons } from "./alarms";
 import type { Finding } from "./findings";
 import { MemberDialog, openMemberDialog } from "./member-dialogs";
+import { mayChangeMembers } from "./member-table";
 import { answeredAt, clusterError, findings, isGone, isOld } from "./state";
 import "./cluster.css";
 
@@ -72,7 +73,7 @@ function Verdict() {
 }
 
 function FindingNotice({ finding, cluster }: { finding: Finding; cluster: Cluster }) {
-  const { tone, title, advice, detail, lastResort, alarm, newMember } = finding;
+  const { tone, title, advice, detail, lastResort, alarm, newMember, learner } = finding;
   return (
     <Notice tone={tone} role={tone === "bad" ? "alert" : "status"}>
       <div class="finding">
@@ -90,6 +91,9 @@ function FindingNotice({ finding, cluster }: { finding: Finding; cluster: Cluste
         )}
       </div>
       {alarm && mayManage("v3") && <AlarmButtons alarm={alarm} cluster={cluster} />}
+      {learner && mayChangeMembers(cluster) && (
+        <Button label={t("promote")} onClick={() => openMemberDialog("promote", learner)} />
+      )}
       {newMember && (
         <Button
           label={t("showStartCommand")}

@@ -2,6 +2,7 @@
 
 import { type Bytes, hex, show, toBase64, toText } from "../../model/bytes";
 import type { Target } from "../../model/spans";
+import { etcdctl } from "../../server/etcdctl";
 import type { StoreName } from "../../server/session";
 
 /** Returns the command that prints a key or all keys of a folder. */
@@ -21,9 +22,8 @@ export function putCommand(store: StoreName, key: Bytes, value: Bytes): string {
 export const fitsCommand = (key: Bytes): boolean => !key.includes("\0");
 
 function command(store: StoreName, verb: string, ...words: Bytes[]): string {
-  const program = store === "v2" ? "ETCDCTL_API=2 etcdctl" : "etcdctl";
   const endOfFlags = words.some((word) => word.startsWith("-")) ? ["--"] : [];
-  return [program, verb, ...endOfFlags, ...words.map(quoted)].join(" ");
+  return [etcdctl(store), verb, ...endOfFlags, ...words.map(quoted)].join(" ");
 }
 
 function quoted(word: Bytes): string {

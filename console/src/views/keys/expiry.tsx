@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import { durationText, t } from "../../messages";
 import { showShort } from "../../model/bytes";
+import { parseSeconds } from "../../model/moments";
 import { Refusal } from "../../model/refusal";
 import type { Item } from "../../server/browse";
 import { leaseHex, leases } from "../../server/leases";
@@ -35,17 +36,7 @@ export function ExpiryFields({ first }: { first: Kind }) {
         value={kind}
         onChange={setKind}
       />
-      {kind === "ttl" && (
-        <Field
-          label={t("ttlSeconds")}
-          name="ttl"
-          type="number"
-          min={1}
-          max={TTL_MAX}
-          hint={t("ttlHint")}
-          required
-        />
-      )}
+      {kind === "ttl" && <Field label={t("timeToLive")} name="ttl" hint={t("ttlHint")} required />}
       {kind === "lease" && <LeaseField />}
     </>
   );
@@ -75,7 +66,12 @@ function LeaseField() {
 
 /** Reads the `ExpiryFields` of a form. */
 export function expiryOf(field: (name: string) => string): Expiry {
-  if (field("expiry") !== "lease") return { lease: "", ttl: Number(field("ttl")) };
+  if (field("expiry") === "never") return { lease: "", ttl: 0 };
+  if (field("expiry") === "ttl") {
+    const ttl = parseSeconds(field("ttl"));
+    if (!ttl || ttl > TTL_MAX) throw new Refusal("badTtl");
+    return { lease: "", ttl };
+  }
   const [, sign = "", digits] =
     /^(-?)(?:0x)?0*([1-9a-f][\da-f]{0,15})$/i.exec(field("lease").trim()) ?? [];
   if (!digits) throw new Refusal("badLeaseId");

@@ -25,8 +25,8 @@ export function History({ name, stored }: { name: Bytes; stored: Item | null }) 
   const loaded = useRead(() => withAuthors(name, before), [name, before], {
     version: generation.value + (stored?.revision ?? 0),
   });
-  const label = ({ revision, isDelete, isCompacted }: PastChange) =>
-    t(isDelete ? "deletedAt" : isCompacted ? "compactedAt" : "changeAt", {
+  const label = ({ revision, isDelete, isCompacted }: PastChange, hasTag: boolean) =>
+    t(isDelete && !hasTag ? "deletedAt" : isCompacted ? "compactedAt" : "changeAt", {
       revision: String(revision),
     });
   return (
@@ -54,7 +54,7 @@ export function History({ name, stored }: { name: Bytes; stored: Item | null }) 
                     </span>
                   )}
                   <small>
-                    {label(it)}
+                    {label(it, Boolean(it.author))}
                     {it.author && (
                       <>
                         {" "}

@@ -1,6 +1,6 @@
 /** The field for a search in the folder that is shown, with its options. */
 
-import { Braces, CaseSensitive, type IconNode, Regex, Search } from "lucide";
+import { CaseSensitive, FileSearch, type IconNode, Regex, Search } from "lucide";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { type MessageName, t } from "../../messages";
 import { fromText, toText } from "../../model/bytes";
@@ -46,7 +46,7 @@ export function SearchBar() {
           spellcheck={false}
           onInput={(event) => event.currentTarget.value === "" && pattern && submit()}
         />
-        {option("inValues", Braces, "keysOnly", true)}
+        {option("inValues", FileSearch, "keysOnly", true)}
         {option("matchCase", CaseSensitive, "case")}
         {option("regex", Regex, "regex")}
       </form>

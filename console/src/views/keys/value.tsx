@@ -143,6 +143,7 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
           onChange={onFormat}
         />
         {ends && <Tag>{ends}</Tag>}
+        {!isWritable && <Tag>{t("readOnlyKey")}</Tag>}
         {stored && (
           <Button
             label={t("download")}

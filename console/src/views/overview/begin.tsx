@@ -4,7 +4,7 @@ import { Plus, Sprout } from "lucide";
 import { t } from "../../messages";
 import { fromText, toBase64 } from "../../model/bytes";
 import { quoted } from "../../model/shell";
-import type { Cluster } from "../../server/cluster";
+import { clientUrl, etcdctl } from "../../server/etcdctl";
 import { rightsIn } from "../../server/session";
 import { Icon } from "../../ui/icon";
 import { Card, Command } from "../../ui/layout";
@@ -12,11 +12,8 @@ import { linkTo } from "../../ui/route";
 
 const [KEY, VALUE] = ["/app/greeting", "hello"];
 
-export function Begin({ cluster }: { cluster: Cluster }) {
-  const { writes, isAuthOn, user } = rightsIn("v3");
-  const local = cluster.members.find((member) => member.id === cluster.local);
-  const url = local?.client_urls?.[0] ?? location.origin;
-  const login = isAuthOn ? ` ${quoted(`--user=${user}`)}` : "";
+export function Begin() {
+  const { writes, isAuthOn } = rightsIn("v3");
   const pair = JSON.stringify({ key: toBase64(fromText(KEY)), value: toBase64(fromText(VALUE)) });
   return (
     <Card
@@ -33,8 +30,10 @@ export function Begin({ cluster }: { cluster: Cluster }) {
       }
     >
       <p class="muted">{t("beginText")}</p>
-      <Command text={`etcdctl ${quoted(`--endpoints=${url}`)}${login} put ${KEY} ${VALUE}`} />
-      {!isAuthOn && <Command text={`curl ${quoted(`${url}/v3/kv/put`)} -d ${quoted(pair)}`} />}
+      <Command text={`${etcdctl()} put ${KEY} ${VALUE}`} />
+      {!isAuthOn && (
+        <Command text={`curl ${quoted(`${clientUrl()}/v3/kv/put`)} -d ${quoted(pair)}`} />
+      )}
     </Card>
   );
 }

@@ -57,7 +57,7 @@ function Dashboard({ cluster, counts }: { cluster: Cluster; counts: Counts }) {
       )}
       <Stats stats={clusterStats(cluster, knownArchive.value).toSpliced(2, 0, keysStat(counts))} />
       {isEmpty && isRoot && knowsV2 && v2Keys === 0 && leaderOf(cluster) && !isOld.value && (
-        <Begin cluster={cluster} />
+        <Begin />
       )}
       <Load cluster={cluster} />
       <Card

@@ -5,6 +5,7 @@ import { t } from "../../messages";
 import { show } from "../../model/bytes";
 import { type Dns, digCommand, NO_DNS, type Zones } from "../../model/services";
 import { quoted } from "../../model/shell";
+import { etcdctl } from "../../server/etcdctl";
 import { Command, Empty } from "../../ui/layout";
 
 /** Whether and where this member answers, and how to ask for `name` unless that is empty. */
@@ -30,10 +31,10 @@ export function FirstService({ dns, zones }: { dns: Dns; zones: Zones }) {
       <p>{t("servicesAre", { prefix: show(zones.folder), zones: dns.zones.join(", ") })}</p>
       <p>{t("registerProcess")}</p>
       <Command
-        text={`etcdctl service run web --port 8000${flags} -- python3 -m http.server 8000`}
+        text={`${etcdctl()} service run web --port 8000${flags} -- python3 -m http.server 8000`}
       />
       <p>{t("registerRunning")}</p>
-      <Command text={`etcdctl service register web --port 8000${flags}`} />
+      <Command text={`${etcdctl()} service register web --port 8000${flags}`} />
       <DnsNote dns={dns} name={`web.${zone}`} />
     </Empty>
   );

@@ -40,7 +40,7 @@ async function change(
 
 const setRole = (name: string, role: string, isHeld: boolean) =>
   change(
-    t("accountChanged", { name }),
+    t(isHeld ? "roleGranted" : "roleRevoked", { name, role }),
     () => accounts().setRole(name, role, isHeld),
     () => accounts().setRole(name, role, !isHeld),
   );
@@ -53,7 +53,7 @@ function setGrant({ name, grants }: Role, grant: Grant, isHeld: boolean) {
     for (const it of isHeld ? old : [grant]) await accounts().setGrant(name, it, true);
   };
   return change(
-    t("accountChanged", { name }),
+    t(isHeld ? "permissionAdded" : "permissionRemoved", { name, permission: grantText(grant) }),
     () => accounts().setGrant(name, grant, isHeld),
     reverse,
   );
@@ -66,22 +66,33 @@ export function grantText({ span, access }: Grant): string {
   return `${isOneKey(span) ? from : range} · ${t(access)}`;
 }
 
+/** The fields that `passwordOf` reads. A typing error in root's password would lock everybody out. */
 const Password = () => (
-  <Field
-    label={t("password")}
-    name="password"
-    type="password"
-    autocomplete="new-password"
-    required
-  />
+  <>
+    {(["password", "passwordAgain"] as const).map((name) => (
+      <Field
+        key={name}
+        label={t(name)}
+        name={name}
+        type="password"
+        autocomplete="new-password"
+        required
+      />
+    ))}
+  </>
 );
+
+function passwordOf(field: Fields): string {
+  if (field("password") !== field("passwordAgain")) throw new Refusal("passwordsDiffer");
+  return field("password");
+}
 
 export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
   const add = async (field: Fields) => {
     const name = unused(field("name"), users);
     await change(
       t("accountAdded", { name }),
-      () => accounts().addUser(name, field("password")),
+      () => accounts().addUser(name, passwordOf(field)),
       () => accounts().deleteUser(name),
     );
   };
@@ -101,8 +112,8 @@ export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
         title: t("changePassword"),
         icon: KeyRound,
         onSubmit: (field) =>
-          change(t("accountChanged", { name }), () =>
-            accounts().setPassword(name, field("password")),
+          change(t("passwordChanged", { name }), () =>
+            accounts().setPassword(name, passwordOf(field)),
           ),
         children: <Password />,
       },
@@ -194,6 +205,9 @@ export function RoleTable({ roles }: { roles: Role[] }) {
               <th scope="row">{role.name}</th>
               <td>
                 <div class="row">
+                  {role.grants.length === 0 && role.name !== "root" && (
+                    <small>{t("noPermissions")}</small>
+                  )}
                   {role.grants.map((it) => (
                     <Removable
                       key={grantText(it)}
@@ -237,7 +251,13 @@ function RowActions({ subject, forms }: { subject: string; forms: RowForm[] }) {
   return (
     <td class="row-actions">
       {manages() && <Menu label={t("moreActions")} kind="quiet" items={items} />}
-      {open && <FormDialog {...open} subject={subject} onClose={() => setTitle("")} />}
+      {open && (
+        <FormDialog
+          {...open}
+          subject={open.isDangerous ? subject : t("forAccount", { name: subject })}
+          onClose={() => setTitle("")}
+        />
+      )}
     </td>
   );
 }
@@ -261,7 +281,7 @@ function Removable(props: {
       {remove && isAsking && (
         <FormDialog
           title={label}
-          subject={owner}
+          subject={t("forAccount", { name: owner })}
           confirm={t("remove")}
           isDangerous
           onSubmit={remove}

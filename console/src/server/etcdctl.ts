@@ -1,0 +1,23 @@
+/** The start of the commands that the page offers, so that they reach the cluster that it shows. */
+
+import { quoted } from "../model/shell";
+import { knownCluster } from "./cluster";
+import { rightsIn, type StoreName } from "./session";
+
+const DEFAULT_URL = /^http:\/\/(127\.0\.0\.1|localhost):2379$/;
+
+/** Returns the member's client URL. The page's own address may serve nothing but the page. */
+export function clientUrl(): string {
+  const { members = [], local } = knownCluster.value ?? {};
+  return members.find((member) => member.id === local)?.client_urls?.[0] ?? location.origin;
+}
+
+/** Returns the program with the flags for this member and user. It asks for the password itself. */
+export function etcdctl(store: StoreName = "v3"): string {
+  const [url, { user }] = [clientUrl(), rightsIn(store)];
+  const flags = [
+    ...(DEFAULT_URL.test(url) ? [] : [`--endpoints=${url}`]),
+    ...(user ? [`--${store === "v2" ? "username" : "user"}=${user}`] : []),
+  ];
+  return [store === "v2" ? "ETCDCTL_API=2 etcdctl" : "etcdctl", ...flags.map(quoted)].join(" ");
+}
