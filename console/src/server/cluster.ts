@@ -37,6 +37,8 @@ export interface Member {
   used_bytes?: string;
   quota_bytes?: string;
   alarms?: Alarm[];
+  /** Only for the member that writes the archive now. */
+  archive?: Archive;
 }
 
 export interface Cluster {
@@ -51,7 +53,7 @@ export interface Cluster {
   certificates?: Certificate[];
 }
 
-/** What this member knows of the archive. Only the writer's knowledge is current. */
+/** What a member knows of the archive. Only the writer's knowledge is current. */
 export interface Archive {
   url?: string;
   is_writer?: boolean;

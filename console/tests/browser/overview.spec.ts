@@ -126,8 +126,10 @@ test("a new server says how to begin, and warns of what will go wrong", async ({
 test("an outage is explained, and what is known stays when the member is gone", async ({
   ui,
   startCluster,
-}) => {
-  const cluster = await (await startCluster(3)).enableAuth();
+}, info) => {
+  const archive = info.outputPath("archive");
+  mkdirSync(archive);
+  const cluster = await (await startCluster(3, [`--archive-url=file://${archive}`])).enableAuth();
   const [name, listed] = [await leaderName(cluster), await listMembers(cluster)];
   const addressOf = (member: Member) =>
     String(listed.find((it) => it.name === member.name)?.peerURLs);
@@ -136,6 +138,7 @@ test("an outage is explained, and what is known stays when the member is gone", 
   if (!leader || !local || !other) throw new Error("the cluster has no leader");
   await ui.open(local, "overview");
   await ui.sees("allHealthy");
+  await expect(stat(ui, "archive")).toContainText(ui.t("safeUntil", { revision: 1 }));
 
   await other.kill();
   await expect(health(ui)).toContainText(ui.t("downShort", { name: other.name }));
@@ -153,6 +156,7 @@ test("an outage is explained, and what is known stays when the member is gone", 
   await expect(health(ui)).toContainText(ui.t("noQuorumShort"));
   await expect(stat(ui, "leaderTitle")).toContainText(ui.t("nobody"));
   await expect(stat(ui, "keys").getByRole("link")).toHaveText("0");
+  await ui.sees("noWriter");
   await ui.audit();
   await ui.go("leases");
   await ui.sees("waitsForLeader");

@@ -52,6 +52,7 @@ test("edits are merged line by line, and a clash keeps the user's lines", () => 
 });
 
 test("a shell hands the bytes of a copied command to etcdctl", () => {
+  Object.assign(globalThis, { location: { origin: "http://localhost:2379" } });
   const values = awkwardBytes()
     .filter((it) => !it.includes("\0"))
     .slice(0, 300);

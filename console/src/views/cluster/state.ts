@@ -32,8 +32,8 @@ export const findings = computed<Finding[]>(() => {
 /** Asks for the members and the archive. A failure is also kept in `clusterError`. */
 export async function refreshHealth(): Promise<void> {
   try {
-    knownArchive.value = await archive();
-    await cluster();
+    const written = (await cluster()).members.find((member) => member.archive)?.archive;
+    knownArchive.value = written ? { ...written, is_writer: true } : await archive();
     answeredAt.value = Date.now();
     clusterError.value = null;
   } catch (error) {

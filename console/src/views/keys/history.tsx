@@ -10,7 +10,7 @@ import { Refusal } from "../../model/refusal";
 import { only } from "../../model/spans";
 import { decode, history, type Item, type PastChange } from "../../server/browse";
 import { type Author, changes } from "../../server/changes";
-import { generation, mayWrite, reloadViews, session } from "../../server/session";
+import { generation, mayWrite, reloadViews } from "../../server/session";
 import { commit } from "../../server/undo";
 import { AuthorName } from "../../ui/author";
 import { Button } from "../../ui/button";
@@ -133,16 +133,16 @@ function Differences({
   );
 }
 
-/** Reads a page of a key's changes. Their authors need a leader, and are left out without one. */
+/** Reads a page of a key's changes. */
 async function withAuthors(key: Bytes, before: number) {
   const { name } = store.value;
   const range = { before: before ? { revision: String(before) } : undefined, limit: 100 };
   const [page, known] = await Promise.all([
     history(name, key, before),
-    session.peek()?.hasLeader ? changes(name, { key, isFolder: false }, range) : null,
+    changes(name, { key, isFolder: false }, range),
   ]);
   const authorOf = (change: PastChange): (Author & Pick<ListedChange, "action">) | undefined =>
-    known?.changes.find((it) =>
+    known.changes.find((it) =>
       change.isCompacted ? it.revision <= change.revision : it.revision === change.revision,
     );
   return { ...page, changes: page.changes.map((it) => ({ ...it, author: authorOf(it) })) };

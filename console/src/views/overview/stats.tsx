@@ -3,7 +3,7 @@
 import { Archive as ArchiveIcon, Crown, Database, type IconNode, ShieldCheck, Vote } from "lucide";
 import type { ComponentChildren } from "preact";
 import { sizeText, t } from "../../messages";
-import { type Archive, type Cluster, consoleOf } from "../../server/cluster";
+import type { Archive, Cluster } from "../../server/cluster";
 import { Icon } from "../../ui/icon";
 import type { Tone } from "../../ui/layout";
 import { Time } from "../../ui/time";
@@ -52,7 +52,7 @@ export const clusterStats = (cluster: Cluster, archive: Archive | null): Stat[] 
   quorumStat(cluster),
   leaderStat(cluster),
   quotaStat(cluster),
-  { label: t("archive"), icon: ArchiveIcon, ...archiveState(cluster, archive) },
+  { label: t("archive"), icon: ArchiveIcon, ...archiveState(archive) },
   { label: t("certificates"), icon: ShieldCheck, ...certificateState(cluster) },
 ];
 
@@ -96,15 +96,9 @@ function quotaStat(cluster: Cluster): Stat {
   return { ...stat, note, bar: <QuotaBar member={member} /> };
 }
 
-function archiveState(cluster: Cluster, archive: Archive | null): State {
+function archiveState(archive: Archive | null): State {
   if (!archive?.url) return { value: t("archiveOff"), note: t("archiveOffNote") };
-  if (!archive.is_writer) {
-    // The leader writes the archive, if it has one.
-    const leader = leaderOf(cluster);
-    const link = leader?.id !== cluster.local && leader?.has_figures && consoleOf(leader);
-    const note = link ? <a href={link}>{t("askWriter", { name: nameOf(leader) })}</a> : null;
-    return { value: t("archiveOn"), note: note ?? t("writerKnows") };
-  }
+  if (!archive.is_writer) return { value: t("archiveOn"), note: t("noWriter") };
   const tone = archive.error || isBehind(archive) ? "warn" : undefined;
   if (!archive.safe_unix_ms) return { value: t("archiveEmpty"), note: t("archiveEmptyNote"), tone };
   const note = t("safeUntil", { revision: archive.safe_revision ?? "0" });

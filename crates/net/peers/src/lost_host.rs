@@ -32,6 +32,8 @@ const FIRST_ROUND_TRIP: Duration = Duration::from_millis(10);
 /// What is known about the way to a peer.
 pub(crate) struct Contact {
     heard_at: Mutex<Option<Instant>>,
+    /// Unlike `heard_at`, this says nothing about the peer's streams.
+    pub(crate) answered_at: Mutex<Option<Instant>>,
     round_trip: Mutex<Option<Duration>>,
     /// Whether the peer has sent a heartbeat since it was last tested.
     is_watched: AtomicBool,
@@ -41,8 +43,8 @@ pub(crate) struct Contact {
 
 impl Contact {
     pub(crate) fn new(silence: SharedTimer) -> Self {
-        let (heard_at, round_trip, is_watched) = Default::default();
-        Self { heard_at, round_trip, is_watched, silence }
+        let (heard_at, answered_at, round_trip, is_watched) = Default::default();
+        Self { heard_at, answered_at, round_trip, is_watched, silence }
     }
 
     /// Records how long a request took on an open connection.

@@ -19,6 +19,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 use types::NodeId;
 
+use crate::activity::lock;
 use crate::api::{Options, PeerApi, SnapshotBody};
 use crate::appends::Flow;
 use crate::limits;
@@ -241,11 +242,20 @@ impl Transport {
         self.peers().members.get(&id)?.core.activity.since()
     }
 
-    /// Returns when a member has last sent something on a stream; `None` if it never has. One that
-    /// runs does so at least every [`limits::LINK_ROUND_INTERVAL`].
+    /// Returns when a member has last sent something on a stream or [answered](Self::note_answer);
+    /// `None` if it never has. One that runs does so at least every [`limits::LINK_ROUND_INTERVAL`].
     #[must_use]
     pub fn heard_at(&self, id: NodeId) -> Option<Instant> {
-        self.peers().members.get(&id)?.core.contact.heard_at()
+        let peers = self.peers();
+        let contact = &peers.members.get(&id)?.core.contact;
+        contact.heard_at().max(*lock(&contact.answered_at))
+    }
+
+    /// Records that a member has just answered a call, as it may before its streams are open.
+    pub fn note_answer(&self, id: NodeId) {
+        if let Some(peer) = self.peers().members.get(&id) {
+            *lock(&peer.core.contact.answered_at) = Some(Instant::now());
+        }
     }
 
     /// Returns the connected members, ascending.

@@ -29,7 +29,7 @@ pub use member::{SharedEvents, WatchCharge, WatchItem, WatchStats, WatchStream};
 pub use membership::Release;
 pub use mvcc::Limits as StoreLimits;
 pub use node::{Node, Start};
-pub use peer_api::status::{MemberStats, PeerStatus, Silence};
+pub use peer_api::status::{ArchiveProgress, MemberStats, PeerStatus, Silence};
 pub use peer_api::version_json;
 pub use requests::leases::LeaseTtl;
 pub use requests::proposals::ProposeReply;

@@ -383,6 +383,23 @@ pub struct MemberState {
     /// Those that the member has loaded, if it tells them.
     #[prost(message, repeated, tag = "16")]
     pub certificates: ::prost::alloc::vec::Vec<Certificate>,
+    /// Only for the member that writes the archive now.
+    #[prost(message, optional, tag = "17")]
+    pub archive: ::core::option::Option<ArchiveProgress>,
+}
+/// The fields are those of `ArchiveStatusResponse`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveProgress {
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+    #[prost(int64, tag = "2")]
+    pub safe_unix_ms: i64,
+    #[prost(int64, tag = "3")]
+    pub safe_revision: i64,
+    #[prost(string, tag = "4")]
+    pub error: ::prost::alloc::string::String,
+    #[prost(int64, tag = "5")]
+    pub unix_ms: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SamplesRequest {

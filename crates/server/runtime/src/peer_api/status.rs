@@ -28,6 +28,25 @@ pub struct PeerStatus {
     /// The certificates that the member has loaded.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<Certificate>,
+    /// `None` unless the member writes the archive now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveProgress>,
+}
+
+/// How far the writer of the archive has got. Times are by its clock, in milliseconds since 1970.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct ArchiveProgress {
+    /// Its `--archive-url`.
+    pub url: String,
+    /// All that was acknowledged before this time can be restored; 0 if nothing can.
+    pub safe_unix_ms: u64,
+    /// The revision at that time.
+    pub safe_revision: u64,
+    /// Why the last attempt has failed; empty after a success.
+    pub error: String,
+    /// When it has answered.
+    pub unix_ms: u64,
 }
 
 /// The progress and the database of a member.
@@ -65,7 +84,10 @@ impl Handle {
         let mut first_error = None;
         for url in &member.peer_urls {
             match self.status_at(url).await {
-                Ok(status) => return Ok(status),
+                Ok(status) => {
+                    self.transport().note_answer(member.id);
+                    return Ok(status);
+                }
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
@@ -104,5 +126,17 @@ fn own(handle: &Handle) -> PeerStatus {
         quota_bytes: handle.options().quota_bytes,
     };
     let (version, certificates) = (handle.announced_version(), handle.certificates());
-    PeerStatus { version, stats: Some(stats), certificates }
+    PeerStatus { version, stats: Some(stats), certificates, archive: archive_progress(handle) }
+}
+
+fn archive_progress(handle: &Handle) -> Option<ArchiveProgress> {
+    let status = handle.archive_status().filter(|status| status.is_writer)?;
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    Some(ArchiveProgress {
+        url: handle.options().archive.as_ref()?.url.clone(),
+        safe_unix_ms: status.safe.until_ms,
+        safe_revision: status.safe.revision,
+        error: status.errors.into_iter().flatten().next().map(|error| error.0).unwrap_or_default(),
+        unix_ms: now.as_millis().try_into().unwrap_or(u64::MAX),
+    })
 }

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use futures_util::future::join_all;
 use proto::etch as pb;
-use runtime::{Certificate, PeerStatus, Silence};
+use runtime::{ArchiveProgress, Certificate, PeerStatus, Silence};
 use types::error::GrpcCode;
 use types::{EtcdError, NodeId};
 
@@ -80,6 +80,7 @@ fn answering(status: PeerStatus) -> pb::MemberState {
         used_bytes: stats.used_bytes,
         quota_bytes: stats.quota_bytes,
         certificates: status.certificates.into_iter().map(certificate).collect(),
+        archive: status.archive.map(archive),
         ..pb::MemberState::default()
     }
 }
@@ -90,6 +91,16 @@ fn silent(Silence { error, since }: &Silence) -> pb::MemberState {
         failure: error.failure().name().to_owned(),
         failure_text: error.to_string(),
         ..pb::MemberState::default()
+    }
+}
+
+fn archive(progress: ArchiveProgress) -> pb::ArchiveProgress {
+    pb::ArchiveProgress {
+        url: progress.url,
+        safe_unix_ms: number(progress.safe_unix_ms),
+        safe_revision: number(progress.safe_revision),
+        error: progress.error,
+        unix_ms: number(progress.unix_ms),
     }
 }
 
