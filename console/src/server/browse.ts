@@ -71,7 +71,7 @@ export function children(
   store: StoreName,
   prefix: Bytes,
   from: Bytes,
-  options: Pick<Query, "with_details" | "limit"> = {},
+  options: Pick<Query, "with_details" | "limit"> & { skips_sizes?: boolean } = {},
 ): Promise<Page> {
   return page("etch/children", { ...place(store, prefix, from), limit: PAGE_ENTRIES, ...options });
 }

@@ -218,8 +218,12 @@ export class Listing implements Follower {
   private async page({ prefix }: List, from: Bytes, missing: number) {
     const limit = Math.min(LARGE_PAGE, missing > 0 ? missing : PAGE_ENTRIES);
     const options = { limit, with_details: this.kind === "table" };
-    if (!this.query)
-      return { ...(await children(this.store, prefix, from, options)), isPaused: false };
+    if (!this.query) {
+      // A tree shows no sizes. Without a prefix, most stores have only the folder `/` to show.
+      const skips_sizes = this.kind === "tree" || prefix === NO_BYTES;
+      const page = await children(this.store, prefix, from, { ...options, skips_sizes });
+      return { ...page, isPaused: false };
+    }
     const page = await find(this.store, prefix, from, { ...this.query, ...options });
     return {
       ...page,

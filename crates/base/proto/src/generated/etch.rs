@@ -60,6 +60,9 @@ pub struct ChildrenRequest {
     /// Whether each key comes with an excerpt, the time left of its lease, and the author of its last change.
     #[prost(bool, tag = "5")]
     pub with_details: bool,
+    /// Whether folders of v3 are only counted, which takes no time. They are then partial, with 0 bytes.
+    #[prost(bool, tag = "6")]
+    pub skips_sizes: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FindRequest {

@@ -73,7 +73,9 @@ pub(crate) async fn children(call: &mut Call, request: pb::ChildrenRequest) -> R
     let size = page_size(request.limit, false);
     scan(call, request.v2, Length::OnePage, move |view| {
         let mut page = view.children(&request.prefix, &request.from, size, &lasts(BUDGET_DEFAULT));
-        view.add_totals(&mut page, &lasts(TOTALS_BUDGET));
+        // The keys of a v2 directory can only be counted one by one.
+        let (adds_up, has_time) = (request.v2 || !request.skips_sizes, lasts(TOTALS_BUDGET));
+        view.add_totals(&mut page, &|| adds_up && has_time());
         view.source.message(page, size, request.with_details)
     })
     .await?

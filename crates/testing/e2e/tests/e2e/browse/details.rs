@@ -25,6 +25,8 @@ fn keys_come_with_excerpt_ttl_and_author() {
         let plain = &root.ok(method, r#"{"prefix":`a/`}"#)["entries"][0];
         assert!(["excerpt", "ttl", "user"].iter().all(|it| plain[it].is_null()), "{plain}");
     }
+    let folder = &root.ok("etch/children", r#"{"skips_sizes":true}"#)["entries"][0];
+    assert!(number(&folder["keys"]) == 2 && folder["bytes"].is_null(), "{folder}");
     let search = r#"{"pattern":"needle","searches_values":true,"with_details":true}"#;
     assert!(text(&root.ok("etch/find", search)["entries"][0]["excerpt"]).ends_with("needle"));
 }
