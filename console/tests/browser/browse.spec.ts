@@ -321,11 +321,17 @@ test("a folder whose size cannot be fetched says so, and is tried again", async 
     Object.assign(page.entries[0], { is_partial: true, bytes: "0" });
     await route.fulfill({ json: page });
   });
-  await ui.page.route("**/etch/summary", (route) => route.abort());
+  // Sums fail until the click, so that only the click can bring the size.
+  await ui.page.route("**/etch/summary", async (route) => {
+    const isClicked = await ui.page.evaluate(() => "isClicked" in window);
+    await (isClicked ? route.continue() : route.abort());
+  });
   await ui.page.route("**/etch/events", (route) => route.abort());
   await ui.open(cluster, `keys?prefix=${home}`);
   await expect(ui.entry("a/")).toContainText("–");
-  await ui.page.unroute("**/etch/summary");
+  await ui.page.evaluate(() =>
+    addEventListener("click", () => Object.assign(window, { isClicked: true }), true),
+  );
   await table(ui).getByText(ui.t("tryAgain")).click();
   await expect(ui.entry("a/")).toContainText(`${home.length + "a/kv".length} B`);
   // The list may be fetched again just now, and the handler must not outlive the page.
