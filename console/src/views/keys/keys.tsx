@@ -45,8 +45,8 @@ export function Keys() {
   useFollower(table);
   const followed = [key || prefix, folder].every((it) => it.startsWith(prefix)) ? prefix : root;
   const liveError = useLive(name, followed, spread);
-  // A phone does not draw the tree, and elsewhere the request need not wait for that.
-  useLayoutEffect(() => tree.loadMore(tree.top), [tree]);
+  // A phone does not draw the tree.
+  useEffect(() => tree.loadMore(tree.top), [tree]);
 
   const shown = key ? { key, isFolder: false } : { key: folder, isFolder: true };
   useEffect(() => {

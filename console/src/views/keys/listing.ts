@@ -129,13 +129,6 @@ export class Listing implements Follower {
     });
   }
 
-  /** Opens a folder, and loads it without waiting until its row is drawn. */
-  private openNow(folder: Bytes): void {
-    this.setOpen(folder, true);
-    const list = this.open.get(folder);
-    if (list?.wanted === 0) this.loadMore(list);
-  }
-
   private lists = (): List[] => [this.top, ...this.open.values()];
 
   /** Returns the key of the entry that stands for a key in a list: its folder there, or itself. */
@@ -157,7 +150,7 @@ export class Listing implements Follower {
         while (list.next !== null && list.entries.length < wanted) {
           const page = await this.page(list, list.next, wanted - list.entries.length);
           const [only, second] = page.entries;
-          if (!list.next && only?.isFolder && !second) this.openNow(only.key);
+          if (!list.next && only?.isFolder && !second) this.setOpen(only.key, true);
           keepSizes([], page.entries);
           list.entries = list.entries.concat(page.entries);
           list.next = page.next || null;
