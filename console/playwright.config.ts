@@ -37,7 +37,7 @@ export default defineConfig<object, Options>({
       name: "zh",
       testDir: "tests/browser",
       testIgnore: "other-sites.spec.ts",
-      // The twins for v2 and the tests of size and time show no further text.
+      // To save time, tests of the v2 store, of large data and of timing run only in English.
       grepInvert: /v2: |0,000 |1\.5 MiB|seven tabs|hidden tab|a transaction holds|next paint/,
       use: { language: "zh", locale: "zh-CN", colorScheme: "dark" },
     },

@@ -77,7 +77,7 @@ const v3: Accounts = {
   },
   async addUser(name, password) {
     await call("auth/user/add", { name, password });
-    // As in v2. Auth cannot be turned on without it.
+    // Auth cannot be turned on until the user root has the role root. v2 grants it by itself.
     if (name === "root") await this.setRole(name, "root", true);
   },
   setPassword: (name, password) => call("auth/user/changepw", { name, password }),

@@ -12,7 +12,7 @@ export function clientUrl(): string {
   return members.find((member) => member.id === local)?.client_urls?.[0] ?? location.origin;
 }
 
-/** Returns the program with the flags for this member and user. It asks for the password itself. */
+/** Returns the program with the flags for this member and user. etcdctl prompts for the password. */
 export function etcdctl(store: StoreName = "v3"): string {
   const [url, { user }] = [clientUrl(), rightsIn(store)];
   const flags = [

@@ -117,7 +117,7 @@ function ofQuorum(cluster: Cluster): Finding[] {
   return [{ id: "leader", tone: "bad", short, title, advice }];
 }
 
-/** A replacement that was left half done ends here. */
+/** Warns of a cluster with two voters, which is what an unfinished replacement of a member leaves. */
 function ofTwoVoters({ members }: Cluster): Finding[] {
   if (quorumOf(members).voters !== 2 || !members.every(answers)) return [];
   const learner = members.find((member) => member.is_learner);

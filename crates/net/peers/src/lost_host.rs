@@ -32,7 +32,7 @@ const FIRST_ROUND_TRIP: Duration = Duration::from_millis(10);
 /// What is known about the way to a peer.
 pub(crate) struct Contact {
     heard_at: Mutex<Option<Instant>>,
-    /// Unlike `heard_at`, this says nothing about the peer's streams.
+    /// When the peer last answered a status request. Detecting a lost host uses only `heard_at`.
     pub(crate) answered_at: Mutex<Option<Instant>>,
     round_trip: Mutex<Option<Duration>>,
     /// Whether the peer has sent a heartbeat since it was last tested.

@@ -251,7 +251,7 @@ impl Transport {
         contact.heard_at().max(*lock(&contact.answered_at))
     }
 
-    /// Records that a member has just answered a call, as it may before its streams are open.
+    /// Records that a member has answered a status request. This can happen before its streams open.
     pub fn note_answer(&self, id: NodeId) {
         if let Some(peer) = self.peers().members.get(&id) {
             *lock(&peer.core.contact.answered_at) = Some(Instant::now());
