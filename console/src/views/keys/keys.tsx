@@ -2,14 +2,14 @@
 
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { t } from "../../messages";
-import { type Bytes, showShort } from "../../model/bytes";
+import { type Bytes, NO_BYTES, showShort } from "../../model/bytes";
 import { foldersAbove, outermost, parentOf, spanOf, type Target } from "../../model/spans";
 import { mayWrite } from "../../server/session";
 import { ParameterField } from "../../ui/controls";
 import { useLive } from "../../ui/hooks";
 import { Notice } from "../../ui/layout";
 import { go, parameter, store } from "../../ui/route";
-import { explain } from "../../ui/status";
+import { Busy, explain } from "../../ui/status";
 import { BulkDialog, openBulk } from "../bulk/requests";
 import { KeyDetail } from "./detail";
 import { editedKeys } from "./drafts";
@@ -33,7 +33,9 @@ export function Keys() {
   const query = linkedQuery();
   const tree = useMemo(() => new Listing(name, prefix, "tree"), [prefix]);
   // Most stores have all keys in the folder `/`, and a table with that one row would tell nothing.
+  // So the first table waits for the tree.
   void tree.version.value;
+  const isTreeDrawn = useDrawn(tree.top.next !== NO_BYTES || Boolean(tree.top.error));
   const [only, second] = tree.top.entries;
   const isAllInSlash = !folder && !query && only?.key === "/" && only.isFolder && !second;
   const listed = isAllInSlash ? only.key : folder;
@@ -46,7 +48,7 @@ export function Keys() {
   const followed = [key || prefix, folder].every((it) => it.startsWith(prefix)) ? prefix : root;
   const liveError = useLive(name, followed, spread);
   // A phone does not draw the tree.
-  useEffect(() => tree.loadMore(tree.top), [tree]);
+  useLayoutEffect(() => tree.loadMore(tree.top), [tree]);
 
   const shown = key ? { key, isFolder: false } : { key: folder, isFolder: true };
   useEffect(() => {
@@ -93,8 +95,10 @@ export function Keys() {
         <section class="detail" aria-label={t("details")}>
           {key ? (
             <KeyDetail key={key} name={key} />
-          ) : (
+          ) : folder || query || isTreeDrawn ? (
             <FolderDetail key={table} folder={folder} listing={table} ticks={ticks} />
+          ) : (
+            <Busy text={t("loadingKeys")} />
           )}
           <SelectionBar {...ticks} />
           <OtherEdits shown={key} />
@@ -104,6 +108,13 @@ export function Keys() {
       <BulkDialog onDone={() => onSelect(NOTHING)} />
     </>
   );
+}
+
+/** Turns true once the page has been drawn with `isReady`. */
+function useDrawn(isReady: boolean): boolean {
+  const [isDrawn, setDrawn] = useState(false);
+  useEffect(() => setDrawn(isReady), [isReady]);
+  return isReady && isDrawn;
 }
 
 /** Leads back to unsaved edits, also of keys that do not exist yet. */

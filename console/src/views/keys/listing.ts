@@ -129,6 +129,14 @@ export class Listing implements Follower {
     });
   }
 
+  /** Opens the only folder of a list. At the top, both are drawn together, which saves a frame. */
+  private async openOnly(list: List, folder: Bytes): Promise<void> {
+    if (this.kind !== "tree" || this.isOpen(folder)) return;
+    const inner = emptyList(folder);
+    this.open.set(folder, inner);
+    if (list === this.top) await this.load(inner, PAGE_ENTRIES);
+  }
+
   private lists = (): List[] => [this.top, ...this.open.values()];
 
   /** Returns the key of the entry that stands for a key in a list: its folder there, or itself. */
@@ -150,7 +158,7 @@ export class Listing implements Follower {
         while (list.next !== null && list.entries.length < wanted) {
           const page = await this.page(list, list.next, wanted - list.entries.length);
           const [only, second] = page.entries;
-          if (!list.next && only?.isFolder && !second) this.setOpen(only.key, true);
+          if (!list.next && only?.isFolder && !second) await this.openOnly(list, only.key);
           keepSizes([], page.entries);
           list.entries = list.entries.concat(page.entries);
           list.next = page.next || null;
@@ -219,8 +227,7 @@ export class Listing implements Follower {
     const limit = Math.min(LARGE_PAGE, missing > 0 ? missing : PAGE_ENTRIES);
     const options = { limit, with_details: this.kind === "table" };
     if (!this.query) {
-      // A tree shows no sizes. Without a prefix, most stores have only the folder `/` to show.
-      const skips_sizes = this.kind === "tree" || prefix === NO_BYTES;
+      const skips_sizes = this.kind === "tree";
       const page = await children(this.store, prefix, from, { ...options, skips_sizes });
       return { ...page, isPaused: false };
     }
