@@ -1,10 +1,10 @@
-/** Plans to give the v3 keys below a prefix the values that they had, as `etcdctl revert` does. */
+/** Plans to give a v3 key, or all below a prefix, the values that they had, as `etcdctl revert` does. */
 
 import type { Bytes } from "../model/bytes";
 import { KEYS_MAX, tooMuch } from "../model/limits";
 import type { Moment } from "../model/moments";
 import { Refusal } from "../model/refusal";
-import { below, type Span, within } from "../model/spans";
+import { type Span, spanOf, type Target, within } from "../model/spans";
 import { clockText } from "../ui/time";
 import { summary } from "./browse";
 import { moment } from "./changes";
@@ -22,16 +22,16 @@ export interface Chosen {
 
 /** Returns the changes that lead from the present state to that of a moment. */
 export async function planRevert(
-  prefix: Bytes,
+  target: Target,
   to: Moment,
   signal: AbortSignal,
 ): Promise<Plan & { chosen: Chosen }> {
   const chosen = "revision" in to ? to : await choose(to.ms);
-  const [old, { revision: now }] = [chosen.revision, await summary("v3", prefix)];
+  const [old, { revision: now }] = [chosen.revision, await summary("v3", target.key)];
   if (old > now) throw new Refusal("futureRevision", { revision: String(now) });
   const keys: Bytes[] = [];
   try {
-    for (const span of within(below(prefix), rightsIn("v3").readable)) {
+    for (const span of within(spanOf(target), rightsIn("v3").readable)) {
       for await (const key of changedKeys(span, old, now, signal))
         if (keys.push(key) > KEYS_MAX) throw tooMuch();
     }

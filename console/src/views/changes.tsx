@@ -32,15 +32,17 @@ export function Changes() {
   useLive(name, prefix, ({ events }) => setNewest(events.at(-1)?.revision ?? newest));
   const hasNewer = !revision && loaded.value && newest > (loaded.value.changes[0]?.revision ?? 0);
   const mayRevert = name === "v3" && mayWrite(name, below(prefix));
+  const whole = { key: prefix, isFolder: true };
   const revertToBefore = (at: number) => {
     const { changes = [], next } = loaded.value ?? {};
     // A revision that goes on in another page may have keys in any folder.
     const isCut = at === Number(revision) || (next && at === changes.at(-1)?.revision);
-    const keys = changes.filter((it) => it.revision === at).map((it) => it.key);
-    const narrowest =
-      keys.length === 1 ? keys[0] : commonParent(keys.map((key) => ({ key, isFolder: false })));
-    const scope = !isCut && narrowest?.startsWith(prefix) ? narrowest : prefix;
-    openBulk({ kind: "revert", prefix: scope, revision: at - 1 });
+    const keys = changes
+      .filter((it) => it.revision === at)
+      .map(({ key }) => ({ key, isFolder: false }));
+    const narrowest = keys.length === 1 ? keys[0] : { key: commonParent(keys), isFolder: true };
+    const target = !isCut && narrowest?.key.startsWith(prefix) ? narrowest : whole;
+    openBulk({ kind: "revert", target, revision: at - 1 });
   };
   return (
     <div class="page fills">
@@ -50,7 +52,7 @@ export function Changes() {
           <Button
             label={t("revertToMoment")}
             icon={RotateCcw}
-            onClick={() => openBulk({ kind: "revert", prefix })}
+            onClick={() => openBulk({ kind: "revert", target: whole })}
           />
         )}
         {hasNewer && (

@@ -106,6 +106,20 @@ test("a deleted folder comes back from its line in Changes", async ({ ui, cluste
   expect(await cluster.content(home)).toEqual({ ...folder, "teams/other": "later" });
 });
 
+test("a key comes back from its line in Changes, and one with a longer name stays", async ({
+  ui,
+  cluster,
+  home,
+}) => {
+  await cluster.put(below(home, { db: "old", db2: "old" }));
+  await cluster.put(below(home, { db: "wrong", db2: "later" }));
+  await ui.open(cluster, `changes?prefix=${home}`);
+  await ui.click("revertToBefore", ui.page.getByRole("listitem").nth(1));
+  await ui.sees("willChange", { count: 1 });
+  await ui.confirm("revertFolder");
+  expect(await cluster.content(home)).toEqual({ db: "old", db2: "later" });
+});
+
 test("what cannot come back is named: an ended lease, and a compacted past", async ({
   ui,
   startCluster,

@@ -20,8 +20,9 @@ type TargetsKind = "export" | "copy" | "move" | "delete";
 export type BulkRequest =
   /** `scope` names the targets in the dialog, such as "the 6 keys found". */
   | { kind: TargetsKind; targets: Target[]; scope?: string }
-  /** `revision` is the moment that a revert proposes. */
-  | { kind: "import" | "revert"; prefix: Bytes; revision?: number };
+  | { kind: "import"; prefix: Bytes }
+  /** `revision` is the moment that the dialog proposes. */
+  | { kind: "revert"; target: Target; revision?: number };
 
 const request = signal<BulkRequest | null>(null);
 
@@ -72,7 +73,7 @@ export function BulkDialog({ onDone }: { onDone?: () => void }) {
     case "import":
       return <ImportDialog prefix={asked.prefix} {...ends} />;
     case "revert":
-      return <RevertDialog prefix={asked.prefix} revision={asked.revision} {...ends} />;
+      return <RevertDialog target={asked.target} revision={asked.revision} {...ends} />;
     case "export":
       return <ExportDialog targets={asked.targets} scope={asked.scope} onClose={onClose} />;
     case "delete":

@@ -1,11 +1,12 @@
-/** Reverts a folder to a moment. */
+/** Reverts a folder or a key to a moment. */
 
 import { useState } from "preact/hooks";
 import { type MessageName, t } from "../../messages";
-import { type Bytes, toText } from "../../model/bytes";
+import { toText } from "../../model/bytes";
 import { type Moment, parseMoment } from "../../model/moments";
 import { Refusal } from "../../model/refusal";
 import { quoted } from "../../model/shell";
+import type { Target } from "../../model/spans";
 import { etcdctl } from "../../server/etcdctl";
 import { type Chosen, planRevert } from "../../server/revert";
 import { Button } from "../../ui/button";
@@ -27,16 +28,16 @@ const FOR_ETCDCTL: Partial<Record<MessageName, string>> = {
 
 /** With `revision`, the preview for it comes at once. */
 export function RevertDialog({
-  prefix,
+  target,
   revision,
   ...ends
-}: Ends & { prefix: Bytes; revision?: number }) {
+}: Ends & { target: Target; revision?: number }) {
   // The moment stays as it was at the first preview, although "5 minutes ago" moves on.
   const [typed, setTyped] = useState<{ text: string; moment?: Moment }>({
     text: revision ? String(revision) : "",
   });
   const [picks, setPicks] = useState(0);
-  const subject = subjectText({ targets: [{ key: prefix, isFolder: true }] });
+  const subject = subjectText({ targets: [target] });
   if (store.value.name === "v2") {
     return (
       <Dialog title={t("revertFolder")} subject={subject} onClose={ends.onClose}>
@@ -51,11 +52,11 @@ export function RevertDialog({
   }
   const plan = async (signal: AbortSignal) => {
     typed.moment ??= parseMoment(typed.text, Date.now());
-    return planRevert(prefix, typed.moment, signal);
+    return planRevert(target, typed.moment, signal);
   };
   const advice = (error: unknown) => {
     const flags = error instanceof Refusal ? FOR_ETCDCTL[error.text] : undefined;
-    const command = typed.moment && flags !== undefined && commandOf(prefix, typed.moment, flags);
+    const command = typed.moment && flags !== undefined && commandOf(target, typed.moment, flags);
     return command && <Command text={command} />;
   };
   return (
@@ -104,13 +105,13 @@ function Choice({ revision, unixMs, unknown, disordered }: Chosen) {
   );
 }
 
-/** Returns nothing for a prefix that cannot be typed into a shell. */
-function commandOf(prefix: Bytes, moment: Moment, flags: string): string | null {
-  const text = toText(prefix);
+/** Returns nothing for a name that cannot be typed into a shell. */
+function commandOf({ key, isFolder }: Target, moment: Moment, flags: string): string | null {
+  const text = toText(key);
   if (text === null || /\p{Cc}/u.test(text)) return null;
   const to =
     "revision" in moment
       ? `--to-revision ${moment.revision}`
       : `--to-time ${new Date(moment.ms).toISOString()}`;
-  return `${etcdctl()} revert${flags} ${to} --prefix ${text.startsWith("-") ? "-- " : ""}${quoted(text)}`;
+  return `${etcdctl()} revert${flags} ${to} ${isFolder ? "--prefix " : ""}${text.startsWith("-") ? "-- " : ""}${quoted(text)}`;
 }

@@ -102,7 +102,7 @@ function FolderHead({ folder, listing, ticks }: Props) {
       label: t("revertFolder"),
       icon: Undo2,
       isDangerous: true,
-      onSelect: () => openBulk({ kind: "revert", prefix }),
+      onSelect: () => openBulk({ kind: "revert", target }),
     },
   ];
   return (
