@@ -52,11 +52,15 @@ export async function leaseEnd(id: string): Promise<number> {
   return leaseOf(id, "0", found.TTL).endsAt;
 }
 
-/** Returns the ID of a new lease. */
-export const grant = async (seconds: number): Promise<string> =>
-  (await call<{ ID: string }>("lease/grant", { TTL: seconds })).ID;
+/** Returns the ID of a new lease. Without `ID`, the cluster chooses one. */
+export const grant = async (seconds: number, ID?: string): Promise<string> =>
+  (await call<{ ID: string }>("lease/grant", { TTL: seconds, ID })).ID;
 
-export const revoke = (id: string): Promise<unknown> => call("lease/revoke", { ID: id });
+/** Returns the revision in which the lease's keys were deleted, if it had any. */
+export const revoke = async (id: string): Promise<number> =>
+  Number(
+    (await call<{ header: { revision: string } }>("lease/revoke", { ID: id })).header.revision,
+  );
 
 export async function locks(prefix: Bytes): Promise<{ locks: Lock[]; isCut: boolean }> {
   type Json = {

@@ -39,13 +39,26 @@ export async function commit(store: Store, steps: Step[], doneText: string): Pro
   return isMade;
 }
 
+/** How many keys an undo has restored, and has left because they were changed or their time is up. */
+type UndoCounts = Record<"undone" | "changed" | "ended", number>;
+
+/** Returns the message at the end of an undo. */
+export function undoneText({ undone, changed, ended }: UndoCounts): string {
+  const sentences = [
+    changed + ended === 0 ? t("undoneAll") : t("undoneSome", { count: undone }),
+    changed > 0 && t("undoKeptChanged", { count: changed }),
+    ended > 0 && t("undoKeptEnded", { count: ended }),
+  ];
+  return sentences.filter(Boolean).join(" ");
+}
+
 /** Remembers what one action has written, perhaps in several attempts. */
 export class Journal {
   /** The number of keys that were changed. A key that was moved counts once. */
   count = 0;
   private entries: Entry[] = [];
   /** Outlives an undo that fails halfway, so that the next attempt goes on from there. */
-  private undoing?: { steps: Set<Step>; undone: number; changed: number; ended: number };
+  private undoing?: UndoCounts & { steps: Set<Step> };
 
   constructor(private readonly store: Store) {}
 
@@ -98,13 +111,7 @@ export class Journal {
       if (state.undone > 0) notify(t("undonePartly", { count: state.undone }));
       throw error;
     });
-    const { undone, changed, ended } = state;
-    const sentences = [
-      changed + ended === 0 ? t("undoneAll") : t("undoneSome", { count: undone }),
-      changed > 0 && t("undoKeptChanged", { count: changed }),
-      ended > 0 && t("undoKeptEnded", { count: ended }),
-    ];
-    notify(sentences.filter(Boolean).join(" "));
+    notify(undoneText(state));
   }
 
   /** The revision before the first write. */

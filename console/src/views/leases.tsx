@@ -5,7 +5,8 @@ import { durationText, t } from "../messages";
 import { type Bytes, showShort } from "../model/bytes";
 import { only } from "../model/spans";
 import { etcdctl } from "../server/etcdctl";
-import { lease, leaseHex, leases, revoke } from "../server/leases";
+import { lease, leaseHex, leases } from "../server/leases";
+import { revokeWithUndo } from "../server/revoke";
 import { mayWrite, rightsIn } from "../server/session";
 import { Countdown, Facts, Table } from "../ui/controls";
 import { FormButton } from "../ui/dialog";
@@ -13,7 +14,6 @@ import { useLoad } from "../ui/hooks";
 import { Command, Empty, Meter } from "../ui/layout";
 import { linkTo, parameter } from "../ui/route";
 import { Await } from "../ui/status";
-import { notify } from "../ui/toasts";
 import { VirtualList } from "../ui/virtual-list";
 
 const REFRESH_MS = 2000;
@@ -118,9 +118,7 @@ function OneLease({ id }: { id: string }) {
                     subject={leaseHex(id)}
                     icon={Trash2}
                     isDangerous
-                    onSubmit={() =>
-                      revoke(id).then(() => notify(t("leaseRevoked", { id: leaseHex(id) })))
-                    }
+                    onSubmit={() => revokeWithUndo(id)}
                   >
                     <p>{t("revokeWarning", { count: found.keyCount })}</p>
                   </FormButton>

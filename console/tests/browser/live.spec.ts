@@ -65,7 +65,7 @@ test("a user with some of the keys watches, and sees leases and locks, of those 
   await expect(ui.page.getByRole("rowheader")).toHaveText([`${home}a/lock`, `${home}c/lock`]);
 });
 
-test("a lease counts down although the browser's clock is wrong, and is revoked", async ({
+test("a lease counts down although the browser's clock is wrong, is revoked, and comes back", async ({
   ui,
   cluster,
   home,
@@ -75,7 +75,7 @@ test("a lease counts down although the browser's clock is wrong, and is revoked"
     Date.now = () => now() + 86_400_000;
   });
   const lease = await cluster.grantLease(600);
-  await cluster.put(below(home, { a: "", b: "" }), "v3", lease);
+  await cluster.put(below(home, { a: "1", b: "2" }), "v3", lease);
   await ui.open(cluster, "leases");
   const row = ui.page.getByRole("row").filter({ hasText: `${home}a` });
   await expect(row.getByRole("timer")).toHaveText(/^[89]:\d\d$/);
@@ -88,6 +88,13 @@ test("a lease counts down although the browser's clock is wrong, and is revoked"
   await ui.confirm("revoke");
   await ui.sees("leaseEnded");
   expect(await cluster.content(home)).toEqual({});
+
+  await cluster.put({ [`${home}b`]: "new" });
+  await ui.click("undoThis", ui.toasts);
+  await ui.sees("undoKeptChanged", { count: 1 });
+  await expect(ui.page.getByRole("main").getByRole("listitem")).toHaveText([`${home}a`]);
+  expect(await cluster.content(home)).toEqual({ a: "1", b: "new" });
+  expect(await cluster.pair(`${home}a`)).toMatchObject({ lease });
 });
 
 test("a lock shows its holder and who waits, in their order", async ({ ui, cluster, home }) => {

@@ -63,6 +63,12 @@ for (const store of STORES) {
     await expect(row(role)).not.toContainText(home);
     await ui.click("undoThis", ui.toasts);
     await expect(row(role)).toContainText(permission);
+    await ui.choose("delete", "moreActions", row(role));
+    await ui.confirm("delete");
+    await expect(row(role)).toHaveCount(0);
+    const deleted = ui.toasts.getByText(ui.t("accountDeleted", { name: role }));
+    await ui.click("undoThis", deleted.locator(".."));
+    await expect(row(role)).toContainText(permission);
     await row(user)
       .getByRole("button", { name: ui.t("revokeRole", { role }) })
       .click();

@@ -59,6 +59,17 @@ function setGrant({ name, grants }: Role, grant: Grant, isHeld: boolean) {
   );
 }
 
+/** Makes a deleted role again, and gives it back to those of `users` who held it. */
+async function restoreRole({ name, grants }: Role, users: User[]): Promise<void> {
+  const holders = users.filter((user) => user.roles.includes(name)).map((user) => user.name);
+  await accounts().addRole(name);
+  for (const grant of grants) await accounts().setGrant(name, grant, true);
+  for (const user of (await accounts().list()).users) {
+    if (holders.includes(user.name) && !user.roles.includes(name))
+      await accounts().setRole(user.name, name, true);
+  }
+}
+
 export function grantText({ span, access }: Grant): string {
   const from = showShort(span.from);
   const range =
@@ -157,7 +168,7 @@ export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
   );
 }
 
-export function RoleTable({ roles }: { roles: Role[] }) {
+export function RoleTable({ users, roles }: { users: User[]; roles: Role[] }) {
   const add = async (field: Fields) => {
     const name = unused(field("name"), roles);
     await change(
@@ -185,8 +196,11 @@ export function RoleTable({ roles }: { roles: Role[] }) {
         </>
       ),
     },
-    deletion(t("deleteRole", { name: role.name }), role.name, () =>
-      accounts().deleteRole(role.name),
+    deletion(
+      t("deleteRole", { name: role.name }),
+      role.name,
+      () => accounts().deleteRole(role.name),
+      () => restoreRole(role, users),
     ),
   ];
   const adding = manages() && (
@@ -230,11 +244,16 @@ export function RoleTable({ roles }: { roles: Role[] }) {
 
 type RowForm = FormProps & { icon: IconNode };
 
-const deletion = (warning: string, name: string, remove: () => Promise<unknown>): RowForm => ({
+const deletion = (
+  warning: string,
+  name: string,
+  remove: () => Promise<unknown>,
+  restore?: () => Promise<unknown>,
+): RowForm => ({
   title: t("delete"),
   icon: Trash2,
   isDangerous: true,
-  onSubmit: () => change(t("accountDeleted", { name }), remove),
+  onSubmit: () => change(t("accountDeleted", { name }), remove, restore),
   children: <p>{warning}</p>,
 });
 

@@ -63,7 +63,7 @@ function Accounts() {
             </Notice>
           )}
           <UserTable users={users} roles={roles} />
-          <RoleTable roles={roles} />
+          <RoleTable users={users} roles={roles} />
         </>
       )}
     </Await>
