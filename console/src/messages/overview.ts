@@ -107,6 +107,12 @@ export const overview = {
   archiveFailsTitle: ["The archive cannot be written", "无法写入归档"],
   archiveBehindShort: ["Archive is behind", "归档滞后"],
   archiveBehindTitle: ["The archive is safe only until {time}", "归档仅能恢复到 {time}"],
+  noWriterShort: ["Archive is not written", "归档未在写入"],
+  noWriterTitle: ["No member that answers writes the archive", "响应的成员中没有一个在写入归档"],
+  noWriterAdvice: [
+    "After a change of leader, this passes within seconds. If it lasts, check --archive-url and the log of the leader.",
+    "领导者切换后，这种情况会在几秒内消失。如果持续存在，请检查领导者的 --archive-url 和日志。",
+  ],
   archiveAdvice: [
     "Newer writes cannot be restored from it. Check that the members can write to {url}.",
     "更新的写入无法从归档中恢复。请确认成员可以写入 {url}。",

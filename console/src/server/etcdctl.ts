@@ -2,6 +2,7 @@
 
 import { quoted } from "../model/shell";
 import { knownCluster } from "./cluster";
+import { credentials } from "./http";
 import { rightsIn, type StoreName } from "./session";
 
 const DEFAULT_URL = /^http:\/\/(127\.0\.0\.1|localhost):2379$/;
@@ -15,9 +16,11 @@ export function clientUrl(): string {
 /** Returns the program with the flags for this member and user. etcdctl prompts for the password. */
 export function etcdctl(store: StoreName = "v3"): string {
   const [url, { user }] = [clientUrl(), rightsIn(store)];
+  // Otherwise the member knows the user by a certificate.
+  const hasPassword = store === "v2" ? credentials.v2 : credentials.token;
   const flags = [
     ...(DEFAULT_URL.test(url) ? [] : [`--endpoints=${url}`]),
-    ...(user ? [`--${store === "v2" ? "username" : "user"}=${user}`] : []),
+    ...(user && hasPassword ? [`--${store === "v2" ? "username" : "user"}=${user}`] : []),
   ];
   return [store === "v2" ? "ETCDCTL_API=2 etcdctl" : "etcdctl", ...flags.map(quoted)].join(" ");
 }

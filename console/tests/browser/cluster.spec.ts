@@ -107,6 +107,38 @@ test("a member is added, started, promoted, made leader and removed", async ({
   expect(await listMembers(cluster)).toMatchObject([{ name: "etcd-1" }]);
 });
 
+test("two voters are warned of, with a button that promotes the learner", async ({
+  ui,
+  startCluster,
+}, info) => {
+  const cluster = await startCluster(2, ["--strict-reconfig-check=false"]);
+  const host = ownAddress();
+  const [clientUrl = "", peerUrl = ""] = (await freePorts(host, 2)).map(
+    (port) => `http://${host}:${port}`,
+  );
+  await cluster.call("cluster/member/add", { peerURLs: [peerUrl], isLearner: true });
+  const all = (await listMembers(cluster)).map((it) => `${it.name ?? "third"}=${it.peerURLs}`);
+  const third = new Member("third", clientUrl, [
+    "--name=third",
+    `--data-dir=${info.outputPath("data")}`,
+    `--listen-client-urls=${clientUrl}`,
+    `--advertise-client-urls=${clientUrl}`,
+    `--listen-peer-urls=${peerUrl}`,
+    `--initial-advertise-peer-urls=${peerUrl}`,
+    `--initial-cluster=${all}`,
+    "--initial-cluster-state=existing",
+    "--election-timeout=5000",
+  ]);
+  cluster.members.push(third);
+  await third.start();
+  await ui.open(cluster, "overview", "");
+  await ui.sees("promoteAdvice", { name: "third" });
+  await ui.click("promote");
+  await ui.confirm("promote");
+  await ui.sees("allHealthy");
+  expect((await listMembers(cluster)).filter((it) => !it.isLearner)).toHaveLength(3);
+});
+
 test("each alarm has a button that solves it", async ({ ui, startCluster }) => {
   const cluster = await (
     await startCluster(3, ["--quota-backend-bytes=4000000", "--quota-alarm=manual"])

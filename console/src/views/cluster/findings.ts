@@ -77,7 +77,7 @@ export function findingsOf(cluster: Cluster, archive: Archive | null): Finding[]
     ...ofTwoVoters(cluster),
     ...ofQuota(cluster),
     ...ofCertificates(cluster),
-    ...(archive ? ofArchive(archive) : []),
+    ...(archive ? ofArchive(archive, cluster) : []),
   ];
   return all.sort((a, b) => Number(b.tone === "bad") - Number(a.tone === "bad"));
 }
@@ -196,8 +196,13 @@ function ofCertificates(cluster: Cluster): Finding[] {
     });
 }
 
-function ofArchive(archive: Archive): Finding[] {
-  const { error, url = "", safe_unix_ms } = archive;
+function ofArchive(archive: Archive, cluster: Cluster): Finding[] {
+  const { error, url = "", is_writer, safe_unix_ms } = archive;
+  // Without a leader, nothing is written that the archive could miss.
+  if (url && !is_writer && leaderOf(cluster)) {
+    const [short, title, advice] = [t("noWriterShort"), t("noWriterTitle"), t("noWriterAdvice")];
+    return [{ id: "archive", tone: "warn", short, title, advice }];
+  }
   if (!error && !isBehind(archive)) return [];
   const [short, title] = error
     ? [t("archiveFailsShort"), t("archiveFailsTitle")]
