@@ -32,13 +32,19 @@ export default defineConfig<object, Options>({
   },
   projects: [
     { name: "unit", testDir: "tests/unit" },
-    { name: "en", testDir: "tests/browser", use: { language: "en", locale: "en-US" } },
+    // Tests of the v2 store repeat those of v3 on the same screens, so each language takes one store.
+    {
+      name: "en",
+      testDir: "tests/browser",
+      grepInvert: /v2: /,
+      use: { language: "en", locale: "en-US" },
+    },
     {
       name: "zh",
       testDir: "tests/browser",
       testIgnore: "other-sites.spec.ts",
-      // To save time, tests of the v2 store, of large data and of timing run only in English.
-      grepInvert: /v2: |0,000 |1\.5 MiB|seven tabs|hidden tab|a transaction holds|next paint/,
+      // The tests of large data and of timing show no texts of their own.
+      grepInvert: /v3: |0,000 |seven tabs|hidden tab|a transaction holds|next paint/,
       use: { language: "zh", locale: "zh-CN", colorScheme: "dark" },
     },
     { name: "screenshots", testDir: "tests/tools", testMatch: "screenshots.ts", timeout: 900_000 },
