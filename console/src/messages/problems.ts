@@ -70,10 +70,6 @@ export const problems = {
     "The value of {key} is not Base64; correct it first.",
     "{key} 的值不是 Base64，请先修正。",
   ],
-  badEncoding: [
-    "The file is neither UTF-8 nor UTF-16. Save it as UTF-8.",
-    "文件既不是 UTF-8 也不是 UTF-16。请另存为 UTF-8。",
-  ],
   noObject: [
     "The file must hold names with values, not a list or a single value. Check the format.",
     "文件内容应为名称和值，而不是列表或单个值。请检查格式。",
@@ -114,10 +110,6 @@ export const problems = {
   kubernetesProtected: [
     "Keys below /registry/ belong to Kubernetes and are read-only. To change them anyway, open one and allow it there.",
     "/registry/ 下的键属于 Kubernetes，默认只读。如确需修改，请打开其中一个键并允许修改。",
-  ],
-  changedMeanwhile: [
-    "Somebody has changed these keys since the preview; {done} of {all} steps were made before that showed. Check the new preview.",
-    "预览之后有人修改了这些键；发现时已完成 {all} 步中的 {done} 步。请查看新的预览。",
   ],
   changedAgain: [
     "Somebody has changed this key meanwhile. Look at the newest change, then try again.",

@@ -18,7 +18,7 @@ export interface MenuItem {
 const MARGIN_PIXELS = 8;
 
 /** Puts an open popover below its button, or above it, and inside the window. */
-export function placeAt(button: Element, popover: HTMLElement): void {
+function placeAt(button: Element, popover: HTMLElement): void {
   const [at, size] = [button.getBoundingClientRect(), popover.getBoundingClientRect()];
   const fitsBelow = at.bottom + size.height + MARGIN_PIXELS < innerHeight;
   const top = fitsBelow ? at.bottom + 4 : at.top - size.height - 4;

@@ -20,19 +20,6 @@ export function clockText(ms: number, withDate = !isToday(ms)): string {
 
 const isToday = (ms: number): boolean => new Date(ms).toDateString() === new Date().toDateString();
 
-const UNITS = [
-  ["day", 86_400],
-  ["hour", 3600],
-  ["minute", 60],
-] as const;
-
-/** Writes `5 minutes ago` or `in 12 days`. `now` may be the member's clock. */
-export function agoText(ms: number, now = Date.now()): string {
-  const seconds = (ms - now) / 1000;
-  const [unit, size] = UNITS.find(([, size]) => Math.abs(seconds) >= size) ?? ["second", 1];
-  return new Intl.RelativeTimeFormat(language.value).format(Math.trunc(seconds / size), unit);
-}
-
 /** A clock time, or a dash for 0. Its tooltip has the exact time in UTC. */
 export function Time({ ms }: { ms: number }) {
   const date = new Date(ms);

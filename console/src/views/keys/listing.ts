@@ -9,7 +9,7 @@ import type { Follower } from "./following";
 import { Pacer } from "./pacer";
 
 /** So many entries are loaded to sort them, to select all, or as the result of a search. */
-export const TABLE_MAX = 5000;
+const TABLE_MAX = 5000;
 const LARGE_PAGE = 1000;
 /** After the pointer has moved over a list, its rows stay in place for this long. */
 const HOLD_MS = 800;
