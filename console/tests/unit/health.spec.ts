@@ -7,17 +7,12 @@ import { etcdctl } from "../../src/server/etcdctl";
 import { credentials } from "../../src/server/http";
 import { type Rights, type Session, session } from "../../src/server/session";
 import { DAY_MS, findingsOf } from "../../src/views/cluster/findings";
+import { resetPageGlobals } from "./page-globals";
 
 const NOW = Date.UTC(2026, 11, 1);
 const PEER = "https://10.0.0.3:2380";
 
-test.beforeEach(() => {
-  const stored = new Map<string, string>();
-  Object.assign(globalThis, {
-    location: { origin: "http://localhost:2379" },
-    sessionStorage: { getItem: stored.get.bind(stored), setItem: stored.set.bind(stored) },
-  });
-});
+test.beforeEach(resetPageGlobals);
 
 function clusterWith(third: Partial<Member> = {}): Cluster {
   const members = ["1", "2", "3"].map((id) => ({ id, name: `m${id}`, version: "3.7.0" }));

@@ -3,6 +3,7 @@
 import { expect, test } from "@playwright/test";
 import type { Bytes } from "../../src/model/bytes";
 import { Listing } from "../../src/views/keys/listing";
+import { resetPageGlobals } from "./page-globals";
 
 const childOf = (key: string) => /^\/[^/]*\/?/.exec(key)?.[0] ?? "";
 
@@ -27,7 +28,7 @@ function serve(keys: Set<string>, random: (below: number) => number): typeof fet
 
 test("a list is always the beginning of its folder", async () => {
   const realFetch = fetch;
-  Object.assign(globalThis, { sessionStorage: { getItem: () => null } });
+  resetPageGlobals();
   for (let seed = 1; seed <= 15; seed++) {
     let state = seed;
     const random = (below: number) => {

@@ -10,6 +10,7 @@ import { merge } from "../../src/model/merge";
 import { below, commonParent, covers, outermost, within } from "../../src/model/spans";
 import { putCommand } from "../../src/views/keys/commands";
 import { awkwardBytes } from "./awkward";
+import { resetPageGlobals } from "./page-globals";
 
 const bytes = (text: string) => text as Bytes;
 
@@ -52,7 +53,7 @@ test("edits are merged line by line, and a clash keeps the user's lines", () => 
 });
 
 test("a shell hands the bytes of a copied command to etcdctl", () => {
-  Object.assign(globalThis, { location: { origin: "http://localhost:2379" } });
+  resetPageGlobals();
   const values = awkwardBytes()
     .filter((it) => !it.includes("\0"))
     .slice(0, 300);
