@@ -82,6 +82,26 @@ for (const store of STORES) {
   });
 }
 
+test("Undo acts on the store of the change, also after a switch to the other", async ({
+  ui,
+  cluster,
+  home,
+}) => {
+  const name = `twin-${home.slice(1, -1)}`;
+  await cluster.v2("PUT", `auth/roles/${name}`, { role: name });
+  await ui.open(cluster, "users");
+  await ui.click("addRole");
+  await ui.field("name", ui.dialog).fill(name);
+  await ui.confirm("addRole");
+  await ui.go("users?store=v2");
+  await ui.click("undoThis", ui.toasts);
+  await ui.sees("accountUndone");
+  expect((await cluster.call<{ roles?: string[] }>("auth/role/list")).roles ?? []).not.toContain(
+    name,
+  );
+  expect(await cluster.v2("GET", `auth/roles/${name}`)).toMatchObject({ role: name });
+});
+
 test("a wrong password is refused, and an expired session keeps what was typed", async ({
   ui,
   cluster,

@@ -10,6 +10,7 @@ import {
   ACCESSES,
   ACCOUNTS,
   type Access,
+  type Accounts,
   type Grant,
   isOneKey,
   type Role,
@@ -24,49 +25,55 @@ import { store } from "../../ui/route";
 import { notify } from "../../ui/toasts";
 
 type Fields = (name: string) => string;
+type Action = (accounts: Accounts) => Promise<unknown>;
 
-const accounts = () => ACCOUNTS[store.value.name];
 const manages = () => mayManage(store.value.name);
 
-/** Makes a change, and offers its reverse. */
-async function change(
-  text: string,
-  make: () => Promise<unknown>,
-  reverse?: () => Promise<unknown>,
-) {
-  await make();
-  notify(text, reverse && (() => change(t("accountUndone"), reverse).then(reloadViews)));
+/** Makes a change, and offers its reverse in the same store, whichever one is shown by then. */
+async function change(text: string, make: Action, reverse?: Action) {
+  const accounts = ACCOUNTS[store.value.name];
+  await make(accounts);
+  const undo = async () => {
+    await reverse?.(accounts);
+    notify(t("accountUndone"));
+    reloadViews();
+  };
+  notify(text, reverse && undo);
 }
 
 const setRole = (name: string, role: string, isHeld: boolean) =>
   change(
     t(isHeld ? "roleGranted" : "roleRevoked", { name, role }),
-    () => accounts().setRole(name, role, isHeld),
-    () => accounts().setRole(name, role, !isHeld),
+    (accounts) => accounts.setRole(name, role, isHeld),
+    (accounts) => accounts.setRole(name, role, !isHeld),
   );
 
 function setGrant({ name, grants }: Role, grant: Grant, isHeld: boolean) {
   const { from, until } = grant.span;
   const old = grants.filter(({ span }) => span.from === from && span.until === until);
-  const reverse = async () => {
-    if (isHeld) await accounts().setGrant(name, grant, false);
-    for (const it of isHeld ? old : [grant]) await accounts().setGrant(name, it, true);
+  const reverse: Action = async (accounts) => {
+    if (isHeld) await accounts.setGrant(name, grant, false);
+    for (const it of isHeld ? old : [grant]) await accounts.setGrant(name, it, true);
   };
   return change(
     t(isHeld ? "permissionAdded" : "permissionRemoved", { name, permission: grantText(grant) }),
-    () => accounts().setGrant(name, grant, isHeld),
+    (accounts) => accounts.setGrant(name, grant, isHeld),
     reverse,
   );
 }
 
 /** Makes a deleted role again, and gives it back to those of `users` who held it. */
-async function restoreRole({ name, grants }: Role, users: User[]): Promise<void> {
+async function restoreRole(
+  accounts: Accounts,
+  { name, grants }: Role,
+  users: User[],
+): Promise<void> {
   const holders = users.filter((user) => user.roles.includes(name)).map((user) => user.name);
-  await accounts().addRole(name);
-  for (const grant of grants) await accounts().setGrant(name, grant, true);
-  for (const user of (await accounts().list()).users) {
+  await accounts.addRole(name);
+  for (const grant of grants) await accounts.setGrant(name, grant, true);
+  for (const user of (await accounts.list()).users) {
     if (holders.includes(user.name) && !user.roles.includes(name))
-      await accounts().setRole(user.name, name, true);
+      await accounts.setRole(user.name, name, true);
   }
 }
 
@@ -103,8 +110,8 @@ export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
     const name = unused(field("name"), users);
     await change(
       t("accountAdded", { name }),
-      () => accounts().addUser(name, passwordOf(field)),
-      () => accounts().deleteUser(name),
+      (accounts) => accounts.addUser(name, passwordOf(field)),
+      (accounts) => accounts.deleteUser(name),
     );
   };
   const forms = ({ name, roles: held }: User): RowForm[] => {
@@ -123,12 +130,12 @@ export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
         title: t("changePassword"),
         icon: KeyRound,
         onSubmit: (field) =>
-          change(t("passwordChanged", { name }), () =>
-            accounts().setPassword(name, passwordOf(field)),
+          change(t("passwordChanged", { name }), (accounts) =>
+            accounts.setPassword(name, passwordOf(field)),
           ),
         children: <Password />,
       },
-      deletion(t("deleteUser", { name }), name, () => accounts().deleteUser(name)),
+      deletion(t("deleteUser", { name }), name, (accounts) => accounts.deleteUser(name)),
     ];
   };
   const adding = manages() && (
@@ -173,8 +180,8 @@ export function RoleTable({ users, roles }: { users: User[]; roles: Role[] }) {
     const name = unused(field("name"), roles);
     await change(
       t("accountAdded", { name }),
-      () => accounts().addRole(name),
-      () => accounts().deleteRole(name),
+      (accounts) => accounts.addRole(name),
+      (accounts) => accounts.deleteRole(name),
     );
   };
   const forms = (role: Role): RowForm[] => [
@@ -199,8 +206,8 @@ export function RoleTable({ users, roles }: { users: User[]; roles: Role[] }) {
     deletion(
       t("deleteRole", { name: role.name }),
       role.name,
-      () => accounts().deleteRole(role.name),
-      () => restoreRole(role, users),
+      (accounts) => accounts.deleteRole(role.name),
+      (accounts) => restoreRole(accounts, role, users),
     ),
   ];
   const adding = manages() && (
@@ -244,12 +251,7 @@ export function RoleTable({ users, roles }: { users: User[]; roles: Role[] }) {
 
 type RowForm = FormProps & { icon: IconNode };
 
-const deletion = (
-  warning: string,
-  name: string,
-  remove: () => Promise<unknown>,
-  restore?: () => Promise<unknown>,
-): RowForm => ({
+const deletion = (warning: string, name: string, remove: Action, restore?: Action): RowForm => ({
   title: t("delete"),
   icon: Trash2,
   isDangerous: true,
