@@ -1,6 +1,7 @@
 /** Revokes a lease in a way that can be undone. */
 
 import { t } from "../messages";
+import type { Bytes } from "../model/bytes";
 import { Refusal } from "../model/refusal";
 import { notify } from "../ui/toasts";
 import { grant, type Lease, lease, leaseHex, revoke } from "./leases";
@@ -14,27 +15,40 @@ import { isCompacted, readKeys, v3 } from "./v3";
 export async function revokeWithUndo(id: string): Promise<void> {
   const found = await lease(id);
   const revision = (await revoke(id)) - 1;
-  const undo = found ? (signal: AbortSignal) => restore(found, revision, signal) : undefined;
+  const restored = new Set<Bytes>();
+  const undo = found
+    ? (signal: AbortSignal) => restore(found, revision, restored, signal)
+    : undefined;
   notify(t("leaseRevoked", { id: leaseHex(id) }), undo);
 }
 
-/** Grants the lease again, and writes those of its keys that nobody has created since. */
-async function restore({ id, grantedSeconds, keys }: Lease, revision: number, signal: AbortSignal) {
-  const pairs = await readKeys(keys, revision, signal).catch((error) => {
+/**
+ * Grants the lease again, and writes those of its keys that nobody has created since. `restored`
+ * collects the written keys, so that an attempt after a failure skips them.
+ */
+async function restore(
+  { id, grantedSeconds, keys }: Lease,
+  revision: number,
+  restored: Set<Bytes>,
+  signal: AbortSignal,
+) {
+  const missing = keys.filter((key) => !restored.has(key));
+  const pairs = await readKeys(missing, revision, signal).catch((error) => {
     throw isCompacted(error) ? new Refusal("undoCompacted", { revision: String(revision) }) : error;
   });
-  // An earlier attempt may have got this far.
+  // An attempt that failed later may have granted the lease already.
   if (!(await lease(id))) await grant(grantedSeconds, id);
   const steps = pairs.flatMap((it): Step[] =>
     it?.lease === id
       ? [[{ kind: "put", key: it.key, value: it.value, revision: 0, lease: id, ttl: 0 }]]
       : [],
   );
-  const counts = { undone: 0, changed: 0, ended: 0 };
-  const onOutcome = ({ isMade }: Outcome) => {
-    counts[isMade ? "undone" : "changed"]++;
+  let changed = 0;
+  const onOutcome = ({ isMade, written }: Outcome) => {
+    if (!isMade) changed++;
+    for (const { change } of written) if (change.kind === "put") restored.add(change.key);
   };
   await run(v3, steps, { isRevert: true, skipsChanged: true, signal, onOutcome });
-  notify(undoneText(counts));
+  notify(undoneText({ undone: restored.size, changed, ended: 0 }));
   reloadViews();
 }

@@ -90,6 +90,15 @@ test("a lease counts down although the browser's clock is wrong, is revoked, and
   expect(await cluster.content(home)).toEqual({});
 
   await cluster.put({ [`${home}b`]: "new" });
+  // The first attempt restores `a`, and fails when it comes to `b` alone.
+  await ui.page.route("**/kv/txn", (route) => {
+    const body = route.request().postData() ?? "";
+    const isOnlyB = body.includes("request_put") && !body.includes(base64(`${home}a`));
+    return isOnlyB ? route.abort() : route.continue();
+  });
+  await ui.click("undoThis", ui.toasts);
+  await expect(ui.toasts).toContainText(ui.t("offline"));
+  await ui.page.unroute("**/kv/txn");
   await ui.click("undoThis", ui.toasts);
   await ui.sees("undoKeptChanged", { count: 1 });
   await expect(ui.page.getByRole("main").getByRole("listitem")).toHaveText([`${home}a`]);
