@@ -32,7 +32,8 @@ export default defineConfig<object, Options>({
   },
   projects: [
     { name: "unit", testDir: "tests/unit" },
-    // Tests of the v2 store repeat those of v3 on the same screens, so each language takes one store.
+    // Some tests exist once for each store, on the same screens. Those for v3 run in English, and
+    // those for v2 in Chinese.
     {
       name: "en",
       testDir: "tests/browser",
@@ -43,7 +44,7 @@ export default defineConfig<object, Options>({
       name: "zh",
       testDir: "tests/browser",
       testIgnore: "other-sites.spec.ts",
-      // The tests of large data and of timing show no texts of their own.
+      // Also skips the slow tests of large data and of timing, in which the language plays no part.
       grepInvert: /v3: |0,000 |seven tabs|hidden tab|a transaction holds|next paint/,
       use: { language: "zh", locale: "zh-CN", colorScheme: "dark" },
     },

@@ -16,7 +16,7 @@ export function clientUrl(): string {
 /** Returns the program with the flags for this member and user. etcdctl prompts for the password. */
 export function etcdctl(store: StoreName = "v3"): string {
   const [url, { user }] = [clientUrl(), rightsIn(store)];
-  // Otherwise the member knows the user by a certificate.
+  // A user who is known by a client certificate has no password for etcdctl to ask for.
   const hasPassword = store === "v2" ? credentials.v2 : credentials.token;
   const flags = [
     ...(DEFAULT_URL.test(url) ? [] : [`--endpoints=${url}`]),

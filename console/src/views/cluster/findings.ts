@@ -198,7 +198,7 @@ function ofCertificates(cluster: Cluster): Finding[] {
 
 function ofArchive(archive: Archive, cluster: Cluster): Finding[] {
   const { error, url = "", is_writer, safe_unix_ms } = archive;
-  // Without a leader, nothing is written that the archive could miss.
+  // A cluster without a leader takes no writes, so a missing writer does no harm then.
   if (url && !is_writer && leaderOf(cluster)) {
     const [short, title, advice] = [t("noWriterShort"), t("noWriterTitle"), t("noWriterAdvice")];
     return [{ id: "archive", tone: "warn", short, title, advice }];
