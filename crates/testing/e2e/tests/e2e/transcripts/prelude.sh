@@ -15,6 +15,8 @@ input() {
 first() {
     count=$1
     shift
+    # A child of the previous command may still write to the old file.
+    rm -f .first
     : > .first
     input
     "$@" <&3 > .first &
