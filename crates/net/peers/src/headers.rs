@@ -12,6 +12,9 @@ pub(crate) const SERVER_FROM: HeaderName = HeaderName::from_static("x-server-fro
 pub(crate) const SERVER_VERSION: HeaderName = HeaderName::from_static("x-server-version");
 /// Only etch sends this header, with its own version and what it does; see [`Etch`].
 pub(crate) const ETCH_VERSION: HeaderName = HeaderName::from_static("x-etch-version");
+/// With this header and the value [`READ_INDEX`], a request for a `msgapp` stream accepts read indexes.
+pub(crate) const ETCH_ACCEPTS: HeaderName = HeaderName::from_static("x-etch-accepts");
+pub(crate) const READ_INDEX: &str = "read-index";
 pub(crate) const MIN_CLUSTER_VERSION: HeaderName = HeaderName::from_static("x-min-cluster-version");
 pub(crate) const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 pub(crate) const PEER_URLS: HeaderName = HeaderName::from_static("x-peerurls");

@@ -23,7 +23,7 @@ pub enum StreamError {
     /// A record has an unknown type.
     #[error("stream record of unknown type {0}")]
     UnknownRecord(u8),
-    /// A `msgapp` stream contains a message that is not an append message.
+    /// A record of a `msgapp` stream contains a message of another type than it announces.
     #[error("stream for appends carries a message of type {0:?}")]
     WrongMessage(MessageType),
     /// The index of an entry does not follow that of the previous entry.

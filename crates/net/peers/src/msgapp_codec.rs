@@ -5,6 +5,7 @@
 //! 00                                                     link heartbeat
 //! 01 count (length entry)* commit                        entries that follow the last record
 //! 02 length message                                      any other append message
+//! 03 length message                                      a read index, only if the reader asks
 //! ```
 //!
 //! Owns:       term and index after the last record of a connection, and the received bytes that
@@ -25,6 +26,7 @@ use crate::message_codec::{StreamError, put_len, take_sized, take_u64};
 const HEARTBEAT: u8 = 0;
 const ENTRIES: u8 = 1;
 const APPEND: u8 = 2;
+const READ_INDEX: u8 = 3;
 
 /// Term and index after the last record of the stream, which sender and receiver both know; zero at
 /// the start of a connection.
@@ -48,8 +50,14 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    /// Appends the record of a [`MessageType::App`] message to `out`.
+    /// Appends the record of a [`MessageType::App`] or [`MessageType::ReadIndexResp`] to `out`. Go's
+    /// etcd cannot read the latter.
     pub fn encode(&mut self, message: &Message, out: &mut Vec<u8>) {
+        if message.message_type == MessageType::ReadIndexResp {
+            out.push(READ_INDEX);
+            put_len(out, message.encoded_len());
+            return message.encode_into(out);
+        }
         debug_assert_eq!(
             message.message_type,
             MessageType::App,
@@ -99,9 +107,16 @@ pub struct Decoder {
 enum State {
     Start,
     Count,
-    Entries { missing: u64, bytes: usize, entries: Vec<Entry> },
-    Commit { entries: Vec<Entry> },
-    Append,
+    Entries {
+        missing: u64,
+        bytes: usize,
+        entries: Vec<Entry>,
+    },
+    Commit {
+        entries: Vec<Entry>,
+    },
+    /// A whole message of this type.
+    Whole(MessageType),
 }
 
 /// The result of one step of the decoder.
@@ -126,11 +141,11 @@ impl Decoder {
         self.buffer.extend_from_slice(chunk);
     }
 
-    /// Returns the next append message and skips link heartbeats; `None` when more bytes are
+    /// Returns the next message and skips link heartbeats; `None` when more bytes are
     /// needed.
     ///
     /// # Errors
-    /// A record is too long, malformed or not an append message.
+    /// A record is too long, malformed, or holds a message of the wrong type.
     pub fn next_message(&mut self) -> Result<Option<Message>, StreamError> {
         loop {
             let step = match std::mem::replace(&mut self.state, State::Start) {
@@ -138,7 +153,7 @@ impl Decoder {
                 State::Count => self.count(),
                 State::Entries { missing, bytes, entries } => self.entries(missing, bytes, entries),
                 State::Commit { entries } => self.commit(entries),
-                State::Append => self.append(),
+                State::Whole(expected) => self.whole(expected),
             }?;
             match step {
                 Step::NeedBytes => return Ok(None),
@@ -167,7 +182,8 @@ impl Decoder {
         match kind {
             HEARTBEAT => Ok(Step::Continue(State::Start)),
             ENTRIES => Ok(Step::Continue(State::Count)),
-            APPEND => Ok(Step::Continue(State::Append)),
+            APPEND => Ok(Step::Continue(State::Whole(MessageType::App))),
+            READ_INDEX => Ok(Step::Continue(State::Whole(MessageType::ReadIndexResp))),
             other => Err(StreamError::UnknownRecord(other)),
         }
     }
@@ -222,15 +238,17 @@ impl Decoder {
         Ok(Step::Found(message))
     }
 
-    fn append(&mut self) -> Result<Step, StreamError> {
+    fn whole(&mut self, expected: MessageType) -> Result<Step, StreamError> {
         let Some(encoded) = take_sized(&mut self.buffer, self.limit)? else {
-            return self.wait(State::Append);
+            return self.wait(State::Whole(expected));
         };
         let message = Message::decode(encoded)?;
-        if message.message_type != MessageType::App {
+        if message.message_type != expected {
             return Err(StreamError::WrongMessage(message.message_type));
         }
-        self.position = Position::after(&message);
+        if expected == MessageType::App {
+            self.position = Position::after(&message);
+        }
         Ok(Step::Found(message))
     }
 

@@ -68,7 +68,8 @@ impl Shared {
 /// The two types of stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StreamKind {
-    /// Carries append messages, in a compact encoding.
+    /// Carries append messages, in a compact encoding, and between etch's members the read indexes
+    /// that are sent together with one.
     Append,
     /// Carries messages of all other types, and append messages while the peer has no `Append`
     /// stream.
@@ -196,6 +197,7 @@ impl Peer {
         let kinds: &[StreamKind] = match (self.relation, message.message_type) {
             (Relation::Remote, _) => &[],
             (Relation::Member, MessageType::App) => &[StreamKind::Append, StreamKind::Message],
+            (Relation::Member, MessageType::ReadIndexResp) => &StreamKind::ALL,
             (Relation::Member, _) => &[StreamKind::Message],
         };
         let is_append = message.message_type == MessageType::App;

@@ -155,6 +155,9 @@ async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Respon
     let io = dial::connect(&*options.network.connector, url, core.shared.dial_timeout()).await?;
     let mut fields = headers::request_headers(options);
     fields.insert(headers::RAFT_TO, headers::value(&core.id.to_string()));
+    if kind == StreamKind::Append {
+        fields.insert(headers::ETCH_ACCEPTS, headers::value(headers::READ_INDEX));
+    }
     fields.insert(header::HOST, url.host_header());
     let start = format!("GET /raft/stream/{}/{} HTTP/1.1\r\n", kind.path(), options.local_id);
     let request = headers::head(&start, &fields);

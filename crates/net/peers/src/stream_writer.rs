@@ -97,19 +97,20 @@ pub(crate) struct Granted {
     pub(crate) kind: StreamKind,
     /// The version of the request. Some proxies use HTTP/1.0, which has no chunks.
     pub(crate) version: Version,
+    pub(crate) accepts_read_index: bool,
 }
 
 /// Answers a request with a stream, which replaces an older one of its type. Returns when the
 /// stream has ended.
 pub(crate) async fn run(granted: Granted, headers: http::HeaderMap, io: BoxedIo) {
-    let Granted { core, kind, version } = granted;
+    let Granted { core, kind, version, accepts_read_index } = granted;
     let (framing, start) = match version {
         Version::HTTP_10 => (Framing::Plain, "HTTP/1.0 200 OK\r\n"),
         _ => (Framing::Chunked, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n"),
     };
     let date = httpdate::fmt_http_date(std::time::SystemTime::now());
     let head = headers::head(&format!("{start}Connection: close\r\nDate: {date}\r\n"), &headers);
-    let outlet = Arc::new(Mutex::new(Outlet::new(io, kind, framing, head)));
+    let outlet = Arc::new(Mutex::new(Outlet::new(io, kind, framing, head, accepts_read_index)));
     core.slot(kind).attach(&outlet);
     tracing::info!(peer = %core.id, stream = kind.path(), "opened stream to peer");
     let stall = core.shared.executor.timer();

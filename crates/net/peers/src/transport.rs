@@ -98,7 +98,10 @@ impl Transport {
     /// Sends messages to their receivers, in order, with one write for each stream. Never waits: what
     /// a socket does not take is queued. If a queue is full, the message is dropped and its receiver
     /// is reported with [`PeerApi::unreachable`], once per call.
-    pub fn send(&self, messages: Vec<Message>) {
+    ///
+    /// Read indexes go last, so that they can share the write of an append.
+    pub fn send(&self, mut messages: Vec<Message>) {
+        messages.sort_by_key(|message| message.message_type == MessageType::ReadIndexResp);
         let superseded = superseded_acks(&messages);
         let mut unreachable = BTreeSet::new();
         let peers = self.peers();

@@ -105,6 +105,22 @@ fn a_gap_a_new_term_or_a_resend_is_written_in_full() {
 /// The first append message to a new member follows index 0 and term 0. It is encoded in full,
 /// because `log_term` differs from `term`.
 #[test]
+fn a_read_index_does_not_interrupt_the_entries() {
+    let message_type = MessageType::ReadIndexResp;
+    let read_index = Message { message_type, ..append(2, 0, 4, vec![entry(0, 0, b"id")], 0) };
+    let sent =
+        [append(2, 2, 4, vec![], 4), read_index, append(2, 2, 4, vec![entry(2, 5, b"a")], 4)];
+    let mut encoder = Encoder::default();
+    let records = sent.each_ref().map(|message| {
+        let mut record = Vec::new();
+        encoder.encode(message, &mut record);
+        record
+    });
+    assert_eq!(records.each_ref().map(|record| record[0]), [2, 3, 1]);
+    assert_eq!(decode_chunks(&[&records.concat()]), Ok(sent.into()));
+}
+
+#[test]
 fn first_append_of_a_new_member() {
     let mut encoder = Encoder::default();
     let mut out = Vec::new();
@@ -120,7 +136,7 @@ fn errors() {
         decode_chunks(&[&first, &tail])
     };
     assert!(with("").is_ok());
-    assert_eq!(with("03"), Err(StreamError::UnknownRecord(3)));
+    assert_eq!(with("04"), Err(StreamError::UnknownRecord(4)));
     let entries = RECORD_ENTRIES_MAX;
     assert_eq!(
         with("01 ffffffffffffffff"),

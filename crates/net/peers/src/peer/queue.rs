@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 /// Why a message was not queued.
 #[derive(Debug)]
 pub(crate) enum Refused {
-    /// Nobody reads the queue; the message is returned.
+    /// Nobody reads the queue, or its reader does not take this message; the message is returned.
     Detached(Box<Message>),
     /// The queue is full; the message was dropped.
     Full,

@@ -154,6 +154,9 @@ fn grant(transport: &Transport, request: &Request<Incoming>) -> Result<Reply, Bo
         return refuse(StatusCode::PRECONDITION_FAILED, "to field mismatch");
     }
     let mut reply = reply::empty(StatusCode::OK);
-    reply.extensions_mut().insert(Granted { core, kind, version: request.version() });
+    let accepted = headers::text(request.headers(), &headers::ETCH_ACCEPTS);
+    let accepts_read_index = accepted.split(',').any(|it| it.trim() == headers::READ_INDEX);
+    let version = request.version();
+    reply.extensions_mut().insert(Granted { core, kind, version, accepts_read_index });
     Ok(reply)
 }

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Instant;
 
-use proto::raftpb::Message;
+use proto::raftpb::{Message, MessageType};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::dial::BoxedIo;
@@ -22,6 +22,8 @@ const SIZE_LINE_BYTES: usize = 18;
 const LAST_CHUNK: &[u8] = b"0\r\n\r\n";
 /// Places of the queue that are kept while there is little to send.
 const QUEUE_KEPT_MAX: usize = 16;
+/// A read index does not wait behind more bytes of entries.
+const BYTES_BEFORE_READ_INDEX_MAX: usize = 64 * 1024;
 
 /// How the body of the response is delimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +63,7 @@ pub(super) struct Outlet {
     framing: Framing,
     /// The encoder of a `msgapp` stream. That of a `message` stream has no state.
     appends: Option<msgapp_codec::Encoder>,
+    accepts_read_index: bool,
     state: State,
     task: Waker,
     queue: VecDeque<Message>,
@@ -80,11 +83,18 @@ pub(super) struct Outlet {
 
 impl Outlet {
     /// Creates a stream whose task will first write `head`.
-    pub(super) fn new(io: BoxedIo, kind: StreamKind, framing: Framing, head: Vec<u8>) -> Self {
+    pub(super) fn new(
+        io: BoxedIo,
+        kind: StreamKind,
+        framing: Framing,
+        head: Vec<u8>,
+        accepts_read_index: bool,
+    ) -> Self {
         Self {
             io,
             framing,
             appends: (kind == StreamKind::Append).then(msgapp_codec::Encoder::default),
+            accepts_read_index,
             state: State::Behind,
             task: Waker::noop().clone(),
             queue: VecDeque::new(),
@@ -101,6 +111,10 @@ impl Outlet {
     /// Queues a message. Entries are taken until the limit is reached, so one message of any size
     /// fits. Messages without entries, such as heartbeats, count only by their number.
     pub(super) fn push(&mut self, message: Message) -> Result<(), Refused> {
+        let is_read_index = message.message_type == MessageType::ReadIndexResp;
+        if is_read_index && self.appends.is_some() && !self.takes_read_index() {
+            return Err(Refused::Detached(Box::new(message)));
+        }
         let bytes = entry_bytes(&message);
         if self.queue.len() >= limits::STREAM_QUEUE_MAX
             || (bytes > 0 && self.queue_bytes >= limits::STREAM_QUEUE_BYTES_MAX)
@@ -110,6 +124,14 @@ impl Outlet {
         self.queue_bytes += bytes;
         self.queue.push_back(message);
         Ok(())
+    }
+
+    /// Whether a read index would leave at once, in one write with an append.
+    fn takes_read_index(&self) -> bool {
+        self.accepts_read_index
+            && matches!(self.state, State::Idle)
+            && (1..limits::STREAM_BATCH_MESSAGES_MAX).contains(&self.queue.len())
+            && self.queue_bytes <= BYTES_BEFORE_READ_INDEX_MAX
     }
 
     pub(super) fn queued(&self) -> usize {
@@ -238,13 +260,15 @@ impl Outlet {
     /// Moves messages from the queue into the empty buffer, up to the size of a batch.
     fn encode_batch(&mut self, core: &PeerCore) {
         self.buffer.resize(SIZE_LINE_BYTES, 0);
-        let (mut count, mut end) = (0, None);
+        let (mut count, mut append_count, mut end) = (0, 0, None);
         while count < limits::STREAM_BATCH_MESSAGES_MAX
             && self.buffer.len() < limits::STREAM_BATCH_BYTES
             && let Some(message) = self.queue.pop_front()
         {
             self.queue_bytes -= entry_bytes(&message);
-            end = end.max(appends::end(&message));
+            if message.message_type == MessageType::App {
+                (append_count, end) = (append_count + 1, end.max(appends::end(&message)));
+            }
             match &mut self.appends {
                 Some(encoder) => encoder.encode(&message, &mut self.buffer),
                 None => message_codec::encode(&message, &mut self.buffer),
@@ -256,8 +280,8 @@ impl Outlet {
         self.was_busy |= bytes > limits::STREAM_BUFFER_KEPT_BYTES;
         core.stats.sent_messages.add(count);
         if self.appends.is_some() {
-            core.shared.appends_out.note(count, bytes);
-            core.stats.follower.sent.add(count);
+            core.shared.appends_out.note(append_count, bytes);
+            core.stats.follower.sent.add(append_count);
             // Only entries that were not sent before tell the latency of the follower.
             if let Some(end) = end.filter(|end| *end > self.sent) {
                 self.sent = end;

@@ -102,11 +102,15 @@ fn backlog(count: u64) -> Vec<Message> {
 
 /// Requests the `message` stream for `b` with an HTTP version, and returns it behind the head.
 async fn open(member: &Member, version: &str) -> (TcpStream, String) {
+    open_kind(member, "message", version).await
+}
+
+async fn open_kind(member: &Member, kind: &str, version: &str) -> (TcpStream, String) {
     member.transport.add_peer(B, &[]);
     let mut stream = TcpStream::connect(&member.address).await.unwrap();
     let headers = raft_headers("b");
     let get =
-        format!("GET /raft/stream/message/b {version}\r\nHost: x\r\nX-Raft-To: a\r\n{headers}\r\n");
+        format!("GET /raft/stream/{kind}/b {version}\r\nHost: x\r\nX-Raft-To: a\r\n{headers}\r\n");
     stream.write_all(get.as_bytes()).await.unwrap();
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
@@ -127,6 +131,38 @@ async fn the_sender_writes_once_for_each_stream() {
     ]);
     assert_eq!(recorder.own_writes().len(), 2);
     b.received(4).await;
+}
+
+fn read_index() -> Message {
+    Message { message_type: MessageType::ReadIndexResp, from: 0xa, to: B.0, ..Message::default() }
+}
+
+#[tokio::test]
+async fn a_read_index_shares_the_write_of_a_small_append() {
+    let (a, b, recorder) = recorded_pair().await;
+    let small = append(&a, &b, 1, 1);
+    a.transport.send(vec![read_index(), small.clone()]);
+    assert_eq!(recorder.own_writes().len(), 1);
+    assert_eq!(b.received(2).await, [small, read_index()]);
+    let mut large = append(&a, &b, 2, 1);
+    large.entries[0].data = vec![7; 65 << 10].into();
+    a.transport.send(vec![read_index(), large]);
+    assert!(recorder.own_writes().last().is_some_and(|bytes| *bytes < 100));
+    b.received(4).await;
+    assert_eq!(a.transport.stats()[0].1.follower.sent.value(), 3);
+}
+
+#[tokio::test]
+async fn a_peer_that_has_not_asked_gets_a_read_index_on_the_message_stream() {
+    let a = Member::start(0xa).await;
+    let _appends = open_kind(&a, "msgapp", "HTTP/1.0").await;
+    let (mut messages, _) = open(&a, "HTTP/1.0").await;
+    until(|| a.transport.has_streams(B)).await;
+    let append = Message { message_type: MessageType::App, ..read_index() };
+    a.transport.send(vec![read_index(), append]);
+    let mut record = vec![0; usize::try_from(messages.read_u64().await.unwrap()).unwrap()];
+    messages.read_exact(&mut record).await.unwrap();
+    assert_eq!(Message::decode(record.into()).unwrap(), read_index());
 }
 
 #[tokio::test]

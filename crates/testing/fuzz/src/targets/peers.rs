@@ -65,7 +65,7 @@ pub(super) fn read_appends(input: &[u8]) -> Option<()> {
     for chunk in chunks(input) {
         decoder.push(&chunk);
         while let Some(message) = decoder.next_message().ok()? {
-            assert_eq!(message.message_type, MessageType::App);
+            assert!(matches!(message.message_type, MessageType::App | MessageType::ReadIndexResp));
         }
     }
     decoder.is_empty().then_some(())
