@@ -11,8 +11,10 @@ use raft::eraftpb::MessageType;
 use super::*;
 
 /// Time after which a leader asks all followers, if those that it asked first have not answered.
-/// Where an answer usually takes more than half of it, all are asked at once.
-const PATIENCE: Duration = Duration::from_millis(2);
+/// A timer that ends before the kernel's next tick would be more expensive to set.
+const PATIENCE: Duration = Duration::from_millis(5);
+/// Where an answer usually takes longer, all followers are asked at once.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(1);
 /// Limit for the read rounds of followers that a leader keeps. Further rounds are dropped, and the
 /// followers send them again.
 const PEER_READS_MAX: usize = 4096;
@@ -96,7 +98,7 @@ impl Driver {
         let voters = raft.prs().conf().voters().ids();
         rounds.fastest.retain(|id| voters.contains(*id));
         let asked = rounds.fastest.get(..voters.len() / 2);
-        let Some(asked) = asked.filter(|_| 2 * rounds.round_trip <= PATIENCE) else {
+        let Some(asked) = asked.filter(|_| rounds.round_trip <= ROUND_TRIP_MAX) else {
             rounds.partial = 0;
             return;
         };
@@ -121,7 +123,7 @@ impl Driver {
         let rounds = &mut self.read_quorum;
         if let Some(began) = rounds.keep(self.node.raft.pending_read_count()) {
             // A single slow answer must not make the network look wide.
-            let took = self.now.saturating_sub(began).min(2 * PATIENCE);
+            let took = self.now.saturating_sub(began).min(4 * ROUND_TRIP_MAX);
             rounds.round_trip = (7 * rounds.round_trip + took) / 8;
         }
     }

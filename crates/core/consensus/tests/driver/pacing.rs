@@ -301,12 +301,12 @@ fn a_lost_acknowledgement_is_repeated() {
 }
 
 #[test]
-fn a_read_on_the_leader_waits_2_ms_for_a_silent_follower_once() {
+fn a_read_on_the_leader_waits_5_ms_for_a_silent_follower_once() {
     let mut timed = Timed::new(&[1, 2, 3]);
     timed.net.read(1, 1_000);
     let asked = timed.net.wire[0].to;
     timed.net.cut.insert(asked);
-    timed.wait(1);
+    timed.wait(4);
     assert_eq!(timed.net.read_floor.len(), 1);
     timed.wait(1);
     assert_eq!((timed.get(1), timed.net.read_floor.len()), ((2, 0), 0));
