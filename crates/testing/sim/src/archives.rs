@@ -121,7 +121,7 @@ impl World {
         let cutoff_ms = (self.latest_wall_us / 1_000).saturating_sub(retention);
         for span in &spans {
             let bases = archive::bases(archives.store.as_ref(), &span.history).map_err(failed)?;
-            self.oracles.archived.check_bases(span.history, &bases, cutoff_ms)?;
+            self.oracles.archived.check_bases((span.history, &bases), &spans, cutoff_ms)?;
             if has_true_clocks {
                 self.oracles.archived.check_mark(span.end)?;
             }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use archive::{Base, BaseId, HistoryId, Mark};
+use archive::{Base, BaseId, HistoryId, Mark, Span};
 use proto::raftpb::{Entry, EntryType};
 use proto::stamp::Stamp;
 
@@ -17,8 +17,9 @@ const SKEW_MS: u64 = 61;
 pub(crate) struct Archived {
     /// For each entry with data: the true time at which it was first applied, and that in its stamp.
     times: BTreeMap<u64, (u64, Option<u64>)>,
-    /// The oldest complete base that each history has had.
-    first_bases: BTreeMap<HistoryId, BaseId>,
+    /// The oldest complete base that each history has had, and the time at which it ended at the
+    /// last look.
+    histories: BTreeMap<HistoryId, (BaseId, u64)>,
 }
 
 impl Archived {
@@ -62,17 +63,25 @@ impl Archived {
     }
 
     /// Checks that a history has lost its oldest base only for one that reaches back to the cutoff.
+    /// It may also have been deleted as a whole and then continued, if it ended before the cutoff
+    /// and a later history reaches back that far.
     pub(crate) fn check_bases(
         &mut self,
-        history: HistoryId,
-        bases: &[Base],
+        (history, bases): (HistoryId, &[Base]),
+        spans: &[Span],
         cutoff_ms: u64,
     ) -> Verdict {
         let complete: Vec<BaseId> =
             bases.iter().filter(|it| it.is_complete()).map(|it| it.id).collect();
         let Some(&oldest) = complete.first() else { return Ok(()) };
-        let first = *self.first_bases.entry(history).or_insert(oldest);
-        if oldest <= first || complete.iter().any(|base| base.unix_ms <= cutoff_ms) {
+        let (first, until_ms) = self.histories.entry(history).or_insert((oldest, 0));
+        let covers = |span: &Span| span.history > history && span.base.unix_ms <= cutoff_ms;
+        if *until_ms < cutoff_ms && spans.iter().any(covers) {
+            *first = oldest;
+        }
+        let own = spans.iter().filter(|span| span.history == history);
+        *until_ms = own.map(|span| span.end.until_ms).max().unwrap_or(0);
+        if oldest <= *first || complete.iter().any(|base| base.unix_ms <= cutoff_ms) {
             return Ok(());
         }
         Err(Violation::new(

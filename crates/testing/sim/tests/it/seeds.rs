@@ -17,6 +17,11 @@ fn check(shape: Shape, seeds: std::ops::Range<u64>) -> Stats {
 }
 
 #[test]
+fn an_expired_history_of_the_archive_may_be_continued() {
+    check(Shape::Any, 2286..2287);
+}
+
+#[test]
 fn any_cluster() {
     let total = check(Shape::Any, 0..100);
     // If the runs contained too few requests and faults, their success would prove nothing.
