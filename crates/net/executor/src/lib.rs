@@ -29,7 +29,7 @@ pub use timer::Timer;
 use timer::Timers;
 
 /// How long after a wake-up the watchdog first looks at the threads, if any still runs tasks. Its
-/// timer is set at each wake-up, which is cheap only for a time after the kernel's next tick.
+/// timer is cheap to set only if it ends after the kernel's next tick.
 pub const FIRST_CHECK: Duration = Duration::from_millis(5);
 /// The latest time for that first look while short wake-ups follow each other closely.
 pub const FIRST_CHECK_LATEST: Duration = Duration::from_millis(12);

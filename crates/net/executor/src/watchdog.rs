@@ -13,7 +13,7 @@ use crate::{CHECK_INTERVAL, FIRST_CHECK, FIRST_CHECK_LATEST};
 
 /// The timer may run during a sleep of up to this length without firing.
 const SLEEP_MAX: Duration = Duration::from_millis(10);
-/// After so many short wake-ups and sleeps in a row, the next sleep is probably short too.
+/// Number of short wake-ups and sleeps in a row after which the timer is left running during sleeps.
 const SHORT_ROUNDS_MIN: u32 = 32;
 
 /// What to do with the timer.
@@ -106,7 +106,8 @@ mod tests {
             }
         }
 
-        /// Wakes or sleeps for `micros`. Returns how long after its beginning each check came.
+        /// Switches between awake and asleep, and stays so for `micros`. Returns when the timer
+        /// fired, counted from the switch.
         fn toggle(&mut self, micros: u64) -> Vec<Duration> {
             let setting = self.watchdog.toggle(self.now);
             self.obey(setting);
@@ -122,7 +123,7 @@ mod tests {
             checks
         }
 
-        /// Three wake-ups, and then a sleep until the next request.
+        /// Simulates `count` requests. Each wakes the worker three times and ends with a pause.
         fn requests(&mut self, count: u32, pause_micros: u64) {
             for micros in (0..count).flat_map(|_| [100, 100, 100, 100, 100, pause_micros]) {
                 assert_eq!(self.toggle(micros), []);

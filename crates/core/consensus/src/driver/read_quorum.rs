@@ -11,7 +11,7 @@ use raft::eraftpb::MessageType;
 use super::*;
 
 /// Time after which a leader asks all followers, if those that it asked first have not answered.
-/// A timer that ends before the kernel's next tick would be more expensive to set.
+/// It is longer than a tick of the kernel, because a shorter timer costs more CPU time to set.
 const PATIENCE: Duration = Duration::from_millis(5);
 /// Where an answer usually takes longer, all followers are asked at once.
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(1);

@@ -102,8 +102,6 @@ fn a_gap_a_new_term_or_a_resend_is_written_in_full() {
     assert_eq!(kind(append(3, 2, 7, vec![], 3)), APPEND, "new term");
 }
 
-/// The first append message to a new member follows index 0 and term 0. It is encoded in full,
-/// because `log_term` differs from `term`.
 #[test]
 fn a_read_index_does_not_interrupt_the_entries() {
     let message_type = MessageType::ReadIndexResp;
@@ -120,6 +118,8 @@ fn a_read_index_does_not_interrupt_the_entries() {
     assert_eq!(decode_chunks(&[&records.concat()]), Ok(sent.into()));
 }
 
+/// The first append message to a new member follows index 0 and term 0. It is encoded in full,
+/// because `log_term` differs from `term`.
 #[test]
 fn first_append_of_a_new_member() {
     let mut encoder = Encoder::default();

@@ -22,7 +22,7 @@ const SIZE_LINE_BYTES: usize = 18;
 const LAST_CHUNK: &[u8] = b"0\r\n\r\n";
 /// Places of the queue that are kept while there is little to send.
 const QUEUE_KEPT_MAX: usize = 16;
-/// A read index does not wait behind more bytes of entries.
+/// If more bytes of entries are queued, a read index takes the `message` stream, so as not to wait.
 const BYTES_BEFORE_READ_INDEX_MAX: usize = 64 * 1024;
 
 /// How the body of the response is delimited.
