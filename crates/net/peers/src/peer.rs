@@ -205,7 +205,7 @@ impl Peer {
         for &kind in kinds {
             match self.core.slot(kind).push(message) {
                 Ok(()) => return Ok(()),
-                Err(Refused::Detached(returned)) => message = *returned,
+                Err(Refused::NotTaken(returned)) => message = *returned,
                 Err(Refused::Full) => {
                     self.core.dropped(is_append);
                     return Err(Dropped);

@@ -44,7 +44,7 @@ impl StreamSlot {
     pub(crate) fn push(&self, message: Message) -> Result<(), Refused> {
         match &lock(&self.0).current {
             Some(outlet) => lock(outlet).push(message),
-            None => Err(Refused::Detached(Box::new(message))),
+            None => Err(Refused::NotTaken(Box::new(message))),
         }
     }
 

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 #[derive(Debug)]
 pub(crate) enum Refused {
     /// Nobody reads the queue, or its reader does not take this message; the message is returned.
-    Detached(Box<Message>),
+    NotTaken(Box<Message>),
     /// The queue is full; the message was dropped.
     Full,
 }
@@ -47,7 +47,7 @@ impl Sender {
             Ok(place) => place,
             Err(mpsc::error::TrySendError::Full(())) => return Err(Refused::Full),
             Err(mpsc::error::TrySendError::Closed(())) => {
-                return Err(Refused::Detached(Box::new(message)));
+                return Err(Refused::NotTaken(Box::new(message)));
             }
         };
         let bytes = entry_bytes(&message);
@@ -91,6 +91,6 @@ mod tests {
         assert_eq!(receiver.recv().await, Some(of_size(500)));
         assert!(!is_full(of_size(1)) && !is_full(of_size(1)) && is_full(Message::default()));
         drop(receiver);
-        assert!(matches!(sender.try_send(of_size(1)), Err(Refused::Detached(_))));
+        assert!(matches!(sender.try_send(of_size(1)), Err(Refused::NotTaken(_))));
     }
 }

@@ -113,7 +113,7 @@ impl Outlet {
     pub(super) fn push(&mut self, message: Message) -> Result<(), Refused> {
         let is_read_index = message.message_type == MessageType::ReadIndexResp;
         if is_read_index && self.appends.is_some() && !self.takes_read_index() {
-            return Err(Refused::Detached(Box::new(message)));
+            return Err(Refused::NotTaken(Box::new(message)));
         }
         let bytes = entry_bytes(&message);
         if self.queue.len() >= limits::STREAM_QUEUE_MAX
