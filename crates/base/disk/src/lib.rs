@@ -48,6 +48,17 @@ pub enum LockKind {
     Flock,
 }
 
+/// What the first write to an allocated block costs more than an overwrite.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FirstWriteCost {
+    /// Nothing: the file system copies on write, or is in memory or on another machine.
+    Nothing,
+    /// The file system pads the block and marks it as written. That adds a third to a synced write.
+    Marking,
+    /// The next sync also waits for the file system's journal, and so takes twice as long.
+    Journal,
+}
+
 /// A file system. Paths are passed to it unchanged.
 pub trait Disk: Send + Sync {
     /// Opens or creates a file (mode 0600 when created).
@@ -181,9 +192,8 @@ pub trait BlockFile: Send + Sync {
     /// Errors of the file system.
     fn try_lock(&self, kind: LockKind) -> io::Result<bool>;
 
-    /// Whether the first write to an allocated block makes the next sync wait for the file system's
-    /// journal, while overwriting a block does not.
-    fn journals_first_writes(&self) -> bool;
+    /// Returns what the first write to an allocated block costs more than an overwrite.
+    fn first_write_cost(&self) -> FirstWriteCost;
 
     /// Whether a directory still names the file, also through another link.
     fn has_name(&self) -> bool;

@@ -5,20 +5,19 @@
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 
+use disk::FirstWriteCost;
 use nix::sys::stat::{major, minor};
 use nix::sys::statfs::{EXT4_SUPER_MAGIC, FsType, OVERLAYFS_SUPER_MAGIC, fstatfs};
 
 /// `nix` lacks this constant with musl.
 const XFS_SUPER_MAGIC: FsType = FsType(0x5846_5342);
 
-/// Whether such a write goes through a journal, while an overwrite does not. File systems that copy
-/// on write (Btrfs, ZFS), and those in memory or on another machine, treat both alike.
-pub(crate) fn covers_first_writes(file: &File) -> bool {
+pub(crate) fn first_write_cost(file: &File) -> FirstWriteCost {
     match fstatfs(file).map(|it| it.filesystem_type()) {
-        Ok(EXT4_SUPER_MAGIC) => ext4_has_journal(file).unwrap_or(true),
+        Ok(EXT4_SUPER_MAGIC) if ext4_has_journal(file) == Some(false) => FirstWriteCost::Marking,
         // An overlay hides what is below it, which is mostly ext4 or XFS.
-        Ok(XFS_SUPER_MAGIC | OVERLAYFS_SUPER_MAGIC) => true,
-        _ => false,
+        Ok(EXT4_SUPER_MAGIC | XFS_SUPER_MAGIC | OVERLAYFS_SUPER_MAGIC) => FirstWriteCost::Journal,
+        _ => FirstWriteCost::Nothing,
     }
 }
 

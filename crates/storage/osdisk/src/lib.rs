@@ -16,7 +16,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use disk::{BlockFile, Disk, LockKind, OpenMode};
+use disk::{BlockFile, Disk, FirstWriteCost, LockKind, OpenMode};
 use nix::errno::Errno;
 use nix::fcntl::{self, FallocateFlags, FcntlArg, Flock, FlockArg, PosixFadviseAdvice};
 
@@ -164,8 +164,8 @@ impl BlockFile for OsFile {
         self.file.write_all_at(data, offset)
     }
 
-    fn journals_first_writes(&self) -> bool {
-        journal::covers_first_writes(&self.file)
+    fn first_write_cost(&self) -> FirstWriteCost {
+        journal::first_write_cost(&self.file)
     }
 
     fn has_name(&self) -> bool {

@@ -9,7 +9,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use disk::{BlockFile, LockKind, OpenMode};
+use disk::{BlockFile, FirstWriteCost, LockKind, OpenMode};
 use rand::Rng as _;
 
 use crate::content::Change;
@@ -137,8 +137,8 @@ impl BlockFile for SimFile {
         Ok(self.lock()?.file_mut(self.inode)?.try_lock(kind, self.handle))
     }
 
-    fn journals_first_writes(&self) -> bool {
-        self.lock().is_ok_and(|state| state.kind.journals_first_writes)
+    fn first_write_cost(&self) -> FirstWriteCost {
+        self.lock().map_or(FirstWriteCost::Nothing, |state| state.kind.first_write_cost)
     }
 
     /// Knows only the name under which the file was opened.

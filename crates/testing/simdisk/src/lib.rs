@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use disk::Disk;
+use disk::{Disk, FirstWriteCost};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
@@ -34,13 +34,13 @@ use crate::tree::State;
 pub struct FileSystem {
     /// The unit of direct writes in bytes, a power of two; `None` if there are no direct writes.
     pub direct_block_bytes: Option<u64>,
-    /// See [`disk::BlockFile::journals_first_writes`].
-    pub journals_first_writes: bool,
+    /// See [`disk::BlockFile::first_write_cost`].
+    pub first_write_cost: FirstWriteCost,
 }
 
 impl Default for FileSystem {
     fn default() -> Self {
-        Self { direct_block_bytes: Some(512), journals_first_writes: true }
+        Self { direct_block_bytes: Some(512), first_write_cost: FirstWriteCost::Journal }
     }
 }
 

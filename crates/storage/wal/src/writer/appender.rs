@@ -10,9 +10,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use disk::{BlockFile, Disk, OpenMode};
+use disk::{BlockFile, Disk, FirstWriteCost, OpenMode};
 
-use super::Options;
+use super::{Options, Pace};
 
 /// The usual size of a device's blocks in bytes, which is tried first.
 const SECTOR_BYTES: usize = 512;
@@ -20,11 +20,11 @@ const SECTOR_BYTES: usize = 512;
 const PAGE_BYTES: usize = 4096;
 /// Size in bytes up to which the buffer is kept for reuse after a large group commit.
 const BUFFER_KEPT_MAX_BYTES: usize = 4 << 20;
-/// How many zeros are written ahead of the records, where [`BlockFile::journals_first_writes`].
-/// One sync then waits for the journal in place of all syncs of the next records.
-const ZERO_AHEAD_BYTES: u64 = 512 << 10;
-/// Larger writes get no zeros ahead, because the zeros would serve at most one further sync.
-const ZEROED_WRITE_MAX_BYTES: usize = 256 << 10;
+/// How many zeros are written ahead of the records for [`FirstWriteCost::Journal`]. One sync then
+/// waits for the journal in place of all syncs of the next records.
+const JOURNAL_ZEROS_BYTES: usize = 512 << 10;
+/// The same for [`FirstWriteCost::Marking`]. They delay their write no more than the marking would.
+const MARKING_ZEROS_BYTES: usize = 64 << 10;
 
 /// The end of the segment that is being written.
 pub(super) struct Appender {
@@ -33,7 +33,8 @@ pub(super) struct Appender {
     direct: Option<(Arc<dyn BlockFile>, usize)>,
     /// The preallocated length of the file.
     file_bytes: u64,
-    /// Offset up to which records or zeros were written; `u64::MAX` if zeros gain nothing.
+    first_write_cost: FirstWriteCost,
+    /// Offset up to which zeros were written.
     zeroed: u64,
     buffer: Vec<u8>,
     start: usize,
@@ -61,7 +62,12 @@ impl Appender {
             file: Arc::clone(file),
             direct: direct.map(|file| (file, SECTOR_BYTES)),
             file_bytes: file.len()?,
-            zeroed: if is_synced && file.journals_first_writes() { offset } else { u64::MAX },
+            first_write_cost: if is_synced {
+                file.first_write_cost()
+            } else {
+                FirstWriteCost::Nothing
+            },
+            zeroed: offset,
             buffer,
             start: 0,
             page_at,
@@ -81,7 +87,7 @@ impl Appender {
 
     /// Writes the queued records in one write, and returns their size in bytes. After an error,
     /// the appender must not be used again.
-    pub(super) fn write(&mut self) -> io::Result<usize> {
+    pub(super) fn write(&mut self, pace: Pace) -> io::Result<usize> {
         let filled = self.buffer.len() - self.start;
         let records = filled - self.in_page;
         if records == 0 {
@@ -89,8 +95,14 @@ impl Appender {
         }
         let end = self.page_at + filled as u64;
         let mut len = filled;
-        if end > self.zeroed && records <= ZEROED_WRITE_MAX_BYTES {
-            let ahead = (end + ZERO_AHEAD_BYTES).next_multiple_of(PAGE_BYTES as u64);
+        let zeros = match (self.first_write_cost, pace) {
+            (FirstWriteCost::Journal, _) => JOURNAL_ZEROS_BYTES,
+            (FirstWriteCost::Marking, Pace::Slow) => MARKING_ZEROS_BYTES,
+            (FirstWriteCost::Marking, Pace::Fast) | (FirstWriteCost::Nothing, _) => 0,
+        };
+        // After a larger write, the zeros would serve at most one further sync.
+        if end > self.zeroed && records <= zeros / 2 {
+            let ahead = (end + zeros as u64).next_multiple_of(PAGE_BYTES as u64);
             self.zeroed = ahead.min(self.file_bytes).max(end);
             len += usize::try_from(self.zeroed - end).unwrap_or(0);
         }

@@ -1,10 +1,11 @@
 //! Power loss at every write: synced records are found again, and everything found is a prefix of
 //! what was written.
 
+use disk::FirstWriteCost;
 use proptest::prelude::*;
 use proto::raftpb::{Entry, HardState};
 use simdisk::{FileSystem, SimDisk};
-use wal::{Options, Replay, Wal, WalError};
+use wal::{Options, Pace, Replay, Wal, WalError};
 
 use crate::support::*;
 
@@ -153,12 +154,17 @@ fn check(seed: u64, steps: &[Step], crash_at: u64, options: Options) -> Result<(
     let blocks = [Some(512), Some(512), Some(4096), None];
     sim.set_file_system(FileSystem {
         direct_block_bytes: blocks[usize::try_from(seed % 4).unwrap()],
-        journals_first_writes: seed % 8 < 4,
+        first_write_cost: if seed % 8 < 4 {
+            FirstWriteCost::Journal
+        } else {
+            FirstWriteCost::Marking
+        },
     });
     let mut wal = create(&sim, options);
     let mut model = Model { term: 1, ..Model::default() };
     sim.crash_at_write(sim.write_count() + crash_at);
-    for step in steps {
+    for (number, step) in (0..).zip(steps) {
+        wal.set_pace(if seed >> number & 8 == 0 { Pace::Slow } else { Pace::Fast });
         if run(&mut wal, &mut model, step).is_ok() {
             continue;
         }
