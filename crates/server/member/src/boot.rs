@@ -11,6 +11,7 @@
 mod adoption;
 mod error;
 mod from_database;
+mod keys;
 mod log;
 pub mod lost_log;
 mod pair;
@@ -31,6 +32,7 @@ use wal::snap::SnapStore;
 use wal::{Metadata, Replay, Wal, WalSnapshot};
 
 use self::adoption::Adoption;
+use self::keys::KeysAhead;
 use self::log::OpenLog;
 use self::pair::Pair;
 use self::repair::Promises;
@@ -153,8 +155,10 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
             .ok_or_else(|| BootError::NothingToFound { path: options.paths.wal.clone() })?;
         create_log(options, founding)?;
     }
-    let (OpenLog { mut wal, mut replay, snapshot }, mut database) =
-        log::open(options, &snaps, database)?;
+    let (keys, opened) = KeysAhead::read_during(options, &snaps, database.view().as_ref(), || {
+        log::open(options, &snaps, database)
+    });
+    let (OpenLog { mut wal, mut replay, snapshot }, mut database) = opened?;
     // Opening the log has synced it, so a crash cannot take away the record of this snapshot.
     if let Some(snapshot) = &snapshot {
         database = catch_up_database(options, &snaps, database, snapshot.metadata.index)?;
@@ -183,7 +187,8 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
     if let Some(founding) = founding.filter(|founding| lacks(founding, &replay)) {
         append_founding_entries(&mut wal, &mut replay, founding)?;
     }
-    let mut booted = assemble(options, found, wal, replay, snapshot, snaps, database)?;
+    let log = OpenLog { wal, replay, snapshot };
+    let mut booted = assemble(options, found, log, snaps, database, keys)?;
     if let Some(Promises { last_entry: (term, index), voters, is_adopted, .. }) = promises {
         booted.driver.recall_log(Term(term), LogIndex(index), &voters);
         booted.restored.ops.extend(is_adopted.then(|| adoption_op(true)));
@@ -328,11 +333,10 @@ fn conf_state_of(replay: &Replay, snapshot: Option<&Snapshot>) -> ConfState {
 fn assemble(
     options: &Options,
     found: Found,
-    mut wal: Wal,
-    replay: Replay,
-    snapshot: Option<Snapshot>,
+    OpenLog { mut wal, replay, snapshot }: OpenLog,
     snaps: SnapStore,
     database: UncheckedEngine,
+    keys: KeysAhead,
 ) -> Result<Booted, BootError> {
     let consistent = consistent_index(database.view().as_ref())?;
     let conf_state = conf_state_of(&replay, snapshot.as_ref());
@@ -342,7 +346,8 @@ fn assemble(
     let snapshot_index = base.index;
     let restored = {
         let (view, threads) = (database.view(), options.start_threads);
-        Machine::restore(&ViewSource { view: view.as_ref(), threads }, settings.clone(), base)
+        let source = keys.with(ViewSource { view: view.as_ref(), threads });
+        Machine::restore(&source, settings.clone(), base)
     };
     // The restore has already checked most pages. If both fail, the error of the check is returned,
     // because it names the damage.

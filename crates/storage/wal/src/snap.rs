@@ -168,6 +168,14 @@ impl SnapStore {
         self.remove_where(|name| names::parse_snap_db(name).is_some_and(|it| it < index))
     }
 
+    /// Returns whether the directory contains a received database.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    pub fn has_snap_dbs(&self) -> Result<bool, WalError> {
+        Ok(self.list()?.iter().any(|name| names::parse_snap_db(name).is_some()))
+    }
+
     fn remove_where(&self, matches: impl Fn(&str) -> bool) -> Result<Vec<String>, WalError> {
         let mut names = self.list()?;
         names.retain(|name| matches(name));

@@ -448,3 +448,26 @@ fn a_start_that_installs_a_snapshot_survives_a_power_loss_at_each_write() {
         assert!([1, 6].contains(&member.revision()), "write {writes}, seed {seed}");
     }
 }
+
+#[test]
+fn a_start_on_several_threads_has_the_keys_of_its_own_or_of_a_received_database() {
+    let sim = SimDisk::new(1);
+    let on_threads = |dir| Options { start_threads: 2, ..options(&sim, dir, None) };
+    let (ahead, behind) = (on_threads("/ahead"), on_threads("/behind"));
+    let (mut leader, mut member) = (Running::start(&ahead, &[1]), Running::start(&behind, &[1]));
+    for (running, count) in [(&mut leader, 5), (&mut member, 2)] {
+        running.put_all("k", count);
+        running.flush();
+    }
+    drop(member);
+    let mut member = Running::open(&behind, None).unwrap();
+    assert_eq!(member.revision(), 3);
+
+    let snapshot = leader.snapshot();
+    drop(leader);
+    behind.disk.rename(&ahead.paths.db(), &member.booted.snaps.db_snapshot_path(6)).unwrap();
+    member.booted.wal.append(&[], Some(&HardState { term: 2, vote: 1, commit: 6 })).unwrap();
+    member.save(&snapshot);
+    drop(member);
+    assert_eq!(Running::open(&behind, None).unwrap().revision(), 6);
+}

@@ -1,0 +1,75 @@
+//! Reads the keys of the database while the log is being opened. These are the two long parts of a
+//! start.
+//!
+//! Invariants: keys that were read ahead are those of the database with which the member starts.
+
+use std::cell::Cell;
+use std::ops::ControlFlow;
+
+use apply::{Fault, Source};
+use backend::View;
+use bytes::Bytes;
+use mvcc::{HistoryFault, Run};
+use types::Bucket;
+use wal::snap::SnapStore;
+
+use crate::options::Options;
+use crate::shared::history::ViewSource;
+
+/// The rows of the bucket `key`, if they were read ahead.
+#[derive(Default)]
+pub(super) struct KeysAhead(Cell<Option<Result<Vec<Run>, Fault>>>);
+
+impl KeysAhead {
+    /// Reads the keys of `view` on other threads while `work` runs. Reads nothing if the options
+    /// allow no threads, or if a received database may replace this one.
+    pub(super) fn read_during<T>(
+        options: &Options,
+        snaps: &SnapStore,
+        view: &dyn View,
+        work: impl FnOnce() -> T,
+    ) -> (Self, T) {
+        let threads = options.start_threads;
+        if threads <= 1 || snaps.has_snap_dbs().unwrap_or(true) {
+            return (Self::default(), work());
+        }
+        let read = || ViewSource { view, threads }.key_runs(options.store.bulk_bytes());
+        std::thread::scope(|scope| {
+            let thread = std::thread::Builder::new().name("restore".to_owned());
+            let reader = thread.spawn_scoped(scope, read).ok();
+            let done = work();
+            let runs =
+                reader.map(|it| it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+            (Self(Cell::new(runs)), done)
+        })
+    }
+
+    /// Returns a source that has these keys, and reads all else from `rest`.
+    pub(super) fn with(self, rest: ViewSource<'_>) -> impl Source {
+        Joined { keys: self, rest }
+    }
+}
+
+struct Joined<'a> {
+    keys: KeysAhead,
+    rest: ViewSource<'a>,
+}
+
+impl Source for Joined<'_> {
+    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryFault> {
+        self.rest.get(bucket, key)
+    }
+
+    fn scan(
+        &self,
+        bucket: Bucket,
+        from: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), HistoryFault> {
+        self.rest.scan(bucket, from, visit)
+    }
+
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, Fault> {
+        self.keys.0.take().unwrap_or_else(|| self.rest.key_runs(bytes_max))
+    }
+}
