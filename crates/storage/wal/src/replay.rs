@@ -233,7 +233,8 @@ impl State<'_> {
             return Err(WalError::MetadataConflict { file: reader.path().into(), offset: at });
         }
         self.replay.metadata = metadata;
-        self.metadata = Some(data);
+        // `data` is a part of the reader's large buffer, which must not live as long as the log.
+        self.metadata = Some(Bytes::copy_from_slice(&data));
         Ok(())
     }
 
