@@ -99,8 +99,10 @@ impl Transport {
     /// a socket does not take is queued. If a queue is full, the message is dropped and its receiver
     /// is reported with [`PeerApi::unreachable`], once per call.
     ///
-    /// Read indexes go last, so that they can share the write of an append.
+    /// The receiver of the first message is served first. Read indexes go last, so that they can
+    /// share the write of an append.
     pub fn send(&self, mut messages: Vec<Message>) {
+        let first = messages.first().map(|message| NodeId(message.to));
         messages.sort_by_key(|message| message.message_type == MessageType::ReadIndexResp);
         let superseded = superseded_acks(&messages);
         let mut unreachable = BTreeSet::new();
@@ -124,7 +126,9 @@ impl Transport {
                 }
             }
         }
-        peers.members.values().for_each(Peer::flush);
+        let first = first.and_then(|id| peers.members.get_key_value(&id));
+        let others = peers.members.iter().filter(|(id, _)| first.is_none_or(|it| it.0 != *id));
+        first.into_iter().chain(others).for_each(|(_, peer)| peer.flush());
         drop(peers);
         for id in unreachable {
             self.0.shared.api.unreachable(id);

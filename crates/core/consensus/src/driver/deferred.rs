@@ -1,4 +1,5 @@
-//! Lets a follower that reads apply committed entries first, and write them with its next entry.
+//! Lets a follower apply entries that arrive as committed before it writes them. If a read has
+//! fetched them, it writes them with its next entry.
 //!
 //! A quorum has such entries on its disks, so only the leader's bookkeeping waits for this write.
 //!
@@ -40,8 +41,10 @@ impl Driver {
             self.end_deferral();
             return self.effects.push(write);
         };
-        let may_wait = self.may_defer(entries, then);
-        if may_wait {
+        let is_read = self.is_read(entries);
+        let applies_first =
+            (is_read || entry_bytes(entries) < BYTES_MAX) && self.may_apply_first(entries, then);
+        if applies_first {
             self.apply.queue_unwritten(*number, entries);
         }
         let mut until = self.now + DELAY_MAX;
@@ -49,17 +52,24 @@ impl Driver {
             until = due;
             prepend(earlier, &mut write);
         }
-        if may_wait && entry_bytes(&write) < BYTES_MAX {
+        let is_small =
+            matches!(&write, Effect::Persist { entries, .. } if entry_bytes(entries) < BYTES_MAX);
+        if applies_first && is_read && is_small {
             self.deferred.write = Some((write, until));
         } else {
             self.effects.push(write);
         }
     }
 
-    fn may_defer(&self, entries: &[Entry], then: &[Message]) -> bool {
+    /// Whether a read of this member has probably fetched these entries.
+    fn is_read(&self, entries: &[Entry]) -> bool {
+        self.reads.is_waiting()
+            || entries.first().is_some_and(|first| first.index <= self.deferred.read_index)
+    }
+
+    fn may_apply_first(&self, entries: &[Entry], then: &[Message]) -> bool {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return false };
-        (self.reads.is_waiting() || self.deferred.read_index >= first.index)
-            && last.index <= self.node.raft.raft_log.committed
+        last.index <= self.node.raft.raft_log.committed
             && self.apply.is_next(first.index)
             && self.delays.is_some()
             && !self.snapshots.is_installing()
@@ -93,8 +103,7 @@ fn prepend(earlier: Effect, later: &mut Effect) {
     }
 }
 
-fn entry_bytes(write: &Effect) -> usize {
-    let Effect::Persist { entries, .. } = write else { return 0 };
+fn entry_bytes(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| entry.data.len()).sum()
 }
 

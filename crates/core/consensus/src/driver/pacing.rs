@@ -99,6 +99,10 @@ impl Pacing {
 }
 
 impl Follower {
+    fn has_waiting_client(&self) -> bool {
+        self.told < self.waits_for
+    }
+
     /// Returns whether a message to this follower is needed now.
     fn needs(&mut self, message: &Message, progress: &Progress, moment: &Moment) -> bool {
         if progress.state != ProgressState::Replicate {
@@ -110,7 +114,7 @@ impl Follower {
             MessageType::App if self.notice == Notice::Released => true,
             // Raft asks again after each answer to a heartbeat while an acknowledgement is missing.
             MessageType::App if message.commit <= self.told => !was_just_sent,
-            MessageType::App if !moment.is_busy || self.told < self.waits_for => true,
+            MessageType::App if !moment.is_busy || self.has_waiting_client() => true,
             MessageType::App => {
                 if self.notice == Notice::None {
                     self.notice = Notice::HeldUntil(moment.now + NOTICE_DELAY_MAX);
@@ -161,6 +165,9 @@ impl Driver {
             }
         }
         self.take_turns(messages);
+        // Each message takes a system call, so those for which a client waits go first.
+        let followers = &self.pacing.followers;
+        messages.sort_by_key(|it| !followers.get(&it.to).is_some_and(Follower::has_waiting_client));
         self.drop_needless(messages);
     }
 
@@ -202,7 +209,7 @@ impl Driver {
         let may_hold = self.may_hold_back();
         for (&id, follower) in &mut self.pacing.followers {
             let Notice::HeldUntil(at) = follower.notice else { continue };
-            if at <= self.now || follower.told < follower.waits_for || !may_hold {
+            if at <= self.now || follower.has_waiting_client() || !may_hold {
                 follower.notice = Notice::Released;
                 if self.node.raft.prs().get(id).is_some() {
                     self.node.raft.send_append(id);

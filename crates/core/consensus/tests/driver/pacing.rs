@@ -81,6 +81,16 @@ impl Timed {
         if two > three { (2, 3) } else { (3, 2) }
     }
 
+    /// Go's raft leaves the commit index out of an acknowledgement. Returns the index.
+    fn acknowledge_as_go(&mut self, from: u64) -> u64 {
+        let status = self.net.peer(from).driver.status();
+        let (message_type, term, index) =
+            (MessageType::AppResp, status.term.0, status.last_index.0);
+        let of_go = Message { message_type, from, to: 1, term, index, ..Message::default() };
+        self.net.deliver(of_go, false);
+        index
+    }
+
     fn is_current(&mut self, id: u64) -> bool {
         self.net.peer(id).applied == self.net.peer(1).applied
     }
@@ -92,7 +102,7 @@ fn messages_and_log_writes_of_a_get_and_an_update() {
     // writes that twelve requests cost together.
     for (pause, ids, expected) in [
         (33, [1, 1, 1], (96, 36)),
-        (33, [2, 2, 2], (108, 36)),
+        (33, [2, 2, 2], (96, 36)),
         (3, [1, 1, 1], (48, 24)),
         (3, [2, 2, 2], (78, 27)),
         (3, [1, 2, 3], (68, 24)),
@@ -118,6 +128,51 @@ fn only_a_lasting_load_is_held_back_and_a_pause_ends_that() {
     assert!(!(0..650).map(|_| reaches_all(1)).skip(50).any(|it| it));
     assert_eq!([21, 1].map(&mut reaches_all), [true, false]);
     assert_eq!([1_500, 1].map(&mut reaches_all), [true, true]);
+}
+
+#[test]
+fn the_third_voter_gets_a_forwarded_entry_with_its_commit_index_and_applies_it_first() {
+    let mut timed = Timed::new(&[1, 2, 3]);
+    timed.update(1);
+    assert_eq!((timed.update(3), timed.is_current(3), timed.is_current(2)), ((4, 2), true, false));
+    let due = timed.now + Duration::from_micros(1);
+    assert_eq!(timed.net.peer(1).driver.deadline(), Some(due));
+    timed.net.step(1, Input::Time(due));
+    let append = timed.net.wire.pop_front().unwrap();
+    let third = &mut timed.net.peer(2).driver;
+    third.step(Input::Message(append));
+    let effects = third.drain();
+    assert!(matches!(effects[..], [Effect::Persist { .. }, Effect::Apply(_)]), "{effects:?}");
+    assert!(third.write_before_store() > 0);
+}
+
+#[test]
+fn a_third_voter_of_go_gets_a_forwarded_entry_at_once_but_after_the_follower_that_waits() {
+    let mut timed = Timed::new(&[1, 2, 3]);
+    timed.update(1);
+    timed.acknowledge_as_go(2);
+    timed.net.propose(3, 1_000, "put");
+    let forwarded = timed.net.wire.pop_front().unwrap();
+    timed.net.deliver(forwarded, false);
+    let sent = Vec::from_iter(timed.net.wire.iter().map(|it| (it.to, it.entries.len())));
+    assert_eq!(sent, [(3, 1), (2, 1)]);
+}
+
+#[test]
+fn a_follower_that_forwards_and_falls_silent_delays_its_entry_by_10_ms_and_no_other() {
+    for is_followed in [false, true] {
+        let mut timed = Timed::new(&[1, 2, 3]);
+        timed.update(1);
+        let before = timed.net.peer(1).applied;
+        timed.net.propose(3, 1_000, "put");
+        let forwarded = timed.net.wire.pop_front().unwrap();
+        timed.net.deliver(forwarded, false);
+        timed.net.cut.insert(3);
+        timed.wait(9);
+        assert_eq!(timed.net.peer(1).applied, before);
+        _ = if is_followed { timed.update(1) } else { timed.wait(1) };
+        assert_eq!(timed.net.peer(1).applied, before + 1 + u64::from(is_followed));
+    }
 }
 
 #[test]
@@ -206,11 +261,7 @@ fn a_read_index_and_the_entries_that_it_needs_are_sent_together() {
 fn a_follower_of_go_that_reads_gets_the_commit_notice() {
     let mut timed = Timed::busy();
     let (from, _) = timed.turns();
-    // Go's raft leaves the commit index out of an acknowledgement.
-    let status = timed.net.peer(from).driver.status();
-    let (message_type, term, index) = (MessageType::AppResp, status.term.0, status.last_index.0);
-    let of_go = Message { message_type, from, to: 1, term, index, ..Message::default() };
-    timed.net.deliver(of_go, false);
+    let index = timed.acknowledge_as_go(from);
     timed.net.read(from, 1_000);
     let question = timed.net.wire.pop_front().unwrap();
     timed.net.deliver(question, false);

@@ -118,7 +118,9 @@ impl Step for Raft {
         // If the snapshot is being sent, the transfer holds its own reference to the database.
         self.offered = None;
         self.shared.raft.set_status(&self.driver);
-        Ok(Next::At(self.sleep()))
+        // What is due already needs no timer, but the work of this run goes first.
+        let at = self.sleep();
+        Ok(if at <= self.shared.clock.now() { Next::Yield } else { Next::At(at) })
     }
 
     /// The step `Log` must run after this, to write the last commit index.

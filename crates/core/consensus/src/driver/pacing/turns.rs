@@ -1,7 +1,8 @@
-//! Lets followers take turns while appends follow each other quickly.
+//! Lets followers take turns.
 //!
-//! A quorum gets each entry at once. The other voters get it with the next one, and then sync and
-//! acknowledge both together.
+//! A quorum gets each entry at once. While appends follow each other quickly, the other voters get
+//! it with the next one, and then sync and acknowledge both together. At other times, only an entry
+//! that a follower has forwarded waits, for its commit index.
 //!
 //! Owns:       the append that waits for each follower; how fast each follower acknowledges.
 //! Invariants: an append waits for at most [`DELAY_MAX`], and only while a quorum that is idle and
@@ -14,6 +15,9 @@ use crate::driver::flow::{continues, entry_bytes, merge};
 /// Longest time for which an append waits. If a commit notice was already waiting, the time counts
 /// from when that began to wait.
 const DELAY_MAX: Duration = Duration::from_millis(10);
+/// An append that has waited for its commit index leaves with the next drain. Until then the leader
+/// applies the entries, and the follower whose client waits has a head start.
+const AFTER_OWN_WORK: Duration = Duration::from_micros(1);
 /// A follower that usually takes longer to acknowledge takes no turns: a commit, or a read on that
 /// follower, would wait too long for it.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(3);
@@ -103,7 +107,7 @@ impl Follower {
     fn is_due(&self, progress: &Progress, now: Duration) -> bool {
         self.turn.waiting.as_ref().is_some_and(|Waiting { bytes, until, .. }| {
             *until <= now
-                || self.told < self.waits_for
+                || self.has_waiting_client()
                 || progress.state != ProgressState::Replicate
                 || self.turn.answer_time > ANSWER_TIME_MAX
                 || *bytes >= WAITING_BYTES_MAX
@@ -116,18 +120,28 @@ impl Driver {
     pub(super) fn take_turns(&mut self, messages: &mut Vec<Message>) {
         let raft = &self.node.raft;
         let (voters, now) = (raft.prs().conf().voters(), self.now);
-        let may_begin = self.pacing.is_busy && self.may_hold_back();
+        let (is_busy, may_hold) = (self.pacing.is_busy, self.may_hold_back());
         let followers = &mut self.pacing.followers;
+        let is_forwarded = followers.values().any(|it| it.waits_for > raft.raft_log.committed);
         let mut has_new_entries = false;
         messages.retain_mut(|message| {
             let Some(follower) = followers.get_mut(&message.to) else { return true };
+            // A follower of Go would apply the committed entries only after their sync.
+            let may_begin = may_hold && (is_busy || (is_forwarded && follower.commits_on_read));
             let begins = may_begin && !message.entries.is_empty() && voters.contains(message.to);
             let waits = begins || follower.turn.waiting.is_some();
             if message.message_type != MessageType::App || !waits {
                 return true;
             }
             has_new_entries |= !message.entries.is_empty();
+            let has_new_commit = message.commit > follower.told;
             let earlier = follower.keep_waiting(std::mem::take(message), now);
+            if let Some(waiting) = &mut follower.turn.waiting
+                && has_new_commit
+                && !is_busy
+            {
+                waiting.until = waiting.until.min(now + AFTER_OWN_WORK);
+            }
             earlier.map(|earlier| *message = earlier).is_some()
         });
         let fast_needed = if has_new_entries { voters.ids().len() / 2 } else { 0 };
