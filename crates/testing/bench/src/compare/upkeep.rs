@@ -26,9 +26,10 @@ use crate::floor::wire::VALUE_BYTES;
 const INTERVAL: Duration = Duration::from_millis(2);
 /// Number of keys that the puts write.
 const KEYS: u32 = 1000;
-/// The margins of the measured time. A file system frees blocks later than it is asked to.
+/// The margins of the measured time. etch frees the blocks of a segment 3 s after its name is gone,
+/// and a file system frees them later than it is asked to.
 const BEFORE: Duration = Duration::from_secs(1);
-const AFTER: Duration = Duration::from_secs(3);
+const AFTER: Duration = Duration::from_secs(6);
 /// Entries between two raft snapshots, as kubeadm sets it. Only a snapshot makes segments due.
 const SNAPSHOT_ENTRIES: u64 = 10_000;
 /// Number and size of the puts that fill eight segments of 64 MB, three more than a server keeps.
@@ -40,7 +41,7 @@ const SEGMENT_WRITERS: u32 = 8;
 const PURGE_PATIENCE: Duration = Duration::from_secs(130);
 const PURGE_PAUSE: Duration = Duration::from_millis(50);
 
-/// Measures all servers during these kinds of work, once: a second round would find nothing to do.
+/// Measures all servers during these kinds of work. Each round starts new clusters.
 ///
 /// # Errors
 /// If the disk cannot be measured. The failures of servers are in the samples.
@@ -51,8 +52,10 @@ pub(super) fn measure(run: &Run, kinds: &[Upkeep]) -> Result<Vec<Measured>> {
         note: None,
     };
     let mut all: Vec<Measured> = kinds.iter().map(empty).collect();
-    for (place, contender) in run.contenders.iter().enumerate() {
-        let mut filled = None;
+    let turns = (0..run.scale.rounds)
+        .flat_map(|round| run.order(round).into_iter().map(move |it| (round, it)));
+    for (round, place) in turns {
+        let (contender, mut filled) = (&run.contenders[place], None);
         for (kind, measured) in kinds.iter().zip(&mut all) {
             let label = format!("{kind:?} of {}", contender.label);
             let (sample, took) = one(run, place, *kind, &mut filled)
@@ -60,7 +63,9 @@ pub(super) fn measure(run: &Run, kinds: &[Upkeep]) -> Result<Vec<Measured>> {
             run.say(&format!("{label}, {took:.1?}: {}", sample.line()));
             measured.samples[place].push(sample);
             let note = measured.note.get_or_insert_with(|| "floor: the disk alone".to_owned());
-            *note = format!("{note}; {} took {:.1} s", contender.label, took.as_secs_f64());
+            if round == 0 {
+                *note = format!("{note}; {} took {:.1} s", contender.label, took.as_secs_f64());
+            }
         }
     }
     let disk = pin::on(run.server_affinity(), || disk(run))?.context("measure the disk")?;
