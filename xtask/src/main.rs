@@ -12,6 +12,7 @@ mod codegen;
 mod dist;
 mod fuzz;
 mod git;
+mod hot_code;
 mod instructions;
 mod mutate;
 mod sim;
@@ -32,6 +33,7 @@ const USAGE: &str = "usage: cargo xtask <command>
                      build the programs (or take built ones) and make packages of them
   fuzz [--target T] [--executions N] [--seed S] ...
                      feed mutated inputs to the decoders, save those that fail
+  hot-code           write crates/etcd/hot-code.ld, the functions that a member runs
   instructions [--bless]
                      count instructions of put, get and their parts under callgrind and compare
                      with (or write) crates/testing/micro/instructions.txt
@@ -55,6 +57,7 @@ fn main() -> Result<()> {
         ["codegen", "--check"] => codegen::check(),
         ["dist", arguments @ ..] => dist::run(arguments),
         ["fuzz", arguments @ ..] => fuzz::run(arguments),
+        ["hot-code"] => hot_code::write(),
         ["instructions"] => instructions::run(false),
         ["instructions", "--bless"] => instructions::run(true),
         ["kubernetes", "--check", api] => stored_types::check(api),
