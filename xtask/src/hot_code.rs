@@ -20,7 +20,7 @@ SECTIONS { .text.hot : { *(
 .text.unlikely.*
 ";
 const TAIL: &str = ") } } INSERT BEFORE .text;\n";
-/// Runs the server from the directory above under callgrind, which writes its file beside this one.
+/// A script that runs `../etcd` under callgrind, with the output in its own directory.
 const WRAPPER: &str = r#"#!/bin/sh
 here=$(dirname "$0")
 exec valgrind --quiet --tool=callgrind --demangle=no --compress-strings=no --fair-sched=yes \
@@ -57,7 +57,7 @@ pub(crate) fn write() -> Result<()> {
     Ok(())
 }
 
-/// Returns a pattern for a function's symbol that also matches in other builds, whose hashes differ.
+/// Turns a symbol into a linker pattern. Hashes become `*`, because they differ between builds.
 fn pattern(name: &str) -> Option<String> {
     // Callgrind adds the depth of a recursion after a quote, and the compiler a number after a dot.
     let symbol = name.split('\'').next()?;

@@ -48,14 +48,14 @@ pub enum LockKind {
     Flock,
 }
 
-/// What the first write to an allocated block costs more than an overwrite.
+/// The extra cost of the first write to a preallocated block, compared with an overwrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstWriteCost {
     /// Nothing: the file system copies on write, or is in memory or on another machine.
     Nothing,
     /// The file system pads the block and marks it as written. That adds a third to a synced write.
     Marking,
-    /// The next sync also waits for the file system's journal, and so takes twice as long.
+    /// The next sync also waits for the file system's journal, which takes a second flush.
     Journal,
 }
 
@@ -192,7 +192,7 @@ pub trait BlockFile: Send + Sync {
     /// Errors of the file system.
     fn try_lock(&self, kind: LockKind) -> io::Result<bool>;
 
-    /// Returns what the first write to an allocated block costs more than an overwrite.
+    /// Returns the extra cost of writing to a preallocated block for the first time.
     fn first_write_cost(&self) -> FirstWriteCost;
 
     /// Whether a directory still names the file, also through another link.

@@ -49,10 +49,10 @@ impl Default for Options {
 /// How often a log is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pace {
-    /// So often that the bytes which reach the device count.
+    /// Writes are frequent, so the log keeps the bytes per write low.
     #[default]
     Fast,
-    /// So rarely that a quicker sync is worth a fifth more bytes.
+    /// Writes are rare, so the log may write extra zeros to make syncs faster.
     Slow,
 }
 

@@ -61,7 +61,7 @@ impl Driver {
         }
     }
 
-    /// Whether a read of this member has probably fetched these entries.
+    /// Whether the leader probably sent these entries because a read on this member needs them.
     fn is_read(&self, entries: &[Entry]) -> bool {
         self.reads.is_waiting()
             || entries.first().is_some_and(|first| first.index <= self.deferred.read_index)

@@ -165,7 +165,7 @@ impl Driver {
             }
         }
         self.take_turns(messages);
-        // Each message takes a system call, so those for which a client waits go first.
+        // Followers are written to one after another, so begin with those whose clients wait.
         let followers = &self.pacing.followers;
         messages.sort_by_key(|it| !followers.get(&it.to).is_some_and(Follower::has_waiting_client));
         self.drop_needless(messages);

@@ -20,7 +20,7 @@ use crate::message::{ApplyJob, LogWrite, Message, ToLog, ToPeers, ToSnapshots};
 use crate::shared::Shared;
 use crate::steps::snap_file;
 
-/// The log is written at [`Pace::Slow`] while the pauses between syncs are longer on average.
+/// If the average pause between syncs is longer than this, the pace is [`Pace::Slow`].
 const SLOW_PAUSE: Duration = Duration::from_millis(12);
 
 /// Writes the log in groups: all that has arrived is written in one run and synced in the next.

@@ -118,7 +118,7 @@ impl Step for Raft {
         // If the snapshot is being sent, the transfer holds its own reference to the database.
         self.offered = None;
         self.shared.raft.set_status(&self.driver);
-        // What is due already needs no timer, but the work of this run goes first.
+        // If the deadline has passed, run again without a timer, after the tasks that this run woke.
         let at = self.sleep();
         Ok(if at <= self.shared.clock.now() { Next::Yield } else { Next::At(at) })
     }

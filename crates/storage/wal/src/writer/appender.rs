@@ -20,10 +20,11 @@ const SECTOR_BYTES: usize = 512;
 const PAGE_BYTES: usize = 4096;
 /// Size in bytes up to which the buffer is kept for reuse after a large group commit.
 const BUFFER_KEPT_MAX_BYTES: usize = 4 << 20;
-/// How many zeros are written ahead of the records for [`FirstWriteCost::Journal`]. One sync then
-/// waits for the journal in place of all syncs of the next records.
+/// Bytes of zeros to write ahead of the records with [`FirstWriteCost::Journal`]. The next records
+/// overwrite them, so their syncs need no commit of the journal.
 const JOURNAL_ZEROS_BYTES: usize = 512 << 10;
-/// The same for [`FirstWriteCost::Marking`]. They delay their write no more than the marking would.
+/// Bytes of zeros to write ahead with [`FirstWriteCost::Marking`]. More would delay the request
+/// whose write carries them.
 const MARKING_ZEROS_BYTES: usize = 64 << 10;
 
 /// The end of the segment that is being written.

@@ -26,8 +26,8 @@ use crate::floor::wire::VALUE_BYTES;
 const INTERVAL: Duration = Duration::from_millis(2);
 /// Number of keys that the puts write.
 const KEYS: u32 = 1000;
-/// The margins of the measured time. etch frees the blocks of a segment 3 s after its name is gone,
-/// and a file system frees them later than it is asked to.
+/// How long puts are also measured before and after each kind of work. etch truncates a segment 3 s
+/// after it has unlinked it, and the file system may free the blocks later still.
 const BEFORE: Duration = Duration::from_secs(1);
 const AFTER: Duration = Duration::from_secs(6);
 /// Entries between two raft snapshots, as kubeadm sets it. Only a snapshot makes segments due.
