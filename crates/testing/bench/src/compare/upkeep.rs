@@ -26,10 +26,12 @@ use crate::floor::wire::VALUE_BYTES;
 const INTERVAL: Duration = Duration::from_millis(2);
 /// Number of keys that the puts write.
 const KEYS: u32 = 1000;
-/// How long puts are also measured before and after each kind of work. etch truncates a segment 3 s
-/// after it has unlinked it, and the file system may free the blocks later still.
+/// How long puts are also measured before and after each kind of work.
 const BEFORE: Duration = Duration::from_secs(1);
-const AFTER: Duration = Duration::from_secs(6);
+const AFTER: Duration = Duration::from_secs(3);
+/// A purge lasts this much longer than its segments are seen: etch truncates a segment 3 s after it
+/// has unlinked it.
+const PURGE_UNSEEN: Duration = Duration::from_secs(3);
 /// Entries between two raft snapshots, as kubeadm sets it. Only a snapshot makes segments due.
 const SNAPSHOT_ENTRIES: u64 = 10_000;
 /// Number and size of the puts that fill eight segments of 64 MB, three more than a server keeps.
@@ -172,7 +174,8 @@ async fn fill_segments(cluster: &Cluster) -> Result<()> {
     JoinSet::from_iter((0..SEGMENT_WRITERS).map(write)).join_all().await.into_iter().collect()
 }
 
-/// Waits until segments have vanished. Returns when the first and the last one did.
+/// Waits until segments have vanished. Returns when the first one did, and when the last one's
+/// blocks were freed.
 async fn purge(cluster: &Cluster) -> Result<Range<Instant>> {
     let (deadline, mut oldest) = (Instant::now() + PURGE_PATIENCE, cluster.oldest_segment());
     let mut busy: Option<Range<Instant>> = None;
@@ -180,7 +183,7 @@ async fn purge(cluster: &Cluster) -> Result<Range<Instant>> {
         tokio::time::sleep(PURGE_PAUSE).await;
         let (now, found) = (Instant::now(), cluster.oldest_segment());
         if std::mem::replace(&mut oldest, found) != oldest {
-            busy.get_or_insert(now..now).end = now;
+            busy.get_or_insert(now..now).end = now + PURGE_UNSEEN;
         }
         if let Some(busy) = busy.take_if(|busy| now >= busy.end + AFTER) {
             return Ok(busy);
