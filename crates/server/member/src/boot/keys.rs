@@ -18,7 +18,11 @@ use crate::shared::history::ViewSource;
 
 /// The rows of the bucket `key`, if they were read ahead.
 #[derive(Default)]
-pub(super) struct KeysAhead(Cell<Option<Result<Vec<Run>, Fault>>>);
+pub(super) struct KeysAhead {
+    runs: Cell<Option<Result<Vec<Run>, Fault>>>,
+    /// The limit with which they were read.
+    bytes_max: usize,
+}
 
 impl KeysAhead {
     /// Reads the keys of `view` on other threads while `work` runs. Reads nothing if the options
@@ -33,14 +37,15 @@ impl KeysAhead {
         if threads <= 1 || snaps.has_snap_dbs().unwrap_or(true) {
             return (Self::default(), work());
         }
-        let read = || ViewSource { view, threads }.key_runs(options.store.bulk_bytes());
+        let bytes_max = options.store.bulk_bytes();
+        let read = || ViewSource { view, threads }.key_runs(bytes_max);
         std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().name("restore".to_owned());
             let reader = thread.spawn_scoped(scope, read).ok();
             let done = work();
             let runs =
                 reader.map(|it| it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
-            (Self(Cell::new(runs)), done)
+            (Self { runs: Cell::new(runs), bytes_max }, done)
         })
     }
 
@@ -70,6 +75,7 @@ impl Source for Joined<'_> {
     }
 
     fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, Fault> {
-        self.keys.0.take().unwrap_or_else(|| self.rest.key_runs(bytes_max))
+        let ahead = self.keys.runs.take().filter(|_| self.keys.bytes_max == bytes_max);
+        ahead.unwrap_or_else(|| self.rest.key_runs(bytes_max))
     }
 }
