@@ -3,17 +3,37 @@
 //! Source: docs/decisions/0021-allocator-and-instructions.md.
 
 use std::env::var;
+use std::fs;
+use std::process::Command;
 
 /// Written by `cargo xtask hot-code`.
 const SCRIPT: &str = "hot-code.ld";
-/// These linkers cannot add a script to their own layout.
-const PLAIN_LINKERS: [&str; 4] = ["gold", "mold", "wild", "zig"];
 
 fn main() {
     println!("cargo::rerun-if-changed={SCRIPT}");
-    let get = |name| var(name).unwrap_or_default();
-    let linker = get("RUSTC_LINKER") + &get("CARGO_ENCODED_RUSTFLAGS");
-    if get("PROFILE") == "release" && !PLAIN_LINKERS.iter().any(|name| linker.contains(name)) {
-        println!("cargo::rustc-link-arg-bins=-T{}/{SCRIPT}", get("CARGO_MANIFEST_DIR"));
+    if get("PROFILE") != "release" {
+        return;
     }
+    let argument = format!("-T{}/{SCRIPT}", get("CARGO_MANIFEST_DIR"));
+    if linker_takes(&argument) {
+        println!("cargo::rustc-link-arg-bins={argument}");
+    } else {
+        println!("cargo::warning=the linker refuses {SCRIPT}; etcd will need a little more memory");
+    }
+}
+
+/// Links an empty program to find out. gold and mold cannot add a script to their own layout.
+fn linker_takes(argument: &str) -> bool {
+    let directory = get("OUT_DIR");
+    let source = format!("{directory}/probe.rs");
+    let mut rustc = Command::new(get("RUSTC"));
+    rustc.args([&source, "--out-dir", &directory, "--target", &get("TARGET")]);
+    rustc.args(get("CARGO_ENCODED_RUSTFLAGS").split('\x1f').filter(|flag| !flag.is_empty()));
+    rustc.args(var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")));
+    rustc.arg(format!("-Clink-arg={argument}"));
+    fs::write(&source, "fn main() {}").is_ok() && rustc.status().is_ok_and(|it| it.success())
+}
+
+fn get(name: &str) -> String {
+    var(name).unwrap_or_default()
 }
