@@ -22,9 +22,6 @@ const APPEND_FILL_PERCENT: usize = 90;
 const SMALL_PERCENT: usize = 25;
 /// Rows share a node of at most this many pages, because reading one of them reads the whole node.
 const SHARED_RUN_PAGES_MAX: usize = 16;
-/// Large rows are written together in leaves of at most this many pages. A larger leaf would save
-/// little more, be slower to read, and find fewer gaps in the file.
-const JOINED_PAGES_MAX: usize = 8;
 /// Leaves are joined if that saves at least one of this many pages. Small rows never reach that.
 const JOIN_GAIN_ONE_IN: usize = 4;
 
@@ -121,8 +118,8 @@ pub(crate) fn cut<T: Weigh>(items: Vec<T>, page_size: usize, fill: Fill) -> Vec<
     parts
 }
 
-/// Joins neighbouring leaves whose large rows leave much of their pages empty. Seven rows of a
-/// little more than a page need 14 pages apart, and 8 together.
+/// Joins neighbouring leaves whose large rows leave much of their pages empty. Fifteen rows of a
+/// little more than a page need 30 pages apart, and 16 together.
 pub(crate) fn join_wasteful(leaves: Vec<Vec<Item>>, page_size: usize) -> Vec<Vec<Item>> {
     if leaves.len() < 2 {
         return leaves;
@@ -139,7 +136,7 @@ pub(crate) fn join_wasteful(leaves: Vec<Vec<Item>>, page_size: usize) -> Vec<Vec
         {
             (rows, bytes) = (rows + more_rows, bytes + more_bytes);
             apart += pages(*more_bytes);
-            if pages(bytes) > JOINED_PAGES_MAX || rows > ELEMENTS_MAX {
+            if pages(bytes) > SHARED_RUN_PAGES_MAX || rows > ELEMENTS_MAX {
                 break;
             }
             if (apart - pages(bytes)) * JOIN_GAIN_ONE_IN >= apart {

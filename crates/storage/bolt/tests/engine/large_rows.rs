@@ -23,7 +23,7 @@ fn commit(bolt: &mut Bolt, rows: impl IntoIterator<Item = (u64, Option<usize>)>)
 
 #[test]
 fn appended_rows_are_written_with_little_padding_and_deletes_take_no_space() {
-    for (row_bytes, percent_max) in [(2100, 125), (4200, 120), (6000, 115)] {
+    for (row_bytes, percent_max) in [(2100, 125), (4200, 110), (6000, 115)] {
         let sim = SimDisk::new(1);
         let mut bolt = open_default(&sim);
         for first in (0..1000).step_by(250) {
