@@ -56,12 +56,12 @@ impl Default for ByteLimits {
     }
 }
 
-/// What a leader must know to hold messages back.
+/// What a member must know to hold messages and writes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delays {
     /// The time between two ticks.
     pub tick: Duration,
-    /// Messages are held back while the average pause between appends is short. This is the number
+    /// They are held back while the average pause between appends is short. This is the number
     /// of pauses in that average, so a burst of fewer appends is replicated without delay.
     pub averaged_pauses: NonZeroU32,
 }

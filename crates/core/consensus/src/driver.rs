@@ -36,6 +36,7 @@ mod deferred;
 mod fetch;
 mod flow;
 mod install;
+mod load;
 mod network;
 mod pacing;
 mod read_quorum;

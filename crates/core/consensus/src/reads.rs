@@ -97,11 +97,6 @@ impl ReadRounds {
         done
     }
 
-    /// Whether a read waits for its index.
-    pub(crate) fn is_waiting(&self) -> bool {
-        self.waiting > 0
-    }
-
     /// Forgets all reads.
     pub(crate) fn cancel(&mut self) {
         self.queued.clear();

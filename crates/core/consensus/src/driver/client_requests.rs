@@ -173,7 +173,6 @@ impl Driver {
     pub(super) fn read_confirmed(&mut self, state: &raft::ReadState) {
         let requests = self.reads.answer(&state.request_ctx);
         if !requests.is_empty() {
-            self.deferred.note_read(state.index);
             self.effects.push(Effect::ReadReady { requests, index: LogIndex(state.index) });
         }
     }

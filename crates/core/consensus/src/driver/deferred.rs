@@ -1,5 +1,5 @@
-//! Lets a follower apply entries that arrive as committed before it writes them. If a read has
-//! fetched them, it writes them with its next entry.
+//! Lets a follower apply entries that arrive as committed before it writes them. Under a steady
+//! load, it writes them with its next entry.
 //!
 //! A quorum has such entries on its disks, so only the leader's bookkeeping waits for this write.
 //!
@@ -12,25 +12,29 @@ use super::*;
 use proto::raftpb::{EntryType, MessageType};
 
 /// Longest time for which a write waits for the next one.
-const DELAY_MAX: Duration = Duration::from_millis(5);
+pub(super) const DELAY_MAX: Duration = Duration::from_millis(50);
 /// Limit for the entries that wait. More bytes cost more than a sync of their own.
 const BYTES_MAX: usize = 64 * 1024;
 
 #[derive(Default)]
-pub(super) struct Deferred {
-    /// The write, and when it is due.
-    write: Option<(Effect, Duration)>,
-    /// The highest index that a read of this member has had to wait for.
-    read_index: u64,
+pub(super) struct Deferred(Option<Held>);
+
+/// One or several writes, joined.
+struct Held {
+    write: Effect,
+    /// The number of the first of them.
+    first: u64,
+    until: Duration,
 }
 
 impl Deferred {
     pub(super) fn deadline(&self) -> Option<Duration> {
-        self.write.as_ref().map(|(_, until)| *until)
+        self.0.as_ref().map(|held| held.until)
     }
 
-    pub(super) fn note_read(&mut self, index: u64) {
-        self.read_index = self.read_index.max(index);
+    /// Whether the write with this number was not passed to the caller yet.
+    pub(super) fn holds(&self, number: u64) -> bool {
+        self.0.as_ref().is_some_and(|held| held.first <= number)
     }
 }
 
@@ -41,30 +45,23 @@ impl Driver {
             self.end_deferral();
             return self.effects.push(write);
         };
-        let is_read = self.is_read(entries);
-        let applies_first =
-            (is_read || entry_bytes(entries) < BYTES_MAX) && self.may_apply_first(entries, then);
+        let applies_first = self.may_apply_first(entries, then) && is_small(entries);
         if applies_first {
             self.apply.queue_unwritten(*number, entries);
         }
-        let mut until = self.now + DELAY_MAX;
-        if let Some((earlier, due)) = self.deferred.write.take() {
-            until = due;
-            prepend(earlier, &mut write);
+        let (mut first, mut until) = (*number, self.now + DELAY_MAX);
+        if let Some(earlier) = self.deferred.0.take() {
+            (first, until) = (earlier.first, earlier.until);
+            prepend(earlier.write, &mut write);
         }
-        let is_small =
-            matches!(&write, Effect::Persist { entries, .. } if entry_bytes(entries) < BYTES_MAX);
-        if applies_first && is_read && is_small {
-            self.deferred.write = Some((write, until));
+        if applies_first
+            && self.pacing.is_steady()
+            && matches!(&write, Effect::Persist { entries, .. } if is_small(entries))
+        {
+            self.deferred.0 = Some(Held { write, first, until });
         } else {
             self.effects.push(write);
         }
-    }
-
-    /// Whether the leader probably sent these entries because a read on this member needs them.
-    fn is_read(&self, entries: &[Entry]) -> bool {
-        self.reads.is_waiting()
-            || entries.first().is_some_and(|first| first.index <= self.deferred.read_index)
     }
 
     fn may_apply_first(&self, entries: &[Entry], then: &[Message]) -> bool {
@@ -80,7 +77,7 @@ impl Driver {
 
     /// Passes the deferred write to the caller.
     pub(super) fn end_deferral(&mut self) {
-        self.effects.extend(self.deferred.write.take().map(|(write, _)| write));
+        self.effects.extend(self.deferred.0.take().map(|held| held.write));
     }
 
     pub(super) fn end_deferral_if_due(&mut self) {
@@ -103,8 +100,8 @@ fn prepend(earlier: Effect, later: &mut Effect) {
     }
 }
 
-fn entry_bytes(entries: &[Entry]) -> usize {
-    entries.iter().map(|entry| entry.data.len()).sum()
+fn is_small(entries: &[Entry]) -> bool {
+    entries.iter().map(|entry| entry.data.len()).sum::<usize>() < BYTES_MAX
 }
 
 fn is_acknowledgement(message: &Message) -> bool {

@@ -14,29 +14,34 @@ mod turns;
 
 use std::num::NonZeroU32;
 
+use super::load::Load;
 use super::*;
 use proto::raftpb::MessageType;
 use raft::{Progress, ProgressState};
 
 /// Longest time for which a commit notice waits for the next append to take its place.
 const NOTICE_DELAY_MAX: Duration = Duration::from_millis(5);
-/// After a longer pause, the next append is sent to all followers at once. Also the upper limit of
-/// the average pause, so that a long idle time is soon forgotten.
-const PAUSE_MAX: Duration = Duration::from_millis(20);
+/// The load at which the next append usually comes before a held notice is due.
+const BUSY: Load = Load::new(NOTICE_DELAY_MAX, Duration::from_millis(20));
+/// The load at which the next append usually comes before a follower's deferred write is due.
+const STEADY: Load = Load::new(deferred::DELAY_MAX, Duration::from_millis(100));
 /// Limit for the heartbeats in a row that appends replace. The transport of a follower learns from
 /// heartbeats whose machine it must watch.
 const SKIPPED_HEARTBEATS_MAX: u8 = 4;
 
 /// What was sent in the current term and role.
-#[derive(Default)]
 pub(super) struct Pacing {
     followers: BTreeMap<u64, Follower>,
-    /// When the leader last appended entries, and the moving average of the pauses before that.
-    appended: Option<(Duration, Duration)>,
-    /// Whether another append is likely within [`NOTICE_DELAY_MAX`].
-    is_busy: bool,
+    busy: Load,
+    steady: Load,
     /// The highest index that this member has acknowledged as a follower.
     acknowledged: u64,
+}
+
+impl Default for Pacing {
+    fn default() -> Self {
+        Self { followers: BTreeMap::new(), busy: BUSY, steady: STEADY, acknowledged: 0 }
+    }
 }
 
 #[derive(Default)]
@@ -74,13 +79,15 @@ struct Moment {
 }
 
 impl Pacing {
-    /// Records that the leader has appended entries. The average is over about `pauses` pauses.
+    /// Records that this member has appended entries. The average is over about `pauses` pauses.
     pub(super) fn note_append(&mut self, now: Duration, pauses: NonZeroU32) {
-        let (before, usual) = self.appended.unwrap_or((Duration::ZERO, PAUSE_MAX));
-        let pause = now.saturating_sub(before);
-        let usual = (((pauses.get() - 1) * usual + pause) / pauses.get()).min(PAUSE_MAX);
-        self.appended = Some((now, usual));
-        self.is_busy = usual <= NOTICE_DELAY_MAX && pause <= PAUSE_MAX;
+        self.busy.note_append(now, pauses);
+        self.steady.note_append(now, pauses);
+    }
+
+    /// Whether a deferred write would probably share the sync of the next one.
+    pub(super) fn is_steady(&self) -> bool {
+        self.steady.lasts()
     }
 
     /// Returns when the first held message is due.
@@ -122,7 +129,8 @@ impl Follower {
                 false
             }
             MessageType::Heartbeat if message.context.is_empty() => {
-                let is_replaced = was_just_sent && progress.matched == moment.last_index;
+                let is_replaced =
+                    was_just_sent && self.turn.is_idle_at(moment.last_index, progress);
                 let left = self.heartbeats_to_skip.checked_sub(1).filter(|_| is_replaced);
                 self.heartbeats_to_skip = left.unwrap_or(SKIPPED_HEARTBEATS_MAX);
                 left.is_none()
@@ -161,7 +169,6 @@ impl Driver {
         for answer in messages.iter().filter(|it| it.message_type == MessageType::ReadIndexResp) {
             if let Some(follower) = self.pacing.followers.get_mut(&answer.to) {
                 follower.waits_for = follower.waits_for.max(answer.index);
-                follower.turn.note_read();
             }
         }
         self.take_turns(messages);
@@ -179,7 +186,7 @@ impl Driver {
             recent: tick / 2,
             commit: raft.raft_log.committed,
             last_index: raft.raft_log.last_index(),
-            is_busy: self.pacing.is_busy,
+            is_busy: self.pacing.busy.lasts(),
         };
         messages.retain(|message| {
             let Some(progress) = raft.prs().get(message.to) else { return true };

@@ -135,10 +135,10 @@ impl Driver {
             self.begin_behind(number, snapshot);
         }
         self.node.mut_store().append(&entries);
+        if let Some(delays) = self.delays.filter(|_| !entries.is_empty()) {
+            self.pacing.note_append(self.now, delays.averaged_pauses);
+        }
         if self.leads() {
-            if let Some(delays) = self.delays.filter(|_| !entries.is_empty()) {
-                self.pacing.note_append(self.now, delays.averaged_pauses);
-            }
             self.limit_appends_in_flight();
         }
         if let Some(hard_state) = ready.hs() {
@@ -207,10 +207,12 @@ impl Driver {
     ) {
         // Raft asks for a sync if there are entries, a snapshot, a new term or a new vote.
         if !ready.must_sync() && self.writes.removal_number != ready.number() {
-            if !then.is_empty() {
+            // The answer to a heartbeat says nothing about entries, and may confirm a read.
+            if then.iter().any(|message| message.message_type != MessageType::HeartbeatResp) {
                 self.end_deferral();
             }
-            return match self.writes.outstanding.back_mut() {
+            let mut writes = self.writes.outstanding.iter_mut();
+            return match writes.rfind(|write| !self.deferred.holds(write.number)) {
                 Some(write) => write.then.append(&mut then),
                 None => self.send(then),
             };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use consensus::{Delays, Effect, Input};
-use proto::raftpb::{ConfChangeType, Entry, Message, MessageType};
+use proto::raftpb::{ConfChangeType, Message, MessageType};
 use types::NodeId;
 
 use crate::harness::{Event, Net};
@@ -35,9 +35,24 @@ impl Timed {
 
     /// A cluster whose leader has appended an entry every 3 ms for a while.
     fn busy() -> Self {
+        Self::every(3)
+    }
+
+    /// A cluster with an entry every 20 ms, of which member 3 has just got the last one as committed.
+    fn steady() -> Self {
+        let mut timed = Self::every(20);
+        timed.wait(1);
+        timed.wait(50);
+        timed.update(2);
+        timed.wait(1);
+        assert!(timed.is_current(3) && !timed.is_written(3));
+        timed
+    }
+
+    fn every(ms: u64) -> Self {
         let mut timed = Self::new(&[1, 2, 3]);
         for _ in 0..20 {
-            timed.wait(3);
+            timed.wait(ms);
             timed.update(1);
         }
         timed
@@ -94,6 +109,12 @@ impl Timed {
     fn is_current(&mut self, id: u64) -> bool {
         self.net.peer(id).applied == self.net.peer(1).applied
     }
+
+    /// Whether the member's disk has all that it has applied.
+    fn is_written(&mut self, id: u64) -> bool {
+        let peer = self.net.peer(id);
+        peer.durable.entries.last().is_some_and(|last| last.index >= peer.applied)
+    }
 }
 
 #[test]
@@ -101,10 +122,13 @@ fn messages_and_log_writes_of_a_get_and_an_update() {
     // The pause between requests in ms, the members that get them in turn, and the messages and log
     // writes that twelve requests cost together.
     for (pause, ids, expected) in [
-        (33, [1, 1, 1], (96, 36)),
-        (33, [2, 2, 2], (96, 36)),
+        (200, [1, 1, 1], (96, 36)),
+        (200, [2, 2, 2], (96, 36)),
+        (20, [1, 1, 1], (76, 28)),
+        (20, [2, 2, 2], (88, 28)),
+        (20, [1, 2, 3], (80, 24)),
         (3, [1, 1, 1], (48, 24)),
-        (3, [2, 2, 2], (78, 27)),
+        (3, [2, 2, 2], (75, 24)),
         (3, [1, 2, 3], (68, 24)),
     ] {
         let mut timed = Timed::new(&[1, 2, 3]);
@@ -122,17 +146,21 @@ fn only_a_lasting_load_is_held_back_and_a_pause_ends_that() {
     let mut reaches_all = |pause| {
         timed.wait(pause);
         timed.update(1);
-        timed.is_current(2) && timed.is_current(3)
+        timed.wait(1);
+        [2, 3].map(|id| (timed.is_current(id), timed.is_written(id)))
     };
-    assert!((0..350).all(|_| reaches_all(0)));
-    assert!(!(0..650).map(|_| reaches_all(1)).skip(50).any(|it| it));
-    assert_eq!([21, 1].map(&mut reaches_all), [true, false]);
-    assert_eq!([1_500, 1].map(&mut reaches_all), [true, true]);
+    let (at_once, is_seen) = ([(true, true); 2], |all: [(bool, bool); 2]| all[0].0 && all[1].0);
+    assert!((0..170).all(|_| reaches_all(0) == at_once));
+    assert!((0..220).map(|_| reaches_all(0)).all(is_seen));
+    assert!(!(0..650).map(|_| reaches_all(0)).skip(50).any(is_seen));
+    assert_eq!([21, 0].map(&mut reaches_all).map(is_seen), [true, false]);
+    assert_eq!(reaches_all(101), at_once);
+    assert_eq!([30_000, 0].map(&mut reaches_all), [at_once; 2]);
 }
 
 #[test]
 fn the_third_voter_gets_a_forwarded_entry_with_its_commit_index_and_applies_it_first() {
-    let mut timed = Timed::new(&[1, 2, 3]);
+    let mut timed = Timed::averaging(&[1, 2, 3], 256);
     timed.update(1);
     assert_eq!((timed.update(3), timed.is_current(3), timed.is_current(2)), ((4, 2), true, false));
     let due = timed.now + Duration::from_micros(1);
@@ -193,7 +221,7 @@ fn a_commit_index_is_held_for_5_ms_at_most_and_an_append_for_10() {
     assert_eq!((timed.wait(1), timed.is_current(asked)), ((1, 0), true));
     // The spare follower has waited for a commit index since the update before.
     assert_eq!((timed.wait(1), timed.is_current(spare)), ((0, 0), false));
-    assert_eq!((timed.wait(1), timed.is_current(spare)), ((2, 1), true));
+    assert_eq!((timed.wait(1), timed.is_current(spare)), ((1, 0), true));
     assert_eq!(timed.net.peer(1).driver.deadline(), None);
 }
 
@@ -206,24 +234,51 @@ fn a_follower_that_reads_gets_what_was_held_at_once() {
 }
 
 #[test]
-fn entries_that_a_read_has_fetched_are_written_within_5_ms_or_when_something_waits() {
-    type End = fn(&mut Timed, u64) -> (usize, usize);
-    let ends: [End; 4] = [
-        |timed, _| timed.wait(1),
-        |timed, id| timed.update(id),
-        |timed, id| timed.cost(|net| net.step(id, Input::Stop)),
-        |timed, id| timed.cost(|net| (0..40).for_each(|_| net.step(id, Input::Tick))),
+fn committed_entries_are_written_within_50_ms_or_when_something_waits() {
+    type End = fn(&mut Timed) -> (usize, usize);
+    let ends: [End; 6] = [
+        |timed| timed.wait(1),
+        |timed| timed.update(3),
+        |timed| timed.cost(|net| net.step(3, Input::Stop)),
+        |timed| timed.cost(|net| (0..40).for_each(|_| net.step(3, Input::Tick))),
+        |timed| timed.cost(|net| net.step(1, Input::TransferLeader(NodeId(3)))),
+        |timed| timed.cost(|net| net.change(1, 1_000, ConfChangeType::AddLearnerNode, 4)),
     ];
     for end in ends {
-        let mut timed = Timed::busy();
-        let (_, spare) = timed.turns();
-        timed.get(spare);
-        assert_eq!(timed.wait(4), (0, 0));
-        let peer = timed.net.peer(spare);
-        let (applied, last) = (peer.applied, |log: &[Entry]| log.last().unwrap().index);
-        assert!(last(&peer.durable.entries) < applied && peer.driver.write_before_store() > 0);
-        end(&mut timed, spare);
-        assert!(last(&timed.net.peer(spare).durable.entries) >= applied);
+        let mut timed = Timed::steady();
+        assert_eq!(timed.wait(49), (0, 0));
+        assert!(!timed.is_written(3) && timed.net.peer(3).driver.write_before_store() > 0);
+        end(&mut timed);
+        assert!(timed.is_written(3));
+    }
+}
+
+#[test]
+fn a_follower_confirms_a_read_without_its_deferred_write() {
+    let mut timed = Timed::steady();
+    timed.net.cut.insert(2);
+    let ((_, writes), (_, more_writes)) = (timed.get(1), timed.wait(5));
+    assert_eq!((writes + more_writes, timed.net.read_floor.len()), (0, 0));
+}
+
+#[test]
+fn under_a_steady_load_the_quorum_is_the_follower_that_answers_fastest() {
+    for (slow, fast) in [(2, 3), (3, 2)] {
+        let mut timed = Timed::new(&[1, 2, 3]);
+        for request in 1_000..1_020 {
+            timed.wait(20);
+            timed.net.propose(1, request, "put");
+            if let Some(late) = timed.net.wire.iter().position(|it| it.to == slow) {
+                let late = timed.net.wire.remove(late).unwrap();
+                timed.net.settle();
+                timed.net.wire.push_back(late);
+                timed.wait(2);
+            }
+            timed.net.settle();
+        }
+        timed.wait(20);
+        timed.net.propose(1, 2_000, "put");
+        assert_eq!(Vec::from_iter(timed.net.wire.iter().map(|it| it.to)), [fast]);
     }
 }
 
@@ -416,6 +471,7 @@ fn appends_replace_four_of_five_heartbeats() {
     let mut timed = Timed::new(&[1, 2, 3]);
     let mut heartbeats = |pause| {
         timed.update(1);
+        timed.wait(1);
         timed.wait(pause);
         timed.cost(|net| net.step(1, Input::Tick)).0 / 2
     };

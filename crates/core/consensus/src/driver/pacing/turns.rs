@@ -1,8 +1,8 @@
 //! Lets followers take turns.
 //!
-//! A quorum gets each entry at once. While appends follow each other quickly, the other voters get
-//! it with the next one, and then sync and acknowledge both together. At other times, only an entry
-//! that a follower has forwarded waits, for its commit index.
+//! A quorum gets each entry at once. Under a busy load, the other voters get it with the next one,
+//! and then sync and acknowledge both together. Under a steady load, or if a follower has forwarded
+//! the entry, they get it with its commit index.
 //!
 //! Owns:       the append that waits for each follower; how fast each follower acknowledges.
 //! Invariants: an append waits for at most [`DELAY_MAX`], and only while a quorum that is idle and
@@ -32,9 +32,8 @@ pub(super) struct Turn {
     timed: Option<(u64, Duration)>,
     /// Moving average of the time from an append to its acknowledgement.
     answer_time: Duration,
-    /// The last of the committed entries that a read has fetched. The follower may defer their write.
-    fetched: u64,
-    is_reading: bool,
+    /// The last entry that was committed when it was sent. The follower may defer its write.
+    deferrable: u64,
 }
 
 struct Waiting {
@@ -50,22 +49,16 @@ impl Turn {
 
     pub(super) fn note_sent(&mut self, append: &Message, progress: &Progress, now: Duration) {
         let Some(last) = append.entries.last() else { return };
-        let is_fetched = std::mem::take(&mut self.is_reading) && last.index <= append.commit;
-        if is_fetched && self.is_idle_before(append, progress) {
-            self.fetched = last.index;
-        } else {
+        if last.index > append.commit {
             self.timed.get_or_insert((last.index, now));
+        } else if self.is_idle_at(append.index, progress) {
+            self.deferrable = last.index;
         }
     }
 
-    /// Records that the follower gets a read index, and with it the append that waits.
-    pub(super) fn note_read(&mut self) {
-        self.is_reading = self.waiting.is_some();
-    }
-
-    /// Whether no acknowledgement that a commit needed is missing.
-    fn is_idle_before(&self, append: &Message, progress: &Progress) -> bool {
-        append.index <= progress.matched.max(self.fetched)
+    /// Whether the follower has acknowledged the entries up to `index`, or may defer that.
+    pub(super) fn is_idle_at(&self, index: u64, progress: &Progress) -> bool {
+        index <= progress.matched.max(self.deferrable)
     }
 
     pub(super) fn note_acknowledged(&mut self, index: u64, now: Duration) {
@@ -78,7 +71,7 @@ impl Turn {
 
     /// Whether the follower is idle, and usually acknowledges quickly.
     fn is_fast(&self, progress: &Progress) -> bool {
-        self.waiting.as_ref().is_some_and(|waiting| self.is_idle_before(&waiting.append, progress))
+        self.waiting.as_ref().is_some_and(|waiting| self.is_idle_at(waiting.append.index, progress))
             && self.answer_time <= ANSWER_TIME_MAX
     }
 }
@@ -120,14 +113,15 @@ impl Driver {
     pub(super) fn take_turns(&mut self, messages: &mut Vec<Message>) {
         let raft = &self.node.raft;
         let (voters, now) = (raft.prs().conf().voters(), self.now);
-        let (is_busy, may_hold) = (self.pacing.is_busy, self.may_hold_back());
+        let (is_busy, may_hold) = (self.pacing.busy.lasts(), self.may_hold_back());
         let followers = &mut self.pacing.followers;
-        let is_forwarded = followers.values().any(|it| it.waits_for > raft.raft_log.committed);
+        let is_forwarded = |follower: &Follower| follower.waits_for > raft.raft_log.committed;
+        let waits_for_commit = self.pacing.steady.lasts() || followers.values().any(is_forwarded);
         let mut has_new_entries = false;
         messages.retain_mut(|message| {
             let Some(follower) = followers.get_mut(&message.to) else { return true };
             // A follower of Go would apply the committed entries only after their sync.
-            let may_begin = may_hold && (is_busy || (is_forwarded && follower.commits_on_read));
+            let may_begin = may_hold && (is_busy || (waits_for_commit && follower.commits_on_read));
             let begins = may_begin && !message.entries.is_empty() && voters.contains(message.to);
             let waits = begins || follower.turn.waiting.is_some();
             if message.message_type != MessageType::App || !waits {
@@ -149,7 +143,7 @@ impl Driver {
     }
 
     /// Moves waiting appends to `messages`: first all that are due, then the oldest, until
-    /// `fast_needed` of them go to fast followers.
+    /// `fast_needed` of them go to fast followers. Of equally old ones, the fastest follower's goes.
     pub(super) fn end_waiting(&mut self, mut fast_needed: usize, messages: &mut Vec<Message>) {
         let (may_hold, now, progresses) = (self.may_hold_back(), self.now, self.node.raft.prs());
         loop {
@@ -157,9 +151,10 @@ impl Driver {
                 let (progress, index) =
                     (progresses.get(*id)?, follower.turn.waiting.as_ref()?.append.index);
                 let can_wait = may_hold && !follower.is_due(progress, now);
-                Some(((can_wait, index), follower.turn.is_fast(progress), follower))
+                let order = (can_wait, index, follower.turn.answer_time);
+                Some((order, follower.turn.is_fast(progress), follower))
             });
-            let Some(((can_wait, _), is_fast, follower)) = waiting.min_by_key(|it| it.0) else {
+            let Some(((can_wait, ..), is_fast, follower)) = waiting.min_by_key(|it| it.0) else {
                 return;
             };
             if can_wait && fast_needed == 0 {
