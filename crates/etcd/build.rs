@@ -22,7 +22,7 @@ fn main() {
     }
 }
 
-/// Links an empty program to find out. gold and mold cannot add a script to their own layout.
+/// Tests whether the linker accepts `argument`, by linking an empty program. gold, for one, does not.
 fn linker_takes(argument: &str) -> bool {
     let directory = get("OUT_DIR");
     let source = format!("{directory}/probe.rs");

@@ -61,7 +61,7 @@ impl Default for ByteLimits {
 pub struct Delays {
     /// The time between two ticks.
     pub tick: Duration,
-    /// They are held back while the average pause between appends is short. This is the number
+    /// Messages and writes wait while the average pause between appends is short. This is the number
     /// of pauses in that average, so a burst of fewer appends is replicated without delay.
     pub averaged_pauses: NonZeroU32,
 }

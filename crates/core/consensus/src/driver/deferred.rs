@@ -19,10 +19,10 @@ const BYTES_MAX: usize = 64 * 1024;
 #[derive(Default)]
 pub(super) struct Deferred(Option<Held>);
 
-/// One or several writes, joined.
+/// One or more deferred log writes, merged into one.
 struct Held {
     write: Effect,
-    /// The number of the first of them.
+    /// The number of the first write that was merged.
     first: u64,
     until: Duration,
 }
@@ -32,7 +32,7 @@ impl Deferred {
         self.0.as_ref().map(|held| held.until)
     }
 
-    /// Whether the write with this number was not passed to the caller yet.
+    /// Whether the write with this number is still deferred.
     pub(super) fn holds(&self, number: u64) -> bool {
         self.0.as_ref().is_some_and(|held| held.first <= number)
     }

@@ -1,16 +1,16 @@
-//! Tells from the pauses between appends how soon the next one will come.
+//! Detects a sustained rate of appends, from a moving average of the pauses between them.
 //!
 //! Source:     docs/decisions/0065.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// Appends follow each other at a certain pace, and have done so for a while.
+/// Tracks whether appends have been arriving at a given rate or faster.
 pub(super) struct Load {
     /// The load lasts while the average pause is no longer than this.
     usual_max: Duration,
-    /// A longer pause interrupts it. Also the upper limit of the average, so that a long idle time is
-    /// soon forgotten.
+    /// A single pause longer than this interrupts the load. The average is also capped at this value,
+    /// so that a long idle time is soon forgotten.
     pause_max: Duration,
     usual: Duration,
     last_append: Duration,
@@ -18,7 +18,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Starts as after a long idle time.
+    /// Creates a tracker that has seen no load yet.
     pub(super) const fn new(usual_max: Duration, pause_max: Duration) -> Self {
         Self { usual_max, pause_max, usual: pause_max, last_append: Duration::ZERO, lasts: false }
     }
@@ -30,7 +30,7 @@ impl Load {
         self.lasts = self.usual <= self.usual_max && pause <= self.pause_max;
     }
 
-    /// Whether the last append was part of this load.
+    /// Whether the rate was reached at the time of the last append.
     pub(super) fn lasts(&self) -> bool {
         self.lasts
     }

@@ -21,9 +21,9 @@ use raft::{Progress, ProgressState};
 
 /// Longest time for which a commit notice waits for the next append to take its place.
 const NOTICE_DELAY_MAX: Duration = Duration::from_millis(5);
-/// The load at which the next append usually comes before a held notice is due.
+/// At 200 appends a second or more, a commit notice can wait for the next append.
 const BUSY: Load = Load::new(NOTICE_DELAY_MAX, Duration::from_millis(20));
-/// The load at which the next append usually comes before a follower's deferred write is due.
+/// At 20 appends a second or more, a follower's write can wait for the next append.
 const STEADY: Load = Load::new(deferred::DELAY_MAX, Duration::from_millis(100));
 /// Limit for the heartbeats in a row that appends replace. The transport of a follower learns from
 /// heartbeats whose machine it must watch.

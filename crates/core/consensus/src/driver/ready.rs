@@ -207,7 +207,7 @@ impl Driver {
     ) {
         // Raft asks for a sync if there are entries, a snapshot, a new term or a new vote.
         if !ready.must_sync() && self.writes.removal_number != ready.number() {
-            // The answer to a heartbeat says nothing about entries, and may confirm a read.
+            // A heartbeat response acknowledges no entries, so it need not wait for a deferred write.
             if then.iter().any(|message| message.message_type != MessageType::HeartbeatResp) {
                 self.end_deferral();
             }

@@ -20,7 +20,7 @@ use crate::shared::history::ViewSource;
 #[derive(Default)]
 pub(super) struct KeysAhead {
     runs: Cell<Option<Result<Vec<Run>, Fault>>>,
-    /// The limit with which they were read.
+    /// The memory limit for values, in bytes, with which `runs` were read.
     bytes_max: usize,
 }
 

@@ -29,8 +29,8 @@ const KEYS: u32 = 1000;
 /// How long puts are also measured before and after each kind of work.
 const BEFORE: Duration = Duration::from_secs(1);
 const AFTER: Duration = Duration::from_secs(3);
-/// A purge lasts this much longer than its segments are seen: etch truncates a segment 3 s after it
-/// has unlinked it.
+/// How long a purge goes on after a segment has left the directory: etch unlinks the file, and frees
+/// its blocks 3 s later.
 const PURGE_UNSEEN: Duration = Duration::from_secs(3);
 /// Entries between two raft snapshots, as kubeadm sets it. Only a snapshot makes segments due.
 const SNAPSHOT_ENTRIES: u64 = 10_000;
@@ -174,8 +174,8 @@ async fn fill_segments(cluster: &Cluster) -> Result<()> {
     JoinSet::from_iter((0..SEGMENT_WRITERS).map(write)).join_all().await.into_iter().collect()
 }
 
-/// Waits until segments have vanished. Returns when the first one did, and when the last one's
-/// blocks were freed.
+/// Waits until segments have vanished. Returns the time from when the first one did until
+/// [`PURGE_UNSEEN`] after the last one.
 async fn purge(cluster: &Cluster) -> Result<Range<Instant>> {
     let (deadline, mut oldest) = (Instant::now() + PURGE_PATIENCE, cluster.oldest_segment());
     let mut busy: Option<Range<Instant>> = None;

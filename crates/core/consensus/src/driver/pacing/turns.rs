@@ -143,7 +143,7 @@ impl Driver {
     }
 
     /// Moves waiting appends to `messages`: first all that are due, then the oldest, until
-    /// `fast_needed` of them go to fast followers. Of equally old ones, the fastest follower's goes.
+    /// `fast_needed` of them go to fast followers. On a tie, the fastest follower comes first.
     pub(super) fn end_waiting(&mut self, mut fast_needed: usize, messages: &mut Vec<Message>) {
         let (may_hold, now, progresses) = (self.may_hold_back(), self.now, self.node.raft.prs());
         loop {
