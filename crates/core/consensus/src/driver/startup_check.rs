@@ -220,8 +220,8 @@ impl Driver {
         // already reached before it was started.
         let last_term = self.startup_check.last_term();
         let raft = &mut self.node.raft;
-        let is_idle = raft.state == StateRole::Follower && raft.leader_id == raft::INVALID_ID;
-        if self.startup_check.is_over && is_idle && raft.term < last_term {
+        let has_no_leader = raft.leader_id == raft::INVALID_ID;
+        if self.startup_check.is_over && has_no_leader && raft.term < last_term {
             raft.become_follower(last_term, raft::INVALID_ID);
         }
     }

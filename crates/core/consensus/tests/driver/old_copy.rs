@@ -251,3 +251,27 @@ fn a_vote_request_waits_for_the_end_of_the_check() {
     net.tick(10);
     assert_eq!(net.peer(2).driver.status().vote, NodeId(3));
 }
+
+/// The others may be waiting for this member, whose log is the best.
+#[test]
+fn a_candidate_campaigns_again_after_a_late_reply_with_a_higher_term() {
+    let mut net = Net::founded(&[1, 2, 3], 1);
+    net.elect(1);
+    net.cut.insert(1);
+    net.tick(60);
+    let their_term = net.peer(2).driver.status().term.0;
+    net.crash(1, 0, false);
+    while net.work(1) {}
+    net.step(1, Input::Tick);
+    let query = net.wire.iter().find(|message| message.to == 2).cloned().unwrap();
+    net.tick(40);
+    assert_ne!(net.peers[&1].role, Role::Follower);
+    net.step(2, Input::Message(query));
+    let reply = net.wire.iter().rfind(|message| message.to == 1).cloned().unwrap();
+    net.step(1, Input::Message(reply));
+    net.wire.clear();
+    (0..40).for_each(|_| net.step(1, Input::Tick));
+    while net.work(1) {}
+    let asks = |it: &Message| it.message_type == MessageType::PreVote && it.term > their_term;
+    assert!(net.wire.iter().any(asks), "{:?}", net.wire);
+}

@@ -155,6 +155,7 @@ fn only_a_lasting_load_is_held_back_and_a_pause_ends_that() {
     assert!(!(0..650).map(|_| reaches_all(0)).skip(50).any(is_seen));
     assert_eq!([21, 0].map(&mut reaches_all).map(is_seen), [true, false]);
     assert_eq!(reaches_all(101), at_once);
+    assert_eq!([1_500, 0].map(&mut reaches_all).map(is_seen), [true; 2]);
     assert_eq!([30_000, 0].map(&mut reaches_all), [at_once; 2]);
 }
 
