@@ -14,6 +14,7 @@
 //! Source:     docs/performance.md.
 
 mod auth;
+mod balloon;
 mod both_apis;
 mod bursts;
 pub(crate) mod certificates;

@@ -21,7 +21,7 @@ use super::rows::{Amount, Load, Work};
 use super::run::{Measured, Run};
 use super::server::{Cluster, Settings};
 use super::stats::float;
-use super::{generator, loads, stalls};
+use super::{balloon, generator, loads, stalls};
 
 /// Interval between two requests to a starting server.
 const PROBE_PAUSE: Duration = Duration::from_millis(5);
@@ -101,6 +101,7 @@ fn starts(run: &Run, amount: Amount, clusters: &mut [Cluster]) -> Result<Measure
         for place in run.order(round) {
             run.say(&format!("restart {}, round {}", run.contenders[place].label, round + 1));
             let cluster = &mut clusters[place];
+            balloon::wait_until_quiet();
             cluster.stop()?;
             super::run::settle();
             let took = start(run, cluster)?;

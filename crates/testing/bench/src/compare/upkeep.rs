@@ -18,7 +18,7 @@ use super::results::Sample;
 use super::rows::{Upkeep, Work};
 use super::run::{self, Measured, Run};
 use super::server::{Cluster, Settings};
-use super::{pin, stalls};
+use super::{balloon, pin, stalls};
 use crate::floor::log::Log;
 use crate::floor::wire::VALUE_BYTES;
 
@@ -117,6 +117,7 @@ fn puts_during(
     work: impl AsyncFnOnce() -> Result<Range<Instant>> + Send,
 ) -> Result<(Sample, Duration)> {
     run::settle();
+    balloon::wait_until_quiet();
     run.generate(async move || {
         let (client, is_over) = (Client::new(&cluster.endpoints().remove(0))?, Cell::new(false));
         client.linearize().await?;
@@ -196,6 +197,7 @@ async fn purge(cluster: &Cluster) -> Result<Range<Instant>> {
 fn disk(run: &Run) -> Result<Sample> {
     let mut log = Log::create(&run.directory.join("disk.wal"))?;
     run::settle();
+    balloon::wait_until_quiet();
     let (began, mut latencies) = (Instant::now(), Latencies::default());
     let mut next = began;
     while next < began + run.scale.window() {
