@@ -1,13 +1,12 @@
 //! The allocator, and the thread that keeps its memory close to what the member holds.
 //!
-//! Owns:       the process's setting for transparent huge pages; the thread `memory`.
+//! Owns:       the thread `memory`.
 //! Uses:       `mimalloc`, the process's CPU clock.
 //! Never:      wakes by the wall clock unless the process has just worked.
 //! Source:     docs/decisions/0021-allocator-and-instructions.md.
 
 use std::time::Duration;
 
-use nix::sys::prctl;
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, ClockNanosleepFlags, clock_nanosleep};
 
@@ -22,11 +21,6 @@ const ROUND: Duration = Duration::from_millis(1100);
 /// With less CPU time in a round, the process calls the allocator too rarely for it to notice that
 /// memory is due.
 const QUIET: Duration = Duration::from_millis(20);
-
-/// Turns huge pages off, also on a system that gives them to all processes. An old kernel may refuse.
-pub(crate) fn refuse_huge_pages() {
-    let _ = prctl::set_thp_disable(true);
-}
 
 /// Starts the thread `memory`, which returns freed memory whenever the process has become quiet.
 pub(crate) fn supervise() {

@@ -29,7 +29,7 @@ use serde_json::Value;
 use types::with_causes;
 
 fn main() -> ExitCode {
-    allocator::refuse_huge_pages();
+    startup::refuse_huge_pages();
     let words: Vec<OsString> = std::env::args_os().collect();
     if let Some(code) = commands::run_if_named(&words) {
         return code;

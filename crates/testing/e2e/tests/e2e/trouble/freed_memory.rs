@@ -1,4 +1,4 @@
-//! Tests that a member gives back the memory that it no longer needs.
+//! Tests that a member holds no more memory than it needs.
 
 use std::time::Duration;
 
@@ -44,4 +44,22 @@ fn an_idle_member_returns_the_memory_of_a_large_reply() {
     eventually("the memory is returned", PATIENCE, || {
         (status(&etcd, "VmRSS:") < before_kib + reply_kib / 4).then_some(())
     });
+}
+
+#[test]
+fn huge_pages_are_allowed_only_while_a_large_database_is_loaded() {
+    let has_huge_pages = std::fs::exists("/sys/kernel/mm/transparent_hugepage").expect("sysfs");
+    let place = Place::new("huge");
+    let mut etcd = place.single("h").start();
+    for (database_mib, is_large) in [(127, false), (128, true)] {
+        etcd.terminate();
+        let path = etcd.spec().data_dir().join("member/snap/db");
+        let database = std::fs::File::options().write(true).open(path).expect("the database");
+        database.set_len(database_mib << 20).expect("a longer file");
+        etcd.restart();
+        let maps = std::fs::read_to_string(format!("/proc/{}/smaps", etcd.id())).expect("maps");
+        let was_advised = maps.lines().any(|it| it.starts_with("VmFlags:") && it.contains(" hg"));
+        assert_eq!(was_advised, is_large && has_huge_pages, "{database_mib} MiB");
+        assert_eq!(status(&etcd, "THP_enabled:"), 0, "{database_mib} MiB");
+    }
 }
