@@ -84,6 +84,11 @@ impl World {
     pub(crate) fn deliver(&mut self, bytes: Bytes) -> Result<(), Violation> {
         let message = Message::decode(bytes)
             .map_err(|error| Violation::new("codec", format!("message: {error}")))?;
+        // A leader that has just stepped down may send this without its database. The real transport
+        // drops it.
+        if message.message_type == MessageType::Snap {
+            return Ok(());
+        }
         let Some(receiver) = self.members.get(&NodeId(message.to)) else { return Ok(()) };
         let Some(running) = &receiver.running else { return Ok(()) };
         let from = NodeId(message.from);
