@@ -1,11 +1,11 @@
 //! Transparent huge pages: off, except while a large database is loaded.
 //!
-//! They double the memory of a small member. But loading a large database fills hundreds of
-//! megabytes that the process has never touched, and one page fault for each 4 KiB would take almost
-//! half of that time.
+//! Huge pages double the memory of a small member. But a large database fills hundreds of
+//! megabytes of new memory as it loads. With small pages, that is one page fault for each 4 KiB, and
+//! almost half of the time of a start.
 //!
 //! Owns:       the process's setting for transparent huge pages.
-//! Uses:       `unsafe`, because no safe function gives advice about the allocator's memory.
+//! Uses:       one `unsafe` call, because `madvise` has no safe wrapper for the allocator's memory.
 //! Never:      fails: if the system refuses a call, or has huge pages set to `never`, the member
 //!             starts with small pages.
 //! Source:     docs/decisions/0021-allocator-and-instructions.md.
@@ -41,7 +41,8 @@ pub(crate) fn while_loading<T>(database: &Path, load: impl FnOnce() -> T) -> T {
     loaded
 }
 
-/// The addresses in a line of /proc/self/maps, if that is a part of the allocator's heap.
+/// Parses a line of /proc/self/maps. Returns its address range if the mapping is anonymous, writable
+/// and large enough to be the allocator's heap.
 fn heap_range(line: &str) -> Option<Range<usize>> {
     let fields: Vec<_> = line.split_whitespace().collect();
     let [addresses, "rw-p", _offset, _device, "0", ..] = fields[..] else { return None };

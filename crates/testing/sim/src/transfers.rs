@@ -84,8 +84,8 @@ impl World {
     pub(crate) fn deliver(&mut self, bytes: Bytes) -> Result<(), Violation> {
         let message = Message::decode(bytes)
             .map_err(|error| Violation::new("codec", format!("message: {error}")))?;
-        // A leader that has just stepped down may send this without its database. The real transport
-        // drops it.
+        // A leader that has just stepped down may send a snapshot message without the database.
+        // The real transport drops such a message.
         if message.message_type == MessageType::Snap {
             return Ok(());
         }

@@ -252,7 +252,8 @@ fn a_vote_request_waits_for_the_end_of_the_check() {
     assert_eq!(net.peer(2).driver.status().vote, NodeId(3));
 }
 
-/// The others may be waiting for this member, whose log is the best.
+/// A restarted member is already a candidate when a reply to its query about logs shows a higher
+/// term. It must keep campaigning: if its log is the longest, the others wait for it to lead.
 #[test]
 fn a_candidate_campaigns_again_after_a_late_reply_with_a_higher_term() {
     let mut net = Net::founded(&[1, 2, 3], 1);

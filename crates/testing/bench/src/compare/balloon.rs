@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-/// Longer than the 2 s that Linux waits between two rounds of reports.
+/// Reporting counts as finished after this long without a batch. Linux pauses 2 s between batches.
 const QUIET: Duration = Duration::from_millis(2500);
 /// Maximum time to wait.
 const PATIENCE: Duration = Duration::from_secs(40);
