@@ -165,17 +165,17 @@ impl<'a> RecordReader<'a> {
             let found = format!("{left} bytes to the end of the file");
             return self.judge(field, &body, true, expected, found);
         }
-        let len = usize::try_from(len).expect("the bytes of the body are in memory");
-        let record = match Record::decode(&body.slice(..len)) {
+        let unpadded = usize::try_from(len).expect("the bytes of the body are in memory");
+        let record = match Record::decode(&body.slice(..unpadded)) {
             Ok(record) => record,
             Err(error) => {
-                let torn = has_zero_sector(&body[..len], body_at);
+                let torn = self.has_unwritten_sector(segment, body_at, len)?;
                 return self.judge(field, &body, torn, "a log record".into(), error.to_string());
             }
         };
         if let Some((expected, found)) = self.check_crc(&record) {
             let is_seed = Kind::from_number(record.kind) == Some(Kind::Crc);
-            let torn = !is_seed && has_zero_sector(&body[..len], body_at);
+            let torn = !is_seed && self.has_unwritten_sector(segment, body_at, len)?;
             return self.judge(field, &body, torn, expected, found);
         }
         self.head_read |= Kind::from_number(record.kind) == Some(Kind::Metadata);
@@ -199,8 +199,21 @@ impl<'a> RecordReader<'a> {
         None
     }
 
-    /// Decides whether an invalid record is torn or damaged. `torn` is the result of the check that
-    /// etcd makes. This function also requires that the parts of the record which must have been
+    /// Whether a write into preallocated space has left out a sector of the `len` bytes at `body_at`.
+    /// Unlike etcd, this looks at the last sector to its end: if a later record is there, the sector
+    /// was written, and the zeros before it are the record's own.
+    fn has_unwritten_sector(
+        &mut self,
+        segment: &Segment,
+        body_at: u64,
+        len: u64,
+    ) -> Result<bool, WalError> {
+        let end = (body_at + len).next_multiple_of(SECTOR_BYTES).min(self.chunk.len);
+        Ok(has_zero_sector(self.chunk.read(segment, body_at, end - body_at)?, body_at))
+    }
+
+    /// Decides whether an invalid record is torn or damaged. `torn` says whether a part of it is
+    /// missing. This function also requires that the parts of the record which must have been
     /// written together are consistent. Otherwise a damaged length field would look like a torn
     /// write, and valid records after it would be cut off.
     fn judge(
@@ -236,12 +249,10 @@ impl<'a> RecordReader<'a> {
     }
 }
 
-/// Whether the body of a record has a sector with only zeros, which shows that a write into
-/// preallocated space did not happen. Unlike in etcd's check, padding does not count: a sector that
-/// contains only padding is always zero.
-fn has_zero_sector(body: &[u8], body_at: u64) -> bool {
-    let mut rest = body;
-    let mut room = SECTOR_BYTES - body_at % SECTOR_BYTES;
+/// Whether the part of `bytes` in some sector is all zeros. They begin at offset `at` of the file.
+fn has_zero_sector(bytes: &[u8], at: u64) -> bool {
+    let mut rest = bytes;
+    let mut room = SECTOR_BYTES - at % SECTOR_BYTES;
     while !rest.is_empty() {
         let len = usize::try_from(room).map_or(rest.len(), |room| room.min(rest.len()));
         let (sector, behind) = rest.split_at(len);

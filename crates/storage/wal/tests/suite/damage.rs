@@ -126,14 +126,16 @@ fn damaged_length_in_the_last_segment_cuts_nothing_off() {
 }
 
 /// A changed byte must not look like a torn write, wherever the record lies in its sectors. This
-/// includes records whose length field ends a sector, or whose padding begins one.
+/// includes records whose length field ends a sector, and those whose padding or own last zeros
+/// begin one.
 #[test]
 fn a_changed_byte_cuts_no_records_off_wherever_sectors_end() {
     for shift in 0..96_usize {
         let sim = fresh(1);
         let mut wal = create(&sim, ONE_SEGMENT);
         for (index, size) in [(1, 230 + shift * 4), (2, 90), (3, 30), (4, 30)] {
-            wal.append(&[entry(1, index, vec![0x41; size])], None).unwrap();
+            let data = [vec![0x41; size - 10], vec![0; 10]].concat();
+            wal.append(&[entry(1, index, data)], None).unwrap();
             wal.flush(true).unwrap();
         }
         drop(wal);
