@@ -5,6 +5,7 @@
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -124,19 +125,20 @@ fn snapshot_files_that_are_damaged_or_missing() {
 fn a_byte_of_the_log_that_changed() {
     let stopped = StoppedMember::new("wal-flip");
     let log = only(&stopped.spec.data_dir().join("member/wal"), "wal");
-    let written = written_bytes(&log);
-    let mut refusals = 0_u64;
-    for step in 0..FLIPS {
-        let (member, spec) = stopped.copy(&format!("flip-{step}"));
-        let offset = 9 + (written - 10) * step / FLIPS;
+    let records = records(&log);
+    let start_with_flip = |offset: u64| {
+        let (member, spec) = stopped.copy(&format!("flip-{offset}"));
         flip(&only(&member.join("wal"), "wal"), offset);
-        let label = format!("byte {offset} of {written}");
-        let outcome = stopped.assert_whole_or_refused(&label, &spec);
-        refusals += u64::from(outcome != Outcome::Healthy);
+        stopped.assert_whole_or_refused(&format!("byte {offset}"), &spec)
+    };
+    // Each step takes a later record, and a later byte within it.
+    let stride = records.len() / usize::try_from(FLIPS).expect("small");
+    for (step, record) in (0..FLIPS).zip(records.iter().step_by(stride)) {
+        let offset = record.start + (record.end - record.start - 1) * step / (FLIPS - 1);
+        assert_ne!(start_with_flip(offset), Outcome::Healthy, "byte {offset} in {record:?}");
     }
-    // A changed byte in the padding of a file has no effect. For most other changed bytes, the
-    // server must refuse to start.
-    assert!(refusals * 3 > FLIPS * 2, "{refusals} of {FLIPS} refused");
+    let padded = records.iter().find(|record| record.end % 8 != 0).expect("a record with padding");
+    assert_eq!(start_with_flip(padded.end), Outcome::Healthy, "nothing reads the padding");
 }
 
 #[test]
@@ -261,9 +263,20 @@ fn second_segment(directory: &Path, sequence: u64) {
     std::fs::copy(only(directory, "wal"), copy).expect("copy segment");
 }
 
-/// Returns the position of the last non-zero byte in a log segment.
-fn written_bytes(path: &Path) -> u64 {
-    let bytes = std::fs::read(path).expect("read segment");
-    let last = bytes.iter().rposition(|byte| *byte != 0).expect("records");
-    u64::try_from(last).expect("small")
+/// Returns where the records of a log segment lie, with their length fields and without padding.
+fn records(path: &Path) -> Vec<Range<u64>> {
+    let mut file = File::open(path).expect("open segment");
+    let (mut records, mut start) = (Vec::new(), 0);
+    loop {
+        let mut field = [0; 8];
+        file.seek(SeekFrom::Start(start)).expect("seek");
+        file.read_exact(&mut field).expect("read length field");
+        // The top byte counts the padding.
+        let len = u64::from_le_bytes(field) & (u64::MAX >> 8);
+        if len == 0 {
+            return records;
+        }
+        records.push(start..start + 8 + len);
+        start += 8 + len.next_multiple_of(8);
+    }
 }
