@@ -50,6 +50,10 @@ impl World {
     }
 
     fn send(&mut self, sender: ProcessRun, message: &Message) -> Result<(), Violation> {
+        if message.message_type == MessageType::Snap {
+            let detail = format!("{} sent a snapshot without its database", sender.id);
+            return Err(Violation::new("fault", detail));
+        }
         self.oracles.sent(message)?;
         let bytes = message.encode();
         self.trace.number(fingerprint(&bytes) ^ message.to);
@@ -84,11 +88,6 @@ impl World {
     pub(crate) fn deliver(&mut self, bytes: Bytes) -> Result<(), Violation> {
         let message = Message::decode(bytes)
             .map_err(|error| Violation::new("codec", format!("message: {error}")))?;
-        // A leader that has just stepped down may send a snapshot message without the database.
-        // The real transport drops such a message.
-        if message.message_type == MessageType::Snap {
-            return Ok(());
-        }
         let Some(receiver) = self.members.get(&NodeId(message.to)) else { return Ok(()) };
         let Some(running) = &receiver.running else { return Ok(()) };
         let from = NodeId(message.from);

@@ -166,7 +166,8 @@ impl Driver {
     }
 
     /// Sends the messages that do not depend on the write of this `Ready`, and returns the other
-    /// messages.
+    /// messages. Drops the snapshot of a leader that has stepped down: the caller keeps its database
+    /// for this drain only, and raft has forgotten the transfer.
     fn send_early(&mut self, ready: &mut Ready) -> Vec<Message> {
         let leads = self.leads() && self.writes.is_ballot_durable();
         let mut messages = ready.take_messages();
@@ -175,7 +176,7 @@ impl Driver {
         for message in messages.into_iter().filter_map(translate::message_out) {
             if leads || may_precede_write(message.message_type) {
                 early.push(message);
-            } else {
+            } else if message.message_type != MessageType::Snap {
                 late.push(message);
             }
         }

@@ -262,6 +262,10 @@ impl Net {
     }
 
     fn execute(&mut self, id: u64, effect: Effect) {
+        if let Effect::Send(messages) | Effect::Persist { then: messages, .. } = &effect {
+            let has_snapshot = messages.iter().any(|it| it.message_type == MessageType::Snap);
+            assert!(!has_snapshot, "member {id} sends a snapshot without its database");
+        }
         match effect {
             Effect::Send(messages) => self.send(id, messages),
             Effect::Persist { number, entries, hard_state, snapshot, must_sync, then } => {

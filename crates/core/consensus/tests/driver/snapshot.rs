@@ -1,7 +1,7 @@
 //! Snapshots for members that need entries the log no longer has.
 
 use consensus::{Input, ProgressState};
-use proto::raftpb::{ConfChangeType, MessageType};
+use proto::raftpb::{ConfChangeType, Message, MessageType};
 use types::NodeId;
 
 use crate::harness::Net;
@@ -84,6 +84,24 @@ fn a_snapshot_without_its_receiver_is_not_sent() {
     assert!(!net.wire.iter().any(|m| m.message_type == MessageType::Snap));
     net.tick(3);
     assert_eq!(net.texts(3).len(), 10);
+}
+
+#[test]
+fn a_leader_that_steps_down_drops_the_snapshot_it_was_about_to_send() {
+    let mut net = net_with_a_slow_member();
+    run_until_snapshot_is_wanted(&mut net);
+    let leader = net.peer(1);
+    leader.wanted_by = None;
+    let metadata = leader.durable.snapshot.clone();
+    let term = leader.durable.hard_state.term + 1;
+    // Both inputs come before one drain.
+    let snapshot = proto::raftpb::Snapshot { metadata, ..Default::default() };
+    leader.driver.step(Input::SnapshotReady(snapshot));
+    let message_type = MessageType::Heartbeat;
+    let heartbeat = Message { message_type, to: 1, from: 2, term, ..Default::default() };
+    net.step(1, Input::Message(heartbeat));
+    net.tick(60);
+    assert_eq!(net.texts(3).len(), 10, "the next leader sends a snapshot");
 }
 
 #[test]
