@@ -64,6 +64,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn huge_pages_are_allowed_only_while_a_large_database_loads() {
+        let path = std::env::temp_dir().join(format!("huge-pages-{}", std::process::id()));
+        let database = std::fs::File::create(&path).unwrap();
+        let are_allowed = || !prctl::get_thp_disable().unwrap();
+        refuse_huge_pages();
+        for (bytes, is_large) in [(LARGE_DATABASE_BYTES - 1, false), (LARGE_DATABASE_BYTES, true)] {
+            database.set_len(bytes).unwrap();
+            assert_eq!(while_loading(&path, are_allowed), is_large, "{bytes} bytes");
+            assert!(!are_allowed(), "{bytes} bytes");
+        }
+        std::fs::remove_file(path).unwrap();
+    }
+
+    #[test]
     fn only_large_anonymous_mappings_are_heap() {
         let heap = Some(0x2000_0000..0x6000_0000);
         for (line, expected) in [
