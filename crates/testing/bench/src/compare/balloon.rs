@@ -12,10 +12,15 @@ const QUIET: Duration = Duration::from_millis(2500);
 const PATIENCE: Duration = Duration::from_secs(40);
 
 /// Returns when no memory has been reported for a while, or at once if this machine reports none.
+/// After [`PATIENCE`], it prints a warning and returns.
 pub(super) fn wait_until_quiet() {
     let read = || reports(&std::fs::read_to_string("/proc/interrupts").ok()?);
     let (began, mut before) = (Instant::now(), None);
-    while std::mem::replace(&mut before, read()) != before && began.elapsed() < PATIENCE {
+    while std::mem::replace(&mut before, read()) != before {
+        if began.elapsed() >= PATIENCE {
+            eprintln!("the machine still returns memory to its host: the next round may be slow");
+            return;
+        }
         std::thread::sleep(QUIET);
     }
 }
