@@ -126,15 +126,14 @@ fn damaged_length_in_the_last_segment_cuts_nothing_off() {
 }
 
 /// A changed byte must not look like a torn write, wherever the record lies in its sectors. This
-/// includes records whose length field ends a sector, and those whose padding or own last zeros
-/// begin one.
+/// includes a record whose length field ends a sector, and one that has only zeros in its last sector.
 #[test]
 fn a_changed_byte_cuts_no_records_off_wherever_sectors_end() {
-    for shift in 0..96_usize {
+    for (shift, zeros) in (0..96_usize).flat_map(|shift| [(shift, 0), (shift, 10)]) {
         let sim = fresh(1);
         let mut wal = create(&sim, ONE_SEGMENT);
         for (index, size) in [(1, 230 + shift * 4), (2, 90), (3, 30), (4, 30)] {
-            let data = [vec![0x41; size - 10], vec![0; 10]].concat();
+            let data = [vec![0x41; size - zeros], vec![0; zeros]].concat();
             wal.append(&[entry(1, index, data)], None).unwrap();
             wal.flush(true).unwrap();
         }
@@ -146,7 +145,7 @@ fn a_changed_byte_cuts_no_records_off_wherever_sectors_end() {
         for at in (from..to).filter(|at| !is_type_byte(&bytes, *at)) {
             let sim = changed(&sim, &path, |bytes| bytes[at] ^= 0x55);
             if let Ok((_, replay)) = open(&sim, ONE_SEGMENT) {
-                assert!(intact(&replay, &whole), "byte {at} of {from}..{to}, shift {shift}");
+                assert!(intact(&replay, &whole), "byte {at}, shift {shift}, {zeros} zeros");
             }
         }
     }
