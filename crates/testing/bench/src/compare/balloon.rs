@@ -15,14 +15,15 @@ const PATIENCE: Duration = Duration::from_secs(40);
 /// After [`PATIENCE`], it prints a warning and returns.
 pub(super) fn wait_until_quiet() {
     let read = || reports(&std::fs::read_to_string("/proc/interrupts").ok()?);
-    let (began, mut before) = (Instant::now(), None);
-    while std::mem::replace(&mut before, read()) != before {
-        if began.elapsed() >= PATIENCE {
-            eprintln!("the machine still returns memory to its host: the next round may be slow");
+    let deadline = Instant::now() + PATIENCE;
+    while Instant::now() < deadline {
+        let Some(before) = read() else { return };
+        std::thread::sleep(QUIET);
+        if read() == Some(before) {
             return;
         }
-        std::thread::sleep(QUIET);
     }
+    eprintln!("the machine still returns memory to its host: the next round may be slow");
 }
 
 /// The number of batches so far, from the text of /proc/interrupts.
