@@ -199,9 +199,11 @@ impl<'a> RecordReader<'a> {
         None
     }
 
-    /// Whether a write into preallocated space has left out a sector of the `len` bytes at `body_at`.
-    /// Unlike etcd, this looks at the last sector to its end: if a later record is there, the sector
-    /// was written, and the zeros before it are the record's own.
+    /// Whether a sector of the record body (`len` bytes at `body_at`) looks as if it was never written.
+    /// Segments are preallocated, so such a sector reads as zeros.
+    ///
+    /// A record may also end in zeros of its own. So, unlike etcd, this checks the whole last sector:
+    /// a later record in it proves that it was written.
     fn has_unwritten_sector(
         &mut self,
         segment: &Segment,
@@ -249,7 +251,8 @@ impl<'a> RecordReader<'a> {
     }
 }
 
-/// Whether the part of `bytes` in some sector is all zeros. They begin at offset `at` of the file.
+/// Splits `bytes`, which were read at the file offset `at`, at the sector boundaries. Returns whether
+/// any piece is all zeros.
 fn has_zero_sector(bytes: &[u8], at: u64) -> bool {
     let mut rest = bytes;
     let mut room = SECTOR_BYTES - at % SECTOR_BYTES;

@@ -166,8 +166,11 @@ impl Driver {
     }
 
     /// Sends the messages that do not depend on the write of this `Ready`, and returns the other
-    /// messages. Drops the snapshot of a leader that has stepped down: the caller keeps its database
-    /// for this drain only, and raft has forgotten the transfer.
+    /// messages.
+    ///
+    /// A snapshot message never waits for a write, because the database to send with it would be
+    /// gone by then. If this member no longer leads, the message is dropped, and the next leader
+    /// sends its own.
     fn send_early(&mut self, ready: &mut Ready) -> Vec<Message> {
         let leads = self.leads() && self.writes.is_ballot_durable();
         let mut messages = ready.take_messages();

@@ -131,7 +131,8 @@ fn a_byte_of_the_log_that_changed() {
         flip(&only(&member.join("wal"), "wal"), offset);
         stopped.assert_whole_or_refused(&format!("byte {offset}"), &spec)
     };
-    // Each step takes a later record, and a later byte within it.
+    // The chosen records are spread over the log. The changed byte moves from the start of the first
+    // one to the end of the last one, so that length field, checksum and data are all hit.
     let stride = records.len() / usize::try_from(FLIPS).expect("small");
     for (step, record) in (0..FLIPS).zip(records.iter().step_by(stride)) {
         let offset = record.start + (record.end - record.start - 1) * step / (FLIPS - 1);

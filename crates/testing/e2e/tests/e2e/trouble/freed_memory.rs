@@ -47,7 +47,7 @@ fn an_idle_member_returns_the_memory_of_a_large_reply() {
 }
 
 #[test]
-fn huge_pages_are_allowed_only_while_a_large_database_is_loaded() {
+fn only_a_large_database_asks_for_huge_pages_and_they_are_off_after_the_start() {
     let has_huge_pages = std::fs::exists("/sys/kernel/mm/transparent_hugepage").expect("sysfs");
     let place = Place::new("huge");
     let mut etcd = place.single("h").start();
