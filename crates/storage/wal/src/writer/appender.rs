@@ -4,6 +4,8 @@
 //! Never:      syncs; changes a byte of an earlier record; lengthens a file to fill a block.
 //! Invariants: `buffer[start..]` is what the file contains from `page_at` on, followed by the queued
 //!             records. `start` is a multiple of 8, so records are padded as they are in the file.
+//!             Every write starts at a sector boundary. So if a record survives a power loss, the
+//!             earlier bytes of its sector survive too. `reader` relies on that.
 //! Source:     docs/decisions/0067-write-less.md.
 
 use std::io;
@@ -109,7 +111,8 @@ impl Appender {
         }
         if !self.write_directly(len)? {
             self.buffer.resize(self.start + len, 0);
-            self.file.write_at(self.offset(), &self.buffer[self.start + self.in_page..])?;
+            let from = self.in_page & !(SECTOR_BYTES - 1);
+            self.file.write_at(self.page_at + from as u64, &self.buffer[self.start + from..])?;
         }
         self.keep_last_page(filled);
         Ok(records)

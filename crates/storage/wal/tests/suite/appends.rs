@@ -31,14 +31,14 @@ fn the_file_is_the_same_everywhere_and_zeros_are_written_only_where_they_gain() 
     // Block size, cost of a first write, pace, size of an entry, and the bytes written in percent of
     // the records.
     let cases = [
-        (None, Nothing, Pace::Slow, 4200, 100..=100),
+        (None, Nothing, Pace::Slow, 4200, 105..=106),
         (Some(512), Nothing, Pace::Slow, 4200, 110..=113),
         (Some(512), Marking, Pace::Fast, 4200, 110..=113),
         (Some(512), Marking, Pace::Slow, 4200, 200..=220),
         (Some(512), Marking, Pace::Slow, 40_000, 100..=102),
         (Some(4096), Nothing, Pace::Fast, 4200, 190..=200),
         // Both sizes are refused at the first write.
-        (Some(1 << 16), Nothing, Pace::Fast, 4200, 100..=100),
+        (Some(1 << 16), Nothing, Pace::Fast, 4200, 105..=106),
         (Some(512), Journal, Pace::Fast, 4200, 210..=260),
         (None, Journal, Pace::Slow, 4200, 200..=250),
         // Only the head of the log is followed by zeros.

@@ -233,6 +233,21 @@ fn every_boundary_of_a_script_is_survived() {
     }
 }
 
+/// Two unsynced writes share a sector, and a power loss may keep the second without the first. The
+/// log must not look damaged then, wherever in the sector the first write ends.
+#[test]
+fn two_unsynced_writes_to_one_sector_are_survived() {
+    use Step::{Append, Flush};
+    for size in (300..812).step_by(8) {
+        let steps = [Append(vec![size]), Flush(false), Append(vec![10]), Flush(false)];
+        for seed in 0..128 {
+            // The only power loss comes after the last step.
+            check(seed, &steps, 100, SMALL)
+                .unwrap_or_else(|text| panic!("size {size}, seed {seed}: {text}"));
+        }
+    }
+}
+
 /// Creating a log leaves the whole log or none.
 #[test]
 fn every_boundary_of_creation_is_survived() {
