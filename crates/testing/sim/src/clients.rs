@@ -179,10 +179,9 @@ impl Clients {
 }
 
 impl World {
-    /// Lets a client send a request to a running member. If no member is running, the client tries
-    /// again later.
+    /// Lets a client send a request to a running member. If it finds none, it tries again later.
     pub(crate) fn client_turn(&mut self, client: usize) {
-        let Some(member) = self.random_member().filter(|_| self.clients_work) else {
+        let Some(member) = self.balanced_member().filter(|_| self.clients_work) else {
             return self.schedule.after(50_000, Event::Client(client));
         };
         let (clients, rng) = (&mut self.clients, &mut self.rng);

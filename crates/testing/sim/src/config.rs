@@ -98,7 +98,7 @@ pub struct FaultConfig {
     pub partition_ms: u64,
     /// Mean time between disk failures.
     pub disk_ms: u64,
-    /// Mean time between stalls of a thread, a disk or a whole process.
+    /// Mean time between stalls of a thread, a disk, links, a process or a machine.
     pub stall_ms: u64,
     /// Mean time between jumps of a wall clock.
     pub clock_ms: u64,
@@ -263,6 +263,11 @@ impl Config {
         }
     }
 
+    /// Returns the election timeout in microseconds.
+    pub(crate) fn election_us(&self) -> u64 {
+        self.tick_us * self.election_ticks as u64
+    }
+
     /// Returns the same configuration with an intentional bug added.
     #[must_use]
     pub fn with_plant(self, plant: Bug) -> Self {
@@ -330,7 +335,7 @@ fn faults(rng: &mut StdRng, seed: u64, shape: Shape) -> FaultConfig {
         disk_ms: [0, 0, 2_000][rng.random_range(0..3)],
         stall_ms: match shape {
             Shape::OldDirectory | Shape::Damage => 0,
-            _ => [0, 0, 700, 2_000][rng.random_range(0..4)],
+            _ => [0, 0, 500, 1_200][rng.random_range(0..4)],
         },
         clock_ms: [0, 0, 1_000][rng.random_range(0..3)],
         transfer_ms: [0, 0, 1_000][rng.random_range(0..3)],

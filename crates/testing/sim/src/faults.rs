@@ -178,8 +178,8 @@ impl World {
         self.stats.add("fault: partition changed", 1);
         self.report_false_exit();
         let now_us = self.schedule.now_us();
-        let network = &self.network;
-        self.trace.line(now_us, || format!("partition: {network:?}"));
+        let links = self.network.cut_links();
+        self.trace.line(now_us, || format!("partition: {links:?}"));
     }
 
     pub(crate) fn disk_fault(&mut self) {

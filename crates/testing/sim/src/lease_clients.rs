@@ -74,7 +74,7 @@ impl World {
         });
         let Some(elected_us) = leaders.max() else { return Ok(()) };
         let since_us = elected_us.max(self.config.safety_us);
-        let election_us = self.config.tick_us * self.config.election_ticks as u64;
+        let election_us = self.config.election_us();
         self.oracles.live_leases().into_iter().try_for_each(|lease| {
             self.oracles.leases.still_lives(lease, since_us..self.schedule.now_us(), election_us)
         })

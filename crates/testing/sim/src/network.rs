@@ -1,32 +1,43 @@
 //! The simulated network. It decides for each message whether the message is lost, delayed or
 //! delivered twice.
 //!
-//! Owns:       the list of interrupted links.
+//! Owns:       the interrupted and the congested links; the last messages to each member.
 //! Uses:       the random numbers of the simulation run.
 //! Never:      reads the messages.
 //! Invariants: a proposal that a follower forwards to the leader never arrives twice, because real
 //!             streams deliver it once or lose it.
 //! Source:     peer-protocol.md 2 to 4 (streams and pipeline).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use bytes::Bytes;
 use rand::Rng;
 use rand::rngs::StdRng;
 use types::NodeId;
 
 use crate::config::NetworkConfig;
 
+/// Number of messages to each member that are kept for [`Network::repeat_recent`].
+const RECENT_MAX: usize = 200;
+
 /// The simulated links between members.
-#[derive(Debug)]
 pub(crate) struct Network {
     config: NetworkConfig,
     /// Interrupted links. Each one has a direction, from a sender to a receiver.
     cut: BTreeSet<(NodeId, NodeId)>,
+    /// Links that deliver nothing before the given time in microseconds, and lose nothing by that.
+    held_until_us: BTreeMap<(NodeId, NodeId), u64>,
+    recent: BTreeMap<NodeId, VecDeque<Bytes>>,
 }
 
 impl Network {
     pub(crate) fn new(config: NetworkConfig) -> Self {
-        Self { config, cut: BTreeSet::new() }
+        Self {
+            config,
+            cut: BTreeSet::new(),
+            held_until_us: BTreeMap::new(),
+            recent: BTreeMap::new(),
+        }
     }
 
     /// Returns the delays in microseconds after which copies of a message arrive. The list is empty
@@ -43,6 +54,35 @@ impl Network {
         let copies =
             if may_repeat && rng.random_ratio(self.config.duplicate, 1_000) { 2 } else { 1 };
         (0..copies).map(|_| self.delay_us(rng)).collect()
+    }
+
+    /// Makes a link keep its messages until the given time, as TCP does while it retransmits.
+    pub(crate) fn hold(&mut self, link: (NodeId, NodeId), until_us: u64) {
+        self.held_until_us.insert(link, until_us);
+    }
+
+    /// Returns for how many more microseconds a link keeps its messages.
+    pub(crate) fn held_us(&self, link: (NodeId, NodeId), now_us: u64) -> u64 {
+        self.held_until_us.get(&link).map_or(0, |until_us| until_us.saturating_sub(now_us))
+    }
+
+    /// Keeps a message that may arrive again much later.
+    pub(crate) fn remember(&mut self, to: NodeId, message: Bytes) {
+        let recent = self.recent.entry(to).or_default();
+        if recent.len() == RECENT_MAX {
+            recent.pop_front();
+        }
+        recent.push_back(message);
+    }
+
+    /// Returns a random selection of the last messages to a member, oldest first.
+    pub(crate) fn repeat_recent(&mut self, rng: &mut StdRng, to: NodeId) -> Vec<Bytes> {
+        let (recent, share) = (self.recent.remove(&to).unwrap_or_default(), rng.random());
+        recent.into_iter().filter(|_| rng.random_bool(share)).collect()
+    }
+
+    pub(crate) fn cut_links(&self) -> &BTreeSet<(NodeId, NodeId)> {
+        &self.cut
     }
 
     pub(crate) fn is_cut(&self, link: (NodeId, NodeId)) -> bool {
@@ -111,6 +151,7 @@ impl Network {
     /// Ends all faults of the network.
     pub(crate) fn heal(&mut self) {
         self.cut.clear();
+        self.held_until_us.clear();
         self.config.loss = 0;
         self.config.duplicate = 0;
         self.config.late = 0;

@@ -54,7 +54,7 @@ impl World {
         };
         self.schedule.after(PAUSE_US, Event::Holders);
         let (now_us, live) = (self.schedule.now_us(), self.oracles.live_leases());
-        let election_us = self.config.tick_us * self.config.election_ticks as u64;
+        let election_us = self.config.election_us();
         self.holders.retain(|_, until_us| *until_us > now_us);
         for lease in self.holders.keys() {
             self.oracles.leases.is_held(*lease)?;

@@ -31,6 +31,8 @@ pub(crate) enum Event {
     Timer(ProcessRun, Task),
     /// Stalled tasks continue.
     Resume(ProcessRun),
+    /// A machine that was frozen runs again, and gets these old messages a second time.
+    Thaw(ProcessRun, Vec<Bytes>),
     Post(ProcessRun, Box<Input>),
     /// A raft message arrives at its receiver. It is still encoded.
     Deliver(Bytes),

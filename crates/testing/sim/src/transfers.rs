@@ -78,8 +78,12 @@ impl World {
             let input = Box::new(Input::Unreachable(link.1));
             self.schedule.after(1_000, Event::Post(sender, input));
         }
+        if may_repeat && !arrivals.is_empty() {
+            self.network.remember(link.1, bytes.clone());
+        }
+        let held_us = self.network.held_us(link, now_us);
         for delay_us in arrivals {
-            self.schedule.after(delay_us, Event::Deliver(bytes.clone()));
+            self.schedule.after(held_us + delay_us, Event::Deliver(bytes.clone()));
         }
         Ok(())
     }

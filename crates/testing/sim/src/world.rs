@@ -188,6 +188,7 @@ impl World {
             Event::Task(process, task) => self.task_turn(process, task)?,
             Event::Timer(process, task) => self.timer_turn(process, task)?,
             Event::Resume(process) => self.wake_all(process),
+            Event::Thaw(process, repeated) => self.thaw(process, repeated),
             Event::Post(process, input) => self.post(process, *input)?,
             Event::Deliver(bytes) => self.deliver(bytes)?,
             Event::SnapshotArrives { sender, message, transfer } => {
