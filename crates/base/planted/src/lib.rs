@@ -51,6 +51,8 @@ pub enum Bug {
     FutureOldEvents,
     /// A page is reused while a snapshot still reads it.
     PageReused,
+    /// A leader confirms a read under the context that the sender of the request has chosen.
+    SendersReadContext,
     /// A delayed confirmation of a read also answers later reads.
     LateReadAnswer,
     /// A member that believes that it leads answers reads without a quorum.
@@ -91,8 +93,6 @@ pub enum Bug {
     EarlyPromotion,
     /// A leader answers a follower's read at once, but with no more than the follower has.
     FollowersReadIndex,
-    /// Rows are committed to the database while the log write of their entries is deferred.
-    RowsBeforeLog,
     /// The archive goes on behind a segment that the store has refused.
     FailedSegmentSkipped,
     /// The archive is marked as complete without asking a quorum.

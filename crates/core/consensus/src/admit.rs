@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 
 use proto::raftpb::{ConfState, Entry, Message, MessageType, SnapshotMetadata};
+use types::{LogIndex, Term};
 
 /// Upper bound for terms and indexes taken from the network, so that adding to them cannot
 /// overflow.
@@ -21,9 +22,9 @@ pub(crate) struct Local {
     /// ID of this member.
     pub(crate) id: u64,
     /// Current term of this member.
-    pub(crate) term: u64,
+    pub(crate) term: Term,
     /// Last index of this member's log.
-    pub(crate) last_index: u64,
+    pub(crate) last_index: LogIndex,
     /// Whether this member is the leader.
     pub(crate) leads: bool,
 }
@@ -85,14 +86,14 @@ fn entries_follow(message: &Message) -> bool {
 }
 
 fn acknowledges_known(local: &Local, message: &Message) -> bool {
-    let stale = message.term != local.term || !local.leads;
-    stale || message.reject || message.index <= local.last_index
+    let stale = Term(message.term) != local.term || !local.leads;
+    stale || message.reject || LogIndex(message.index) <= local.last_index
 }
 
 /// Returns whether a heartbeat proves that this member has lost entries: the commit index that a
 /// leader sends to a member never exceeds what that member has acknowledged.
 pub(crate) fn shows_gap(local: &Local, message: &Message) -> bool {
-    message.term >= local.term && message.commit > local.last_index
+    Term(message.term) >= local.term && LogIndex(message.commit) > local.last_index
 }
 
 fn snapshot_is_sane(message: &Message) -> bool {
@@ -125,7 +126,7 @@ mod tests {
     use super::*;
     use proto::raftpb::Snapshot;
 
-    const LOCAL: Local = Local { id: 1, term: 5, last_index: 10, leads: true };
+    const LOCAL: Local = Local { id: 1, term: Term(5), last_index: LogIndex(10), leads: true };
 
     fn message(message_type: MessageType) -> Message {
         Message { message_type, to: 1, from: 2, term: 5, ..Message::default() }

@@ -7,9 +7,6 @@
 //!             `must_sync`).
 //! Source:     raft-library.md 3.
 
-use std::num::NonZeroU32;
-use std::time::Duration;
-
 use bytes::Bytes;
 use proto::raftpb::{ConfChange, ConfState, Entry, HardState, Message, Snapshot, SnapshotMetadata};
 use types::{LogIndex, NodeId, RequestId, Term, limits};
@@ -54,16 +51,6 @@ impl Default for ByteLimits {
             in_flight_bytes: limits::RAFT_INFLIGHT_MAX_BYTES,
         }
     }
-}
-
-/// What a member must know to hold messages and writes back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Delays {
-    /// The time between two ticks.
-    pub tick: Duration,
-    /// Messages and writes wait while the average pause between appends is short. This is the number
-    /// of pauses in that average, so a burst of fewer appends is replicated without delay.
-    pub averaged_pauses: NonZeroU32,
 }
 
 /// The state that a member recovers from disk when it starts.
@@ -131,9 +118,6 @@ pub enum StartError {
 pub enum Input {
     /// One heartbeat interval has passed.
     Tick,
-    /// This much time has passed since a fixed moment. It is needed only after
-    /// [`crate::Driver::allow_delays`].
-    Time(Duration),
     /// A message from another member has arrived.
     Message(Message),
     /// Append the given client requests to the log. All requests between two calls of
@@ -208,8 +192,6 @@ pub enum Input {
     /// Write the commit index to the log, if it is not there. Otherwise a new commit index waits
     /// for the next write, unless it commits a configuration change.
     RecordCommit,
-    /// The member is about to stop: send and write all that was held back.
-    Stop,
 }
 
 /// Everything that the driver asks its caller to do.
@@ -236,7 +218,8 @@ pub enum Effect {
         /// Messages to send only after the write is durable.
         then: Vec<Message>,
     },
-    /// Apply these committed entries, in order. Configuration changes are in etcd's encoding.
+    /// Apply these entries, in order. They are committed, and durable in this member's log.
+    /// Configuration changes are in etcd's encoding.
     Apply(Vec<Entry>),
     /// Replace the state of this member with this snapshot, whose database file has already been
     /// received. The next [`Effect::Persist`] of the same `drain` holds the snapshot record for the
@@ -286,7 +269,7 @@ pub enum Effect {
         lost_leader: bool,
     },
     /// Read entries from the log's files, and answer with [`Input::Fetched`]. Until then no other
-    /// entries are requested for the same follower.
+    /// entries are requested for the same follower in this term.
     Fetch(Fetch),
     /// A follower needs entries that the log no longer has. Create a snapshot of the applied state
     /// and answer with [`Input::SnapshotReady`] or [`Input::SnapshotUnavailable`].

@@ -15,7 +15,6 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
 
 use bytes::Bytes;
 use proto::raftpb::{self, ConfChange, ConfState, Entry, Message, Snapshot};
@@ -27,21 +26,20 @@ use crate::jitter::Jitter;
 use crate::log::MemoryLog;
 use crate::reads::ReadRounds;
 use crate::translate;
-use crate::{ByteLimits, Delays, Effect, Input, Options, Recovered, Role, StartError, Status};
+use crate::{ByteLimits, Effect, Input, Options, Recovered, Role, StartError, Status};
+use role::{Leader, RoleState, Seen};
 
 mod acknowledged;
 mod apply_queue;
 mod client_requests;
-mod deferred;
 mod fetch;
 mod flow;
 mod install;
-mod load;
 mod network;
-mod pacing;
 mod read_quorum;
 mod ready;
 mod removed_leader;
+mod role;
 mod start;
 mod startup_check;
 mod view;
@@ -54,13 +52,12 @@ pub struct Driver {
     jitter: Jitter,
     timeout_ticks: usize,
     seen: Seen,
+    role: RoleState,
     reads: ReadRounds,
     /// The last term in which the unanswered reads were sent to raft again after the term's first
     /// commit.
-    reads_term: u64,
+    reads_term: Term,
     proposals: Vec<(RequestId, Bytes)>,
-    /// Proposals that are valid only while this member leads the given term.
-    leader_proposals: Vec<(Term, RequestId, Bytes)>,
     conf_changes: VecDeque<client_requests::Change>,
     writes: ready::Writes,
     apply: apply_queue::ApplyQueue,
@@ -72,46 +69,25 @@ pub struct Driver {
     /// The member removed by the last configuration change that removed one. It may not know about
     /// its removal yet.
     last_removed: Option<u64>,
-    /// Set after this member was removed while it led: the messages that it still has to send.
-    removed_leader: Option<removed_leader::RemovedLeader>,
     /// Proposals from other members that arrived while no leader could accept them.
     held_proposals: removed_leader::HeldProposals,
     /// The term in which the leader asked this member to take over while it could not start an
     /// election yet.
-    asked_to_lead: Option<u64>,
+    asked_to_lead: Option<Term>,
     /// The configuration change that must be applied before this member may decide that it is the
     /// only voter and skip the election timeout. At first this is the last change recovered as
     /// committed, later any change that removes a member. `None` once decided.
     sole_voter_change: Option<LogIndex>,
     pre_vote: bool,
     /// The last term in which this member stopped following its leader before the election timeout.
-    gave_up_leader_in: u64,
+    gave_up_leader_in: Term,
     startup_check: startup_check::StartupCheck,
     acknowledged: BTreeMap<u64, acknowledged::Acknowledged>,
     limits: ByteLimits,
-    /// The followers whose limit for appends in flight is lowered.
-    far_behind: Vec<u64>,
-    /// The followers with an unanswered [`Effect::Fetch`].
-    fetching: BTreeSet<u64>,
-    /// `None` while no message may be delayed.
-    delays: Option<Delays>,
-    now: Duration,
-    is_stopping: bool,
-    deferred: deferred::Deferred,
-    pacing: pacing::Pacing,
-    read_quorum: read_quorum::ReadQuorum,
 }
 
 /// Number of ticks after which an idle member without peers gets them, all at once.
 const SOLE_QUIET_TICKS: usize = 100;
-
-/// The values reported by the last [`Effect::Role`].
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Seen {
-    term: u64,
-    leader: u64,
-    role: StateRole,
-}
 
 impl Driver {
     /// Starts a member from its recovered state.
@@ -124,27 +100,6 @@ impl Driver {
     /// When the recovered log is not usable; see [`StartError`].
     pub fn new(options: Options, recovered: Recovered) -> Result<Self, StartError> {
         start::start(&options, recovered)
-    }
-
-    /// Lets a leader hold messages back, and a follower writes. From now on the caller must report
-    /// [`Input::Time`] before other inputs, drain at each [`Driver::deadline`], and heed
-    /// [`Driver::write_before_store`].
-    pub fn allow_delays(&mut self, delays: Delays) {
-        self.delays = Some(delays);
-    }
-
-    /// Returns the [`Input::Time`] at which a message or a write that is held back is due.
-    #[must_use]
-    pub fn deadline(&self) -> Option<Duration> {
-        let all = [self.pacing.deadline(), self.read_quorum.deadline(), self.deferred.deadline()];
-        all.into_iter().flatten().min()
-    }
-
-    /// Returns the number of the last write whose entries are applied without waiting for it, or 0.
-    /// The caller must not store what it has applied before that write is durable.
-    #[must_use]
-    pub fn write_before_store(&self) -> u64 {
-        self.apply.last_unwritten_number()
     }
 
     /// Returns how many of the next ticks need not be on time. The caller must make up for those
@@ -160,7 +115,7 @@ impl Driver {
             self.timeout_ticks.saturating_sub(raft.election_elapsed + 1)
         } else if self.has_peers()
             || self.has_unrecorded_commit()
-            || self.apply.applied() < raft.raft_log.last_index()
+            || self.apply.applied() < self.log_end().index
         {
             0
         } else {
@@ -177,7 +132,6 @@ impl Driver {
     pub fn step(&mut self, input: Input) {
         match input {
             Input::Tick => self.tick(),
-            Input::Time(now) => return self.now = now,
             Input::Message(message) => self.receive(message),
             Input::Propose(requests) => self.queue_proposals(requests),
             Input::ProposeAsLeader { term, requests } => self.queue_as_leader(term, requests),
@@ -200,10 +154,6 @@ impl Driver {
             Input::Compact(index) => self.compact(index),
             Input::Admitted => self.become_active(),
             Input::RecordCommit => self.writes.demand_commit(),
-            Input::Stop => {
-                self.is_stopping = true;
-                self.writes.demand_commit();
-            }
         }
         self.observe();
     }
@@ -215,43 +165,48 @@ impl Driver {
         self.flush_conf_changes();
         self.pass_on_held_proposals();
         self.flush_proposals();
-        self.flush_leader_proposals();
         self.flush_reads();
         self.observe();
-        self.widen_rounds();
-        self.release_held();
+        self.confirm_reads();
         while !self.snapshots.is_persisting() && self.node.has_ready() {
             self.handle_ready();
             self.observe();
-            self.release_held();
         }
         self.record_commit();
-        self.end_deferral_if_due();
         self.release_apply();
         self.ask_for_entries();
         self.ask_for_snapshot();
         std::mem::take(&mut self.effects)
     }
 
-    /// Replaces the random election timeout of raft-rs with one derived from the seed in the
-    /// options, and reports role changes.
-    fn observe(&mut self) {
-        let raft = &self.node.raft;
-        let now = Seen { term: raft.term, leader: raft.leader_id, role: raft.state };
-        if now != self.seen {
-            let before = std::mem::replace(&mut self.seen, now);
-            self.timeout_ticks = self.jitter.draw();
-            (self.pacing, self.read_quorum) = Default::default();
-            self.effects.push(Effect::Role {
-                term: Term(now.term),
-                leader: view::leader(now.leader),
-                role: view::role(now.role),
-                lost_leader: before.leader != 0
-                    && (before.leader, before.term) != (now.leader, now.term),
-            });
+    /// Checks what must hold after each [`Driver::drain`], in a time linear in the size of the log
+    /// in memory. The rules about single effects are asserted where these are made.
+    ///
+    /// # Panics
+    ///
+    /// When an invariant is broken.
+    pub fn check_invariants(&self) {
+        assert_eq!(self.leads(), matches!(self.role, RoleState::Leader(_)));
+        if let RoleState::Leader(leader) = &self.role {
+            assert!(!self.removed, "a removed member leads");
+            assert!(leader.proposals.is_empty(), "proposals were not passed to raft");
+            leader.reads.check_invariants();
         }
-        // raft-rs may draw a new timeout at any time, not only when the role changes.
-        self.node.raft.set_randomized_election_timeout(self.timeout_ticks);
+        assert!(self.proposals.is_empty(), "proposals were not passed to raft");
+        assert!(self.committed() <= self.log_end().index, "a committed entry is missing");
+        let evicted = LogIndex(self.node.store().last_evicted());
+        assert!(
+            evicted <= self.apply.applied() || self.snapshots.is_installing(),
+            "entry {evicted} was evicted before it was applied"
+        );
+        self.node.store().check_invariants();
+        self.writes.check_invariants();
+        self.apply.check_invariants(self.committed());
+        self.reads.check_invariants();
+    }
+
+    fn term(&self) -> Term {
+        Term(self.node.raft.term)
     }
 
     fn leads(&self) -> bool {
@@ -289,6 +244,9 @@ impl Driver {
             }
             raft.election_elapsed = (raft.election_elapsed + 1).min(last);
         }
+        self.observe();
+        // The heartbeats of the last round may have been lost.
+        self.start_round();
         self.notify_of_removal();
         self.held_proposals.tick(self.node.raft.election_timeout());
         if let Some(context) = self.reads.tick() {
@@ -307,12 +265,12 @@ impl Driver {
     /// Starts an election as soon as this member knows that it is the only voter: there is no other
     /// leader to wait for.
     fn campaign_if_sole_voter(&mut self) {
-        let is_known = |last_change: LogIndex| last_change.0 <= self.apply.applied();
+        let is_known = |last_change: LogIndex| last_change <= self.apply.applied();
         if !self.sole_voter_change.is_some_and(is_known) || !self.may_campaign() {
             return;
         }
         self.sole_voter_change = None;
-        if self.is_sole_voter() && self.seen.leader == raft::INVALID_ID {
+        if self.is_sole_voter() && self.seen.leader.is_none() {
             self.campaign();
             self.observe();
         }
@@ -326,11 +284,12 @@ impl Driver {
     fn peer_exited(&mut self, id: NodeId) {
         let raft = &mut self.node.raft;
         let follows_it = raft.state == StateRole::Follower && raft.leader_id == id.0;
-        let may_act = self.pre_vote && raft.promotable() && self.gave_up_leader_in < raft.term;
+        let may_act =
+            self.pre_vote && raft.promotable() && self.gave_up_leader_in < Term(raft.term);
         if id.0 == raft::INVALID_ID || !follows_it || !may_act {
             return;
         }
-        self.gave_up_leader_in = raft.term;
+        self.gave_up_leader_in = Term(raft.term);
         raft.leader_id = raft::INVALID_ID;
         self.campaign_in_turn(id);
     }

@@ -27,7 +27,7 @@ pub mod bootstrap;
 
 pub use bootstrap::{ForcedCluster, force_new_cluster, new_cluster};
 pub use contract::{
-    ByteLimits, Delays, Effect, Fetch, Input, Options, ProgressState, ProgressStatus, Recovered,
+    ByteLimits, Effect, Fetch, Input, Options, ProgressState, ProgressStatus, Recovered,
     RejectReason, Role, StartError, Status,
 };
 pub use driver::Driver;

@@ -224,6 +224,15 @@ impl MemoryLog {
         self.offer = None;
     }
 
+    pub(crate) fn check_invariants(&self) {
+        assert!(self.base_index <= self.last_evicted);
+        assert_eq!(self.entries.len(), self.offsets.len());
+        let indexes = self.entries.iter().map(|entry| entry.index);
+        assert!(indexes.eq(self.last_evicted + 1..=self.last()), "the log has a gap");
+        let terms = self.entries.iter().map(|entry| entry.term);
+        assert!([self.base_term].into_iter().chain(terms).is_sorted(), "terms decrease");
+    }
+
     fn position(&self, index: u64) -> usize {
         usize::try_from(index - self.last_evicted - 1).unwrap_or(usize::MAX)
     }

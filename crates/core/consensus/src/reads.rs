@@ -16,7 +16,7 @@ use types::{NodeId, RequestId};
 use crate::jitter;
 
 /// Ticks after which an unanswered round is repeated. raft silently drops a round when there is no
-/// leader, or when the leader has not committed an entry in its term. etcd waits 500 ms.
+/// leader, and the network may lose one. etcd waits 500 ms.
 const READ_RETRY_TICKS: usize = 5;
 /// Limit for unanswered heartbeat rounds. Reads above it wait and share the next round.
 const ROUNDS_MAX: usize = 4;
@@ -102,6 +102,13 @@ impl ReadRounds {
         self.queued.clear();
         self.rounds.clear();
         self.waiting = 0;
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        let in_rounds: usize = self.rounds.iter().map(|round| round.requests.len()).sum();
+        assert_eq!(self.waiting, self.queued.len() + in_rounds);
+        let numbers = self.rounds.iter().map(|round| round.first).chain([self.issued]);
+        assert!(numbers.is_sorted_by(|a, b| a < b), "a context was issued twice");
     }
 
     fn issue(&mut self) -> [u8; 8] {

@@ -308,7 +308,6 @@ fn tuning(rng: &mut StdRng, shape: Shape) -> Tuning {
         flush_bytes: 1_000,
         flush_rows: [10, 10_000][rng.random_range(0..2)],
         apply_entries: rng.random_range(1..=16),
-        averaged_pauses: std::num::NonZeroU32::MIN,
         follower_catch_up: Duration::from_millis(rng.random_range(0..300)),
         purge_interval: Duration::from_millis(rng.random_range(300..2_000)),
         watch_responses: 6,

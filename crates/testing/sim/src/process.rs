@@ -134,7 +134,7 @@ impl Process {
         match task {
             Task::Raft => {
                 self.to_raft.drain(..).for_each(|message| steps.raft.receive(message));
-                steps.raft.run(host)
+                steps.raft.run(host).inspect(|_| steps.raft.driver().check_invariants())
             }
             Task::Log => steps.log.run(host),
             Task::Fetch => steps.fetch.run(host),

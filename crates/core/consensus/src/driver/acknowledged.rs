@@ -31,10 +31,10 @@ impl Driver {
         for (&id, progress) in raft.prs().iter().filter(|(id, _)| **id != self.id.0) {
             let index = progress.matched.min(raft.raft_log.committed);
             let known = self.acknowledged.entry(id).or_default();
-            if index > known.committed.index
+            if LogIndex(index) > known.committed.index
                 && let Ok(term) = raft.raft_log.term(index)
             {
-                known.committed = LogEnd { term, index };
+                known.committed = LogEnd::new(term, index);
             }
         }
     }
@@ -46,7 +46,7 @@ impl Driver {
         &mut self,
         id: u64,
         run_id: [u8; 8],
-        index: u64,
+        LogIndex(index): LogIndex,
     ) -> LogEnd {
         if self.node.raft.prs().get(id).is_none() {
             return LogEnd::default();

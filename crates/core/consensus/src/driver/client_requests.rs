@@ -30,16 +30,20 @@ impl Driver {
         let room = PROPOSALS_MAX.saturating_sub(self.proposals.len()).min(requests.len());
         let refused = requests.split_off(room);
         self.proposals.append(&mut requests);
-        self.reject(refused.into_iter().map(|(id, _)| id).collect(), RejectReason::TooMany);
+        self.reject_proposals(refused, RejectReason::TooMany);
     }
 
     /// Queues proposals that only a leader may make. They have the same limit as client proposals,
     /// but are counted separately.
     pub(super) fn queue_as_leader(&mut self, term: Term, mut requests: Vec<(RequestId, Bytes)>) {
-        let room = PROPOSALS_MAX.saturating_sub(self.leader_proposals.len()).min(requests.len());
+        let leader = match &mut self.role {
+            RoleState::Leader(leader) if term == self.seen.term => leader,
+            _ => return self.reject_proposals(requests, RejectReason::NotLeading),
+        };
+        let room = PROPOSALS_MAX.saturating_sub(leader.proposals.len()).min(requests.len());
         let refused = requests.split_off(room);
-        self.leader_proposals.extend(requests.into_iter().map(|(id, data)| (term, id, data)));
-        self.reject(refused.into_iter().map(|(id, _)| id).collect(), RejectReason::TooMany);
+        leader.proposals.append(&mut requests);
+        self.reject_proposals(refused, RejectReason::TooMany);
     }
 
     pub(super) fn queue_conf_change(&mut self, request: RequestId, change: ConfChange) {
@@ -60,30 +64,22 @@ impl Driver {
     }
 
     pub(super) fn flush_proposals(&mut self) {
-        if self.proposals.is_empty() {
-            return;
-        }
-        let (requests, entries) = std::mem::take(&mut self.proposals)
-            .into_iter()
-            .map(|(id, data)| (id, translate::normal_entry(data)))
-            .unzip();
+        let of_clients = std::mem::take(&mut self.proposals);
         if self.is_backlog_full() {
-            return self.reject(requests, RejectReason::TooMany);
+            self.reject_proposals(of_clients, RejectReason::TooMany);
+        } else {
+            self.propose_normal(of_clients);
         }
-        self.propose(requests, entries);
+        if let RoleState::Leader(leader) = &mut self.role {
+            let own = std::mem::take(&mut leader.proposals);
+            self.propose_normal(own);
+        }
     }
 
-    /// Proposes the requests that are valid only while this member leads the current term.
-    /// `Driver::drain` calls this after everything that could change this member's role.
-    pub(super) fn flush_leader_proposals(&mut self) {
-        let term = self.leads().then_some(Term(self.node.raft.term));
-        let (ours, late): (Vec<_>, Vec<_>) = std::mem::take(&mut self.leader_proposals)
-            .into_iter()
-            .partition(|(made_in, ..)| Some(*made_in) == term);
-        self.reject(late.into_iter().map(|(_, id, _)| id).collect(), RejectReason::NotLeading);
-        if !ours.is_empty() {
-            let entries = |(_, id, data)| (id, translate::normal_entry(data));
-            let (requests, entries) = ours.into_iter().map(entries).unzip();
+    fn propose_normal(&mut self, proposals: Vec<(RequestId, Bytes)>) {
+        if !proposals.is_empty() {
+            let entry = |(id, data)| (id, translate::normal_entry(data));
+            let (requests, entries) = proposals.into_iter().map(entry).unzip();
             self.propose(requests, entries);
         }
     }
@@ -141,19 +137,27 @@ impl Driver {
         }
     }
 
-    pub(super) fn reject(&mut self, requests: Vec<RequestId>, reason: RejectReason) {
+    pub(super) fn reject_proposals(
+        &mut self,
+        proposals: Vec<(RequestId, Bytes)>,
+        reason: RejectReason,
+    ) {
+        self.reject(proposals.into_iter().map(|(id, _)| id).collect(), reason);
+    }
+
+    fn reject(&mut self, requests: Vec<RequestId>, reason: RejectReason) {
         if !requests.is_empty() {
             self.effects.push(Effect::Rejected { requests, reason });
         }
     }
 
     /// Starts a heartbeat round for the queued reads. At the first commit of a term, sends all
-    /// unanswered reads to raft again, because a leader answers none before that commit.
+    /// unanswered reads to raft again, because the last leader may have dropped them.
     pub(super) fn flush_reads(&mut self) {
         let raft = &self.node.raft;
         let can_answer = raft.leader_id != raft::INVALID_ID && raft.commit_to_current_term();
-        let context = if can_answer && self.reads_term != raft.term {
-            self.reads_term = raft.term;
+        let context = if can_answer && self.reads_term != self.term() {
+            self.reads_term = self.term();
             self.reads.retry()
         } else {
             self.reads.start()
@@ -167,13 +171,14 @@ impl Driver {
         let mut request = eraftpb::Message::default();
         request.set_msg_type(MessageType::MsgReadIndex);
         request.entries = vec![translate::normal_entry(context.to_vec().into())].into();
-        self.begin_round(request);
+        request.from = self.id.0;
+        self.receive_read(request);
     }
 
-    pub(super) fn read_confirmed(&mut self, state: &raft::ReadState) {
-        let requests = self.reads.answer(&state.request_ctx);
+    pub(super) fn read_confirmed(&mut self, context: &[u8], index: LogIndex) {
+        let requests = self.reads.answer(context);
         if !requests.is_empty() {
-            self.effects.push(Effect::ReadReady { requests, index: LogIndex(state.index) });
+            self.effects.push(Effect::ReadReady { requests, index });
         }
     }
 }

@@ -15,7 +15,7 @@ const SLOW_FOLLOWER_TAILS: u64 = 8;
 
 impl Driver {
     pub(super) fn evict(&mut self) {
-        let (applied, tail_bytes) = (self.apply.settled(), self.limits.tail_bytes);
+        let (applied, tail_bytes) = (self.apply.applied().0, self.limits.tail_bytes);
         let mut last = self.node.store().index_leaving_before(applied, tail_bytes);
         if last <= self.node.store().last_evicted() {
             return;
@@ -35,7 +35,8 @@ impl Driver {
 
     /// Asks for the entries that raft has missed in memory.
     pub(super) fn ask_for_entries(&mut self) {
-        if !self.node.store().take_missed() || !self.leads() {
+        let RoleState::Leader(leader) = &mut self.role else { return };
+        if !self.node.store().take_missed() {
             return;
         }
         let (log, raft) = (self.node.store(), &self.node.raft);
@@ -45,12 +46,12 @@ impl Driver {
             .map(|(&id, progress)| (id, progress.next_idx))
             .collect();
         for (to, first) in behind {
-            if self.fetching.insert(to) {
+            if leader.fetching.insert(to) {
                 self.effects.push(Effect::Fetch(Fetch {
                     to: NodeId(to),
                     first: LogIndex(first),
                     last: LogIndex(log.end_of_chunk(first, self.limits.tail_bytes)),
-                    settled: Term(raft.raft_log.term(self.apply.settled()).unwrap_or(0)),
+                    settled: Term(raft.raft_log.term(self.apply.applied().0).unwrap_or(0)),
                 }));
             }
         }
@@ -58,8 +59,9 @@ impl Driver {
 
     pub(super) fn fetched(&mut self, fetch: Fetch, entries: Vec<Entry>) {
         let Fetch { to: NodeId(to), first: LogIndex(first), last: LogIndex(last), .. } = fetch;
-        self.fetching.remove(&to);
-        if !self.leads() || self.node.raft.prs().get(to).is_none() {
+        let RoleState::Leader(leader) = &mut self.role else { return };
+        leader.fetching.remove(&to);
+        if self.node.raft.prs().get(to).is_none() {
             return;
         }
         let log = &self.node.raft.raft_log;

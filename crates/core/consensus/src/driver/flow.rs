@@ -46,17 +46,17 @@ impl Outbox {
 }
 
 /// Adds an append to the earlier one that it [`continues`].
-pub(super) fn merge(earlier: &mut Message, mut later: Message) {
+fn merge(earlier: &mut Message, mut later: Message) {
     earlier.entries.append(&mut later.entries);
     earlier.commit = later.commit;
 }
 
-pub(super) fn entry_bytes(append: &Message) -> u64 {
+fn entry_bytes(append: &Message) -> u64 {
     append.entries.iter().map(|entry| entry.data.len() as u64).sum()
 }
 
 /// Whether the entries of `later` directly follow those of `earlier`.
-pub(super) fn continues(earlier: &Message, later: &Message) -> bool {
+fn continues(earlier: &Message, later: &Message) -> bool {
     earlier.term == later.term && earlier.index + earlier.entries.len() as u64 == later.index
 }
 
@@ -69,6 +69,7 @@ impl Driver {
     /// Sets how many appends each follower may leave unacknowledged. While all that it lacks fits
     /// into the limit, they may be many. Otherwise each is counted as if it were full.
     pub(super) fn limit_appends_in_flight(&mut self) {
+        let RoleState::Leader(leader) = &mut self.role else { return };
         let bytes_max = self.limits.in_flight_bytes;
         let few = usize::try_from(bytes_max / RAFT_MESSAGE_SIZE_MAX_BYTES)
             .map_or(RAFT_INFLIGHT_MAX, |few| few.clamp(1, RAFT_INFLIGHT_MAX));
@@ -77,11 +78,11 @@ impl Driver {
         for (&id, progress) in self.node.raft.prs().iter().filter(|(id, _)| **id != own) {
             let is_behind = log.bytes_after(progress.matched) > bytes_max;
             // The limit is set again each time, because raft-rs may have made a new progress.
-            if is_behind || self.far_behind.contains(&id) {
+            if is_behind || leader.far_behind.contains(&id) {
                 changed.push((id, is_behind));
             }
         }
-        self.far_behind.clear();
+        leader.far_behind.clear();
         for (id, is_behind) in changed {
             let appends_max = if is_behind { few } else { RAFT_INFLIGHT_MAX };
             let Some(progress) = self.node.raft.mut_prs().get_mut(id) else { continue };
@@ -91,13 +92,13 @@ impl Driver {
                 progress.ins.free_first_one();
             }
             progress.ins.set_cap(appends_max);
-            self.far_behind.extend(is_behind.then_some(id));
+            leader.far_behind.extend(is_behind.then_some(id));
         }
     }
 
     /// Whether so much of the log waits to be committed or applied that clients must add nothing.
     pub(super) fn is_backlog_full(&self) -> bool {
-        self.node.store().bytes_after(self.apply.applied()) > self.limits.backlog_bytes
+        self.node.store().bytes_after(self.apply.applied().0) > self.limits.backlog_bytes
     }
 
     /// Whether so many committed entries wait to be applied that a follower must take no more.
@@ -105,7 +106,7 @@ impl Driver {
     pub(super) fn is_apply_far_behind(&self) -> bool {
         let log = self.node.store();
         let uncommitted = log.bytes_after(self.node.raft.raft_log.committed);
-        log.bytes_after(self.apply.applied()) > self.limits.backlog_bytes + uncommitted
+        log.bytes_after(self.apply.applied().0) > self.limits.backlog_bytes + uncommitted
     }
 }
 

@@ -20,7 +20,7 @@ pub(super) struct Snapshots {
     incoming: Incoming,
     /// Index of the last received snapshot. raft's configuration is at least as recent as this
     /// snapshot.
-    floor: u64,
+    floor: LogIndex,
     /// The configuration that this snapshot has replaced. The caller may still apply changes to it.
     replaced: ConfState,
     asked_for: Option<u64>,
@@ -31,9 +31,9 @@ enum Incoming {
     #[default]
     None,
     /// The received snapshot was passed to the caller, but its log record is not durable yet.
-    Persisting { number: u64, index: u64, installed: bool },
+    Persisting { number: u64, index: LogIndex, installed: bool },
     /// The log record of the received snapshot is durable, but the snapshot is not installed yet.
-    Installing { index: u64 },
+    Installing { index: LogIndex },
 }
 
 impl Snapshots {
@@ -49,7 +49,7 @@ impl Snapshots {
 
     /// Records that all writes up to the number `durable` are durable. Returns the index of the
     /// received snapshot if its installation is now complete.
-    fn persisted(&mut self, durable: u64) -> Option<u64> {
+    fn persisted(&mut self, durable: u64) -> Option<LogIndex> {
         let Incoming::Persisting { number, index, installed } = self.incoming else { return None };
         if durable < number {
             return None;
@@ -61,7 +61,7 @@ impl Snapshots {
     /// Records that a snapshot is installed, and returns its index if its log record is durable
     /// too. The confirmations of the record and of the installation come from different threads and
     /// in any order.
-    fn installed(&mut self, confirmed: u64) -> Option<u64> {
+    fn installed(&mut self, confirmed: LogIndex) -> Option<LogIndex> {
         match &mut self.incoming {
             Incoming::Persisting { index, installed, .. } if *index == confirmed => {
                 *installed = true;
@@ -106,7 +106,7 @@ impl Driver {
         let before = self.node.raft.snap().is_none().then(|| self.conf_state());
         self.deliver(message);
         if let Some(snapshot) = self.node.raft.snap() {
-            self.snapshots.floor = snapshot.get_metadata().index;
+            self.snapshots.floor = LogIndex(snapshot.get_metadata().index);
             if let Some(before) = before {
                 self.snapshots.replaced = before;
             }
@@ -118,7 +118,8 @@ impl Driver {
         let snapshot = translate::snapshot_out(snapshot.clone());
         self.node.mut_store().restart_behind(snapshot.metadata.index, snapshot.metadata.term);
         self.apply.replace_by_snapshot();
-        let index = snapshot.metadata.index;
+        let index = LogIndex(snapshot.metadata.index);
+        assert!(!self.snapshots.is_installing(), "snapshot {index} overtakes another one");
         self.snapshots.incoming = Incoming::Persisting { number, index, installed: false };
         self.effects.push(Effect::InstallSnapshot(snapshot));
     }
@@ -131,14 +132,14 @@ impl Driver {
     }
 
     pub(super) fn snapshot_installed(&mut self, metadata: &SnapshotMetadata) {
-        if let Some(index) = self.snapshots.installed(metadata.index) {
+        if let Some(index) = self.snapshots.installed(LogIndex(metadata.index)) {
             self.jump_to(index);
         }
     }
 
-    fn jump_to(&mut self, index: u64) {
+    fn jump_to(&mut self, index: LogIndex) {
         self.apply.jump_to(index);
-        self.node.advance_apply_to(index);
+        self.node.advance_apply_to(index.0);
     }
 
     /// Requests the snapshot that raft needs, for one follower at a time.
@@ -186,10 +187,10 @@ impl Driver {
     }
 
     pub(super) fn conf_change_applied(&mut self, index: LogIndex, change: Option<ConfChange>) {
-        let asked = self.apply.answered(index.0);
+        let asked = self.apply.answered(index);
         assert!(asked, "the change at {index} was answered, but never passed to the caller");
         let change = change.as_ref().and_then(translate::conf_change_in);
-        let conf_state = if index.0 > self.snapshots.floor {
+        let conf_state = if index > self.snapshots.floor {
             change.inspect(|change| self.change_configuration(index, change));
             self.conf_state()
         } else {
@@ -213,7 +214,6 @@ impl Driver {
             // heartbeats.
             self.peer_exited(NodeId(change.node_id));
             self.last_removed = Some(change.node_id);
-            self.pacing.forget(change.node_id);
             // After a start, `sole_voter_change` may be a higher index: that of a change which is
             // already committed and must be applied too.
             self.sole_voter_change = self.sole_voter_change.max(Some(index));
@@ -228,10 +228,10 @@ impl Driver {
     }
 
     /// Drops the log up to `index`, and more if the rest is too large, but never entries
-    /// that are not applied or not durable yet.
+    /// that are not applied yet.
     pub(super) fn compact(&mut self, index: LogIndex) {
         let light = self.node.store().index_leaving(self.limits.log_bytes / 2);
-        let index = index.0.max(light).min(self.apply.settled());
+        let index = index.0.max(light).min(self.apply.applied().0);
         self.node.mut_store().compact(index);
     }
 }

@@ -37,7 +37,7 @@ impl Driver {
             MessageType::MsgSnapshot if self.snapshots.is_installing() => return,
             MessageType::MsgTimeoutNow if !self.may_campaign() => {
                 if !self.may_become_candidate() && message.term == self.node.raft.term {
-                    self.asked_to_lead = Some(message.term);
+                    self.asked_to_lead = Some(Term(message.term));
                 }
                 return;
             }
@@ -61,23 +61,35 @@ impl Driver {
                 let term = message.term;
                 self.deliver(message);
                 if self.follows() && term == self.node.raft.term {
-                    self.asked_to_lead = Some(term);
+                    self.asked_to_lead = Some(Term(term));
                 }
             }
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
                 self.receive_vote_request(message);
             }
-            MessageType::MsgPropose => {
-                let from = message.from;
-                self.take_forwarded(message);
-                self.note_forwarded(from);
-            }
+            MessageType::MsgPropose => self.take_forwarded(message),
             MessageType::MsgAppend => self.receive_append(message),
-            MessageType::MsgAppendResponse => self.receive_acknowledgement(message),
             MessageType::MsgReadIndex => self.receive_read(message),
             MessageType::MsgHeartbeatResponse => self.receive_heartbeat_response(message),
             MessageType::MsgSnapshot => self.receive_snapshot(message),
             _ => self.deliver(message),
+        }
+    }
+
+    /// Passes an append to raft. If it only brings a new commit index, the response would say
+    /// nothing new and is dropped. A leader that misses an acknowledgement repeats its append, which
+    /// then advances nothing and gets a response.
+    fn receive_append(&mut self, message: eraftpb::Message) {
+        let (is_empty, raft) = (message.entries.is_empty(), &self.node.raft);
+        let (commit, queued) = (raft.raft_log.committed, raft.msgs.len());
+        self.deliver(message);
+        let RoleState::Follower { acknowledged } = &mut self.role else { return };
+        let raft = &mut self.node.raft;
+        let Some(response) = raft.msgs.get(queued).filter(|it| !it.reject) else { return };
+        if LogIndex(response.index) > *acknowledged {
+            *acknowledged = LogIndex(response.index);
+        } else if is_empty && raft.raft_log.committed > commit {
+            raft.msgs.truncate(queued);
         }
     }
 
@@ -88,8 +100,8 @@ impl Driver {
             && admit::is_addressed(local.id, message)
             && admit::shows_gap(&local, message)
         {
-            let end = LogEnd { term: message.term, index: message.commit };
-            self.record_missing(message.from, end, Some(message.term));
+            let end = LogEnd::new(message.term, message.commit);
+            self.record_missing(message.from, end, Some(Term(message.term)));
         }
     }
 
@@ -135,7 +147,7 @@ impl Driver {
         if !self.may_campaign() {
             return;
         }
-        if self.asked_to_lead.take() == Some(self.node.raft.term) && self.follows() {
+        if self.asked_to_lead.take() == Some(self.term()) && self.follows() {
             let mut message = eraftpb::Message::default();
             message.set_msg_type(MessageType::MsgTimeoutNow);
             (message.from, message.to) = (self.node.raft.leader_id, self.id.0);
@@ -153,7 +165,6 @@ impl Driver {
         if self.writes.is_log_durable() {
             for vote in std::mem::take(&mut self.held_votes) {
                 self.deliver(vote);
-                self.observe();
             }
         }
     }
@@ -162,13 +173,14 @@ impl Driver {
         // An error means that the sender is unknown or its proposal was refused. To the sender both
         // look like a lost message.
         let _ = self.node.step(message);
+        self.observe();
     }
 
     fn local(&self) -> Local {
         Local {
             id: self.id.0,
-            term: self.node.raft.term,
-            last_index: self.node.raft.raft_log.last_index(),
+            term: self.term(),
+            last_index: LogIndex(self.node.raft.raft_log.last_index()),
             leads: self.leads(),
         }
     }

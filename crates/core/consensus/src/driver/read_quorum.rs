@@ -1,8 +1,12 @@
-//! Confirms for a read that the leader still leads, with as few messages as a quorum needs.
+//! Confirms for each request for a read index that the leader still leads.
 //!
-//! Owns:       when each of raft's unconfirmed reads began; which followers answer first.
+//! The leader numbers its rounds of heartbeats, and followers return the number. raft-rs would use
+//! the context of the request instead. But a request can arrive twice, and then late responses to
+//! the first copy would confirm the second one, along with all requests queued before it.
+//!
+//! Owns:       the unconfirmed requests; the last round that each member has responded to.
 //! Invariants: a read index is used only if a quorum was in the leader's term, or an earlier one,
-//!             after the read began; all followers are asked within [`PATIENCE`].
+//!             after the read began; no round number is used twice in a term.
 //! Source:     raft thesis 6.4; docs/decisions/0065.
 
 use planted::Bug;
@@ -10,129 +14,141 @@ use raft::eraftpb::MessageType;
 
 use super::*;
 
-/// Time after which a leader asks all followers, if those that it asked first have not answered.
-/// It is longer than a tick of the kernel, because a shorter timer costs more CPU time to set.
-const PATIENCE: Duration = Duration::from_millis(5);
-/// Where an answer usually takes longer, all followers are asked at once.
-const ROUND_TRIP_MAX: Duration = Duration::from_millis(1);
-/// Limit for the read rounds of followers that a leader keeps. Further rounds are dropped, and the
-/// followers send them again.
-const PEER_READS_MAX: usize = 4096;
+/// Limit for unconfirmed requests. Further ones are dropped, and their senders repeat them.
+const REQUESTS_MAX: usize = 4096;
 
-/// The rounds of heartbeats in the current term.
+/// The rounds of heartbeats in one term.
 #[derive(Default)]
 pub(super) struct ReadQuorum {
-    /// When each round in raft's queue began, oldest first.
-    began: VecDeque<Duration>,
-    /// How many of the latest rounds went to only some followers.
-    partial: usize,
-    /// The followers that have answered a round before it ended, the latest first.
-    fastest: Vec<u64>,
-    /// Moving average of the time that a round takes.
-    round_trip: Duration,
+    /// Oldest first.
+    requests: VecDeque<Request>,
+    /// Number of the last round that was sent; the first has number 1.
+    last_round: u64,
+    responded: BTreeMap<u64, u64>,
+}
+
+struct Request {
+    from: NodeId,
+    context: Bytes,
+    index: LogIndex,
+    /// The first round that is sent after the request has arrived.
+    round: u64,
 }
 
 impl ReadQuorum {
-    /// Returns when all followers must be asked.
-    pub(super) fn deadline(&self) -> Option<Duration> {
-        self.began.get(self.began.len() - self.partial).map(|began| *began + PATIENCE)
-    }
-
-    /// Forgets all but the latest `pending` rounds. Returns when the last forgotten one began.
-    fn keep(&mut self, pending: usize) -> Option<Duration> {
-        self.partial = self.partial.min(pending);
-        self.began.drain(..self.began.len().saturating_sub(pending)).next_back()
+    pub(super) fn check_invariants(&self) {
+        assert!(self.requests.iter().is_sorted_by_key(|it| (it.round, it.index)));
+        assert!(self.requests.iter().all(|it| it.round <= self.last_round), "a round was not sent");
+        assert!(self.responded.values().all(|round| *round <= self.last_round));
     }
 }
 
 impl Driver {
-    /// Handles another member's request for a read index.
-    pub(super) fn receive_read(&mut self, mut request: eraftpb::Message) {
-        request.term = 0;
-        if !self.is_quorum_with(request.from) {
-            if self.node.raft.pending_read_count() < PEER_READS_MAX {
-                self.begin_round(request);
-            }
-            return;
+    /// Handles a request for a read index, from this member or another one.
+    pub(super) fn receive_read(&mut self, mut message: eraftpb::Message) {
+        message.term = 0;
+        let (from, committed) = (NodeId(message.from), self.committed());
+        let is_quorum = self.is_quorum_with(from);
+        let RoleState::Leader(leader) = &mut self.role else {
+            // Raft forwards the request to the leader.
+            return self.deliver(message);
+        };
+        // Earlier leaders may have committed any entry before the first one of this term.
+        let index = committed.max(leader.first_index);
+        let context = message.entries[0].data.clone();
+        let request = Request { from, context, index, round: leader.reads.last_round + 1 };
+        if is_quorum && index == committed {
+            // The follower drops the response if it is in a later term by then. So by using it, the
+            // follower confirms the term, but for this request only.
+            self.respond_to_read(request);
+        } else if Bug::SendersReadContext.is_on() {
+            self.deliver(message);
+        } else if leader.reads.requests.len() < REQUESTS_MAX {
+            leader.reads.requests.push_back(request);
         }
-        // The follower drops this answer if it is in a later term by then. So by using it, the
-        // follower confirms the term as it would by answering a heartbeat. That holds for its own
-        // reads only, which is why it cannot count in a round: that would confirm earlier ones too.
-        let raft = &mut self.node.raft;
-        let mut answer = eraftpb::Message::default();
-        answer.set_msg_type(MessageType::MsgReadIndexResp);
-        (answer.from, answer.to, answer.term) = (self.id.0, request.from, raft.term);
-        (answer.index, answer.entries) = (raft.raft_log.committed, request.entries);
-        if Bug::FollowersReadIndex.is_on()
-            && let Some(progress) = raft.prs().get(answer.to)
-        {
-            answer.index = answer.index.min(progress.matched);
-        }
-        raft.msgs.push(answer);
     }
 
-    /// Whether this member leads, knows all that was committed, and is a quorum with `follower`.
-    fn is_quorum_with(&self, follower: u64) -> bool {
-        let raft = &self.node.raft;
-        if !self.leads() || !raft.commit_to_current_term() {
-            return false;
-        }
+    /// Whether this member and the sender of a request are a quorum.
+    fn is_quorum_with(&self, NodeId(sender): NodeId) -> bool {
+        let members = self.node.raft.prs();
         // A member that has restarted may have lost its term with its log. It counts again when it
         // has acknowledged an append.
-        let is_known = raft.prs().get(follower).is_some_and(|progress| progress.matched > 0);
-        let pair = [self.id.0, follower].into_iter().collect();
-        is_known && raft.prs().has_quorum(&pair)
-    }
-
-    /// Passes a request for a read index to raft. If that starts a round of heartbeats, drops those
-    /// to the followers that a quorum does not need.
-    pub(super) fn begin_round(&mut self, request: eraftpb::Message) {
-        let (queued, pending) = (self.node.raft.msgs.len(), self.node.raft.pending_read_count());
-        self.deliver(request);
-        let (raft, rounds) = (&mut self.node.raft, &mut self.read_quorum);
-        if self.delays.is_none() || raft.pending_read_count() <= pending {
-            return;
-        }
-        rounds.keep(pending);
-        rounds.began.push_back(self.now);
-        let voters = raft.prs().conf().voters().ids();
-        rounds.fastest.retain(|id| voters.contains(*id));
-        let asked = rounds.fastest.get(..voters.len() / 2);
-        let Some(asked) = asked.filter(|_| rounds.round_trip <= ROUND_TRIP_MAX) else {
-            rounds.partial = 0;
-            return;
-        };
-        let mut position = 0;
-        raft.msgs.retain(|message| {
-            position += 1;
-            position <= queued || asked.contains(&message.to)
-        });
-        rounds.partial += 1;
+        let is_known = members.get(sender).is_some_and(|progress| progress.matched > 0);
+        is_known && members.has_quorum(&[self.id.0, sender].into_iter().collect())
     }
 
     pub(super) fn receive_heartbeat_response(&mut self, response: eraftpb::Message) {
-        let (raft, rounds) = (&self.node.raft, &mut self.read_quorum);
-        if !rounds.began.is_empty()
-            && raft.read_only.pending_read_index.contains_key(&response.context[..])
-            && raft.prs().conf().voters().contains(response.from)
+        if let RoleState::Leader(Leader { reads, .. }) = &mut self.role
+            && response.term == self.node.raft.term
+            && let Ok(round) = response.context[..].try_into().map(u64::from_be_bytes)
+            && round <= reads.last_round
+            && let Some(progress) = self.node.raft.mut_prs().get_mut(response.from)
         {
-            rounds.fastest.retain(|id| *id != response.from);
-            rounds.fastest.insert(0, response.from);
-        }
-        self.deliver(response);
-        let rounds = &mut self.read_quorum;
-        if let Some(began) = rounds.keep(self.node.raft.pending_read_count()) {
-            // A single slow answer must not make the network look wide.
-            let took = self.now.saturating_sub(began).min(4 * ROUND_TRIP_MAX);
-            rounds.round_trip = (7 * rounds.round_trip + took) / 8;
+            // Raft does not get the response, because it would send an append for each one.
+            progress.recent_active = true;
+            let responded = reads.responded.entry(response.from).or_default();
+            *responded = round.max(*responded);
+        } else {
+            self.deliver(response);
         }
     }
 
-    /// Asks all followers if a round has waited too long for those that were asked.
-    pub(super) fn widen_rounds(&mut self) {
-        if self.read_quorum.deadline().is_some_and(|at| at <= self.now) {
-            self.read_quorum.partial = 0;
-            self.node.ping();
+    /// Starts one round for all new requests, and responds to those that are confirmed.
+    pub(super) fn confirm_reads(&mut self) {
+        let RoleState::Leader(Leader { reads, .. }) = &self.role else { return };
+        if reads.requests.back().is_some_and(|last| last.round > reads.last_round) {
+            self.start_round();
         }
+        while let Some(request) = self.take_confirmed() {
+            self.respond_to_read(request);
+        }
+    }
+
+    /// Sends heartbeats with a new number if any request waits.
+    pub(super) fn start_round(&mut self) {
+        let RoleState::Leader(Leader { reads, .. }) = &mut self.role else { return };
+        if reads.requests.is_empty() {
+            return;
+        }
+        reads.last_round += 1;
+        reads.responded.retain(|id, _| self.node.raft.prs().get(*id).is_some());
+        reads.responded.insert(self.id.0, reads.last_round);
+        let queued = self.node.raft.msgs.len();
+        self.node.ping();
+        for heartbeat in &mut self.node.raft.msgs[queued..] {
+            heartbeat.context = Bytes::copy_from_slice(&reads.last_round.to_be_bytes());
+        }
+    }
+
+    fn take_confirmed(&mut self) -> Option<Request> {
+        let committed = self.committed();
+        let RoleState::Leader(Leader { reads, .. }) = &mut self.role else { return None };
+        let oldest = reads.requests.front().filter(|oldest| oldest.index <= committed)?;
+        let responded = reads.responded.iter().filter(|(_, round)| **round >= oldest.round);
+        let is_confirmed = self.node.raft.prs().has_quorum(&responded.map(|(id, _)| *id).collect());
+        if is_confirmed { reads.requests.pop_front() } else { None }
+    }
+
+    fn respond_to_read(&mut self, Request { from, context, mut index, .. }: Request) {
+        // A follower takes the read index as a commit index.
+        assert!(index <= self.committed(), "read index {index} is not committed");
+        if from == self.id {
+            return self.read_confirmed(&context, index);
+        }
+        let raft = &mut self.node.raft;
+        if Bug::FollowersReadIndex.is_on()
+            && let Some(progress) = raft.prs().get(from.0)
+        {
+            index = index.min(LogIndex(progress.matched));
+        }
+        raft.msgs.push(eraftpb::Message {
+            msg_type: MessageType::MsgReadIndexResp,
+            from: self.id.0,
+            to: from.0,
+            term: raft.r.term,
+            index: index.0,
+            entries: vec![translate::normal_entry(context)].into(),
+            ..Default::default()
+        });
     }
 }

@@ -8,6 +8,8 @@
 //!             votes are sent only after the write they depend on.
 //! Source:     raft-library.md 3 and 4 (traps 3 and 4), raft thesis 10.2.1.
 
+use std::ops::RangeInclusive;
+
 use super::*;
 use proto::raftpb::{HardState, MessageType};
 use raft::Ready;
@@ -29,7 +31,7 @@ pub(super) struct Writes {
     overwrite: u64,
     /// The last write that contained a new term or vote; `ballot` holds that term and vote.
     ballot_number: u64,
-    ballot: (u64, u64),
+    ballot: (Term, NodeId),
     /// The last write that makes the commit of a removal durable. Nothing is applied before it is
     /// finished: the removed member stops when it is refused, and a member that had forgotten the
     /// commit in a crash would wait for its vote for ever.
@@ -38,8 +40,8 @@ pub(super) struct Writes {
 
 struct Write {
     number: u64,
-    /// Last index of the log after this write, if the write contains entries or a snapshot.
-    log_end: Option<u64>,
+    /// The indexes of its entries and its snapshot, if it has any.
+    indexes: Option<RangeInclusive<LogIndex>>,
     /// Messages that were made after this write began, and depend on it.
     then: Vec<Message>,
 }
@@ -56,14 +58,41 @@ impl Writes {
             durable: 0,
             overwrite: 0,
             ballot_number: 0,
-            ballot: (recorded.term, recorded.vote),
+            ballot: (Term(recorded.term), NodeId(recorded.vote)),
             removal_number: 0,
         }
     }
 
     /// Whether all entries passed to the caller are durable.
     pub(super) fn is_log_durable(&self) -> bool {
-        self.outstanding.iter().all(|write| write.log_end.is_none())
+        self.pending().next().is_none()
+    }
+
+    /// Returns the parts of the log that are being written.
+    fn pending(&self) -> impl Iterator<Item = &RangeInclusive<LogIndex>> {
+        self.outstanding.iter().filter_map(|write| write.indexes.as_ref())
+    }
+
+    /// Whether the log is durable up to and including `index`.
+    fn is_durable(&self, index: LogIndex) -> bool {
+        self.pending().all(|indexes| index < *indexes.start())
+    }
+
+    /// Whether a crash could make this member forget what the message promises. Messages of earlier
+    /// terms have waited for earlier writes.
+    fn is_premature(&self, message: &Message) -> bool {
+        let is_durable = match message.message_type {
+            MessageType::Vote | MessageType::VoteResp => self.is_ballot_durable(),
+            MessageType::AppResp => self.is_durable(LogIndex(message.index)),
+            _ => true,
+        };
+        !is_durable && !message.reject && Term(message.term) == self.ballot.0
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let numbers = [self.durable].into_iter().chain(self.outstanding.iter().map(|it| it.number));
+        assert!(numbers.is_sorted_by(|a, b| a < b), "write numbers do not rise");
+        assert_eq!(self.ballot, (Term(self.recorded.term), NodeId(self.recorded.vote)));
     }
 
     /// Makes the next drain write the commit index.
@@ -81,25 +110,22 @@ impl Writes {
         self.outstanding.is_empty()
     }
 
-    pub(super) fn is_ballot_durable(&self) -> bool {
+    fn is_ballot_durable(&self) -> bool {
         self.ballot_number <= self.durable
     }
 
     fn note_ballot(&mut self, number: u64, hard_state: &eraftpb::HardState) {
-        if self.ballot != (hard_state.term, hard_state.vote) {
-            self.ballot = (hard_state.term, hard_state.vote);
+        let ballot = (Term(hard_state.term), NodeId(hard_state.vote));
+        if std::mem::replace(&mut self.ballot, ballot) != ballot {
             self.ballot_number = number;
         }
     }
 
-    fn push(&mut self, number: u64, log: Option<(u64, u64)>) {
-        if let Some((start, _)) = log
-            && self.outstanding.iter().any(|write| write.log_end.is_some_and(|end| end >= start))
-        {
+    fn push(&mut self, number: u64, indexes: Option<RangeInclusive<LogIndex>>) {
+        if indexes.as_ref().is_some_and(|new| self.pending().any(|old| old.end() >= new.start())) {
             self.overwrite = number;
         }
-        let log_end = log.map(|(_, end)| end);
-        self.outstanding.push_back(Write { number, log_end, then: Vec::new() });
+        self.outstanding.push_back(Write { number, indexes, then: Vec::new() });
         self.last = number;
     }
 
@@ -126,7 +152,7 @@ impl Driver {
         let number = ready.number();
         self.writes.last_ready = number;
         for state in ready.take_read_states() {
-            self.read_confirmed(&state);
+            self.read_confirmed(&state.request_ctx, LogIndex(state.index));
         }
         let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());
         let entries: Vec<_> =
@@ -135,12 +161,7 @@ impl Driver {
             self.begin_behind(number, snapshot);
         }
         self.node.mut_store().append(&entries);
-        if let Some(delays) = self.delays.filter(|_| !entries.is_empty()) {
-            self.pacing.note_append(self.now, delays.averaged_pauses);
-        }
-        if self.leads() {
-            self.limit_appends_in_flight();
-        }
+        self.limit_appends_in_flight();
         if let Some(hard_state) = ready.hs() {
             self.writes.note_ballot(number, hard_state);
         }
@@ -157,7 +178,6 @@ impl Driver {
         }
         self.write(&ready, entries, snapshot, then);
         self.node.advance_append_async(ready);
-        self.report_applied();
         if self.writes.is_idle() {
             // Nothing has to be written and no earlier write is pending, so raft-rs can forget this
             // `Ready` at once.
@@ -183,17 +203,16 @@ impl Driver {
                 late.push(message);
             }
         }
-        if leads && !early.messages.is_empty() {
-            self.pace(&mut early.messages);
-        }
         self.send(early.messages);
         late
     }
 
-    pub(super) fn send(&mut self, mut messages: Vec<Message>) {
+    fn send(&mut self, mut messages: Vec<Message>) {
         if messages.is_empty() {
             return;
         }
+        // A faulty leader that overwrites its own entries could break this, and must not stop a server.
+        debug_assert_eq!(messages.iter().find(|it| self.writes.is_premature(it)), None);
         let snapshots: Vec<_> =
             messages.extract_if(.., |m| m.message_type == MessageType::Snap).collect();
         if !messages.is_empty() {
@@ -211,12 +230,7 @@ impl Driver {
     ) {
         // Raft asks for a sync if there are entries, a snapshot, a new term or a new vote.
         if !ready.must_sync() && self.writes.removal_number != ready.number() {
-            // A heartbeat response acknowledges no entries, so it need not wait for a deferred write.
-            if then.iter().any(|message| message.message_type != MessageType::HeartbeatResp) {
-                self.end_deferral();
-            }
-            let mut writes = self.writes.outstanding.iter_mut();
-            return match writes.rfind(|write| !self.deferred.holds(write.number)) {
+            return match self.writes.outstanding.back_mut() {
                 Some(write) => write.then.append(&mut then),
                 None => self.send(then),
             };
@@ -233,9 +247,12 @@ impl Driver {
         let first = snapshot.as_ref().map(|s| s.get_metadata().index);
         let start = first.or(entries.first().map(|entry| entry.index));
         let end = entries.last().map(|entry| entry.index).or(first);
-        self.writes.push(ready.number(), start.zip(end));
+        self.writes.push(
+            ready.number(),
+            start.zip(end).map(|(start, end)| LogIndex(start)..=LogIndex(end)),
+        );
         let hard_state = self.writes.record(state);
-        self.persist(Effect::Persist {
+        self.effects.push(Effect::Persist {
             number: ready.number(),
             entries: entries.into_iter().map(translate::entry_out).collect(),
             hard_state,
@@ -264,7 +281,7 @@ impl Driver {
         self.writes.push(number, None);
         let state = translate::hard_state_out(&self.node.raft.hard_state());
         let hard_state = self.writes.record(state);
-        self.persist(Effect::Persist {
+        self.effects.push(Effect::Persist {
             number,
             entries: Vec::new(),
             hard_state,
@@ -290,26 +307,20 @@ impl Driver {
             return;
         }
         let entries = self.apply.release();
-        if !entries.is_empty() {
+        if let Some(last) = entries.last().map(|last| LogIndex(last.index)) {
+            assert!(self.writes.is_durable(last), "entry {last} is applied before it is durable");
             self.effects.push(Effect::Apply(entries));
         }
     }
 
     pub(super) fn applied(&mut self, index: LogIndex) {
-        if index.0 > self.apply.applied() {
-            self.apply.advance(index.0);
-            self.report_applied();
+        if index > self.apply.applied() {
+            self.apply.advance(index);
+            self.node.advance_apply_to(index.0);
+            self.evict();
             if self.asked_to_lead.is_some() && !self.apply.awaits_answer() {
                 self.lead_if_asked();
             }
-        }
-    }
-
-    /// Tells raft what is applied. It does not accept an entry that is not durable yet.
-    fn report_applied(&mut self) {
-        if self.apply.settled() > self.node.raft.raft_log.applied {
-            self.node.advance_apply_to(self.apply.settled());
-            self.evict();
         }
     }
 }
@@ -334,14 +345,14 @@ mod tests {
     fn an_overwritten_write_confirms_nothing() {
         let mut writes = Writes::new(HardState::default());
         let then = &mut Vec::new();
-        writes.push(1, Some((10, 12)));
-        writes.push(2, Some((11, 11)));
+        writes.push(1, Some(LogIndex(10)..=LogIndex(12)));
+        writes.push(2, Some(LogIndex(11)..=LogIndex(11)));
         writes.push(3, None);
         assert!(!writes.complete(1, then));
         assert!(!writes.is_log_durable());
         assert!(writes.complete(2, then));
         assert!(writes.is_log_durable() && !writes.is_idle());
-        writes.push(4, Some((12, 13)));
+        writes.push(4, Some(LogIndex(12)..=LogIndex(13)));
         assert!(writes.complete(4, then) && writes.is_idle());
     }
 }

@@ -55,18 +55,18 @@ impl HeldProposals {
 
 /// What a removed leader still has to send to the other members.
 pub(super) struct RemovedLeader {
-    term: u64,
-    commit: u64,
+    term: Term,
+    commit: LogIndex,
     ticks: usize,
     /// The other members and the last log index known to be on each of them.
-    others: Vec<(u64, u64)>,
+    others: Vec<(u64, LogIndex)>,
     /// The voters that may take over, the most up-to-date first.
     successors: Vec<u64>,
 }
 
 impl RemovedLeader {
     fn message(&self, message_type: MessageType, from: NodeId, to: u64) -> Message {
-        Message { message_type, from: from.0, to, term: self.term, ..Message::default() }
+        Message { message_type, from: from.0, to, term: self.term.0, ..Message::default() }
     }
 
     /// Asks the next successor to start an election at once.
@@ -79,7 +79,7 @@ impl RemovedLeader {
     /// Tells all other members the commit index, which includes the removal.
     fn commit_notices(&self, from: NodeId) -> impl Iterator<Item = Message> {
         self.others.iter().map(move |&(to, matched)| {
-            let commit = self.commit.min(matched);
+            let commit = self.commit.min(matched).0;
             Message { commit, ..self.message(MessageType::Heartbeat, from, to) }
         })
     }
@@ -137,30 +137,26 @@ impl Driver {
             .sort_by_key(|&(id, is_active, matched)| (std::cmp::Reverse((is_active, matched)), id));
         let is_voter = |id: &u64| raft.prs().conf().voters().contains(*id);
         let removed_leader = RemovedLeader {
-            term: raft.term,
-            commit: raft.raft_log.committed,
+            term: Term(raft.term),
+            commit: LogIndex(raft.raft_log.committed),
             ticks: 0,
-            others: known.iter().map(|&(id, _, matched)| (id, matched)).collect(),
+            others: known.iter().map(|&(id, _, matched)| (id, LogIndex(matched))).collect(),
             successors: known.iter().map(|&(id, ..)| id).filter(is_voter).collect(),
         };
-        raft.become_follower(removed_leader.term, raft::INVALID_ID);
+        raft.become_follower(removed_leader.term.0, raft::INVALID_ID);
         // A member that does not know the commit index yet can win an election at once, and then
         // commits the removal again.
         self.effects.extend(
             removed_leader.timeout_now(self.id).map(|timeout_now| Effect::Send(vec![timeout_now])),
         );
-        self.removed_leader = Some(removed_leader);
+        self.observe();
+        self.role = RoleState::RemovedLeader(removed_leader);
     }
 
     /// Sends the messages of a removed leader again at every tick: if they were lost, no other
     /// member would learn of the removal.
     pub(super) fn notify_of_removal(&mut self) {
-        let Some(removed_leader) = &mut self.removed_leader else { return };
-        let raft = &self.node.raft;
-        if raft.term != removed_leader.term || raft.leader_id != raft::INVALID_ID {
-            self.removed_leader = None;
-            return;
-        }
+        let RoleState::RemovedLeader(removed_leader) = &mut self.role else { return };
         removed_leader.ticks += 1;
         // The request to take over is sent before the commit index: a member that learns the commit
         // index first ignores the request until it has applied the removal.

@@ -33,7 +33,7 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
     let timeout_ticks = jitter.draw();
     node.raft.set_randomized_election_timeout(timeout_ticks);
     let startup_check = startup_check::StartupCheck::new(options, last_change);
-    let seen = Seen { term: hard_state.term, leader: 0, role: StateRole::Follower };
+    let seen = Seen { term: Term(hard_state.term), leader: None, role: Role::Follower };
     Ok(Driver {
         id: options.id,
         node,
@@ -41,34 +41,25 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         jitter,
         timeout_ticks,
         seen,
+        role: RoleState::Follower { acknowledged: LogIndex(0) },
         reads: ReadRounds::new(options.id, options.seed),
-        reads_term: 0,
+        reads_term: Term(0),
         proposals: Vec::new(),
-        leader_proposals: Vec::new(),
         conf_changes: VecDeque::new(),
         writes: ready::Writes::new(hard_state),
-        apply: apply_queue::ApplyQueue::new(recovered.snapshot.index),
+        apply: apply_queue::ApplyQueue::new(LogIndex(recovered.snapshot.index)),
         snapshots: install::Snapshots::default(),
         held_votes: Vec::new(),
         removed: false,
         last_removed: None,
-        removed_leader: None,
         held_proposals: removed_leader::HeldProposals::default(),
         asked_to_lead: None,
         sole_voter_change: Some(last_change),
         pre_vote: options.pre_vote,
-        gave_up_leader_in: 0,
+        gave_up_leader_in: Term(0),
         startup_check,
         acknowledged: BTreeMap::new(),
         limits: ByteLimits::default(),
-        far_behind: Vec::new(),
-        fetching: BTreeSet::new(),
-        delays: None,
-        now: Duration::ZERO,
-        is_stopping: false,
-        deferred: deferred::Deferred::default(),
-        pacing: pacing::Pacing::default(),
-        read_quorum: read_quorum::ReadQuorum::default(),
     })
 }
 

@@ -45,8 +45,15 @@ const MEMBERS_MAX: usize = 64;
 /// candidates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LogEnd {
-    pub(super) term: u64,
-    pub(super) index: u64,
+    pub(super) term: Term,
+    pub(super) index: LogIndex,
+}
+
+impl LogEnd {
+    /// Takes the numbers from a message or from raft-rs.
+    pub(super) fn new(term: u64, index: u64) -> Self {
+        Self { term: Term(term), index: LogIndex(index) }
+    }
 }
 
 /// The reply of another member.
@@ -54,7 +61,7 @@ struct LogReply {
     /// The other member's term and the end of its log when it first replied, or lower values if its
     /// log was truncated since then. The other member had all entries up to this position before
     /// this member started.
-    term: u64,
+    term: Term,
     end: LogEnd,
     /// The tick at which the last message of the other member arrived.
     heard: usize,
@@ -69,7 +76,7 @@ struct Missing {
     end: LogEnd,
     /// The term of the leader, if a heartbeat since the last tick has shown that the leader still
     /// relies on acknowledgements from before this member's restart.
-    shown_in: Option<u64>,
+    shown_in: Option<Term>,
     /// Ticks since the entries were found missing, or since the last attempt to make a leader step
     /// down that relies on the old acknowledgements.
     ticks: usize,
@@ -140,11 +147,11 @@ impl StartupCheck {
     }
 
     /// The highest term in which this member may have voted before it was started.
-    fn last_term(&self) -> u64 {
-        self.replies.values().map(|answer| answer.term).max().unwrap_or(0)
+    fn last_term(&self) -> Term {
+        self.replies.values().map(|answer| answer.term).max().unwrap_or_default()
     }
 
-    fn note(&mut self, from: u64, term: u64, end: LogEnd) {
+    fn note(&mut self, from: u64, term: Term, end: LogEnd) {
         if self.replies.len() >= MEMBERS_MAX && !self.replies.contains_key(&from) {
             return;
         }
@@ -167,7 +174,7 @@ impl Driver {
 
     /// Tells a member that has just started that it once had a log up to this entry, in a cluster
     /// of `voters`. It votes as if it still had that log.
-    pub fn recall_log(&mut self, Term(term): Term, LogIndex(index): LogIndex, voters: &[u64]) {
+    pub fn recall_log(&mut self, term: Term, index: LogIndex, voters: &[u64]) {
         self.startup_check.given_up = Some(LogEnd { term, index });
         self.startup_check.reported_voters.extend(voters.iter().take(MEMBERS_MAX));
     }
@@ -177,7 +184,7 @@ impl Driver {
     pub(super) fn may_become_candidate(&self) -> bool {
         self.has_complete_log()
             && !self.is_passive()
-            && self.node.raft.term >= self.startup_check.last_term()
+            && self.term() >= self.startup_check.last_term()
     }
 
     /// Makes this member ignore all messages and send none until [`Input::Admitted`]. Its data may
@@ -196,14 +203,14 @@ impl Driver {
 
     pub(super) fn log_end(&self) -> LogEnd {
         let log = &self.node.raft.raft_log;
-        LogEnd { term: log.last_term(), index: log.last_index() }
+        LogEnd::new(log.last_term(), log.last_index())
     }
 
     /// All known voters except this member; `None` while the configuration is unknown.
     fn other_voters(&self) -> Option<BTreeSet<u64>> {
         let voters = self.node.raft.prs().conf().voters().ids();
         let knows_none = voters.is_empty() && self.startup_check.reported_voters.is_empty();
-        if knows_none || self.apply.applied() < self.startup_check.members_from.0 {
+        if knows_none || self.apply.applied() < self.startup_check.members_from {
             return None;
         }
         let known = voters.iter().chain(self.startup_check.reported_voters.iter().copied());
@@ -221,8 +228,8 @@ impl Driver {
         let last_term = self.startup_check.last_term();
         let raft = &mut self.node.raft;
         let has_no_leader = raft.leader_id == raft::INVALID_ID;
-        if self.startup_check.is_over && has_no_leader && raft.term < last_term {
-            raft.become_follower(last_term, raft::INVALID_ID);
+        if self.startup_check.is_over && has_no_leader && Term(raft.term) < last_term {
+            raft.become_follower(last_term.0, raft::INVALID_ID);
         }
     }
 
@@ -247,7 +254,6 @@ impl Driver {
         if has_enough_replies {
             for request in std::mem::take(&mut self.startup_check.early_requests).into_values() {
                 self.receive_vote_request(request);
-                self.observe();
             }
         }
     }
@@ -271,8 +277,8 @@ impl Driver {
             message_type: MessageType::HeartbeatResp,
             from: self.id.0,
             to,
-            log_term: end.term,
-            index: end.index,
+            log_term: end.term.0,
+            index: end.index.0,
             reject_hint: self.node.raft.term,
             ..Message::default()
         }
@@ -298,42 +304,42 @@ impl Driver {
     fn answer(&mut self, log_query: &Message, run_id: [u8; 8]) {
         // The asking member would wait for ever for a better log whose owner cannot become leader.
         // During a replay, the configuration that decides this is not known yet.
-        let asked_from = LogEnd { term: log_query.log_term, index: log_query.index };
+        let asked_from = LogEnd::new(log_query.log_term, log_query.index);
         let cannot_lead = self.other_voters().is_some() && !self.node.raft.promotable();
         if cannot_lead && self.log_end() > asked_from {
             return;
         }
         let to = log_query.from;
-        let acknowledged = self.forget_acknowledgements(to, run_id, log_query.index);
+        let acknowledged = self.forget_acknowledgements(to, run_id, asked_from.index);
         let voters: BTreeSet<u64> = self.node.raft.prs().conf().voters().ids().iter().collect();
-        let mut context = [&LOG_REPLY[..], &run_id, &acknowledged.term.to_be_bytes()].concat();
+        let mut context = [&LOG_REPLY[..], &run_id, &acknowledged.term.0.to_be_bytes()].concat();
         context.extend(voters.into_iter().take(MEMBERS_MAX).flat_map(u64::to_be_bytes));
-        let commit = acknowledged.index;
+        let commit = acknowledged.index.0;
         let answer = Message { commit, context: context.into(), ..self.log_end_message(to) };
         self.effects.push(Effect::Send(vec![answer]));
     }
 
     fn take_reply(&mut self, message: &Message, content: &[u8]) {
         let mut numbers = content.as_chunks::<8>().0.iter().map(|bytes| u64::from_be_bytes(*bytes));
-        let acknowledged = LogEnd { term: numbers.next().unwrap_or(0), index: message.commit };
+        let acknowledged = LogEnd::new(numbers.next().unwrap_or(0), message.commit);
         self.startup_check.reported_voters.extend(numbers.filter(|&id| id != 0).take(MEMBERS_MAX));
         while self.startup_check.reported_voters.len() > MEMBERS_MAX {
             self.startup_check.reported_voters.pop_last();
         }
-        let end = LogEnd { term: message.log_term, index: message.index };
-        self.startup_check.note(message.from, message.reject_hint, end);
+        let end = LogEnd::new(message.log_term, message.index);
+        self.startup_check.note(message.from, Term(message.reject_hint), end);
         self.record_missing(message.from, acknowledged, None);
         self.run_startup_check();
     }
 
     /// Records that this member had acknowledged the committed entry at `end`, if its log no longer
     /// contains that entry.
-    pub(super) fn record_missing(&mut self, from: u64, end: LogEnd, shown_in: Option<u64>) {
+    pub(super) fn record_missing(&mut self, from: u64, end: LogEnd, shown_in: Option<Term>) {
         if self.log_end() >= end {
             return;
         }
         let before = self.startup_check.missing.take();
-        let known = before.as_ref().map_or(0, |missing| missing.end.index);
+        let known = before.as_ref().map_or(LogIndex(0), |missing| missing.end.index);
         let ticks = before.as_ref().map_or(0, |missing| missing.ticks);
         self.startup_check.missing = Some(match before {
             // A heartbeat does not contain the exact term of the missing entry, so the earlier
@@ -344,8 +350,8 @@ impl Driver {
             _ => Missing { from, end, shown_in, ticks },
         });
         if end.index > known {
-            let first = LogIndex(end.index.min(self.log_end().index + 1));
-            self.effects.push(Effect::LostEntries { first, last: LogIndex(end.index) });
+            let first = end.index.min(self.log_end().index.next());
+            self.effects.push(Effect::LostEntries { first, last: end.index });
         }
     }
 
@@ -355,15 +361,14 @@ impl Driver {
         let missing = self.startup_check.missing.take_if(|missing| missing.end <= own);
         let given_up = self.startup_check.given_up.take_if(|end| *end <= own);
         if let Some(end) = given_up.or(missing.map(|missing| missing.end)) {
-            self.effects.push(Effect::RegainedEntries { last: LogIndex(end.index) });
+            self.effects.push(Effect::RegainedEntries { last: end.index });
         }
     }
 
     /// Passes a vote request to raft, keeps it until this member can decide about it, or changes it
     /// so that raft refuses it.
     pub(super) fn receive_vote_request(&mut self, mut request: eraftpb::Message) {
-        let (candidate, end) =
-            (request.from, LogEnd { term: request.log_term, index: request.index });
+        let (candidate, end) = (request.from, LogEnd::new(request.log_term, request.index));
         self.ask_if_unknown(candidate);
         match self.verdict(&request, end) {
             Verdict::LetRaftDecide => {}
@@ -388,8 +393,7 @@ impl Driver {
     fn ask_if_unknown(&mut self, candidate: u64) {
         let is_unknown =
             |known: BTreeSet<u64>| known.len() < MEMBERS_MAX && !known.contains(&candidate);
-        let is_alone =
-            self.startup_check.replies.is_empty() && self.seen.leader == raft::INVALID_ID;
+        let is_alone = self.startup_check.replies.is_empty() && self.seen.leader.is_none();
         if is_alone && self.other_voters().is_some_and(is_unknown) {
             let check = &mut self.startup_check;
             check.reported_voters.insert(candidate);
@@ -417,7 +421,7 @@ impl Driver {
             return Verdict::Wait;
         }
         let is_worse = !startup_check.is_over && end < startup_check.best();
-        if is_worse || request.term <= startup_check.last_term() {
+        if is_worse || Term(request.term) <= startup_check.last_term() {
             return Verdict::Refuse;
         }
         Verdict::LetRaftDecide
@@ -432,9 +436,9 @@ impl Driver {
         // longer sends heartbeats that rely on them, even if sending the missing entries takes
         // long.
         let Some(leads_in) = missing.shown_in.take() else { return };
-        if missing.ticks > self.startup_check.timeout && self.node.raft.term <= leads_in {
+        if missing.ticks > self.startup_check.timeout && Term(self.node.raft.term) <= leads_in {
             missing.ticks = 0;
-            self.node.raft.become_follower(leads_in + 1, raft::INVALID_ID);
+            self.node.raft.become_follower(leads_in.0 + 1, raft::INVALID_ID);
         }
     }
 }

@@ -37,7 +37,7 @@ impl Driver {
             term: Term(raft.term),
             vote: NodeId(raft.vote),
             commit: LogIndex(raft.raft_log.committed),
-            applied: LogIndex(self.apply.applied()),
+            applied: self.apply.applied(),
             leader: leader(raft.leader_id),
             role: role(raft.state),
             progress,
@@ -52,7 +52,7 @@ impl Driver {
     /// tell another member that it has become a voter.
     #[must_use]
     pub fn sole_term(&self) -> Option<Term> {
-        (self.leads() && self.is_sole_voter()).then(|| Term(self.node.raft.term))
+        (self.leads() && self.is_sole_voter()).then(|| self.term())
     }
 
     /// Returns whether there are other members, voters or learners.

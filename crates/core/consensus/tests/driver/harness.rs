@@ -247,6 +247,7 @@ impl Net {
             self.record(id, || Event::Effect(effect.clone()));
             self.execute(id, effect);
         }
+        self.peer(id).driver.check_invariants();
     }
 
     fn fingerprint(&mut self, id: u64, effect: &Effect) {
@@ -370,13 +371,8 @@ impl Net {
         let Some(entry) = peer.to_apply.pop_front() else { return false };
         assert_eq!(entry.index, peer.applied + 1, "member {id} applies in order");
         let durable = peer.durable.entries.last().map_or(peer.durable.snapshot.index, |e| e.index);
-        let is_deferred = peer.driver.write_before_store() > 0;
         let seen = (entry.term, entry.data.clone());
-        assert!(
-            entry.index <= durable || (is_deferred && self.truth.contains_key(&entry.index)),
-            "member {id} applies {} of {durable}",
-            entry.index
-        );
+        assert!(entry.index <= durable, "member {id} applies {} of {durable}", entry.index);
         let known = self.truth.entry(entry.index).or_insert_with(|| seen.clone());
         assert_eq!(*known, seen, "member {id} at {}", entry.index);
         self.record(id, || Event::Applied(entry.clone()));
@@ -385,7 +381,7 @@ impl Net {
         }
         let peer = self.peer(id);
         peer.applied = entry.index;
-        peer.consistent_index = peer.consistent_index.max(entry.index.min(durable));
+        peer.consistent_index = peer.consistent_index.max(entry.index);
         peer.driver.step(Input::Applied(LogIndex(entry.index)));
         self.drain(id);
         true

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod chaos;
+mod costs;
 mod election;
 mod fetch;
 mod flow;
@@ -10,7 +11,6 @@ mod hand_over;
 mod harness;
 mod members;
 mod old_copy;
-mod pacing;
 mod reads;
 mod recovery;
 mod single;

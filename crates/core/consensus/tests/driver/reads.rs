@@ -1,9 +1,10 @@
 //! Linearizable reads.
 
 use consensus::Input;
-use proto::raftpb::{Entry, Message, MessageType};
-use types::RequestId;
+use proto::raftpb::{ConfChangeType, Entry, Message, MessageType};
+use types::{NodeId, RequestId};
 
+use crate::costs::led_by_1;
 use crate::harness::Net;
 
 #[test]
@@ -131,4 +132,93 @@ fn reads_of_a_go_follower_are_answered() {
     let answer = answer.expect("an answer");
     assert_eq!((answer.to, answer.entries[0].data.clone()), (3, context));
     assert_eq!(answer.index, net.peer(1).driver.status().commit.0);
+}
+
+/// The trigger of etcd's report 20418.
+#[test]
+fn a_repeated_request_is_not_confirmed_by_old_responses() {
+    let mut net = Net::founded(&[1, 2, 3, 4, 5], 5);
+    net.elect(1);
+    net.read(2, 1);
+    let request = net.wire[0].clone();
+    let mut delayed = Vec::new();
+    while let Some(message) = net.wire.pop_front() {
+        if message.from > 3 {
+            delayed.push(message);
+        } else {
+            net.deliver(message, false);
+        }
+    }
+    assert_eq!((net.seen.reads.len(), delayed.len()), (1, 2));
+
+    // The leader is paused, so it gets no ticks.
+    let paused = net.peers.remove(&1).unwrap();
+    let next = net.wait_for_leader();
+    net.propose(next, 2, "put new");
+    net.settle();
+    net.peers.insert(1, paused);
+
+    net.read(1, 3);
+    for message in [request].into_iter().chain(delayed) {
+        net.deliver(message, false);
+    }
+    assert_eq!(net.seen.reads.len(), 1);
+    net.tick(6);
+    assert_eq!(net.seen.reads[&RequestId(3)], net.peers[&next].applied);
+}
+
+#[test]
+fn a_follower_in_a_later_term_drops_the_response_of_the_old_leader() {
+    let mut net = led_by_1(&[1, 2, 3]);
+    net.step(1, Input::TransferLeader(NodeId(3)));
+    net.read(2, 1_000);
+    let request = net.wire.pop_back().unwrap();
+    net.deliver(request, false);
+    let response = net.wire.pop_back().unwrap();
+    assert_eq!(response.message_type, MessageType::ReadIndexResp);
+    while net.peer(2).driver.status().term.0 == response.term {
+        let message = net.wire.pop_front().unwrap();
+        net.deliver(message, false);
+        net.work(3);
+    }
+    net.deliver(response, false);
+    assert_eq!(net.read_floor.len(), 1);
+}
+
+#[test]
+fn a_follower_that_is_no_quorum_with_the_leader_waits_for_one() {
+    let mut with_learner = led_by_1(&[1, 3, 4]);
+    with_learner.join(2);
+    with_learner.change(1, 1_000, ConfChangeType::AddLearnerNode, 2);
+    with_learner.tick(3);
+    for mut net in [led_by_1(&[1, 2, 3, 4, 5]), with_learner] {
+        net.cut.extend([3, 4, 5]);
+        net.read(2, 1);
+        net.settle();
+        assert_eq!(net.read_floor.len(), 1);
+        net.cut.clear();
+        net.tick(1);
+        assert!(net.read_floor.is_empty());
+    }
+}
+
+#[test]
+fn only_a_response_to_a_later_round_of_the_same_term_confirms_a_read() {
+    for (terms_ago, round, confirms) in [(0, 2, true), (0, 1, false), (0, 3, false), (1, 2, false)]
+    {
+        let mut net = led_by_1(&[1, 2, 3]);
+        net.read(1, 1);
+        net.settle();
+        net.read(1, 2);
+        let response = Message {
+            message_type: MessageType::HeartbeatResp,
+            from: 2,
+            to: 1,
+            term: net.peer(1).driver.status().term.0 - terms_ago,
+            context: u64::to_be_bytes(round).to_vec().into(),
+            ..Message::default()
+        };
+        net.deliver(response, false);
+        assert_eq!(net.read_floor.is_empty(), confirms, "{terms_ago} {round}");
+    }
 }

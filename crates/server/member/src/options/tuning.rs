@@ -1,6 +1,5 @@
 //! Sizes and intervals of batches and queues.
 
-use std::num::NonZeroU32;
 use std::time::Duration;
 
 use types::limits;
@@ -23,8 +22,6 @@ pub struct Tuning {
     pub flush_bytes: usize,
     /// Maximum number of entries that are applied while the replicated state is locked once.
     pub apply_entries: usize,
-    /// See [`consensus::Delays::averaged_pauses`].
-    pub averaged_pauses: NonZeroU32,
     /// How long the log is kept for a follower that has received a snapshot.
     pub follower_catch_up: Duration,
     /// How long after a start or a snapshot the old log segments and snapshot files are deleted.
@@ -50,7 +47,6 @@ impl Default for Tuning {
             flush_rows: limits::OVERLAY_OPS_MAX,
             flush_bytes: 1 << 20,
             apply_entries: limits::APPLY_CHUNK_ENTRIES,
-            averaged_pauses: const { NonZeroU32::new(256).unwrap() },
             follower_catch_up: Duration::from_secs(30),
             purge_interval: Duration::from_secs(5),
             watch_responses: limits::WATCH_STREAM_RESPONSES,

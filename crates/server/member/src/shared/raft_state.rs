@@ -39,9 +39,6 @@ impl RaftView {
 pub struct RaftState {
     view: watch::Sender<RaftView>,
     commit: AtomicU64,
-    /// Numbers of log writes: see [`Driver::write_before_store`], and the last finished one.
-    write_before_store: AtomicU64,
-    finished_write: AtomicU64,
     log_bytes: AtomicU64,
     log_is_slow: AtomicBool,
     log_was_slow: AtomicBool,
@@ -71,8 +68,6 @@ impl RaftState {
         Self {
             view: watch::Sender::default(),
             commit: AtomicU64::default(),
-            write_before_store: AtomicU64::default(),
-            finished_write: AtomicU64::default(),
             log_bytes: AtomicU64::default(),
             log_is_slow: AtomicBool::default(),
             log_was_slow: AtomicBool::default(),
@@ -156,24 +151,6 @@ impl RaftState {
 
     pub(crate) fn set_committed(&self, LogIndex(index): LogIndex) {
         self.commit.store(index, Ordering::Release);
-    }
-
-    /// Returns the number of the log write that must be finished before what is applied by now may
-    /// be committed to the database.
-    pub(crate) fn write_before_store(&self) -> u64 {
-        self.write_before_store.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn set_write_before_store(&self, number: u64) {
-        self.write_before_store.store(number, Ordering::Release);
-    }
-
-    pub(crate) fn has_finished_write(&self, number: u64) -> bool {
-        self.finished_write.load(Ordering::Acquire) >= number
-    }
-
-    pub(crate) fn set_finished_write(&self, number: u64) {
-        self.finished_write.store(number, Ordering::Release);
     }
 
     pub(crate) fn set_log_is_slow(&self, is_slow: bool) {

@@ -114,7 +114,6 @@ impl Archive {
             Round::Writing(goal) => match self.writer.write(goal, host)? {
                 Progress::More => {}
                 Progress::Done => self.round = Round::Over,
-                Progress::AwaitsLog => return Ok(Next::At(now + self.options.pace.pause / 100)),
                 Progress::Again => (self.round, self.began) = (Round::Over, None),
             },
         }

@@ -37,6 +37,8 @@ impl Step for Fetch {
         if self.requests.is_empty() && self.lookups.len() > LOOKUPS_MAX {
             self.lookups.clear();
         }
+        // An earlier request for this follower is from an earlier term.
+        self.requests.retain(|earlier| earlier.to != request.to);
         self.requests.push_back(request);
     }
 

@@ -9,7 +9,6 @@ mod schedule;
 mod tests;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use apply::Frozen;
 use backend::{BoltEngine, Engine, EngineError, Overlay, Rows, Sizes, View};
@@ -24,9 +23,6 @@ use crate::shared::Shared;
 use crate::shared::state::{Published, Urgency};
 use defragment::Defragment;
 use schedule::Schedule;
-
-/// Pause before the next look at a log write that a commit waits for. Few commits do.
-const LOG_WAIT: Duration = Duration::from_millis(5);
 
 /// Commits applied rows to the database, defragments it, and replaces it with a received one.
 pub struct Flush {
@@ -49,8 +45,6 @@ pub struct Flush {
 /// The content of the next commit.
 struct Taken {
     index: LogIndex,
-    /// Number of the log write that must be finished first.
-    log_write: u64,
     rows: Arc<Rows>,
     captured: Option<(Frozen, Vec<CaptureFor>)>,
 }
@@ -109,15 +103,8 @@ impl Flush {
         }
         let frozen = if is_wanted { published.machine.freeze() } else { None };
         let captured = frozen.map(|frozen| (frozen, std::mem::take(&mut self.captures)));
-        let (log_write, rows) =
-            (self.shared.raft.write_before_store(), published.overlay.begin_flush());
-        self.taken = Some(Taken { index, log_write, rows, captured });
-    }
-
-    /// Whether the rows that were taken belong to entries that the log does not have yet.
-    fn waits_for_log(&self) -> bool {
-        let is_written = |taken: &Taken| self.shared.raft.has_finished_write(taken.log_write);
-        !self.taken.as_ref().is_none_or(is_written) && !Bug::RowsBeforeLog.is_on()
+        let rows = published.overlay.begin_flush();
+        self.taken = Some(Taken { index, rows, captured });
     }
 
     /// Commits the rows that were taken, if any.
@@ -125,7 +112,7 @@ impl Flush {
         let (Some(taken), Some(engine)) = (self.taken.take(), &mut self.engine) else {
             return Ok(());
         };
-        let (shared, Taken { index, rows, captured, .. }) = (&self.shared, taken);
+        let (shared, Taken { index, rows, captured }) = (&self.shared, taken);
         let is_first = self.flushed.replace(index).is_none();
         let batch = if is_first { rows.to_first_batch() } else { rows.to_batch() };
         let began = shared.clock.now();
@@ -205,9 +192,6 @@ impl Step for Flush {
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
-        if self.waits_for_log() {
-            return Ok(Next::At(self.shared.clock.now() + LOG_WAIT));
-        }
         if self.taken.is_some() {
             self.commit(host)?;
             return Ok(self.after_commit());
@@ -242,12 +226,12 @@ impl Step for Flush {
     }
 
     fn finish(&mut self, host: &dyn Host) -> Result<(), Fault> {
-        if self.replacement != Replacement::None || self.waits_for_log() {
+        if self.replacement != Replacement::None {
             return Ok(());
         }
         self.commit(host)?;
         self.take_rows();
-        if self.waits_for_log() { Ok(()) } else { self.commit(host) }
+        self.commit(host)
     }
 }
 

@@ -121,7 +121,6 @@ impl Log {
             self.wal.release_to(index)?;
         }
         if let Some(number) = group.last {
-            self.shared.raft.set_finished_write(number);
             host.observe(Observed::Synced(number));
         }
         if !group.to_peers.is_empty() {

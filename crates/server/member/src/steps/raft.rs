@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use backend::View;
-use consensus::{Delays, Driver, Effect, Input, RejectReason, Role};
+use consensus::{Driver, Effect, Input, RejectReason, Role};
 use proto::raftpb;
 use types::{EtcdError, LogIndex, NodeId};
 use wal::WalSnapshot;
@@ -35,9 +35,7 @@ pub struct Raft {
     driver: Driver,
     election_timeout: Duration,
     ticker: Ticker,
-    /// The moment from which the consensus core counts the time.
-    origin: Instant,
-    /// Whether the consensus core was told the time since the last run.
+    /// Whether the ticks that were slept through have been made up for.
     is_awake: bool,
     /// Since when the commit index has waited for a write that it could join.
     unrecorded_since: Option<Instant>,
@@ -118,14 +116,12 @@ impl Step for Raft {
         // If the snapshot is being sent, the transfer holds its own reference to the database.
         self.offered = None;
         self.shared.raft.set_status(&self.driver);
-        // If the deadline has passed, run again without a timer, after the tasks that this run woke.
-        let at = self.sleep();
-        Ok(if at <= self.shared.clock.now() { Next::Yield } else { Next::At(at) })
+        Ok(Next::At(self.sleep()))
     }
 
     /// The step `Log` must run after this, to write the last commit index.
     fn finish(&mut self, host: &dyn Host) -> Result<(), Fault> {
-        self.driver.step(Input::Stop);
+        self.driver.step(Input::RecordCommit);
         let result = self.work(host);
         self.shared.raft.sole_member.set_sole_term(None, LogIndex(0));
         result
@@ -136,7 +132,6 @@ impl Raft {
     pub(super) fn new(shared: &Arc<Shared>, waiters: RaftEnd, mut driver: Driver) -> Self {
         let (now, tick) = (shared.clock.now(), shared.options.timing.tick);
         driver.set_limits(shared.memory().raft);
-        driver.allow_delays(Delays { tick, averaged_pauses: shared.tuning.averaged_pauses });
         let retention = Retention {
             catch_up: shared.tuning.follower_catch_up,
             entries: shared.options.snapshot_count,
@@ -149,7 +144,6 @@ impl Raft {
             driver,
             election_timeout: shared.options.timing.election_timeout(),
             ticker: Ticker::new(now, tick),
-            origin: now,
             is_awake: false,
             unrecorded_since: None,
             snapshot_record: None,
@@ -177,14 +171,12 @@ impl Raft {
         // they know it, they may confirm a lease to a client. A question about this lease must
         // then wait here until the entry that granted it is applied.
         self.shared.raft.set_committed(self.driver.committed());
-        self.shared.raft.set_write_before_store(self.driver.write_before_store());
         self.execute(effects, host)
     }
 
-    /// Tells the consensus core the time, and the ticks that this step has slept through.
+    /// Gives the consensus core the ticks that this step has slept through.
     fn wake(&mut self, now: Instant) {
         self.is_awake = true;
-        self.driver.step(Input::Time(now - self.origin));
         for _ in 0..self.ticker.take_slept(now) {
             self.driver.step(Input::Tick);
         }
@@ -195,9 +187,8 @@ impl Raft {
         self.is_awake = false;
         let tick = self.ticker.plan_wake_up(self.driver.quiet_ticks());
         self.shared.raft.stall_detector.excuse_until(tick - self.shared.options.timing.tick);
-        let held = self.driver.deadline().map(|at| self.origin + at);
         let settled = self.leader_changed_at.map(|since| since + 3 * self.election_timeout);
-        held.into_iter().chain(settled).fold(tick, Instant::min)
+        settled.map_or(tick, |settled| settled.min(tick))
     }
 
     /// Writes a commit index that no other write has taken along for half a tick. No timer is set

@@ -1,5 +1,5 @@
 //! Checks that a member applies an entry only after a majority of the voters has stored it
-//! durably. Its own log may lack the entry for a moment, but never while its database has it.
+//! durably.
 //!
 //! Source:     Raft thesis 10.2.1 (writing to the leader's disk in parallel).
 

@@ -35,8 +35,6 @@ pub(super) struct Goal {
     index: u64,
     term: u64,
     revision: u64,
-    /// The number of the log write that makes the entries readable.
-    log_write: u64,
     /// All that was acknowledged before this time is among them; `None` without a quorum.
     until_ms: Option<u64>,
 }
@@ -45,8 +43,6 @@ pub(super) struct Goal {
 pub(super) enum Progress {
     More,
     Done,
-    /// The entries are neither in memory nor in the log yet.
-    AwaitsLog,
     /// The history has ended, and the next one needs a new round.
     Again,
 }
@@ -119,13 +115,13 @@ impl Writer {
         let machine = &self.shared.state.read().machine;
         let (index, revision) =
             (machine.consistent_index().0, machine.store().current_revision().0);
-        let (term, log_write) = (machine.applied_term().0, self.shared.raft.write_before_store());
+        let term = machine.applied_term().0;
         if self.seen.len() < SEEN_MAX && self.seen.back().is_none_or(|(seen, _)| seen.index < index)
         {
             let seen = Seen { index, unix_ms: self.shared.clock.unix_ms() };
             self.seen.push_back((seen, revision.cast_unsigned()));
         }
-        Goal { index, term, revision: revision.cast_unsigned(), log_write, until_ms }
+        Goal { index, term, revision: revision.cast_unsigned(), until_ms }
     }
 
     /// Writes the next object on the way to a goal.
@@ -140,9 +136,6 @@ impl Writer {
     /// Chooses a history. That takes a quorum, or else a history may seem to be ahead of this log.
     fn start(&mut self, goal: &Goal, host: &dyn Host) -> Result<Progress, StoreError> {
         let Some(unix_ms) = goal.until_ms else { return Ok(Progress::Done) };
-        if !self.shared.raft.has_finished_write(goal.log_write) {
-            return Ok(Progress::AwaitsLog);
-        }
         let resumed = if self.has_met_gap { None } else { self.resume(goal)? };
         let open = resumed.unwrap_or_else(|| self.begin(goal, unix_ms));
         self.shared
@@ -220,9 +213,6 @@ impl Writer {
         if open.unconfirmed.is_none() && next <= goal.index {
             let taken = match self.shared.archiving.take(next, goal.index) {
                 Ok(entries) => Ok(entries),
-                Err(_) if !self.shared.raft.has_finished_write(goal.log_write) => {
-                    return Ok(Progress::AwaitsLog);
-                }
                 Err(last) => self.read_log(next, last, goal),
             };
             match taken {
