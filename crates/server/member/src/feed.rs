@@ -78,7 +78,7 @@ impl Feed {
 
     fn read_all(&self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryFault> {
         copy(Change::Clear);
-        let (state, mut chunk) = (&self.shared.state, Vec::new());
+        let (state, mut chunk) = (&*self.shared.state, Vec::new());
         for (start, end) in &self.changed.prefixes {
             let mut next = Some(start.clone());
             while let Some(from) = next {

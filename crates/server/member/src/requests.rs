@@ -15,9 +15,9 @@ use crate::host::Host;
 use crate::message::{ApplyJob, Message};
 use crate::shared::Shared;
 use crate::shared::leasing::Attempt;
-use crate::shared::raft_state::RaftView;
+use crate::shared::raft_state::{RaftState, RaftView};
 use crate::v2_watch::{Slot, V2Registered, V2Registration, V2Watch};
-use crate::waiters::Outcome;
+use crate::waiters::{Outcome, Waiters};
 
 /// A write of a client.
 pub struct Proposal {
@@ -33,10 +33,11 @@ pub struct Proposal {
 
 /// Registers the waiters of proposals. Returns the proposals that must be passed to raft.
 pub fn register(
-    shared: &Shared,
+    raft: &RaftState,
+    waiters: &Waiters,
     proposals: impl Iterator<Item = Proposal>,
 ) -> Vec<(RequestId, Bytes)> {
-    let RaftView { leader, term, .. } = shared.raft.view();
+    let RaftView { leader, term, .. } = raft.view();
     let wanted = proposals.filter(|proposal| !proposal.sender.is_closed());
     let mut accepted = Vec::with_capacity(wanted.size_hint().1.unwrap_or(0));
     let mut waiting = Vec::with_capacity(accepted.capacity());
@@ -49,12 +50,12 @@ pub fn register(
         }
     }
     let Some(leader) = leader else { return accepted };
-    shared.waiters.propose(leader, term, waiting);
+    waiters.propose(leader, term, waiting);
     // The leader may have changed after it was compared above. In that case `waiters` learned of
     // the change before these proposals were registered, and will not reject them.
-    if shared.raft.view().leader != Some(leader) {
+    if raft.view().leader != Some(leader) {
         let ids: Vec<RequestId> = accepted.drain(..).map(|(id, _)| id).collect();
-        shared.waiters.reject(&ids, EtcdError::NoLeader);
+        waiters.reject(&ids, EtcdError::NoLeader);
     }
     accepted
 }

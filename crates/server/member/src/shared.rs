@@ -15,6 +15,7 @@ pub(crate) mod request_id;
 pub mod stamps;
 pub mod state;
 pub mod stats;
+pub mod summary;
 
 use std::sync::{Arc, OnceLock};
 
@@ -40,45 +41,48 @@ use crate::shared::releases::Releases;
 use crate::shared::request_id::RequestIds;
 use crate::shared::state::State;
 use crate::shared::stats::Stats;
+use crate::shared::summary::Summary;
 use crate::waiters::Waiters;
 use crate::watch::{WatchHub, WatchStats};
 
-/// The parts of a member that requests use from any thread.
+/// The parts of a member that requests use from any thread. A step gets only some of them.
 pub struct Shared {
     /// ID of this member.
     pub local: NodeId,
     /// The settings from flags.
-    pub options: Options,
+    pub options: Arc<Options>,
     pub(crate) tuning: Tuning,
     pub(crate) clock: Arc<dyn Clock>,
     /// The replicated state and the database.
-    pub state: State,
+    pub state: Arc<State>,
+    /// What can be known of the replicated state without waiting for its lock.
+    pub summary: Arc<Summary>,
     /// The role of this member and the commit index.
-    pub raft: RaftState,
+    pub raft: Arc<RaftState>,
     /// The requests that wait for an outcome.
     pub waiters: Waiters,
     /// The reads that a compaction waits for.
     pub readers: Arc<Readers>,
     /// The hashes of the last compactions.
-    pub compaction_hashes: CompactionHashes,
+    pub compaction_hashes: Arc<CompactionHashes>,
     /// The deadlines of leases.
-    pub leasing: Leasing,
+    pub leasing: Arc<Leasing>,
     /// The simple tokens.
-    pub logins: Logins,
+    pub logins: Arc<Logins>,
     /// The space that the database uses.
-    pub quota: Quota,
+    pub quota: Arc<Quota>,
     /// The programs that the other members run.
-    pub releases: Releases,
+    pub releases: Arc<Releases>,
     /// How far the archive has come.
-    pub archiving: Archiving,
+    pub archiving: Arc<Archiving>,
     /// The values for metrics.
     pub stats: Arc<Stats>,
-    pub(crate) watch: WatchHub,
-    pub(crate) changes: Changes,
+    pub(crate) watch: Arc<WatchHub>,
+    pub(crate) changes: Arc<Changes>,
     /// Empty unless a [`Feed`](crate::Feed) was opened.
-    pub(crate) changed_keys: OnceLock<Arc<ChangedKeys>>,
-    ids: RequestIds,
-    closing: watch::Sender<bool>,
+    pub(crate) changed_keys: Arc<OnceLock<Arc<ChangedKeys>>>,
+    pub(crate) ids: Arc<RequestIds>,
+    pub(crate) closing: watch::Sender<bool>,
 }
 
 impl Shared {
@@ -101,30 +105,31 @@ impl Shared {
         let leasing = Leasing::new(raft.subscribe(), stopwatch());
         leasing.restored(machine.leases());
         let releases = Releases::restore(state.view().as_ref(), machine.membership());
+        let summary = Arc::new(Summary::of(machine));
         drop(published);
+        let pace = options.archive.as_ref().map(|it| it.pace).unwrap_or_default();
         Self {
-            archiving: Archiving::new(
-                options.archive.as_ref().map(|it| it.pace).unwrap_or_default(),
-            ),
+            archiving: Arc::new(Archiving::new(pace)),
             waiters,
             readers: Arc::new(Readers::new(Arc::clone(&clock))),
-            leasing,
-            compaction_hashes: CompactionHashes::default(),
+            leasing: Arc::new(leasing),
+            summary,
+            compaction_hashes: Arc::default(),
             stats: Arc::default(),
-            changes: Changes::default(),
-            changed_keys: OnceLock::new(),
-            ids: RequestIds::new(local, clock.since_epoch()),
+            changes: Arc::default(),
+            changed_keys: Arc::default(),
+            ids: Arc::new(RequestIds::new(local, clock.since_epoch())),
             closing: watch::Sender::new(false),
             local,
-            options,
+            options: Arc::new(options),
             tuning,
             clock,
-            state,
-            raft,
-            logins,
-            quota,
-            releases,
-            watch,
+            state: Arc::new(state),
+            raft: Arc::new(raft),
+            logins: Arc::new(logins),
+            quota: Arc::new(quota),
+            releases: Arc::new(releases),
+            watch: Arc::new(watch),
         }
     }
 
@@ -161,15 +166,8 @@ impl Shared {
 
     /// Returns the version that this member reports to peers and clients.
     pub fn announced_version(&self) -> String {
-        let cluster = self.state.read().machine.cluster_version();
+        let cluster = self.summary.membership().version;
         membership::announced_version(&self.options.server_version, cluster)
-    }
-
-    /// Returns the versions that decide which entries may be written.
-    pub fn versions(&self) -> duties::Versions {
-        let state = self.state.read();
-        let cluster = state.machine.cluster_version();
-        duties::Versions { cluster, ..self.releases.versions(state.machine.membership()) }
     }
 
     /// Returns numbers about watch streams and their watchers.

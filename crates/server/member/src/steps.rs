@@ -12,6 +12,7 @@ mod fetch;
 #[cfg(test)]
 mod fixture;
 mod flush;
+mod handles;
 mod log;
 mod publish;
 pub(crate) mod purge;
@@ -151,8 +152,10 @@ impl Steps {
             Arc::new(Shared::new(metadata.node_id, state, waiters, options, tuning, clock));
         shared.stats.repairs.set(u64::from(booted.found.is_repairing()));
         let (host, connected) = connect(&shared);
-        let duties = Duties::new(&shared, Arc::clone(&host), &mut driver, duties, attributes);
-        let mut compact = Compact::new(&shared);
+        let all = shared.as_ref();
+        let duties =
+            Duties::new(&Arc::new(all.into()), Arc::clone(&host), &mut driver, duties, attributes);
+        let mut compact = Compact::new(&all.into());
         if let Some(revision) = restored.resume_compaction {
             compact.receive(ToCompact::Resume(revision));
         }
@@ -160,20 +163,21 @@ impl Steps {
         let adopted = booted.found.is_adopted();
         let archive = shared.options.archive.as_ref();
         let steps = Self {
-            archive: archive
-                .map(|it| (Archive::new(&shared, it, &host), Bases::new(&shared, it, &host))),
-            raft: Raft::new(&shared, raft_end, driver),
-            log: Log::new(&shared, wal, snaps.clone()),
-            fetch: Fetch::new(&shared),
-            apply: Apply::new(&shared, apply_end, &host, settings, adopted, snapshot_index),
-            flush: Flush::new(&shared, engine, snaps.clone()),
-            scrub: Scrub::new(&shared, snaps.clone()),
-            snapshots: Snapshots::new(&shared, snaps, snapshot_index),
+            archive: archive.map(|it| {
+                (Archive::new(&all.into(), it, &host), Bases::new(&all.into(), it, &host))
+            }),
+            raft: Raft::new(&all.into(), raft_end, driver),
+            log: Log::new(&all.into(), wal, snaps.clone()),
+            fetch: Fetch::new(&all.into()),
+            apply: Apply::new(&all.into(), apply_end, &host, settings, adopted, snapshot_index),
+            flush: Flush::new(&all.into(), engine, snaps.clone()),
+            scrub: Scrub::new(&all.into(), snaps.clone()),
+            snapshots: Snapshots::new(&all.into(), snaps, snapshot_index),
             compact,
             duties,
-            publish: Publish::new(&shared),
-            catch_up: CatchUp::new(&shared),
-            v2_search: V2Search::new(&shared),
+            publish: Publish::new(&all.into()),
+            catch_up: CatchUp::new(&all.into()),
+            v2_search: V2Search::new(&all.into()),
             shared,
         };
         (steps, connected)

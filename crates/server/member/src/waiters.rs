@@ -179,6 +179,7 @@ impl Room {
 }
 
 /// The end at which requests begin to wait, or give up.
+#[derive(Clone)]
 pub struct Waiters(Arc<Room>);
 
 impl Waiters {

@@ -175,7 +175,7 @@ fn connect(
     let api =
         Arc::new(NodeApi::new(Arc::clone(&shared), Arc::clone(&queues), Arc::clone(&removal)));
     let transport = Transport::start(options, Arc::clone(&api) as _, runtime, &executor);
-    let (damage_found, removed_ids) = (Notify::new(), Arc::clone(&api.removed_ids));
+    let damage_found = Notify::new();
     (
         Arc::new(Router {
             shared,
@@ -183,7 +183,6 @@ fn connect(
             queues,
             stop,
             removal,
-            removed_ids,
             transport,
             questions,
             damage_found,

@@ -23,7 +23,6 @@ use crate::handle::Handle;
 use crate::requests::promotion;
 use crate::threads::queues::Queues;
 use crate::threads::removal::{Removal, Step};
-use crate::threads::removed_ids::RemovedIds;
 use timed_sink::TimedSink;
 
 /// The functions of this member that its peers can call.
@@ -31,7 +30,6 @@ pub(crate) struct NodeApi {
     shared: Arc<Shared>,
     queues: Arc<Queues>,
     removal: Arc<Removal>,
-    pub(crate) removed_ids: Arc<RemovedIds>,
     sink: Arc<TimedSink>,
     handle: OnceLock<Handle>,
     forwarded: AtomicU64,
@@ -41,17 +39,7 @@ impl NodeApi {
     pub(crate) fn new(shared: Arc<Shared>, queues: Arc<Queues>, removal: Arc<Removal>) -> Self {
         let sink = DiskSink::new(Arc::clone(&shared.options.disk), &shared.options.paths.snap);
         let sink = Arc::new(TimedSink { sink, stats: Arc::clone(&shared.stats) });
-        let removed_ids = Arc::<RemovedIds>::default();
-        removed_ids.copy_from(&shared);
-        Self {
-            shared,
-            queues,
-            removal,
-            removed_ids,
-            sink,
-            handle: OnceLock::new(),
-            forwarded: 0.into(),
-        }
+        Self { shared, queues, removal, sink, handle: OnceLock::new(), forwarded: 0.into() }
     }
 
     /// Returns the number of messages with proposals that other members have sent to this one.
@@ -81,17 +69,16 @@ impl PeerApi for NodeApi {
     }
 
     fn members_json(&self) -> Vec<u8> {
-        let published = self.shared.state.read();
-        members_to_json(published.machine.membership().members.values()).to_vec()
+        members_to_json(self.shared.summary.membership().members.values()).to_vec()
     }
 
     fn version_json(&self) -> Vec<u8> {
-        let cluster = self.shared.state.read().machine.cluster_version();
+        let cluster = self.shared.summary.membership().version;
         version_json(&self.shared.announced_version(), cluster.map(|version| version.to_string()))
     }
 
     fn is_removed(&self, id: NodeId) -> bool {
-        self.removed_ids.contains(id)
+        self.shared.summary.membership().removed.contains(&id)
     }
 
     fn release_seen(&self, id: NodeId, release: Release) {

@@ -10,7 +10,6 @@ pub(crate) mod pinned_body;
 pub(crate) mod queues;
 pub(crate) mod read_threads;
 pub(crate) mod removal;
-pub(crate) mod removed_ids;
 pub(crate) mod router;
 pub(crate) mod step_tasks;
 pub(crate) mod step_threads;

@@ -170,7 +170,7 @@ impl World {
                 .state()
                 .machine
                 .store()
-                .hash_kv(Revision::ZERO, &running.service.shared.state);
+                .hash_kv(Revision::ZERO, &*running.service.shared.state);
             let hash = hash.map_err(|stop| fault(id, &stop))?;
             let hash = hash.map_err(|error| fault(id, &error))?;
             hashes.push((hash.hash, hash.hash_revision, hash.compact_revision));
@@ -230,7 +230,7 @@ impl World {
 /// Returns the newest changes of all keys, with their authors.
 fn changes_of(running: &crate::process::Process) -> Result<Vec<Change>, HistoryFault> {
     let (state, request) = (
-        &running.service.shared.state,
+        &*running.service.shared.state,
         ChangesRequest { is_prefix: true, ..ChangesRequest::default() },
     );
     let mut selection = Selection::new(&request, state.read().machine.store().current_revision());

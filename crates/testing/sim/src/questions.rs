@@ -84,6 +84,6 @@ fn hash(running: &Process, revision: Revision) -> Option<HashReply> {
     let (shared, machine) = (&running.service.shared, &running.state().machine);
     shared.compaction_hashes.for_peers(revision).or_else(|| {
         StateNote::of(machine).hash?;
-        machine.store().hash_kv(revision, &shared.state).ok()?.ok()
+        machine.store().hash_kv(revision, &*shared.state).ok()?.ok()
     })
 }

@@ -130,7 +130,8 @@ impl Service {
         drop(self.shared.raft.subscribe().wait_for(|view| view.leader.is_some()).await);
         let (sender, outcome) = oneshot::channel();
         let proposal = Proposal { id, leader: self.shared.raft.view().leader, data, sender };
-        let proposals = register(&self.shared, std::iter::once(proposal));
+        let proposals =
+            register(&self.shared.raft, &self.shared.waiters, std::iter::once(proposal));
         self.host.send(Input::Propose(proposals).into());
         outcome.await.map_err(|_| EtcdError::Stopped)?.reply
     }

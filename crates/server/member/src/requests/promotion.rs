@@ -7,14 +7,17 @@ use membership::{Member, json, strict};
 use planted::Bug;
 use types::{EtcdError, NodeId};
 
-use crate::shared::Shared;
+use crate::options::Options;
+use crate::shared::raft_state::RaftState;
+use crate::shared::stats::Stats;
+use crate::shared::summary::Summary;
 
 /// Checks that a member is a learner.
 ///
 /// # Errors
 /// `MemberNotFound`, `MemberNotLearner`.
-pub fn check_learner(shared: &Shared, id: NodeId) -> Result<(), EtcdError> {
-    match shared.state.read().machine.membership().members.get(&id) {
+pub fn check_learner(summary: &Summary, id: NodeId) -> Result<(), EtcdError> {
+    match summary.membership().members.get(&id) {
         None => Err(EtcdError::MemberNotFound),
         Some(member) if member.is_learner => Ok(()),
         Some(_) => Err(EtcdError::MemberNotLearner),
@@ -26,13 +29,18 @@ pub fn check_learner(shared: &Shared, id: NodeId) -> Result<(), EtcdError> {
 /// # Errors
 /// `NotLeader`, `LearnerNotReady`; those of [`check_learner`] and of the strict reconfiguration
 /// check.
-pub fn prepare(shared: &Shared, id: NodeId) -> Result<Bytes, EtcdError> {
-    let progress = shared.raft.status().map(|status| status.progress).unwrap_or_default();
-    let matched = |id| progress.iter().find(|row| row.0 == id).map(|row| row.1.matched.0);
-    let own = matched(shared.local).ok_or(EtcdError::NotLeader)?;
-    check_learner(shared, id)?;
-    if shared.options.strict_reconfig_check {
-        shared.state.read().machine.membership().check_promote()?;
+pub fn prepare(
+    raft: &RaftState,
+    summary: &Summary,
+    options: &Options,
+    id: NodeId,
+) -> Result<Bytes, EtcdError> {
+    let status = raft.status().ok_or(EtcdError::NotLeader)?;
+    let matched = |id| status.progress.iter().find(|row| row.0 == id).map(|row| row.1.matched.0);
+    let own = matched(status.id).ok_or(EtcdError::NotLeader)?;
+    check_learner(summary, id)?;
+    if options.strict_reconfig_check {
+        summary.membership().check_promote()?;
     }
     if !Bug::EarlyPromotion.is_on() {
         strict::check_learner_ready(matched(id).unwrap_or(0), own)?;
@@ -41,11 +49,11 @@ pub fn prepare(shared: &Shared, id: NodeId) -> Result<Bytes, EtcdError> {
 }
 
 /// Counts an attempt that has ended with this error, or without one.
-pub fn count(shared: &Shared, error: Option<EtcdError>) {
+pub fn count(stats: &Stats, error: Option<EtcdError>) {
     match error {
-        None => shared.stats.promotions.add(1),
+        None => stats.promotions.add(1),
         // The attempt is left to the next leader.
         Some(EtcdError::NotLeader | EtcdError::NoLeader) => {}
-        Some(error) => shared.stats.promotions_failed.add(error),
+        Some(error) => stats.promotions_failed.add(error),
     }
 }

@@ -24,9 +24,9 @@ use types::{LogIndex, Op, Revision};
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
 use crate::message::{ApplyJob, Generation, HistoryRows, Message, ToApply, ToCompact, ToFlush};
-use crate::shared::Shared;
 use crate::shared::history::OverlayHistory;
 use crate::shared::state::Published;
+use crate::steps::handles::ApplyHandles;
 use crate::v2_watch::{V2Registration, V2Watchers};
 use crate::waiters::ApplyEnd;
 use large_delete::LargeDelete;
@@ -40,7 +40,7 @@ const V2_REGISTRATIONS_MAX: usize = 64;
 
 /// Applies entries, installs snapshots, deletes compacted rows, and serves v2 watchers.
 pub struct Apply {
-    shared: Arc<Shared>,
+    shared: ApplyHandles,
     waiters: ApplyEnd,
     settings: Settings,
     /// Whether another etcd implementation created the data directory.
@@ -113,7 +113,7 @@ impl From<apply::Fault> for Fault {
 
 impl Apply {
     pub(super) fn new(
-        shared: &Arc<Shared>,
+        shared: &ApplyHandles,
         waiters: ApplyEnd,
         host: &Arc<dyn Host>,
         settings: Settings,
@@ -123,7 +123,7 @@ impl Apply {
         let host = Arc::clone(host);
         let leave = Arc::new(move |id| host.send(Message::Apply(ToApply::V2Leave(id))));
         Self {
-            shared: Arc::clone(shared),
+            shared: shared.clone(),
             waiters,
             settings,
             is_adopted,
@@ -133,11 +133,11 @@ impl Apply {
             events: Vec::new(),
             snapshots: SnapshotTrigger::new(
                 shared.options.snapshot_count,
-                shared.memory().raft.log_bytes,
+                shared.tuning.memory.raft.log_bytes,
                 snapshot_index,
             ),
             generation: Generation::default(),
-            v2_watchers: V2Watchers::new(leave, shared.closing()),
+            v2_watchers: V2Watchers::new(leave, shared.closing.subscribe()),
             reported: LogIndex(0),
             alarm_proposed_at: None,
         }
@@ -196,7 +196,7 @@ impl Apply {
     /// Applies entries up to the next configuration change while the replicated state is locked
     /// once. Returns how many it has applied, at least one.
     fn normal_chunk(&mut self, entries: &[Entry], host: &dyn Host) -> Result<usize, Fault> {
-        let shared = &*self.shared;
+        let shared = &self.shared;
         let entries = &entries[..entries.len().min(shared.tuning.apply_entries)];
         let mut done = Vec::with_capacity(entries.len());
         let unfinished_delete = {
@@ -232,6 +232,7 @@ impl Apply {
             if let Some(changed_keys) = shared.changed_keys.get() {
                 changed_keys.applied(&done, machine.store());
             }
+            shared.summary.update(machine);
             self.feed_archive(&entries[..done.len()], host);
             machine.store().unfinished_delete()
         };
@@ -285,6 +286,7 @@ impl Apply {
             self.shared.stats.v2.wrote(&v2_before, &machine.v2().stats());
             overlay.extend(std::mem::take(&mut applied.ops));
             self.shared.state.copy_flags(self.shared.local, machine);
+            self.shared.summary.update(machine);
             host.observe(Observed::Applied(entry, &applied, machine));
             self.feed_archive(std::slice::from_ref(entry), host);
             applied
@@ -295,7 +297,7 @@ impl Apply {
     }
 
     fn compact_rows(&self, rows: &HistoryRows, stamps: Vec<Op>, at: Revision) {
-        let Shared { stats, clock, state, .. } = &*self.shared;
+        let ApplyHandles { stats, clock, state, .. } = &self.shared;
         let Published { machine, overlay } = &mut *state.write();
         let began = clock.now();
         let ops = machine.compact_step(rows, at);

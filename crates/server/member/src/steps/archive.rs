@@ -24,14 +24,14 @@ use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::Message;
 use crate::options::archive::ArchiveOptions;
-use crate::shared::Shared;
 use crate::shared::archiving::Work;
+use crate::steps::handles::ArchiveHandles;
 use turn::Turn;
 use writer::{Goal, Progress, Writer};
 
 /// Writes segments and marks while it is this member's turn.
 pub struct Archive {
-    shared: Arc<Shared>,
+    shared: ArchiveHandles,
     options: ArchiveOptions,
     asker: Asker,
     turn: Turn,
@@ -53,12 +53,12 @@ enum Round {
 
 impl Archive {
     pub(super) fn new(
-        shared: &Arc<Shared>,
+        shared: &ArchiveHandles,
         options: &ArchiveOptions,
         host: &Arc<dyn Host>,
     ) -> Self {
         Self {
-            shared: Arc::clone(shared),
+            shared: shared.clone(),
             options: options.clone(),
             asker: Asker::new(Arc::clone(host), || Message::Archive),
             turn: Turn::default(),
@@ -85,7 +85,8 @@ impl Archive {
     fn begin_round(&mut self, now: Instant, host: &dyn Host) {
         let unix_ms = self.shared.clock.unix_ms();
         self.began = Some(now);
-        self.round = if self.shared.is_up_to_date() || Bug::UnconfirmedMark.is_on() {
+        let is_up_to_date = self.shared.raft.sole_member.is_up_to_date(self.shared.state.applied());
+        self.round = if is_up_to_date || Bug::UnconfirmedMark.is_on() {
             Round::Writing(self.writer.goal(Some(unix_ms)))
         } else {
             let (sender, asked) = self.asker.channel();

@@ -11,7 +11,7 @@ use types::NodeId;
 
 use crate::host::Host;
 use crate::message::{Message, Peer, Question};
-use crate::shared::Shared;
+use crate::steps::handles::DutiesHandles;
 
 #[derive(Clone)]
 pub(super) struct Asker {
@@ -68,7 +68,7 @@ impl Asker {
     /// Asks all other members at once. Each has `timeout` for each of its URLs.
     pub(super) fn ask_peers<T>(
         &self,
-        shared: &Shared,
+        shared: &DutiesHandles,
         timeout: Duration,
         question: impl Fn(Peer, oneshot::Sender<T>) -> Question,
     ) -> Round<T> {

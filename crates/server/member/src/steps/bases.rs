@@ -19,8 +19,8 @@ use crate::clock::millis;
 use crate::host::Host;
 use crate::message::{CaptureFor, Captured, Message};
 use crate::options::archive::ArchiveOptions;
-use crate::shared::Shared;
 use crate::shared::archiving::Work;
+use crate::steps::handles::BasesHandles;
 use upload::Upload;
 
 /// Longest pause between two rounds of deleting.
@@ -30,7 +30,7 @@ const ENTRIES_PER_BASE: u64 = 4;
 
 /// Takes care of the bases of the history that this member writes.
 pub struct Bases {
-    shared: Arc<Shared>,
+    shared: BasesHandles,
     options: ArchiveOptions,
     asker: Asker,
     /// The history whose bases were listed.
@@ -52,13 +52,13 @@ enum Stage {
 
 impl Bases {
     pub(super) fn new(
-        shared: &Arc<Shared>,
+        shared: &BasesHandles,
         options: &ArchiveOptions,
         host: &Arc<dyn Host>,
     ) -> Self {
         let now = shared.clock.now();
         Self {
-            shared: Arc::clone(shared),
+            shared: shared.clone(),
             options: options.clone(),
             asker: Asker::new(Arc::clone(host), || Message::Bases),
             history: None,

@@ -4,7 +4,6 @@
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use apply::StampRows;
@@ -18,8 +17,8 @@ use types::{Bucket, Op, RevKey, Revision};
 use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::{ApplyJob, CaptureFor, Generation, HistoryRows, Message, ToCompact};
-use crate::shared::Shared;
 use crate::shared::history::{ViewSource, fault};
+use crate::steps::handles::CompactHandles;
 
 /// How often a compaction checks whether the reads that it waits for have ended.
 const READERS_POLL: Duration = Duration::from_millis(10);
@@ -31,7 +30,7 @@ const UNCOMMITTED_BYTES_MAX: usize = 32 << 20;
 
 /// Reads the rows of compactions in batches, and passes them to apply, which deletes them.
 pub struct Compact {
-    shared: Arc<Shared>,
+    shared: CompactHandles,
     /// Revisions of the unfinished compactions. The first one is in progress.
     scheduled: VecDeque<Revision>,
     stage: Stage,
@@ -62,9 +61,9 @@ enum Stage {
 }
 
 impl Compact {
-    pub(super) fn new(shared: &Arc<Shared>) -> Self {
+    pub(super) fn new(shared: &CompactHandles) -> Self {
         Self {
-            shared: Arc::clone(shared),
+            shared: shared.clone(),
             scheduled: VecDeque::new(),
             stage: Stage::CommitStart,
             is_waiting: false,

@@ -28,7 +28,7 @@ use super::asker::Asker;
 use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::{Message, ToDuties};
-use crate::shared::Shared;
+use crate::steps::handles::DutiesHandles;
 use auto_compaction::AutoCompaction;
 use auto_promotion::AutoPromotion;
 use cluster::ClusterDuties;
@@ -46,7 +46,7 @@ const REVIEW_PAUSE: Duration = Duration::from_millis(500);
 
 /// The background work of a member, most of it for the time in which the member leads.
 pub struct Duties {
-    shared: Arc<Shared>,
+    shared: Arc<DutiesHandles>,
     asker: Asker,
     proposer: Proposer,
     admission: Option<Admission>,
@@ -65,7 +65,7 @@ pub struct Duties {
 impl Duties {
     /// Makes `driver` passive if the member starts from a restored snapshot.
     pub(super) fn new(
-        shared: &Arc<Shared>,
+        shared: &Arc<DutiesHandles>,
         host: Arc<dyn Host>,
         driver: &mut Driver,
         settings: duties::Settings,

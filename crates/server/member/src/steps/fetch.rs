@@ -4,7 +4,6 @@
 //! Source:     docs/decisions/0066.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 
 use consensus::Input;
 use types::{NodeId, with_causes};
@@ -12,21 +11,21 @@ use wal::Lookup;
 
 use super::{Fault, Next, Step};
 use crate::host::Host;
-use crate::shared::Shared;
+use crate::steps::handles::FetchHandles;
 
 /// Limit for the followers whose positions in the files are kept; then all are forgotten.
 const LOOKUPS_MAX: usize = 16;
 
 /// Serves raft's requests in turns. There is at most one for each follower.
 pub struct Fetch {
-    shared: Arc<Shared>,
+    shared: FetchHandles,
     requests: VecDeque<consensus::Fetch>,
     lookups: BTreeMap<NodeId, Lookup>,
 }
 
 impl Fetch {
-    pub(super) fn new(shared: &Arc<Shared>) -> Self {
-        Self { shared: Arc::clone(shared), requests: VecDeque::new(), lookups: BTreeMap::new() }
+    pub(super) fn new(shared: &FetchHandles) -> Self {
+        Self { shared: shared.clone(), requests: VecDeque::new(), lookups: BTreeMap::new() }
     }
 }
 

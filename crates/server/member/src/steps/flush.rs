@@ -19,14 +19,14 @@ use wal::snap::SnapStore;
 use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::{CaptureFor, Message, ToApply, ToCompact, ToFlush, ToSnapshots};
-use crate::shared::Shared;
 use crate::shared::state::{Published, Urgency};
+use crate::steps::handles::FlushHandles;
 use defragment::Defragment;
 use schedule::Schedule;
 
 /// Commits applied rows to the database, defragments it, and replaces it with a received one.
 pub struct Flush {
-    shared: Arc<Shared>,
+    shared: FlushHandles,
     snaps: SnapStore,
     /// `None` only if replacing the database has failed.
     engine: Option<Box<dyn Engine>>,
@@ -58,9 +58,9 @@ enum Replacement {
 }
 
 impl Flush {
-    pub(super) fn new(shared: &Arc<Shared>, engine: Box<dyn Engine>, snaps: SnapStore) -> Self {
+    pub(super) fn new(shared: &FlushHandles, engine: Box<dyn Engine>, snaps: SnapStore) -> Self {
         Self {
-            shared: Arc::clone(shared),
+            shared: shared.clone(),
             snaps,
             engine: Some(engine),
             flushed: None,
@@ -236,7 +236,7 @@ impl Step for Flush {
 }
 
 /// Tells clients and the quota what the database uses now.
-fn measure(shared: &Shared, Published { machine, overlay }: &mut Published, sizes: Sizes) {
+fn measure(shared: &FlushHandles, Published { machine, overlay }: &mut Published, sizes: Sizes) {
     shared.state.set_sizes(sizes);
     shared.state.count_waiting(overlay);
     shared.quota.measure(machine, sizes);

@@ -5,7 +5,6 @@
 //!             its sync.
 //! Source:     docs/decisions/0067.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus::Input;
@@ -17,7 +16,7 @@ use wal::{Pace, Wal, WalError};
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
 use crate::message::{ApplyJob, LogWrite, Message, ToLog, ToPeers, ToSnapshots};
-use crate::shared::Shared;
+use crate::steps::handles::LogHandles;
 use crate::steps::snap_file;
 
 /// If the average pause between syncs is longer than this, the pace is [`Pace::Slow`].
@@ -25,7 +24,7 @@ const SLOW_PAUSE: Duration = Duration::from_millis(12);
 
 /// Writes the log in groups: all that has arrived is written in one run and synced in the next.
 pub struct Log {
-    shared: Arc<Shared>,
+    shared: LogHandles,
     wal: Wal,
     snaps: SnapStore,
     jobs: Vec<ToLog>,
@@ -61,9 +60,9 @@ struct Group {
 }
 
 impl Log {
-    pub(super) fn new(shared: &Arc<Shared>, wal: Wal, snaps: SnapStore) -> Self {
+    pub(super) fn new(shared: &LogHandles, wal: Wal, snaps: SnapStore) -> Self {
         let pauses = Pauses { last_write: shared.clock.now(), average: Duration::ZERO };
-        Self { shared: Arc::clone(shared), wal, snaps, jobs: Vec::new(), unsynced: None, pauses }
+        Self { shared: shared.clone(), wal, snaps, jobs: Vec::new(), unsynced: None, pauses }
     }
 
     fn write(&mut self, jobs: Vec<ToLog>) -> Result<(Group, Instant), WalError> {
@@ -94,7 +93,9 @@ impl Log {
             hard_state.iter_mut().for_each(|state| state.vote = 0);
         }
         if let Some(snapshot) = received {
-            self.wal.save_snapshot(&snap_file::save(&self.shared, &self.snaps, &snapshot)?)?;
+            let LogHandles { clock, stats } = &self.shared;
+            let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
+            self.wal.save_snapshot(&record)?;
             group.to_steps.push(ApplyJob::Install(snapshot).into());
         }
         self.wal.append(&entries, hard_state.as_ref())?;

@@ -7,7 +7,7 @@ use types::limits;
 use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::Message;
-use crate::shared::Shared;
+use crate::steps::handles::PublishHandles;
 use crate::watch::{Table, Waiting};
 
 /// Maximum number of revisions that are sent while the table of watchers is locked once.
@@ -15,15 +15,15 @@ const CHUNK_REVISIONS: usize = 64;
 
 /// Sends new events to v3 watchers, so that apply need not.
 pub struct Publish {
-    shared: Arc<Shared>,
+    shared: PublishHandles,
     taken: Waiting,
     /// Whether more events wait in the hub.
     has_more: bool,
 }
 
 impl Publish {
-    pub(super) fn new(shared: &Arc<Shared>) -> Self {
-        Self { shared: Arc::clone(shared), taken: Waiting::default(), has_more: false }
+    pub(super) fn new(shared: &PublishHandles) -> Self {
+        Self { shared: shared.clone(), taken: Waiting::default(), has_more: false }
     }
 }
 

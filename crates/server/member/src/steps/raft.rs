@@ -1,4 +1,4 @@
-//! The step that owns the consensus core. It never waits for the disk.
+//! The step that owns the consensus core. It waits neither for the disk nor for apply.
 
 mod log_keeper;
 mod release_filter;
@@ -20,8 +20,8 @@ use crate::host::{Host, Observed};
 use crate::message::{
     ApplyJob, CaptureFor, LogWrite, Message, ToApply, ToDuties, ToLog, ToPeers, ToRaft,
 };
-use crate::shared::Shared;
 use crate::shared::raft_state::RaftView;
+use crate::steps::handles::RaftHandles;
 use crate::waiters::RaftEnd;
 use log_keeper::{LogKeeper, Retention};
 use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};
@@ -30,7 +30,7 @@ use ticker::Ticker;
 
 /// Passes inputs and ticks to the consensus core, and executes its effects.
 pub struct Raft {
-    shared: Arc<Shared>,
+    shared: RaftHandles,
     waiters: RaftEnd,
     driver: Driver,
     election_timeout: Duration,
@@ -129,17 +129,17 @@ impl Step for Raft {
 }
 
 impl Raft {
-    pub(super) fn new(shared: &Arc<Shared>, waiters: RaftEnd, mut driver: Driver) -> Self {
+    pub(super) fn new(shared: &RaftHandles, waiters: RaftEnd, mut driver: Driver) -> Self {
         let (now, tick) = (shared.clock.now(), shared.options.timing.tick);
-        driver.set_limits(shared.memory().raft);
+        driver.set_limits(shared.tuning.memory.raft);
         let retention = Retention {
             catch_up: shared.tuning.follower_catch_up,
             entries: shared.options.snapshot_count,
-            bytes: shared.memory().raft.log_bytes,
+            bytes: shared.tuning.memory.raft.log_bytes,
         };
         let log_keeper = LogKeeper::new(retention, driver.status().applied);
         Self {
-            shared: Arc::clone(shared),
+            shared: shared.clone(),
             waiters,
             driver,
             election_timeout: shared.options.timing.election_timeout(),
@@ -301,7 +301,7 @@ impl Raft {
                     lost_log::report_regained(self.shared.local, last);
                 }
                 Effect::CommittedConflict { leader, first, last } => {
-                    let membership = self.shared.state.read().machine.membership().clone();
+                    let membership = self.shared.summary.membership();
                     let members = (self.shared.local, leader);
                     return Err(Fault(lost_log::contradicted(&membership, members, (first, last))));
                 }

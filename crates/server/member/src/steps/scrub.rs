@@ -3,7 +3,6 @@
 //! Never:      writes, or stops the member.
 //! Source:     docs/decisions/0047-self-repair.md.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use backend::EngineError;
@@ -14,14 +13,14 @@ use wal::snap::SnapStore;
 use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::{Message, ToLog, ToScrub};
-use crate::shared::Shared;
+use crate::steps::handles::ScrubHandles;
 
 /// Limit for the bytes that are read without a pause.
 const PART_BYTES_MAX: u64 = 1 << 20;
 
 /// Reads the log, the database and the newest `.snap` file at a limited rate.
 pub struct Scrub {
-    shared: Arc<Shared>,
+    shared: ScrubHandles,
     snaps: SnapStore,
     stage: Stage,
     /// When the next part is due; `None` if the step is off or waits for a message.
@@ -43,14 +42,14 @@ enum Finding {
 }
 
 impl Scrub {
-    pub(super) fn new(shared: &Arc<Shared>, snaps: SnapStore) -> Self {
+    pub(super) fn new(shared: &ScrubHandles, snaps: SnapStore) -> Self {
         // The start has just read everything.
-        Self { shared: Arc::clone(shared), snaps, stage: Stage::Pause, due: next_pass(shared) }
+        Self { shared: shared.clone(), snaps, stage: Stage::Pause, due: next_pass(shared) }
     }
 
     /// Checks the next part. Returns its size in bytes, or `None` at the end of the pass.
     fn advance(&mut self, budget_bytes: u64) -> Result<Option<u64>, Finding> {
-        let Shared { options, state, .. } = &*self.shared;
+        let ScrubHandles { options, state, .. } = &self.shared;
         let (bytes, next) = match &mut self.stage {
             Stage::Log(log) => (
                 log.advance(options.disk.as_ref(), budget_bytes)?,
@@ -112,6 +111,6 @@ impl Step for Scrub {
     }
 }
 
-fn next_pass(shared: &Shared) -> Option<Instant> {
+fn next_pass(shared: &ScrubHandles) -> Option<Instant> {
     shared.clock.now().checked_add(shared.options.policies.scrub_interval?)
 }

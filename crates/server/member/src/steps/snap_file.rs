@@ -4,20 +4,22 @@ use proto::raftpb::Snapshot;
 use wal::snap::SnapStore;
 use wal::{WalError, WalSnapshot};
 
-use crate::shared::Shared;
+use crate::clock::Clock;
+use crate::shared::stats::Stats;
 
 /// Durably writes the file of a snapshot. Returns the log record that will make the file valid.
 pub(crate) fn save(
-    shared: &Shared,
+    clock: &dyn Clock,
+    stats: &Stats,
     snaps: &SnapStore,
     snapshot: &Snapshot,
 ) -> Result<WalSnapshot, WalError> {
-    let (stats, metadata) = (&shared.stats, &snapshot.metadata);
-    let began = shared.clock.now();
+    let metadata = &snapshot.metadata;
+    let began = clock.now();
     let encoded = wal::snap::encode_file(snapshot);
-    let encoded_at = shared.clock.now();
+    let encoded_at = clock.now();
     snaps.save_encoded(metadata, &encoded)?;
-    let ended = shared.clock.now();
+    let ended = clock.now();
     stats.snap_encodings.observe(encoded_at - began);
     stats.snap_syncs.observe(ended - encoded_at);
     stats.snap_saves.observe(ended - began);

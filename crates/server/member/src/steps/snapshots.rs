@@ -4,7 +4,6 @@
 //!             file is written, then its record in the log. Only then may older entries be deleted.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use apply::Frozen;
 use bytes::Bytes;
@@ -18,14 +17,14 @@ use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::{Message, ToApply, ToLog, ToRaft, ToSnapshots};
 use crate::options::Options;
-use crate::shared::Shared;
+use crate::steps::handles::SnapshotsHandles;
 use crate::steps::purge::Purge;
 use crate::steps::snap_file;
 
 /// Writes snapshots, makes snapshots for followers, and deletes old files. Encoding a large v2
 /// tree takes long, and delays nothing else here.
 pub struct Snapshots {
-    shared: Arc<Shared>,
+    shared: SnapshotsHandles,
     snaps: SnapStore,
     jobs: VecDeque<ToSnapshots>,
     /// Index of the newest snapshot or installed snapshot.
@@ -36,9 +35,9 @@ pub struct Snapshots {
 }
 
 impl Snapshots {
-    pub(super) fn new(shared: &Arc<Shared>, snaps: SnapStore, newest: LogIndex) -> Self {
+    pub(super) fn new(shared: &SnapshotsHandles, snaps: SnapStore, newest: LogIndex) -> Self {
         Self {
-            shared: Arc::clone(shared),
+            shared: shared.clone(),
             snaps,
             jobs: VecDeque::new(),
             newest,
@@ -53,7 +52,8 @@ impl Snapshots {
             return Ok(());
         }
         let snapshot = raft_snapshot(frozen);
-        let record = snap_file::save(&self.shared, &self.snaps, &snapshot)?;
+        let SnapshotsHandles { clock, stats, .. } = &self.shared;
+        let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
         self.saved = (frozen.index, snapshot.data.len() as u64);
         host.send(Message::Raft(ToRaft::SnapshotRecord(Box::new(record))));
         Ok(())
@@ -61,7 +61,8 @@ impl Snapshots {
 
     /// Returns the options with `--max-wals` raised to the segments that followers may still need.
     fn purge_options(&self) -> Options {
-        let (mut options, first) = (self.shared.options.clone(), self.shared.raft.first_index());
+        let (mut options, first) =
+            (Options::clone(&self.shared.options), self.shared.raft.first_index());
         if options.max_wals > 0 {
             // If the directory cannot be listed, the purge reports that.
             let needed = wal::segments_from(options.disk.as_ref(), &options.paths.wal, first.0);

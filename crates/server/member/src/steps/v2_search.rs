@@ -16,7 +16,7 @@ use v2store::{Searches, history};
 use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::ToV2Search;
-use crate::shared::Shared;
+use crate::steps::handles::V2SearchHandles;
 use crate::v2_watch::history::EventRows;
 use crate::v2_watch::notice::V2Notice;
 
@@ -26,7 +26,7 @@ type Found = Result<Option<Arc<V2Notice>>, V2Error>;
 /// joins unless the pass is beyond its first event. So ten thousand clients that reconnect after a
 /// restart cost little more than one.
 pub struct V2Search {
-    shared: Arc<Shared>,
+    shared: V2SearchHandles,
     waiting: Vec<ToV2Search>,
     running: Searches<oneshot::Sender<Found>>,
     /// Index of the next event of the current pass.
@@ -34,8 +34,8 @@ pub struct V2Search {
 }
 
 impl V2Search {
-    pub(super) fn new(shared: &Arc<Shared>) -> Self {
-        let shared = Arc::clone(shared);
+    pub(super) fn new(shared: &V2SearchHandles) -> Self {
+        let shared = shared.clone();
         Self { shared, waiting: Vec::new(), running: Searches::default(), next: 0 }
     }
 }
@@ -68,7 +68,7 @@ impl Step for V2Search {
 /// Passes one chunk of the history to the searches. Returns the index at which the next chunk
 /// begins, or the highest possible index after the last chunk.
 fn read_chunk(
-    shared: &Shared,
+    shared: &V2SearchHandles,
     searches: &mut Searches<oneshot::Sender<Found>>,
     from: u64,
 ) -> Result<u64, HistoryFault> {

@@ -4,14 +4,12 @@
 
 mod history;
 
-use std::sync::Arc;
-
 use mvcc::HistoryFault;
 use mvcc::watch::Chunk;
 
 use super::{Fault, Next, Step};
 use crate::host::Host;
-use crate::shared::Shared;
+use crate::steps::handles::CatchUpHandles;
 use crate::watch::Table;
 
 /// Maximum number of watchers of closed streams that are removed while the table of watchers is
@@ -20,7 +18,7 @@ const REMOVED_AT_ONCE: usize = 1000;
 
 /// Sends past events to v3 watchers chunk by chunk, and removes the watchers of closed streams.
 pub struct CatchUp {
-    shared: Arc<Shared>,
+    shared: CatchUpHandles,
     chunk: Option<(Chunk, Stage)>,
 }
 
@@ -32,12 +30,12 @@ enum Stage {
 }
 
 impl CatchUp {
-    pub(super) fn new(shared: &Arc<Shared>) -> Self {
-        Self { shared: Arc::clone(shared), chunk: None }
+    pub(super) fn new(shared: &CatchUpHandles) -> Self {
+        Self { shared: shared.clone(), chunk: None }
     }
 
     fn begin(&mut self) -> Result<Next, HistoryFault> {
-        let (state, hub) = (&self.shared.state, &self.shared.watch);
+        let (state, hub) = (&*self.shared.state, &self.shared.watch);
         let compacted = state.read().machine.store().compacted_revision();
         let mut table = hub.lock_table();
         let Table { watchers, queues, ended } = &mut *table;
@@ -59,7 +57,7 @@ impl CatchUp {
     }
 
     fn proceed(&mut self, mut chunk: Chunk, stage: Stage) -> Result<Next, HistoryFault> {
-        let (state, hub) = (&self.shared.state, &self.shared.watch);
+        let (state, hub) = (&*self.shared.state, &self.shared.watch);
         let next = match stage {
             Stage::FindPrevious => {
                 chunk.look_up(state.read().machine.store());

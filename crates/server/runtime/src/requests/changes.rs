@@ -37,7 +37,7 @@ impl Handle {
             tokio::time::sleep(DELETE_POLL).await;
         }
         self.blocking(move |inner, is_wanted| {
-            let state = &inner.shared.state;
+            let state = &*inner.shared.state;
             if request.v2 {
                 return settle(inner, v2_changes::list(&inner.shared, &request, &may_read).map(Ok));
             }

@@ -43,7 +43,7 @@ impl Handle {
     pub async fn promote_member(&self, id: NodeId, token: Option<&[u8]>) -> Promoted {
         let deadline = self.deadline();
         self.linearize().await?;
-        promotion::check_learner(&self.inner().shared, id)?;
+        promotion::check_learner(&self.inner().shared.summary, id)?;
         loop {
             let promoted = match self.leader_by(deadline).await? {
                 leader if leader == self.local() => self.promote_here(id).await,
@@ -64,11 +64,12 @@ impl Handle {
     /// Promotes a learner if this member leads; fails with `NotLeader` otherwise.
     pub(crate) async fn promote_here(&self, id: NodeId) -> Promoted {
         let shared = &self.inner().shared;
-        let promoted = match promotion::prepare(shared, id) {
+        let promoted = match promotion::prepare(&shared.raft, &shared.summary, &shared.options, id)
+        {
             Ok(context) => self.change_members(ConfChangeType::AddNode, id, context).await,
             Err(error) => Err(error),
         };
-        promotion::count(shared, promoted.as_ref().err().copied());
+        promotion::count(&shared.stats, promoted.as_ref().err().copied());
         promoted
     }
 

@@ -107,7 +107,7 @@ impl Handle {
             let revision = store.current_revision();
             if step == CursorStep::Done && !cursor.needs_history() {
                 drop(published);
-                return Ok((self.settle(cursor.into_reply(&shared.state))?, revision));
+                return Ok((self.settle(cursor.into_reply(&*shared.state))?, revision));
             }
             let open = shared.readers.open(cursor.read_revision())?;
             (cursor, open, revision)
@@ -152,7 +152,7 @@ impl Handle {
                 let step = branch.step(store, READ_TXN_STEP_KEYS)?;
                 if step == CursorStep::Done && !branch.needs_history() {
                     drop(published);
-                    return self.settle(branch.into_reply(&shared.state));
+                    return self.settle(branch.into_reply(&*shared.state));
                 }
                 (Begun::Ranges(branch), shared.readers.open(oldest)?)
             }
@@ -176,7 +176,7 @@ impl Handle {
     /// disk. Returns `None` if the key is gone or the member stops.
     #[must_use]
     pub fn load_pair(&self, latest: &Latest) -> Option<Pair> {
-        let (state, mut latest) = (&self.inner().shared.state, latest.clone());
+        let (state, mut latest) = (&*self.inner().shared.state, latest.clone());
         for _ in 0..2 {
             if let Some(pair) = self.settle(latest.load(state).map(Ok)).ok()? {
                 return Some(pair);
@@ -288,7 +288,7 @@ impl RangeStream {
         let read = self.handle.blocking(move |inner, wanted| {
             let shared = &inner.shared;
             let step = step_chunk(shared, wanted, &mut cursor, pairs_max.max(1))?;
-            let kvs = settle(inner, cursor.drain(bytes_max, &shared.state))?;
+            let kvs = settle(inner, cursor.drain(bytes_max, &*shared.state))?;
             let is_last = step == CursorStep::Done && cursor.pending() == 0;
             let summary = is_last.then(|| cursor.summary());
             Ok((RangeChunk { kvs, summary }, cursor))
@@ -357,7 +357,7 @@ fn metered<T>(
     inner: &Inner,
     read: impl FnOnce(&dyn History) -> Result<Result<T, EtcdError>, HistoryFault>,
 ) -> Result<T, EtcdError> {
-    let history = Metered::new(&inner.shared.state, limits::REPLY_READ_BYTES_MAX);
+    let history = Metered::new(&*inner.shared.state, limits::REPLY_READ_BYTES_MAX);
     let reply = settle(inner, read(&history));
     history.check().and(reply)
 }

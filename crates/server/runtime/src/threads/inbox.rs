@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 use std::task::{Poll, Waker};
 
 use consensus::Input;
-use member::Shared;
 use member::message::ToRaft;
 use member::requests::{self, Proposal};
-use member::waiters::ReadResult;
+use member::shared::raft_state::RaftState;
+use member::waiters::{ReadResult, Waiters};
 use tokio::sync::oneshot::Sender;
 use types::limits;
 
@@ -174,11 +174,15 @@ pub(crate) struct Batch {
 
 impl Batch {
     /// Registers the waiters of the requests, and returns the messages for raft.
-    pub(crate) fn register(self, shared: &Shared) -> impl Iterator<Item = ToRaft> + use<> {
+    pub(crate) fn register(
+        self,
+        raft: &RaftState,
+        waiters: &Waiters,
+    ) -> impl Iterator<Item = ToRaft> + use<> {
         let Self { messages, proposals, reads } = self;
         let proposals = (!proposals.is_empty())
-            .then(|| Input::Propose(requests::register(shared, proposals.into_iter())));
-        let reads = if reads.is_empty() { None } else { shared.waiters.read(reads) };
+            .then(|| Input::Propose(requests::register(raft, waiters, proposals.into_iter())));
+        let reads = if reads.is_empty() { None } else { waiters.read(reads) };
         let reads = reads.map(|id| Input::ReadIndex(vec![id]));
         messages.into_iter().chain(proposals.into_iter().chain(reads).map(ToRaft::Input))
     }

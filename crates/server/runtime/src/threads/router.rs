@@ -11,7 +11,6 @@ use tokio::sync::{Notify, mpsc};
 use crate::threads::pinned_body::PinnedBody;
 use crate::threads::queues::Queues;
 use crate::threads::removal::{self, Removal};
-use crate::threads::removed_ids::RemovedIds;
 use crate::threads::stop::Stop;
 
 /// The host of a member that runs on threads.
@@ -21,7 +20,6 @@ pub(crate) struct Router {
     pub(crate) queues: Arc<Queues>,
     pub(crate) stop: Stop,
     pub(crate) removal: Arc<Removal>,
-    pub(crate) removed_ids: Arc<RemovedIds>,
     pub(crate) transport: Transport,
     pub(crate) questions: mpsc::UnboundedSender<Question>,
     pub(crate) damage_found: Notify,
@@ -55,9 +53,6 @@ impl Host for Router {
 
 impl Router {
     fn send_to_peers(&self, message: ToPeers) {
-        if matches!(message, ToPeers::Remove(_) | ToPeers::Replace(_)) {
-            self.removed_ids.copy_from(&self.shared);
-        }
         match message {
             ToPeers::Send(messages) => self.transport.send(messages),
             ToPeers::Snapshot(message, view) => {

@@ -44,7 +44,8 @@ pub(crate) fn spawn_raft(mut raft: Raft, router: &Arc<Router>) -> Task<()> {
     spawn_with(router, move |router, mut pace| async move {
         let inbox = &router.queues.raft;
         while let Some(batch) = pace.wait(|waker, is_due| inbox.poll_take(waker, is_due)).await {
-            batch.register(&router.shared).for_each(|message| raft.receive(message));
+            let messages = batch.register(&router.shared.raft, &router.shared.waiters);
+            messages.for_each(|message| raft.receive(message));
             pace.next = raft.run(router.as_ref()).inspect_err(|_| router.queues.log.close())?;
         }
         let finished = raft.finish(router.as_ref());

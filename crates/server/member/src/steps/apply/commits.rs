@@ -17,7 +17,7 @@ const QUOTA_ROOM_PARTS: i64 = 8;
 impl Apply {
     /// Tells `Flush` that the state has changed, unless it knows enough already.
     pub(super) fn ask_for_commit(&self, at_once: bool, host: &dyn Host) {
-        let shared = &*self.shared;
+        let shared = &self.shared;
         let urgency = {
             let overlay = &shared.state.read().overlay;
             let waiting = i64::try_from(shared.state.count_waiting(overlay)).unwrap_or(i64::MAX);
@@ -45,7 +45,7 @@ impl Apply {
     fn fills_commits(&self, rows: &Rows, commits: usize) -> bool {
         self.large_delete.is_none()
             && (rows.ops() >= commits * self.shared.tuning.flush_rows
-                || rows.bytes() >= commits * self.shared.memory().overlay_bytes)
+                || rows.bytes() >= commits * self.shared.tuning.memory.overlay_bytes)
     }
 }
 

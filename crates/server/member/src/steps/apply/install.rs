@@ -76,6 +76,7 @@ impl Apply {
             let mut published = state.write();
             state.set_view(Arc::clone(&view));
             state.copy_flags(shared.local, &new.machine);
+            shared.summary.update(&new.machine);
             shared.leasing.restored(new.machine.leases());
             shared.logins.reset(new.machine.auth());
             if let Some(changed_keys) = shared.changed_keys.get() {

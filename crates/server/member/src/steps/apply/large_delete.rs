@@ -44,7 +44,7 @@ impl LargeDelete {
 impl Apply {
     /// Makes the next step of the large delete, if there is one and its pause is over.
     pub(super) fn continue_delete(&mut self, host: &dyn Host) -> Result<(), Fault> {
-        let shared = &*self.shared;
+        let shared = &self.shared;
         let Some(delete) = self.large_delete.as_mut().filter(|it| it.step_at <= shared.clock.now())
         else {
             return Ok(());
@@ -94,7 +94,7 @@ impl Apply {
         let rows = overlay.active();
         let is_full = rows.ops() - delete.rows.0
             >= HELD_COMMITS_MAX * self.shared.tuning.flush_rows
-            || rows.bytes() - delete.rows.1 >= 2 * self.shared.memory().overlay_bytes;
+            || rows.bytes() - delete.rows.1 >= 2 * self.shared.tuning.memory.overlay_bytes;
         delete.blocks_jobs = match self.jobs.front() {
             Some(ApplyJob::Entries(entries)) => entries.as_slice().first().is_some_and(|entry| {
                 is_full || (entry.entry_type == EntryType::Normal && !machine.can_apply(entry))

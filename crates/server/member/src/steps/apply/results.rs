@@ -138,7 +138,7 @@ impl Apply {
         let (shared, now) = (&self.shared, self.shared.clock.now());
         if self.alarm_proposed_at.is_none_or(|at| now - at >= ALARM_INTERVAL) {
             self.alarm_proposed_at = Some(now);
-            let id = shared.next_id();
+            let id = shared.ids.next();
             let data = shared.logins.encode_own(id, shared.quota.alarm_for_write(1));
             host.send(Input::Propose(vec![(id, data)]).into());
         }

@@ -8,8 +8,8 @@ use types::NodeId;
 
 use crate::message::Question;
 use crate::options::archive::ArchivePace;
-use crate::shared::Shared;
 use crate::steps::asker::{Asked, Asker};
+use crate::steps::handles::ArchiveHandles;
 
 #[derive(Default)]
 pub(super) struct Turn {
@@ -24,7 +24,7 @@ impl Turn {
     /// Returns whether this member writes, and when to decide again unless the leader changes.
     pub(super) fn decide(
         &mut self,
-        shared: &Shared,
+        shared: &ArchiveHandles,
         asker: &Asker,
         pace: &ArchivePace,
     ) -> (bool, Instant) {

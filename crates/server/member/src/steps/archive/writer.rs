@@ -17,8 +17,8 @@ use wal::{Lookup, WalError};
 use crate::host::Host;
 use crate::message::Message;
 use crate::options::archive::ArchiveOptions;
-use crate::shared::Shared;
 use crate::shared::archiving::Work;
+use crate::steps::handles::ArchiveHandles;
 
 /// How many of the cluster's newest histories are candidates for being continued.
 const CANDIDATES_MAX: usize = 8;
@@ -48,7 +48,7 @@ pub(super) enum Progress {
 }
 
 pub(super) struct Writer {
-    shared: Arc<Shared>,
+    shared: ArchiveHandles,
     options: ArchiveOptions,
     open: Option<Open>,
     lookup: Lookup,
@@ -78,8 +78,8 @@ struct Open {
 }
 
 impl Writer {
-    pub(super) fn new(shared: &Arc<Shared>, options: &ArchiveOptions) -> Self {
-        let (shared, options) = (Arc::clone(shared), options.clone());
+    pub(super) fn new(shared: &ArchiveHandles, options: &ArchiveOptions) -> Self {
+        let (shared, options) = (shared.clone(), options.clone());
         let (open, lookup, seen, begun, is_confirmed, has_met_gap) = Default::default();
         Self { shared, options, open, lookup, seen, begun, is_confirmed, has_met_gap }
     }

@@ -10,7 +10,7 @@ use types::{Bucket, with_causes};
 
 use crate::message::Captured;
 use crate::options::archive::ArchiveOptions;
-use crate::shared::Shared;
+use crate::steps::handles::BasesHandles;
 
 /// A base is given up after this many failures in a row, so that its view is released.
 const FAILURES_MAX: u32 = 3;
@@ -34,7 +34,11 @@ pub(super) struct Upload {
 }
 
 impl Upload {
-    pub(super) fn begin(shared: &Shared, history: HistoryId, (frozen, view): Captured) -> Self {
+    pub(super) fn begin(
+        shared: &BasesHandles,
+        history: HistoryId,
+        (frozen, view): Captured,
+    ) -> Self {
         let settings = shared.state.read().machine.settings().clone();
         let (index, revision) = (frozen.index.0, frozen.revision.0.cast_unsigned());
         let file_bytes = shared.state.sizes().total_bytes;
@@ -67,7 +71,7 @@ impl Upload {
     /// Writes the next object. Returns the name of the base once it is complete.
     pub(super) fn advance(
         &mut self,
-        shared: &Shared,
+        shared: &BasesHandles,
         options: &ArchiveOptions,
     ) -> Result<Option<BaseId>, StoreError> {
         self.failures += 1;

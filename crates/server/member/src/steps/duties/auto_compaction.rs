@@ -9,7 +9,7 @@ use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use types::{EtcdError, Revision};
 
 use super::proposer::{Pending, Proposer};
-use crate::shared::Shared;
+use crate::steps::handles::DutiesHandles;
 
 /// Shortest time between two checks of the schedule, and so between two compactions.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -48,7 +48,7 @@ impl AutoCompaction {
     }
 
     /// Returns the time of the next check, unless that waits for a proposal or a change.
-    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Option<Instant> {
+    pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         let now = shared.clock.now();
         if let Some(Proposed { revision, at, pending }) = &mut self.proposed {
             let (result, revision, retention) = (pending.result()?, *revision, self.retention);
@@ -82,7 +82,7 @@ impl AutoCompaction {
 
     fn propose_if_due(
         &mut self,
-        shared: &Shared,
+        shared: &DutiesHandles,
         proposer: &Proposer,
         at: Duration,
     ) -> Option<Proposed> {

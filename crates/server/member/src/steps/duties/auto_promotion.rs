@@ -10,8 +10,8 @@ use super::proposer::{Pending, Proposer};
 use super::timer::Timer;
 use crate::message::Question;
 use crate::requests::promotion;
-use crate::shared::Shared;
 use crate::steps::asker::{Asked, Asker};
+use crate::steps::handles::DutiesHandles;
 
 pub(super) struct AutoPromotion {
     timer: Timer,
@@ -32,7 +32,7 @@ enum Stage {
 }
 
 impl AutoPromotion {
-    pub(super) fn new(shared: &Shared) -> Self {
+    pub(super) fn new(shared: &DutiesHandles) -> Self {
         let timer = Timer::start(shared.options.timing.election_timeout(), shared.clock.now());
         let committed = shared.raft.committed();
         Self { timer, committed, caught_up: Vec::new(), stage: Stage::Rest }
@@ -41,7 +41,7 @@ impl AutoPromotion {
     /// Returns the end of the pause, unless a promotion is under way or none is possible.
     pub(super) fn run(
         &mut self,
-        shared: &Shared,
+        shared: &DutiesHandles,
         proposer: &Proposer,
         asker: &Asker,
     ) -> Option<Instant> {
@@ -74,29 +74,32 @@ impl AutoPromotion {
     }
 }
 
-fn leads_learners(shared: &Shared) -> bool {
+fn leads_learners(shared: &DutiesHandles) -> bool {
     shared.raft.view().is_leader
         && shared.state.read().machine.membership().members.values().any(|it| it.is_learner)
 }
 
 /// Returns the learners of which this member knows, as the leader, that they have an entry.
-fn learners_with(shared: &Shared, index: LogIndex) -> Vec<NodeId> {
+fn learners_with(shared: &DutiesHandles, index: LogIndex) -> Vec<NodeId> {
     let progress = shared.raft.status().map(|status| status.progress).unwrap_or_default();
     let having =
         progress.iter().filter(|row| row.1.matched >= index || Bug::EarlyPromotion.is_on());
-    having.map(|row| row.0).filter(|id| promotion::check_learner(shared, *id).is_ok()).collect()
+    having
+        .map(|row| row.0)
+        .filter(|id| promotion::check_learner(&shared.summary, *id).is_ok())
+        .collect()
 }
 
-fn propose(shared: &Shared, proposer: &Proposer, id: NodeId) -> Stage {
+fn propose(shared: &DutiesHandles, proposer: &Proposer, id: NodeId) -> Stage {
     let term = shared.raft.view().term;
-    match promotion::prepare(shared, id) {
+    match promotion::prepare(&shared.raft, &shared.summary, &shared.options, id) {
         Ok(context) => Stage::Proposed(id, proposer.propose_voter(term, id, context)),
         Err(error) => end(shared, id, Err(error)),
     }
 }
 
-fn end(shared: &Shared, id: NodeId, result: Result<(), EtcdError>) -> Stage {
-    promotion::count(shared, result.err());
+fn end(shared: &DutiesHandles, id: NodeId, result: Result<(), EtcdError>) -> Stage {
+    promotion::count(&shared.stats, result.err());
     if result.is_ok() {
         tracing::info!(member = %id, "promoted a learner that has caught up");
     }

@@ -9,8 +9,8 @@ use types::{EtcdError, Term};
 use super::proposer::{Pending, Proposer, encode, take_result};
 use crate::clock::millis;
 use crate::message::Question;
-use crate::shared::Shared;
 use crate::steps::asker::{Asker, Round};
+use crate::steps::handles::DutiesHandles;
 
 /// How often the leader checks whether something is due, unless nothing can be.
 const TICK: Duration = Duration::from_millis(500);
@@ -61,7 +61,7 @@ impl ClusterDuties {
     /// Returns the time of the next tick, if one is needed.
     pub(super) fn run(
         &mut self,
-        shared: &Shared,
+        shared: &DutiesHandles,
         proposer: &Proposer,
         asker: &Asker,
     ) -> Option<Instant> {
@@ -82,7 +82,7 @@ impl ClusterDuties {
             }
             inputs.push(Input::V2Synced { was_full });
         }
-        inputs.push(Input::Versions(shared.versions()));
+        inputs.push(Input::Versions(shared.releases.versions(&shared.summary.membership())));
         inputs.extend(self.take_versions(shared).map(Input::ClusterVersionsSeen));
         let (is_tick, now_ms) = (now >= self.tick_at, millis(now - self.origin));
         if is_tick {
@@ -117,7 +117,7 @@ impl ClusterDuties {
         &mut self,
         input: Input,
         slot: fn(&mut Self) -> &mut Option<Pending>,
-        (shared, proposer, asker): (&Shared, &Proposer, &Asker),
+        (shared, proposer, asker): (&DutiesHandles, &Proposer, &Asker),
     ) {
         for action in self.schedule.step(input) {
             match action {
@@ -134,16 +134,18 @@ impl ClusterDuties {
     }
 
     /// Returns the versions of all members once the others have been heard.
-    fn take_versions(&mut self, shared: &Shared) -> Option<Vec<Option<String>>> {
+    fn take_versions(&mut self, shared: &DutiesHandles) -> Option<Vec<Option<String>>> {
         let answers = self.versions.as_mut()?.take_answers()?;
         self.versions = None;
         let others = answers.into_iter().map(|(_, version)| version);
-        Some(others.chain([Some(shared.announced_version())]).collect())
+        let cluster = shared.summary.membership().version;
+        let own = membership::announced_version(&shared.options.server_version, cluster);
+        Some(others.chain([Some(own)]).collect())
     }
 
     /// Returns when the next v2 node expires. One that an earlier tick has left behind does not
     /// count, so that neither a failing SYNC entry nor the next batch comes sooner.
-    fn next_expiry(&self, shared: &Shared, now: Instant) -> Option<Instant> {
+    fn next_expiry(&self, shared: &DutiesHandles, now: Instant) -> Option<Instant> {
         let deadline_ns = shared.state.read().machine.v2().next_deadline()?;
         let left_ns = u64::try_from(deadline_ns.saturating_sub(shared.clock.unix_ns()));
         let left = Duration::from_nanos(left_ns.unwrap_or(0)).min(TICK);
@@ -151,7 +153,7 @@ impl ClusterDuties {
     }
 
     /// Finds the time up to which the next SYNC entry removes nodes.
-    fn v2_clock(&mut self, shared: &Shared, now_ms: u64) -> Input {
+    fn v2_clock(&mut self, shared: &DutiesHandles, now_ms: u64) -> Input {
         let (now_ns, batch_size) = (shared.clock.unix_ns(), self.schedule.v2_batch_size());
         let published = shared.state.read();
         let time = published.machine.v2().sync_time(now_ns, batch_size);

@@ -18,9 +18,9 @@ use super::timer::Timer;
 use crate::boot::lost_log::how_to_replace;
 use crate::message::Question;
 use crate::options::Policies;
-use crate::shared::Shared;
 use crate::steps::Fault;
 use crate::steps::asker::{Asked, Asker, Round};
+use crate::steps::handles::DutiesHandles;
 
 /// Stands for the whole cluster in an alarm, if no majority agrees.
 const UNKNOWN: NodeId = NodeId(0);
@@ -56,7 +56,7 @@ impl HashChecks {
     /// In the initial check, this member's data differs, and no majority agrees with it.
     pub(super) fn run(
         &mut self,
-        shared: &Shared,
+        shared: &DutiesHandles,
         proposer: &Proposer,
         asker: &Asker,
     ) -> Result<Option<Instant>, Fault> {
@@ -71,7 +71,7 @@ impl HashChecks {
     }
 }
 
-fn judge_initial(shared: &Shared, result: Compared) -> Result<(), Fault> {
+fn judge_initial(shared: &DutiesHandles, result: Compared) -> Result<(), Fault> {
     let (_, hashes) =
         result.map_err(|error| Fault(format!("initial corruption check: {error}")))?;
     let (local, suspects) = (shared.local, hashes.suspects());
@@ -102,7 +102,12 @@ enum Subject {
 }
 
 impl Repeated {
-    fn run(&mut self, shared: &Shared, proposer: &Proposer, asker: &Asker) -> Option<Instant> {
+    fn run(
+        &mut self,
+        shared: &DutiesHandles,
+        proposer: &Proposer,
+        asker: &Asker,
+    ) -> Option<Instant> {
         self.alarms.retain_mut(|alarm| alarm.result().map(warn_of_failed_alarm).is_none());
         if let Some(result) = self.check.as_mut().and_then(|check| check.advance(shared, asker)) {
             self.check = None;
@@ -124,7 +129,7 @@ impl Repeated {
         self.check.as_ref().map_or(Some(self.timer.ends()), Comparison::paused_until)
     }
 
-    fn begin(&mut self, shared: &Shared, asker: &Asker) {
+    fn begin(&mut self, shared: &DutiesHandles, asker: &Asker) {
         match self.subject {
             Subject::Everything => {
                 self.check = Some(Comparison::Hashing(asker.ask(Question::OwnHash)));
@@ -138,7 +143,7 @@ impl Repeated {
 
     fn compared(
         &mut self,
-        shared: &Shared,
+        shared: &DutiesHandles,
         proposer: &Proposer,
         revision: Revision,
         hashes: &Hashes,
@@ -158,7 +163,7 @@ impl Repeated {
     }
 
     /// Compares the next hash, unless the result is final or no hash is left.
-    fn go_on(&mut self, shared: &Shared, is_complete: bool) {
+    fn go_on(&mut self, shared: &DutiesHandles, is_complete: bool) {
         match (self.older.pop().filter(|_| !is_complete), &self.subject) {
             (Some(own), _) => self.check = Some(Comparison::of(own, shared)),
             (None, Subject::Everything) => {
@@ -189,7 +194,7 @@ enum Comparison {
 type Compared = Result<(Revision, Hashes), EtcdError>;
 
 impl Comparison {
-    fn of(own: HashReply, shared: &Shared) -> Self {
+    fn of(own: HashReply, shared: &DutiesHandles) -> Self {
         Self::Pause(own, shared.clock.now() + shared.options.timing.tick)
     }
 
@@ -198,7 +203,7 @@ impl Comparison {
     }
 
     /// Returns the result if there is one. The comparison must be dropped then.
-    fn advance(&mut self, shared: &Shared, asker: &Asker) -> Option<Compared> {
+    fn advance(&mut self, shared: &DutiesHandles, asker: &Asker) -> Option<Compared> {
         match self {
             Self::Hashing(asked) => match asked.poll() {
                 Poll::Pending => {}

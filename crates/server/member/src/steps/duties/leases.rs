@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use membership::Release;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest};
-use proto::stamp::Author;
+use proto::stamp::{self, Author};
 use types::{EtcdError, LeaseId, Term};
 
 use super::proposer::{Pending, Proposer, take_result};
 use super::timer::Timer;
 use crate::requests::lease_checkpoints;
-use crate::shared::Shared;
+use crate::steps::handles::DutiesHandles;
 
 /// Shortest pause between two batches of checkpoints.
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(250);
@@ -29,7 +29,7 @@ impl LeaseExpiry {
     }
 
     /// Returns the time of the next check, if a lease has a deadline.
-    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Option<Instant> {
+    pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         self.revokes.retain_mut(|(id, pending)| {
             pending.result().map(|result| revoke_ended(shared, *id, result)).is_none()
         });
@@ -47,7 +47,9 @@ impl LeaseExpiry {
             let request = InternalRaftRequest { lease_revoke, ..InternalRaftRequest::default() };
             let pending = proposer.propose_in(term, |id| {
                 let mut data = Vec::from(shared.logins.encode_own(id, request));
-                shared.stamp(&mut data, &Author::EXPIRY);
+                if shared.options.policies.records_authors {
+                    stamp::append(&mut data, shared.clock.unix_ms(), &Author::EXPIRY);
+                }
                 data.into()
             });
             self.revokes.push((lease, pending));
@@ -59,7 +61,7 @@ impl LeaseExpiry {
     }
 }
 
-fn revoke_ended(shared: &Shared, lease: LeaseId, result: Result<(), EtcdError>) {
+fn revoke_ended(shared: &DutiesHandles, lease: LeaseId, result: Result<(), EtcdError>) {
     shared.leasing.revoke_finished(lease);
     match result {
         Ok(()) => {
@@ -87,7 +89,7 @@ impl LeaseCheckpoints {
     }
 
     /// Returns when the next batch may be due, if this member leads.
-    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Option<Instant> {
+    pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         let is_applied = take_result(&mut self.pending) == Some(Ok(()));
         let led_term = shared.raft.view().led_term();
         if self.batch.take_if(|(term, _)| is_applied || led_term != Some(*term)).is_some() {
@@ -101,7 +103,7 @@ impl LeaseCheckpoints {
         wait.map(|wait| self.timer.ends().max(shared.clock.now() + wait))
     }
 
-    fn propose(&mut self, shared: &Shared, proposer: &Proposer) {
+    fn propose(&mut self, shared: &DutiesHandles, proposer: &Proposer) {
         if self.batch.is_none() {
             let published = shared.state.read();
             // A Go leader without checkpoints would renew a lease only up to its last checkpoint.

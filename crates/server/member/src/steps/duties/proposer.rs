@@ -15,15 +15,15 @@ use types::{EtcdError, NodeId, RequestId, Term};
 
 use crate::host::Host;
 use crate::requests::{Proposal, register};
-use crate::shared::Shared;
 use crate::steps::asker::{Asked, Asker};
+use crate::steps::handles::DutiesHandles;
 use crate::waiters::Outcome;
 
 /// Proposes entries, and has [`Answered`](crate::message::ToDuties::Answered) sent for each
 /// outcome. The limits for client requests do not apply, because the duties limit their proposals
 /// themselves.
 pub(super) struct Proposer {
-    shared: Arc<Shared>,
+    shared: Arc<DutiesHandles>,
     host: Arc<dyn Host>,
     asker: Asker,
     /// Each [`Pending`] holds a clone, so that they can be counted.
@@ -32,7 +32,7 @@ pub(super) struct Proposer {
 
 /// A proposal without an outcome. Dropping it ends the wait.
 pub(super) struct Pending {
-    shared: Arc<Shared>,
+    shared: Arc<DutiesHandles>,
     id: RequestId,
     outcome: Asked<Outcome>,
     deadline: Instant,
@@ -42,7 +42,7 @@ pub(super) struct Pending {
 }
 
 impl Proposer {
-    pub(super) fn new(shared: &Arc<Shared>, host: Arc<dyn Host>, asker: Asker) -> Self {
+    pub(super) fn new(shared: &Arc<DutiesHandles>, host: Arc<dyn Host>, asker: Asker) -> Self {
         Self { shared: Arc::clone(shared), host, asker, token: Arc::default() }
     }
 
@@ -76,16 +76,16 @@ impl Proposer {
 
     /// Like [`Proposer::propose`], for an entry of any kind.
     pub(super) fn propose_encoded(&self, encode: impl FnOnce(RequestId) -> Bytes) -> Pending {
-        let (id, (sender, outcome)) = (self.shared.next_id(), self.asker.channel());
+        let (id, (sender, outcome)) = (self.shared.ids.next(), self.asker.channel());
         let leader = self.shared.raft.view().leader;
         let proposal = Proposal { id, leader, data: encode(id), sender };
-        let accepted = register(&self.shared, std::iter::once(proposal));
+        let accepted = register(&self.shared.raft, &self.shared.waiters, std::iter::once(proposal));
         self.host.send(Input::Propose(accepted).into());
         self.pending(id, outcome, true)
     }
 
     fn as_leader(&self, term: Term, input: impl FnOnce(RequestId) -> Input) -> Pending {
-        let (id, (sender, outcome)) = (self.shared.next_id(), self.asker.channel());
+        let (id, (sender, outcome)) = (self.shared.ids.next(), self.asker.channel());
         self.shared.waiters.propose(self.shared.local, term, [(id, sender)]);
         self.host.send(input(id).into());
         self.pending(id, outcome, false)

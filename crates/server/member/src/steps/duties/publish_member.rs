@@ -9,8 +9,8 @@ use tokio::sync::watch;
 use types::{EtcdError, limits};
 
 use super::proposer::{self, Pending, Proposer};
-use crate::shared::Shared;
 use crate::steps::asker::{Asked, Asker};
+use crate::steps::handles::DutiesHandles;
 use crate::waiters::ReadResult;
 
 /// Pause between two attempts.
@@ -54,7 +54,7 @@ impl PublishMember {
     /// Returns the time of the next attempt, unless that waits for a message.
     pub(super) fn run(
         &mut self,
-        shared: &Shared,
+        shared: &DutiesHandles,
         proposer: &Proposer,
         asker: &Asker,
     ) -> Option<Instant> {
@@ -84,18 +84,23 @@ impl PublishMember {
         }
     }
 
-    fn propose(&self, shared: &Shared, proposer: &Proposer, now: Instant) -> Stage {
+    fn propose(&self, shared: &DutiesHandles, proposer: &Proposer, now: Instant) -> Stage {
         let known = shared.state.read().machine.membership().members.get(&shared.local).cloned();
         let Some(known) = known else { return Stage::Due(now + RETRY_PAUSE) };
         let Attributes { name, client_urls } = &self.attributes;
         let member = Member { name: name.clone(), client_urls: client_urls.clone(), ..known };
-        Stage::Proposed(match duties::publish_attributes(&member, shared.versions()) {
-            Proposal::V3(request) => proposer.propose(*request),
-            v2 @ Proposal::V2(_) => proposer.propose_encoded(|id| proposer::encode(id, v2)),
-        })
+        Stage::Proposed(
+            match duties::publish_attributes(
+                &member,
+                shared.releases.versions(&shared.summary.membership()),
+            ) {
+                Proposal::V3(request) => proposer.propose(*request),
+                v2 @ Proposal::V2(_) => proposer.propose_encoded(|id| proposer::encode(id, v2)),
+            },
+        )
     }
 
-    fn succeed(&self, shared: &Shared) -> Stage {
+    fn succeed(&self, shared: &DutiesHandles) -> Stage {
         let name = &self.attributes.name;
         tracing::info!(local = %shared.local, name, "published local member");
         self.published.send_replace(true);
@@ -104,17 +109,17 @@ impl PublishMember {
 }
 
 /// Returns the number of committed entries that are not applied.
-fn lag(shared: &Shared) -> u64 {
+fn lag(shared: &DutiesHandles) -> u64 {
     shared.raft.committed().0.saturating_sub(shared.state.applied().0)
 }
 
-fn replay(shared: &Shared, asker: &Asker) -> Stage {
+fn replay(shared: &DutiesHandles, asker: &Asker) -> Stage {
     let (sender, applied) = asker.channel();
     shared.waiters.await_applied(shared.raft.committed(), sender);
     Stage::Replaying(applied)
 }
 
-fn fail(shared: &Shared, error: EtcdError, now: Instant) -> Stage {
+fn fail(shared: &DutiesHandles, error: EtcdError, now: Instant) -> Stage {
     // A missing leader is no reason for a warning: the cluster may still be starting, and the
     // server logs which members are missing.
     let is_expected = matches!(error, EtcdError::NoLeader | EtcdError::Stopped);

@@ -10,7 +10,7 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 
 use super::proposer::{Pending, Proposer};
 use super::timer::Timer;
-use crate::shared::Shared;
+use crate::steps::handles::DutiesHandles;
 
 /// The share of the quota, in percent, from which the member warns.
 const WARN_PERCENT: i64 = 80;
@@ -30,7 +30,7 @@ pub(super) struct QuotaAlarm {
 
 impl QuotaAlarm {
     /// Returns the time of the next check, if there is an alarm to disarm.
-    pub(super) fn run(&mut self, shared: &Shared, proposer: &Proposer) -> Option<Instant> {
+    pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         let (space, now) = (&shared.quota, shared.clock.now());
         let (size, quota) = (space.used_bytes(), shared.options.quota_bytes);
         let timer = self.timer.get_or_insert_with(|| {
@@ -64,7 +64,7 @@ impl QuotaAlarm {
     }
 }
 
-fn warn_if_near(shared: &Shared) {
+fn warn_if_near(shared: &DutiesHandles) {
     let (is_near, warning) = (!shared.quota.is_below(WARN_PERCENT, 0), &shared.stats.quota_warning);
     if is_near && warning.value() == 0 {
         tracing::warn!(

@@ -13,9 +13,9 @@ use membership::Member;
 use crate::boot::lost_log::how_to_replace;
 use crate::host::Host;
 use crate::message::Question;
-use crate::shared::Shared;
 use crate::steps::Fault;
 use crate::steps::asker::{Asker, Round};
+use crate::steps::handles::DutiesHandles;
 
 /// Time limit for one peer to return its member list.
 const LIST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub(super) enum Admission {
 
 impl Admission {
     /// Makes `driver` passive if the member has peers, and has not run since it was restored.
-    pub(super) fn begin(shared: &Shared, driver: &mut Driver) -> Option<Self> {
+    pub(super) fn begin(shared: &DutiesHandles, driver: &mut Driver) -> Option<Self> {
         (driver.has_peers() && is_newly_restored(&driver.status())).then(|| {
             driver.become_passive();
             tracing::info!(
@@ -50,7 +50,7 @@ impl Admission {
     /// cluster's history, even if its log seems to match.
     pub(super) fn run(
         &mut self,
-        shared: &Shared,
+        shared: &DutiesHandles,
         asker: &Asker,
         host: &dyn Host,
     ) -> Result<Option<Instant>, Fault> {
@@ -87,7 +87,7 @@ fn is_newly_restored(status: &consensus::Status) -> bool {
         && status.last_index.0 + 1 == status.first_index.0
 }
 
-fn has_run_before(shared: &Shared) -> Fault {
+fn has_run_before(shared: &DutiesHandles) -> Fault {
     let local = shared.local;
     let replace = how_to_replace(shared.state.read().machine.membership(), local);
     Fault(format!(

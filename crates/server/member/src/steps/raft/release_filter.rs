@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use proto::raftpb::{Message, MessageType};
 use types::{LogIndex, NodeId};
 
-use crate::shared::Shared;
+use crate::steps::handles::RaftHandles;
 
 /// Pause between two log lines about a follower that gets no snapshot.
 const COMPLAINT_PAUSE: Duration = Duration::from_secs(10);
@@ -24,7 +24,7 @@ pub(super) struct ReleaseFilter {
 
 impl ReleaseFilter {
     /// Drops the messages with an entry that their receiver cannot apply.
-    pub(super) fn outgoing(&mut self, shared: &Shared, messages: &mut Vec<Message>) {
+    pub(super) fn outgoing(&mut self, shared: &RaftHandles, messages: &mut Vec<Message>) {
         if !shared.releases.any_limited() {
             return;
         }
@@ -49,9 +49,9 @@ impl ReleaseFilter {
 
     /// Whether a follower may get a snapshot. Go etcd 3.6 stops at one with v2 data. Later releases
     /// drop that data, and then so would each member that gets a snapshot from them.
-    pub(super) fn allows_snapshot(&mut self, shared: &Shared, to: NodeId) -> bool {
+    pub(super) fn allows_snapshot(&mut self, shared: &RaftHandles, to: NodeId) -> bool {
         let Some(release) = shared.releases.of(to).filter(|it| !it.has_v2()) else { return true };
-        if !apply::has_v2_data(shared.state.read().machine.v2()) {
+        if !shared.summary.has_v2_data() {
             return true;
         }
         let now = shared.clock.now();
@@ -71,10 +71,10 @@ impl ReleaseFilter {
 
 /// Drops the v2 writes from a forwarded proposal while a member cannot apply them: the sender runs
 /// Go etcd, or has not heard from that member yet. Returns whether anything is left of the message.
-pub(super) fn drop_forwarded_v2_writes(shared: &Shared, message: &mut Message) -> bool {
+pub(super) fn drop_forwarded_v2_writes(shared: &RaftHandles, message: &mut Message) -> bool {
     let is_restricted = message.message_type == MessageType::Prop
         && shared.releases.any_limited()
-        && shared.releases.without_v2(shared.state.read().machine.membership()).is_some();
+        && shared.releases.without_v2(&shared.summary.membership()).is_some();
     if !is_restricted {
         return true;
     }

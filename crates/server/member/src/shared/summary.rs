@@ -1,0 +1,52 @@
+//! A copy of the few values in the replicated state that raft, the peer streams and lease renewals
+//! need. One entry can keep that state locked for seconds, and they must not wait for it.
+//!
+//! Invariants: the copy is updated before the replicated state is unlocked.
+
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use apply::Machine;
+use membership::Membership;
+use types::Revision;
+
+/// The values as of the last entry whose effects a reader of the replicated state can see.
+pub struct Summary {
+    membership: RwLock<Arc<Membership>>,
+    revision: AtomicI64,
+    has_v2_data: AtomicBool,
+}
+
+impl Summary {
+    pub(crate) fn of(machine: &Machine) -> Self {
+        Self {
+            membership: Arc::new(machine.membership().clone()).into(),
+            revision: machine.store().current_revision().0.into(),
+            has_v2_data: apply::has_v2_data(machine.v2()).into(),
+        }
+    }
+
+    /// Returns the members and the cluster version.
+    pub fn membership(&self) -> Arc<Membership> {
+        Arc::clone(&self.membership.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns the revision of the key-value store.
+    pub fn revision(&self) -> Revision {
+        Revision(self.revision.load(Ordering::Acquire))
+    }
+
+    /// Whether there are v2 keys, users or roles.
+    pub(crate) fn has_v2_data(&self) -> bool {
+        self.has_v2_data.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn update(&self, machine: &Machine) {
+        if *self.membership() != *machine.membership() {
+            let copy = Arc::new(machine.membership().clone());
+            *self.membership.write().unwrap_or_else(PoisonError::into_inner) = copy;
+        }
+        self.revision.store(machine.store().current_revision().0, Ordering::Release);
+        self.has_v2_data.store(apply::has_v2_data(machine.v2()), Ordering::Release);
+    }
+}
