@@ -240,6 +240,13 @@ pub enum Local {
     },
     /// A lease was revoked.
     LeaseRevoked(LeaseId),
+    /// The checkpoint of a lease was written or cleared.
+    LeaseCheckpointed {
+        /// The lease.
+        id: LeaseId,
+        /// Its remaining time; 0 clears the checkpoint.
+        remaining_seconds: i64,
+    },
     /// The first entry of a new term was applied. Waiting linearizable reads must be repeated, and
     /// a new leader starts its periodic tasks.
     FirstEntryOfTerm,

@@ -64,7 +64,9 @@ impl Machine {
             self.cluster.version().is_some_and(|version| version >= CHECKPOINT_PERSISTED_FROM);
         for checkpoint in &request.checkpoints {
             let (id, remaining) = (LeaseId(checkpoint.id), checkpoint.remaining_ttl);
-            self.leases.checkpoint(id, remaining);
+            if self.leases.checkpoint(id, remaining) {
+                applied.local.push(Local::LeaseCheckpointed { id, remaining_seconds: remaining });
+            }
             let is_written = is_persisted || remaining == 0;
             if let Some(lease) = self.leases.get(id).filter(|_| is_written) {
                 applied.ops.push(row(id, lease.ttl_seconds, remaining));

@@ -28,6 +28,8 @@ pub struct Checkpoints {
     after: Option<LeaseId>,
     pending: BTreeSet<LeaseId>,
     next_due_ms: Option<u64>,
+    /// The leases that have a checkpoint in the table. A renewal cannot wait for the table's lock.
+    recorded: BTreeSet<LeaseId>,
     /// The leases that may have a checkpoint on other members only.
     forgotten: BTreeSet<LeaseId>,
 }
@@ -76,18 +78,28 @@ impl Checkpoints {
     /// members may still know these.
     pub fn restored(&mut self, table: &Table) {
         self.forgotten = table.ids().collect();
+        let recorded = table.after(None).filter(|(_, lease)| lease.remaining_ttl_seconds > 0);
+        self.recorded = recorded.map(|(id, _)| id).collect();
+    }
+
+    /// Records a change of the table: the new checkpoint of a lease, or 0 if it has none any more.
+    pub fn applied(&mut self, id: LeaseId, remaining_seconds: i64) {
+        if remaining_seconds > 0 {
+            self.recorded.insert(id);
+        } else {
+            self.recorded.remove(&id);
+        }
     }
 
     /// Returns the leases whose checkpoints must be cleared before a renewal of `id` is
     /// acknowledged. Some more are included, so that their renewals need no entry.
     #[must_use]
-    pub fn to_clear(&self, id: LeaseId, table: &Table) -> Vec<LeaseId> {
-        let is_known = |id: &LeaseId| table.get(*id).is_some_and(|it| it.remaining_ttl_seconds > 0);
-        if is_known(&id) {
+    pub fn to_clear(&self, id: LeaseId) -> Vec<LeaseId> {
+        if self.recorded.contains(&id) {
             vec![id]
         } else if self.forgotten.contains(&id) {
             let batch = self.forgotten.range(id..).take(CLEARED_LEASES);
-            batch.copied().filter(|id| !is_known(id)).collect()
+            batch.copied().filter(|id| !self.recorded.contains(id)).collect()
         } else {
             Vec::new()
         }
@@ -226,12 +238,16 @@ mod tests {
         for (id, ttl, remaining) in [(1, 60, 0), (2, 5, 0), (3, 60, 20), (4, 60, 0)] {
             table.restore(LeaseId(id), ttl, remaining);
         }
-        assert_eq!(checkpoints.to_clear(LeaseId(1), &table), []);
+        assert_eq!(checkpoints.to_clear(LeaseId(1)), []);
         checkpoints.restored(&table);
-        assert_eq!(checkpoints.to_clear(LeaseId(1), &table), [1, 2, 4].map(LeaseId));
-        assert_eq!(checkpoints.to_clear(LeaseId(2), &table), [2, 4].map(LeaseId));
-        assert_eq!(checkpoints.to_clear(LeaseId(3), &table), [LeaseId(3)]);
+        assert_eq!(checkpoints.to_clear(LeaseId(1)), [1, 2, 4].map(LeaseId));
+        assert_eq!(checkpoints.to_clear(LeaseId(2)), [2, 4].map(LeaseId));
+        assert_eq!(checkpoints.to_clear(LeaseId(3)), [LeaseId(3)]);
         checkpoints.cleared(LeaseId(1));
-        assert_eq!(checkpoints.to_clear(LeaseId(1), &table), []);
+        assert_eq!(checkpoints.to_clear(LeaseId(1)), []);
+        checkpoints.applied(LeaseId(1), 30);
+        assert_eq!(checkpoints.to_clear(LeaseId(1)), [LeaseId(1)]);
+        checkpoints.applied(LeaseId(1), 0);
+        assert_eq!(checkpoints.to_clear(LeaseId(1)), []);
     }
 }

@@ -148,7 +148,7 @@ impl Call {
 
     /// Returns the header of a response that refers to the current revision.
     pub(crate) fn current_header(&self) -> ResponseHeader {
-        self.header(self.handle().with_machine(|machine| machine.store().current_revision()))
+        self.header(self.handle().current_revision())
     }
 
     /// Returns the header of the response to a proposal.

@@ -6,6 +6,7 @@ pub mod promotion;
 pub(crate) mod watch_stream;
 
 use bytes::Bytes;
+use consensus::Input;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest};
 use tokio::sync::oneshot;
 use types::{EtcdError, LeaseId, NodeId, RequestId, V2Error};
@@ -60,36 +61,38 @@ pub fn register(
     accepted
 }
 
-/// Tries to renew a lease as the leader. `linearize` tells whether a linearizable read succeeds,
-/// and `propose` writes an entry; both are seldom needed.
+/// Tries to renew a lease as the leader. It waits for apply only if it must clear a checkpoint,
+/// which it does with `propose`.
 ///
 /// # Errors
 /// Those of `propose`.
 pub async fn renew_lease<F: Future<Output = Result<(), EtcdError>>>(
     shared: &Shared,
+    host: &dyn Host,
     id: LeaseId,
-    linearize: impl Future<Output = bool>,
     propose: impl FnOnce(InternalRaftRequest) -> F,
 ) -> Result<Attempt, EtcdError> {
-    // If raft was delayed, by a slow disk or because the process was suspended, the other members
+    // If raft was delayed, for example because the process was suspended, the other members
     // may have elected a new leader.
     let (detector, tick) = (&shared.raft.stall_detector, shared.options.timing.tick);
     if let Some(stalls) = detector.unconfirmed_stalls(shared.clock.now(), tick) {
-        if !(linearize.await && shared.raft.view().is_leader) {
+        let (sender, confirmed) = oneshot::channel();
+        host.send(Input::ReadIndex(shared.waiters.role_check(sender).into_iter().collect()).into());
+        if !(confirmed.await == Ok(Ok(())) && shared.raft.view().is_leader) {
             return Ok(Attempt::NotLeading);
         }
         detector.confirm(stalls);
     }
-    let attempt = shared.leasing.renew(id);
-    if let Attempt::Renewed(_) = attempt {
-        // The next leader would use the checkpoint in place of the full time to live.
-        let cleared = shared.leasing.checkpoints_to_clear(id, shared.state.read().machine.leases());
-        if !cleared.is_empty() {
-            propose(lease_checkpoints(&cleared)).await?;
-            shared.leasing.checkpoints_cleared(&cleared);
-        }
-        shared.stats.leases_renewed.add(1);
+    let mut attempt = shared.leasing.renew(id);
+    // The next leader would use a checkpoint in place of the full time to live.
+    let cleared = shared.leasing.checkpoints_to_clear(id);
+    if matches!(attempt, Attempt::Renewed(_)) && !cleared.is_empty() {
+        propose(lease_checkpoints(&cleared)).await?;
+        shared.leasing.checkpoints_cleared(&cleared);
+        // The lease may have been revoked meanwhile.
+        attempt = shared.leasing.renew(id);
     }
+    shared.stats.leases_renewed.add(u64::from(matches!(attempt, Attempt::Renewed(_))));
     Ok(attempt)
 }
 

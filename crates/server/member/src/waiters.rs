@@ -9,7 +9,7 @@ mod apply_end;
 mod raft_end;
 mod timeline;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -43,6 +43,8 @@ struct Tables {
     proposals: BTreeMap<RequestId, Proposal>,
     /// Groups of reads that share one request to raft to confirm the commit index.
     reads: BTreeMap<RequestId, Vec<oneshot::Sender<ReadResult>>>,
+    /// Those of `reads` that wait only for the confirmation, and not for apply.
+    role_checks: BTreeSet<RequestId>,
     /// Number of all reads in `reads`.
     reads_waiting: usize,
     /// The last ID given to a group of reads.
@@ -68,7 +70,9 @@ struct Tables {
 
 impl Tables {
     fn take_reads(&mut self, ids: &[RequestId], result: ReadResult, into: &mut Answers) {
-        for reads in ids.iter().filter_map(|id| self.reads.remove(id)) {
+        for id in ids {
+            self.role_checks.remove(id);
+            let Some(reads) = self.reads.remove(id) else { continue };
             self.reads_waiting -= reads.len();
             into.0.push(Answer::Reads(reads, result));
         }
@@ -163,6 +167,9 @@ impl Room {
         if tables.applied >= index {
             tables.take_reads(&ids, Ok(()), &mut answers);
         } else {
+            let (checks, ids): (Vec<_>, Vec<_>) =
+                ids.into_iter().partition(|id| tables.role_checks.contains(id));
+            tables.take_reads(&checks, Ok(()), &mut answers);
             tables
                 .parked
                 .entry(index)
@@ -228,6 +235,11 @@ impl Waiters {
         let id = RequestId(tables.last_read);
         tables.reads.insert(id, senders);
         Some(id)
+    }
+
+    /// Like [`Waiters::read`], but `sender` is told as soon as a quorum has confirmed the leader.
+    pub(crate) fn role_check(&self, sender: oneshot::Sender<ReadResult>) -> Option<RequestId> {
+        self.read(vec![sender]).inspect(|id| _ = self.0.lock().role_checks.insert(*id))
     }
 
     /// Answers `sender` once the entry at `index` is applied.

@@ -165,6 +165,12 @@ impl Handle {
         look(&self.inner.shared.state.read().machine)
     }
 
+    /// Returns the revision of the key-value store, without waiting for an entry that is being applied.
+    #[must_use]
+    pub fn current_revision(&self) -> Revision {
+        self.inner.shared.summary.revision()
+    }
+
     /// Opens the [`Feed`] of the keys with these prefixes.
     ///
     /// # Panics

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use consensus::Input;
 use rand::Rng;
 use rand::seq::IteratorRandom;
-use types::NodeId;
 
 use crate::clients::Caller;
 use crate::config::Repeated;
@@ -62,7 +61,7 @@ impl World {
         for lease in &live {
             self.oracles.leases.is_within_grace(*lease, now_us, repeated, election_us)?;
         }
-        let Some(leader) = self.leader_id().filter(|id| self.takes_renewals(*id)) else {
+        let Some(leader) = self.leader_id() else {
             return Ok(());
         };
         let held = live.iter().filter(|lease| self.holders.contains_key(lease));
@@ -78,14 +77,5 @@ impl World {
             self.call(Caller::Other, leader, id, Request::Grant { lease });
         }
         Ok(())
-    }
-
-    /// Whether a renewal through a follower gets an answer, for which the leader must apply what is
-    /// committed.
-    fn takes_renewals(&self, leader: NodeId) -> bool {
-        self.members[&leader].running.as_ref().is_some_and(|running| {
-            let shared = &running.service.shared;
-            shared.state.applied() >= shared.raft.committed()
-        })
     }
 }

@@ -147,12 +147,11 @@ impl Service {
     }
 
     async fn renew(&self, lease: LeaseId) -> Ending {
-        let linearize = async { self.linearize().await.is_ok() };
         let propose = |request| async move {
             let id = self.shared.next_id();
             self.propose(id, self.shared.logins.encode_own(id, request)).await.map(drop)
         };
-        match renew_lease(&self.shared, lease, linearize, propose).await? {
+        match renew_lease(&self.shared, self.host.as_ref(), lease, propose).await? {
             Attempt::Renewed(_) => Ok(Answer::Done),
             _ => Err(EtcdError::NotLeader.into()),
         }

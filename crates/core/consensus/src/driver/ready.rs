@@ -78,6 +78,17 @@ impl Writes {
         self.pending().all(|indexes| index < *indexes.start())
     }
 
+    /// Whether a message need not wait for the pending writes, because it promises nothing that
+    /// they hold.
+    fn may_precede(&self, message_type: MessageType) -> bool {
+        match message_type {
+            MessageType::Prop | MessageType::ReadIndex | MessageType::TransferLeader => true,
+            // If it waited for entries, slow disks would make each leader miss its quorum.
+            MessageType::HeartbeatResp => self.is_ballot_durable(),
+            _ => false,
+        }
+    }
+
     /// Whether a crash could make this member forget what the message promises. Messages of earlier
     /// terms have waited for earlier writes.
     fn is_premature(&self, message: &Message) -> bool {
@@ -197,7 +208,7 @@ impl Driver {
         messages.append(&mut ready.take_persisted_messages());
         let (mut early, mut late) = (flow::Outbox::default(), Vec::new());
         for message in messages.into_iter().filter_map(translate::message_out) {
-            if leads || may_precede_write(message.message_type) {
+            if leads || self.writes.may_precede(message.message_type) {
                 early.push(message);
             } else if message.message_type != MessageType::Snap {
                 late.push(message);
@@ -329,12 +340,6 @@ fn is_removal(entry: &Entry) -> bool {
     let removes = |change: ConfChange| change.change_type == raftpb::ConfChangeType::RemoveNode;
     entry.entry_type == raftpb::EntryType::ConfChange
         && ConfChange::decode(entry.data.clone()).is_ok_and(removes)
-}
-
-/// Whether the message may be sent before this member's state is durable: it contains no
-/// acknowledgement or vote that a crash could invalidate.
-fn may_precede_write(message_type: MessageType) -> bool {
-    matches!(message_type, MessageType::Prop | MessageType::ReadIndex | MessageType::TransferLeader)
 }
 
 #[cfg(test)]

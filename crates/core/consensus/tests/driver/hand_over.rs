@@ -111,3 +111,15 @@ fn a_restarted_member_takes_over_after_its_startup_check() {
         assert_eq!(net.leader(), Some(2), "took over {ticks_before} ticks after its start");
     }
 }
+
+#[test]
+fn a_leader_stays_while_all_disks_are_slow() {
+    let mut net = crate::costs::led_by_1(&[1, 2, 3]);
+    net.slow_disks.extend([1, 2, 3]);
+    net.propose(1, 1, "put a");
+    net.tick(50);
+    net.slow_disks.clear();
+    net.settle();
+    assert_eq!(net.seen.lost_leader, 0);
+    net.assert_all_applied(&["put a"]);
+}

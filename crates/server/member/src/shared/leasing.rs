@@ -108,18 +108,22 @@ impl Leasing {
                 Local::LeaseRevoked(id) => {
                     let mut state = self.enter();
                     state.deadlines.revoked(*id);
+                    state.checkpoints.applied(*id, 0);
                     state.checkpoints.cleared(*id);
                     state.revoking.remove(id);
                     state.waiting.remove(id);
+                }
+                Local::LeaseCheckpointed { id, remaining_seconds } => {
+                    self.lock().checkpoints.applied(*id, *remaining_seconds);
                 }
                 _ => {}
             }
         }
     }
 
-    /// Extends a lease for a renewal that has arrived, but cannot be acknowledged yet.
-    pub fn keep(&self, id: LeaseId) {
-        self.enter().deadlines.renew(self.stopwatch.now_ms(), id);
+    /// Whether this member leads and has applied the first entry of its term.
+    pub fn has_deadlines(&self) -> bool {
+        self.enter().deadlines.is_leading()
     }
 
     pub(crate) fn renew(&self, id: LeaseId) -> Attempt {
@@ -207,8 +211,8 @@ impl Leasing {
     }
 
     /// Returns the checkpoints that must be written before a renewal of `id` is acknowledged.
-    pub(crate) fn checkpoints_to_clear(&self, id: LeaseId, table: &Table) -> Vec<(LeaseId, i64)> {
-        self.lock().checkpoints.to_clear(id, table).into_iter().map(|id| (id, 0)).collect()
+    pub(crate) fn checkpoints_to_clear(&self, id: LeaseId) -> Vec<(LeaseId, i64)> {
+        self.lock().checkpoints.to_clear(id).into_iter().map(|id| (id, 0)).collect()
     }
 
     pub(crate) fn checkpoints_cleared(&self, leases: &[(LeaseId, i64)]) {

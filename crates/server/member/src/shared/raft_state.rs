@@ -125,7 +125,7 @@ impl RaftState {
     }
 
     /// Whether a log write has taken longer than an election timeout so far. During such a write
-    /// this member applies nothing, and lease renewals through other members do not reach it.
+    /// this member applies nothing, and renewals that must clear a checkpoint hold up their streams.
     pub(crate) fn log_is_slow(&self) -> bool {
         self.log_is_slow.load(Ordering::Acquire)
     }

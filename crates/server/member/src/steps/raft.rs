@@ -152,7 +152,7 @@ impl Raft {
             role_since: now,
             log_keeper,
             release_filter: ReleaseFilter::default(),
-            slow_log: SlowLog::default(),
+            slow_log: SlowLog::new(shared.options.timing.election_timeout(), now),
         }
     }
 
@@ -213,13 +213,14 @@ impl Raft {
         for _ in 0..self.ticker.take_due(now) {
             self.driver.step(Input::Tick);
         }
-        let is_slow = self.slow_log.is_slow(now, self.election_timeout);
+        self.slow_log.committed(self.driver.committed(), now);
+        let is_slow = self.slow_log.is_slow(now);
         self.shared.raft.set_log_is_slow(is_slow);
-        if self.slow_log.is_stuck(now, self.election_timeout)
+        if self.slow_log.should_hand_over(now)
             && let Some(next) = self.successor()
         {
-            tracing::warn!(%next, "the disk of the log does not respond, transferring the \
-                leadership");
+            tracing::warn!(%next, "this leader's disk is much slower than its followers', \
+                transferring the leadership");
             self.slow_log.tried_transfer(now);
             self.driver.step(Input::TransferLeader(next));
         }
@@ -230,7 +231,7 @@ impl Raft {
         }
     }
 
-    /// Returns the member that should take over while the disk of this leader hangs. There is such
+    /// Returns the member that should take over from a leader with a slow disk. There is such
     /// a member only if the others have committed entries without this leader. Only then can they
     /// also elect a new leader without this member's vote, which waits for the same disk.
     fn successor(&self) -> Option<NodeId> {
@@ -256,17 +257,18 @@ impl Raft {
                 Effect::Persist { number, entries, hard_state, snapshot, must_sync, mut then } => {
                     self.release_filter.outgoing(&self.shared, &mut then);
                     if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
-                        self.waiters.write_began(number, (first.index, last.index));
+                        self.waiters
+                            .write_began(number, (LogIndex(first.index), LogIndex(last.index)));
+                        self.slow_log.began(number, LogIndex(last.index), self.shared.clock.now());
                     }
                     self.unrecorded_since = None;
                     let received = snapshot.and_then(|_| received.take());
                     let write = LogWrite { number, entries, hard_state, received, must_sync, then };
-                    self.slow_log.began(number, self.shared.clock.now());
                     host.send(Message::Log(ToLog::Write(write)));
                 }
                 Effect::Apply(entries) => {
                     if let Some(last) = entries.last() {
-                        self.waiters.committed(last.index);
+                        self.waiters.committed(LogIndex(last.index));
                     }
                     host.send(ApplyJob::Entries(entries.into_iter()).into());
                 }

@@ -28,7 +28,7 @@ impl ApplyEnd {
         let mut answers = Answers::default();
         let now = self.0.clock.now();
         tables.take_proposals(outcomes, now, &mut answers);
-        tables.timeline.applied(index.0);
+        tables.timeline.applied(index);
         tables.applied = index;
         tables.take_parked(now, &mut answers);
         answers.give(tables);

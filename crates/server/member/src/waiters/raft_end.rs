@@ -23,7 +23,7 @@ impl RaftEnd {
     }
 
     /// Records the start of a log write with the indexes of its first and last entry.
-    pub(crate) fn write_began(&self, number: u64, indexes: (u64, u64)) {
+    pub(crate) fn write_began(&self, number: u64, indexes: (LogIndex, LogIndex)) {
         self.0.lock().timeline.write_began(number, indexes, self.0.clock.now());
     }
 
@@ -33,7 +33,7 @@ impl RaftEnd {
     }
 
     /// Records that the entries up to `index` are passed to apply.
-    pub(crate) fn committed(&self, index: u64) {
+    pub(crate) fn committed(&self, index: LogIndex) {
         self.0.lock().timeline.committed(index, self.0.clock.now());
     }
 

@@ -4,6 +4,8 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use types::LogIndex;
+
 /// Limit for remembered writes, and for remembered commits. The time of further ones counts as a
 /// wait for the quorum.
 const BATCHES_MAX: usize = 8192;
@@ -31,14 +33,14 @@ impl Passage {
 
 struct Write {
     number: u64,
-    first_index: u64,
-    last_index: u64,
+    first_index: LogIndex,
+    last_index: LogIndex,
     began: Instant,
     ended: Option<Instant>,
 }
 
 struct Commit {
-    last_index: u64,
+    last_index: LogIndex,
     at: Instant,
     log_write: Duration,
 }
@@ -51,7 +53,12 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    pub(super) fn write_began(&mut self, number: u64, indexes: (u64, u64), began: Instant) {
+    pub(super) fn write_began(
+        &mut self,
+        number: u64,
+        indexes: (LogIndex, LogIndex),
+        began: Instant,
+    ) {
         let (first_index, last_index) = indexes;
         // A new leader may replace entries.
         while self.writes.back().is_some_and(|write| write.last_index >= first_index) {
@@ -68,7 +75,7 @@ impl Timeline {
         open.filter(|write| write.number <= number).for_each(|write| write.ended = Some(now));
     }
 
-    pub(super) fn committed(&mut self, last_index: u64, at: Instant) {
+    pub(super) fn committed(&mut self, last_index: LogIndex, at: Instant) {
         let mut log_write = Duration::ZERO;
         while let Some(write) = self.writes.front().filter(|it| it.first_index <= last_index) {
             log_write = log_write.max(write.ended.unwrap_or(at) - write.began);
@@ -82,7 +89,7 @@ impl Timeline {
         }
     }
 
-    pub(super) fn applied(&mut self, index: u64) {
+    pub(super) fn applied(&mut self, index: LogIndex) {
         while self.commits.front().is_some_and(|commit| commit.last_index <= index) {
             self.commits.pop_front();
         }
@@ -116,17 +123,17 @@ mod tests {
             (passage.log_write.as_secs(), (passage.committed - start).as_secs())
         };
         let mut timeline = Timeline::default();
-        timeline.write_began(1, (5, 9), at(0));
-        timeline.write_began(2, (5, 6), at(1));
+        timeline.write_began(1, (LogIndex(5), LogIndex(9)), at(0));
+        timeline.write_began(2, (LogIndex(5), LogIndex(6)), at(1));
         assert_eq!(seen(&timeline, 3), (2, 3), "the disk hangs");
         timeline.write_ended(2, at(4));
         assert_eq!(seen(&timeline, 9), (0, 9), "the quorum is missing");
-        timeline.committed(5, at(10));
-        timeline.committed(6, at(11));
+        timeline.committed(LogIndex(5), at(10));
+        timeline.committed(LogIndex(6), at(11));
         assert_eq!(seen(&timeline, 20), (3, 10));
-        timeline.applied(5);
+        timeline.applied(LogIndex(5));
         assert_eq!(seen(&timeline, 20), (3, 11));
-        timeline.applied(6);
+        timeline.applied(LogIndex(6));
         assert!(timeline.writes.is_empty() && timeline.commits.is_empty());
     }
 }

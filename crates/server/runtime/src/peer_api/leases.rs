@@ -29,15 +29,7 @@ pub(crate) async fn renew(handle: &Handle, body: &Bytes) -> PeerReply {
     let Ok(request) = pb::LeaseKeepAliveRequest::decode(body.clone()) else {
         return text(StatusCode::BAD_REQUEST, UNREADABLE);
     };
-    let renewed = match handle.wait_applied().await {
-        Ok(()) => handle.renew_here(LeaseId(request.id), handle.deadline()).await,
-        // The disk may stay slow for longer than the grace after a stall.
-        Err(error) => {
-            handle.inner().shared.leasing.keep(LeaseId(request.id));
-            Err(error)
-        }
-    };
-    match renewed {
+    match handle.renew_here(LeaseId(request.id), handle.deadline()).await {
         Ok(Some(ttl)) => {
             let answer = pb::LeaseKeepAliveResponse { header: None, id: request.id, ttl };
             protobuf(answer.encode_to_vec())

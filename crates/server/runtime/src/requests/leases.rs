@@ -134,12 +134,13 @@ impl Handle {
     ) -> Result<Option<i64>, EtcdError> {
         let mut is_applied = false;
         loop {
-            let linearize = async { timeout_at(deadline, self.linearize()).await == Ok(Ok(())) };
             let propose = |request| {
                 let proposal = Box::pin(self.propose(request));
                 async { proposal.await.map(drop) }
             };
-            match requests::renew_lease(&self.inner().shared, id, linearize, propose).await? {
+            let inner = self.inner();
+            let attempt = requests::renew_lease(&inner.shared, inner.router.as_ref(), id, propose);
+            match timeout_at(deadline, attempt).await.map_err(|_| EtcdError::Timeout)?? {
                 Attempt::Renewed(ttl_seconds) => return Ok(Some(ttl_seconds)),
                 Attempt::NotLeading => return Ok(None),
                 Attempt::Checkpointing => pause(deadline).await?,
@@ -173,6 +174,10 @@ impl Handle {
     ) -> Result<LeaseTtl, EtcdError> {
         let shared = &self.inner().shared;
         let published = shared.state.read();
+        // Until a leader has deadlines, its table may lack a lease that another leader has granted.
+        if !shared.leasing.has_deadlines() {
+            return Err(EtcdError::LeaderChanged);
+        }
         let lease = published.machine.leases().get(id).ok_or(EtcdError::LeaseNotFound)?;
         let ttl_seconds = shared.leasing.remaining_seconds(id);
         let keys = published.machine.leases().keys(id).take_while(|_| with_keys).cloned().collect();
@@ -212,10 +217,9 @@ impl Handle {
         deadline: Instant,
         read: impl Fn(Bytes) -> Option<T>,
     ) -> Result<Option<T>, EtcdError> {
-        let urls = self.with_machine(|machine| {
-            let member = machine.membership().members.get(&leader);
-            member.map(|member| member.peer_urls.clone()).unwrap_or_default()
-        });
+        let membership = self.inner().shared.summary.membership();
+        let urls =
+            membership.members.get(&leader).map(|it| it.peer_urls.clone()).unwrap_or_default();
         // When a member changes its URLs, the others learn the new ones before the member restarts
         // with them. Until then it listens at its former URLs.
         let former = self.transport().former_urls(leader);

@@ -8,7 +8,7 @@
 //! Source:     docs/fault-tests.md.
 
 mod checker;
-mod disk;
+pub(crate) mod disk;
 mod falsified;
 mod fault;
 mod first_start;

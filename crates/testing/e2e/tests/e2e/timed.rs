@@ -6,6 +6,8 @@
 //!             to do.
 //! Source:     raft thesis 9 (election time), api-v3.md 4.5.
 
+mod slow_disks;
+
 use std::time::{Duration, Instant};
 
 use e2e::{Cluster, Program, eventually, v3};

@@ -68,13 +68,14 @@ impl LeaseLifetimes {
     ) -> Verdict {
         // No lease is shorter than two election timeouts here, and clocks differ by a tenth.
         let extended_us = (ttl_us(lease).max(2 * election_us) + 2 * election_us) * 11 / 10;
-        let life_us = if stall_us > 0 {
+        // A leader hands over when its disk has stalled for two election timeouts.
+        let life_us = if (1..2 * election_us).contains(&stall_us) {
             // One stall earns the extension, and another one may delay the revoke.
             extended_us + 2 * stall_us + 2_000 * lease::CHECK_INTERVAL_MS + 200_000
         } else {
             // Two terms may count for nothing, and the further ones for half of their time.
             let whole_us = extended_us + 1_000_000;
-            2 * period_us.min(whole_us) + 2 * whole_us
+            2 * period_us.min(whole_us) + 2 * whole_us + 2 * stall_us
         };
         let age_us = now_us - self.0[&lease].acknowledged_us;
         if age_us <= life_us {

@@ -120,7 +120,10 @@ impl Apply {
             Local::CompactionScheduled(at) => host.send(Message::Compact(ToCompact::Schedule(at))),
             Local::FirstEntryOfTerm => self.term_began(term),
             // Deadlines and tokens were already updated while the replicated state was locked.
-            Local::LeaseGranted { .. } | Local::LeaseRevoked(_) | Local::LoggedIn { .. } => {}
+            Local::LeaseGranted { .. }
+            | Local::LeaseRevoked(_)
+            | Local::LeaseCheckpointed { .. }
+            | Local::LoggedIn { .. } => {}
             Local::AuthChanged { .. } => {
                 let enabled = self.shared.state.read().machine.auth().is_enabled();
                 tracing::info!(enabled, "updated users, roles or the auth setting");

@@ -1,69 +1,113 @@
-//! Tracks how long log writes take.
+//! Tracks how long log writes take, and decides when a leader's disk is too slow to lead with.
+//!
+//! A leader sends entries while it writes them, so its followers can commit them first. The time
+//! until then measures their disks on the same entries. If those are slow too, no other leader
+//! would do better.
 //!
 //! Never:      reads a clock.
-//! Source:     in etcd the raft loop waits for each write, so a leader whose disk hangs sends no
-//!             heartbeats and is replaced. Here raft continues, and must transfer the
-//!             leadership itself.
+//! Source:     in etcd the raft loop waits for each write, so a leader with a slow disk misses its
+//!             heartbeats and is replaced. Here raft continues, and must hand over by itself.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// A leader transfers its leadership when log writes are pending but none has finished for this
-/// many election timeouts, at least for [`STUCK_MIN`].
-const STUCK_ELECTION_TIMEOUTS: u32 = 5;
-const STUCK_MIN: Duration = Duration::from_secs(5);
-/// Log writes count as slow when some are pending but none has finished for one election timeout,
-/// at least for this time.
-const SLOW_MIN: Duration = Duration::from_secs(1);
+use types::LogIndex;
 
-/// The log writes that the step `Log` has not finished yet.
-#[derive(Debug, Default)]
-pub(crate) struct SlowLog {
-    under_way: VecDeque<(u64, Instant)>,
-    /// When the last log write finished.
-    ended: Option<Instant>,
-    /// When this member last tried to transfer its leadership.
-    tried_transfer: Option<Instant>,
+/// Lower limit for [`SlowLog::timeout`]. Healthy disks exceed the shortest election timeouts.
+const TIMEOUT_MIN: Duration = Duration::from_secs(1);
+/// A write lags if it takes half a timeout, and this many times as long as its commit. Equal disks
+/// differ by a factor of two, because a write may first wait for the sync in progress.
+const LAG_FACTOR: u32 = 4;
+/// A leader hands over when it has waited this many timeouts for lagging writes in a row.
+const LAG_TIMEOUTS: u32 = 2;
+/// Timeouts between two attempts. A transfer that fails blocks writes for an election timeout.
+const RETRY_TIMEOUTS: u32 = 5;
+
+/// The writes of entries that the step `Log` has not finished yet.
+pub(super) struct SlowLog {
+    /// The election timeout, or [`TIMEOUT_MIN`].
+    timeout: Duration,
+    pending: VecDeque<Write>,
+    /// When the last write finished.
+    ended: Instant,
+    /// The time spent on finished writes since the last one that did not lag.
+    lagged: Duration,
+    next_attempt: Instant,
+}
+
+struct Write {
+    number: u64,
+    last: LogIndex,
+    began: Instant,
+    /// The time after which the other members had committed its entries.
+    commit_time: Option<Duration>,
 }
 
 impl SlowLog {
-    /// Records the start of a log write.
-    pub(crate) fn began(&mut self, number: u64, now: Instant) {
-        self.under_way.push_back((number, now));
-    }
-
-    /// Records that the log write with this number and all earlier ones are durable.
-    pub(crate) fn ended(&mut self, number: u64, now: Instant) {
-        self.ended = Some(now);
-        while self.under_way.front().is_some_and(|(first, _)| *first <= number) {
-            self.under_way.pop_front();
+    pub(super) fn new(election_timeout: Duration, now: Instant) -> Self {
+        let timeout = election_timeout.max(TIMEOUT_MIN);
+        Self {
+            timeout,
+            pending: VecDeque::new(),
+            ended: now,
+            lagged: Duration::ZERO,
+            next_attempt: now,
         }
     }
 
-    /// Returns for how long log writes have been pending without any of them finishing.
-    pub(crate) fn waits(&self, now: Instant) -> Duration {
-        let since =
-            self.under_way.front().map(|(_, began)| self.ended.map_or(*began, |it| it.max(*began)));
-        since.map_or(Duration::ZERO, |since| now.saturating_duration_since(since))
+    /// Records the start of a write of the entries up to `last`.
+    pub(super) fn began(&mut self, number: u64, last: LogIndex, now: Instant) {
+        self.pending.push_back(Write { number, last, began: now, commit_time: None });
     }
 
-    /// Whether log writes are so slow that lease renewals through other members may be waiting for
-    /// the disk.
-    pub(crate) fn is_slow(&self, now: Instant, election_timeout: Duration) -> bool {
-        self.waits(now) >= election_timeout.max(SLOW_MIN)
+    /// Records the commit index.
+    pub(super) fn committed(&mut self, index: LogIndex, now: Instant) {
+        let first = self.pending.partition_point(|write| write.commit_time.is_some());
+        for write in self.pending.range_mut(first..).take_while(|write| write.last <= index) {
+            write.commit_time = Some(now - write.began);
+        }
     }
 
-    /// Whether log writes are so slow that a leader should transfer its leadership.
-    pub(crate) fn is_stuck(&self, now: Instant, election_timeout: Duration) -> bool {
-        let timeout = STUCK_MIN.max(STUCK_ELECTION_TIMEOUTS * election_timeout);
-        self.waits(now) >= timeout
-            && self.tried_transfer.is_none_or(|last| now.saturating_duration_since(last) >= timeout)
+    /// Records that the write with this number and all earlier ones are durable.
+    pub(super) fn ended(&mut self, number: u64, now: Instant) {
+        let count = self.pending.partition_point(|write| write.number <= number);
+        if count > 0 {
+            self.lagged = self.lag(now);
+            self.ended = now;
+            self.pending.drain(..count);
+        }
     }
 
-    /// Records an attempt to transfer the leadership. The next attempt is made only after the same
-    /// timeout has passed again.
-    pub(crate) fn tried_transfer(&mut self, now: Instant) {
-        self.tried_transfer = Some(now);
+    /// Whether writes are pending, and none has finished for a timeout.
+    pub(super) fn is_slow(&self, now: Instant) -> bool {
+        self.waited(now) >= self.timeout
+    }
+
+    /// Whether a leader should transfer its leadership.
+    pub(super) fn should_hand_over(&self, now: Instant) -> bool {
+        now >= self.next_attempt && self.lag(now) >= LAG_TIMEOUTS * self.timeout
+    }
+
+    /// Records an attempt to transfer the leadership.
+    pub(super) fn tried_transfer(&mut self, now: Instant) {
+        self.next_attempt = now + RETRY_TIMEOUTS * self.timeout;
+    }
+
+    fn waited(&self, now: Instant) -> Duration {
+        self.pending.front().map_or(Duration::ZERO, |write| now - write.began.max(self.ended))
+    }
+
+    /// Returns the time spent on lagging writes in a row, up to the oldest pending one.
+    fn lag(&self, now: Instant) -> Duration {
+        let lags = |write: &Write| {
+            let limit = write.commit_time.map(|time| (LAG_FACTOR * time).max(self.timeout / 2));
+            limit.is_some_and(|limit| now - write.began >= limit)
+        };
+        if self.pending.front().is_some_and(lags) {
+            self.lagged + self.waited(now)
+        } else {
+            Duration::ZERO
+        }
     }
 }
 
@@ -71,20 +115,49 @@ impl SlowLog {
 mod tests {
     use super::*;
 
+    /// Writes an entry at each interval for 10 s, in groups whose syncs take the given times in
+    /// turn. Returns when the leader tries to hand over. All times are in milliseconds.
+    fn attempts(timeout: u64, interval: u64, syncs: &[u64], commit: u64) -> Vec<u64> {
+        let start = Instant::now();
+        let mut log = SlowLog::new(Duration::from_millis(timeout), start);
+        let mut syncs = syncs.iter().cycle();
+        let (mut syncing, mut attempts) = (None, Vec::new());
+        for ms in (0..10_000).step_by(10) {
+            let (now, number) = (start + Duration::from_millis(ms), ms / interval + 1);
+            if let Some((number, _)) = syncing.take_if(|(_, end)| *end == ms) {
+                log.ended(number, now);
+            }
+            if ms % interval == 0 {
+                log.began(number, LogIndex(number), now);
+            }
+            if syncing.is_none() && !log.pending.is_empty() {
+                syncing = Some((number, ms + syncs.next().unwrap()));
+            }
+            log.committed(LogIndex(ms.checked_sub(commit).map_or(0, |it| it / interval + 1)), now);
+            if log.should_hand_over(now) {
+                log.tried_transfer(now);
+                attempts.push(ms);
+            }
+        }
+        attempts
+    }
+
     #[test]
-    fn a_write_that_does_not_end_is_noticed() {
-        let (mut log, start) = (SlowLog::default(), Instant::now());
-        let at = |seconds: u64| start + Duration::from_secs(seconds);
-        let timeout = Duration::from_secs(1);
-        log.began(1, at(0));
-        log.began(2, at(3));
-        log.ended(1, at(4));
-        assert!(!log.is_slow(at(4), timeout), "the disk is busy, but writes finish");
-        assert!(log.is_slow(at(5), timeout));
-        assert!(!log.is_stuck(at(8), timeout) && log.is_stuck(at(9), timeout));
-        log.tried_transfer(at(9));
-        assert!(!log.is_stuck(at(13), timeout) && log.is_stuck(at(14), timeout));
-        log.ended(5, at(15));
-        assert!(!log.is_slow(at(20), timeout) && !log.is_stuck(at(20), timeout));
+    fn only_a_leader_that_stays_slower_than_its_quorum_hands_over() {
+        for (case, timeout, interval, syncs, commit, expected) in [
+            ("healthy", 1_000, 100, &[20][..], 10, &[][..]),
+            ("slower, but usable", 1_000, 100, &[200], 10, &[]),
+            ("slow", 1_000, 100, &[1_200], 10, &[2_000, 7_000]),
+            ("stuck", 1_000, 100, &[60_000], 10, &[2_000, 7_000]),
+            ("slow with rare writes", 1_000, 5_000, &[1_200], 10, &[5_800]),
+            ("single stalls", 1_000, 100, &[1_500, 10, 10], 10, &[]),
+            ("all slow", 1_000, 100, &[2_000], 2_000, &[]),
+            ("all slow, the others less", 1_000, 100, &[2_000], 1_200, &[]),
+            ("no quorum without it", 1_000, 100, &[60_000], 60_000, &[]),
+            ("long timeout", 5_000, 100, &[1_200], 10, &[]),
+            ("short timeout", 100, 100, &[200], 10, &[]),
+        ] {
+            assert_eq!(attempts(timeout, interval, syncs, commit), expected, "{case}");
+        }
     }
 }

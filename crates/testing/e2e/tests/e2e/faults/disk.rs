@@ -44,13 +44,13 @@ impl Drop for SmallDisk {
 }
 
 /// Delays every sync of a process until this value is dropped.
-pub(super) struct SlowSyncs {
+pub(crate) struct SlowSyncs {
     strace: Process,
     _directory: TempDir,
 }
 
 impl SlowSyncs {
-    pub(super) fn begin(process: u32, delay_ms: u32) -> Self {
+    pub(crate) fn begin(process: u32, delay_ms: u32) -> Self {
         let directory = TempDir::new("slow-syncs");
         let mut command = Command::new("strace");
         command.args(["-f", "-p", &process.to_string(), "-e", "trace=fsync,fdatasync", "-e"]);
@@ -60,7 +60,7 @@ impl SlowSyncs {
     }
 
     /// Returns the number of syncs that have ended late.
-    pub(super) fn delayed(&self) -> usize {
+    pub(crate) fn delayed(&self) -> usize {
         self.strace.log().matches("(DELAYED)").count()
     }
 }
