@@ -15,6 +15,7 @@ mod feed;
 mod host;
 pub mod message;
 mod options;
+pub mod receipt;
 pub mod requests;
 pub mod shared;
 pub mod steps;

@@ -30,6 +30,7 @@ use types::{EtcdError, LogIndex, NodeId, Op, RevKey, Revision, V2Error};
 use v2store::{Search, WatcherId};
 use wal::WalSnapshot;
 
+use crate::receipt::Receipt;
 use crate::v2_watch::V2Registration;
 use crate::v2_watch::notice::V2Notice;
 
@@ -78,6 +79,8 @@ pub enum Message {
 pub enum ToRaft {
     /// An input for the consensus core.
     Input(Input),
+    /// The log write with this number is finished, and so are all earlier ones.
+    Persisted(u64, Receipt),
     /// The entries up to `index` are applied.
     Applied {
         /// Index of the last applied entry.
@@ -99,7 +102,7 @@ pub enum ToLog {
     /// Write the record of a snapshot; answered with [`ToSnapshots::Recorded`].
     SnapshotRecord(WalSnapshot),
     /// Segments that end before this index may be deleted.
-    Release(u64),
+    Release(LogIndex),
     /// Tell the scrub which records it may read.
     Scrub,
 }
@@ -138,9 +141,9 @@ pub enum ToApply {
 /// Work on the replicated state.
 pub enum ApplyJob {
     /// Apply committed entries.
-    Entries(std::vec::IntoIter<Entry>),
+    Entries(std::vec::IntoIter<Entry>, Receipt),
     /// Install a received snapshot. Its file and its record in the log are durable.
-    Install(Box<Snapshot>),
+    Install(Box<Snapshot>, Receipt),
     /// Delete those of the rows that the compaction at this revision removes, and make these changes
     /// to their stamps; answered with [`ToCompact::Continue`].
     CompactRows(HistoryRows, Vec<Op>, Revision, Generation),
@@ -160,7 +163,7 @@ pub enum ToFlush {
     Capture(CaptureFor),
     /// Replace the database with the one received for the snapshot at this index. Nothing is
     /// committed until [`ToFlush::Resume`], because the old state would end up in the new file.
-    Replace(u64),
+    Replace(LogIndex),
     /// The state that belongs to the new database is in place.
     Resume,
     /// Make the file as short as possible, and then tell the client.

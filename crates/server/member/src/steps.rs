@@ -48,8 +48,9 @@ use crate::host::Host;
 use crate::message::ToCompact;
 use crate::options::Options;
 use crate::options::tuning::Tuning;
+use crate::receipt::Receipt;
 use crate::shared::Shared;
-use crate::shared::state::State;
+use crate::shared::state::{Published, State};
 use crate::waiters::Waiters;
 
 /// One activity of a member. The driver runs it once at the start, after it has received messages,
@@ -142,11 +143,14 @@ impl Steps {
         Setup { options, tuning, duties, attributes, clock }: Setup,
         connect: impl FnOnce(&Arc<Shared>) -> (Arc<dyn Host>, T),
     ) -> (Self, T) {
+        // Opening the log has synced it.
+        let receipt = Receipt::new(&booted.wal, booted.driver.status().last_index);
         let Booted { metadata, wal, snaps, engine, machine, restored, mut driver, .. } = booted;
         for note in &restored.notes {
             tracing::info!(note, "restored");
         }
-        let state = State::new(metadata.node_id, machine, restored.ops, engine.as_ref());
+        let published = Published::new(machine, restored.ops, receipt);
+        let state = State::new(metadata.node_id, published, engine.as_ref());
         let (waiters, raft_end, apply_end) = Waiters::new(metadata.node_id, Arc::clone(&clock));
         let shared =
             Arc::new(Shared::new(metadata.node_id, state, waiters, options, tuning, clock));
@@ -166,8 +170,8 @@ impl Steps {
             archive: archive.map(|it| {
                 (Archive::new(&all.into(), it, &host), Bases::new(&all.into(), it, &host))
             }),
-            raft: Raft::new(&all.into(), raft_end, driver),
-            log: Log::new(&all.into(), wal, snaps.clone()),
+            raft: Raft::new(&all.into(), raft_end, driver, receipt),
+            log: Log::new(&all.into(), wal, snaps.clone(), receipt),
             fetch: Fetch::new(&all.into()),
             apply: Apply::new(&all.into(), apply_end, &host, settings, adopted, snapshot_index),
             flush: Flush::new(&all.into(), engine, snaps.clone()),

@@ -199,7 +199,7 @@ impl Process {
     /// Whether all writes, compactions and installations are finished.
     pub(crate) fn is_settled(&self) -> bool {
         let mut tasks = Task::WRITERS.into_iter().chain([Task::Apply, Task::Compact]);
-        let Published { machine, overlay } = &*self.state();
+        let Published { machine, overlay, .. } = &*self.state();
         tasks.all(|task| !self.timings[task as usize].is_scheduled)
             && machine.store().pending_compaction().is_none()
             && overlay.active().ops() == 0

@@ -15,6 +15,7 @@ use mvcc::{History, HistoryFault};
 use tokio::sync::Notify;
 use types::{Bucket, LogIndex, NodeId, Op, RevKey, Revision};
 
+use crate::receipt::Receipt;
 use crate::shared::history::{OverlayHistory, fault};
 
 /// The usual size of a page of the database.
@@ -26,13 +27,15 @@ pub struct Published {
     pub machine: Machine,
     /// Its changes that are not committed to the database file yet.
     pub overlay: Overlay,
+    /// Covers all applied entries.
+    pub(crate) receipt: Receipt,
 }
 
 impl Published {
-    pub(crate) fn new(machine: Machine, ops: Vec<Op>) -> Self {
+    pub(crate) fn new(machine: Machine, ops: Vec<Op>, receipt: Receipt) -> Self {
         let mut overlay = Overlay::new();
         overlay.extend(ops);
-        Self { machine, overlay }
+        Self { machine, overlay, receipt }
     }
 }
 
@@ -76,9 +79,9 @@ pub struct State {
 }
 
 impl State {
-    pub(crate) fn new(local: NodeId, machine: Machine, ops: Vec<Op>, engine: &dyn Engine) -> Self {
+    pub(crate) fn new(local: NodeId, published: Published, engine: &dyn Engine) -> Self {
         let state = Self {
-            published: RwLock::new(Published::new(machine, ops)),
+            published: RwLock::new(published),
             view: RwLock::new(engine.view()),
             total_bytes: engine.sizes().total_bytes.into(),
             in_use_bytes: engine.sizes().in_use_bytes.into(),
@@ -107,7 +110,7 @@ impl State {
     /// Returns all rows, and what `look` finds in the store at the same moment. `None` while an
     /// entry has not written all its rows; try again after [`State::rows_taken`].
     pub fn all_rows<R>(&self, look: impl FnOnce(&mvcc::Store) -> R) -> Option<(AllRows, R)> {
-        let Published { machine, overlay } = &*self.read();
+        let Published { machine, overlay, .. } = &*self.read();
         let store = Some(machine.store()).filter(|store| store.unfinished_delete().is_none())?;
         let revision = store.current_revision();
         Some((AllRows { overlay: overlay.clone(), view: self.view(), revision }, look(store)))

@@ -24,6 +24,7 @@ use types::{LogIndex, Op, Revision};
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
 use crate::message::{ApplyJob, Generation, HistoryRows, Message, ToApply, ToCompact, ToFlush};
+use crate::receipt::Receipt;
 use crate::shared::history::OverlayHistory;
 use crate::shared::state::Published;
 use crate::steps::handles::ApplyHandles;
@@ -63,8 +64,8 @@ pub struct Apply {
 /// What the step waits for. The options hold the answer once it has arrived.
 enum Waiting {
     Room,
-    ConfState(Entry, Box<ConfDecision>, Option<Box<ConfState>>),
-    Database(Box<Snapshot>, Option<Arc<dyn View>>),
+    ConfState(Entry, Receipt, Box<ConfDecision>, Option<Box<ConfState>>),
+    Database(Box<Snapshot>, Receipt, Option<Arc<dyn View>>),
 }
 
 impl Step for Apply {
@@ -76,8 +77,8 @@ impl Step for Apply {
             (ToApply::V2Leave(id), _) => self.v2_watchers.leave(id),
             (ToApply::SnapshotSaved(index, bytes), _) => self.snapshots.ended(index, bytes),
             (ToApply::RoomMade, Some(Waiting::Room)) => self.waiting = None,
-            (ToApply::Replaced(view), Some(Waiting::Database(_, answer))) => *answer = Some(view),
-            (ToApply::ConfState(index, state), Some(Waiting::ConfState(entry, _, answer)))
+            (ToApply::Replaced(view), Some(Waiting::Database(.., answer))) => *answer = Some(view),
+            (ToApply::ConfState(index, state), Some(Waiting::ConfState(entry, .., answer)))
                 if index.0 == entry.index =>
             {
                 *answer = Some(state);
@@ -90,10 +91,12 @@ impl Step for Apply {
         self.continue_delete(host)?;
         match self.waiting.take() {
             None => self.next_job(host)?,
-            Some(Waiting::ConfState(entry, decision, Some(conf_state))) => {
-                self.finish_conf_change(&entry, *decision, &conf_state, host)?;
+            Some(Waiting::ConfState(entry, receipt, decision, Some(conf_state))) => {
+                self.finish_conf_change(&entry, receipt, *decision, &conf_state, host)?;
             }
-            Some(Waiting::Database(snapshot, Some(view))) => self.install(*snapshot, view, host)?,
+            Some(Waiting::Database(snapshot, receipt, Some(view))) => {
+                self.install(*snapshot, receipt, view, host)?
+            }
             Some(waiting) => self.waiting = Some(waiting),
         }
         let has_job = self.waiting.is_none() && !self.jobs.is_empty();
@@ -150,13 +153,13 @@ impl Apply {
         let Some(job) = self.jobs.pop_front() else { return Ok(()) };
         match job {
             // Nothing else slows down apply when the database falls behind.
-            ApplyJob::Entries(_) | ApplyJob::CompactRows(..) if self.is_overlay_full() => {
+            ApplyJob::Entries(..) | ApplyJob::CompactRows(..) if self.is_overlay_full() => {
                 self.jobs.push_front(job);
                 self.waiting = Some(Waiting::Room);
                 host.send(Message::Flush(ToFlush::Hurry));
             }
-            ApplyJob::Entries(entries) => self.entries(entries, host)?,
-            ApplyJob::Install(snapshot) => self.begin_install(snapshot, host),
+            ApplyJob::Entries(entries, receipt) => self.entries(entries, receipt, host)?,
+            ApplyJob::Install(snapshot, receipt) => self.begin_install(snapshot, receipt, host),
             ApplyJob::CompactRows(.., generation) | ApplyJob::CompactFinish(_, generation)
                 if generation != self.generation =>
             {
@@ -177,30 +180,41 @@ impl Apply {
     }
 
     /// Applies the first of the entries, and queues the rest again.
-    fn entries(&mut self, mut entries: vec::IntoIter<Entry>, host: &dyn Host) -> Result<(), Fault> {
+    fn entries(
+        &mut self,
+        mut entries: vec::IntoIter<Entry>,
+        receipt: Receipt,
+        host: &dyn Host,
+    ) -> Result<(), Fault> {
         let Some(first) = entries.as_slice().first() else { return Ok(()) };
         let taken = match first.entry_type {
-            EntryType::Normal => self.normal_chunk(entries.as_slice(), host)?,
+            EntryType::Normal => self.normal_chunk(entries.as_slice(), receipt, host)?,
             EntryType::ConfChange | EntryType::ConfChangeV2 => {
-                self.begin_conf_change(first.clone(), host)?;
+                self.begin_conf_change(first.clone(), receipt, host)?;
                 1
             }
         };
         if taken < entries.len() {
             entries.nth(taken - 1);
-            self.jobs.push_front(ApplyJob::Entries(entries));
+            self.jobs.push_front(ApplyJob::Entries(entries, receipt));
         }
         Ok(())
     }
 
     /// Applies entries up to the next configuration change while the replicated state is locked
     /// once. Returns how many it has applied, at least one.
-    fn normal_chunk(&mut self, entries: &[Entry], host: &dyn Host) -> Result<usize, Fault> {
+    fn normal_chunk(
+        &mut self,
+        entries: &[Entry],
+        receipt: Receipt,
+        host: &dyn Host,
+    ) -> Result<usize, Fault> {
         let shared = &self.shared;
         let entries = &entries[..entries.len().min(shared.tuning.apply_entries)];
         let mut done = Vec::with_capacity(entries.len());
         let unfinished_delete = {
-            let Published { machine, overlay } = &mut *shared.state.write();
+            let Published { machine, overlay, receipt: latest } = &mut *shared.state.write();
+            *latest = receipt;
             let view = &shared.state.view();
             // Used only for the `ttl` shown in v2 events. It never affects the result of an entry.
             machine.observe_time(shared.clock.unix_ns());
@@ -264,23 +278,30 @@ impl Apply {
     }
 
     /// Checks a configuration change, and asks raft for the configuration that results from it.
-    fn begin_conf_change(&mut self, entry: Entry, host: &dyn Host) -> Result<(), Fault> {
+    fn begin_conf_change(
+        &mut self,
+        entry: Entry,
+        receipt: Receipt,
+        host: &dyn Host,
+    ) -> Result<(), Fault> {
         let decision = self.shared.state.read().machine.check_conf_change(&entry)?;
         let (index, change) = (LogIndex(entry.index), decision.change.clone());
         host.send(Input::ConfChangeApplied { index, change }.into());
-        self.waiting = Some(Waiting::ConfState(entry, Box::new(decision), None));
+        self.waiting = Some(Waiting::ConfState(entry, receipt, Box::new(decision), None));
         Ok(())
     }
 
     fn finish_conf_change(
         &mut self,
         entry: &Entry,
+        receipt: Receipt,
         decision: ConfDecision,
         conf_state: &ConfState,
         host: &dyn Host,
     ) -> Result<(), Fault> {
         let applied = {
-            let Published { machine, overlay } = &mut *self.shared.state.write();
+            let Published { machine, overlay, receipt: latest } = &mut *self.shared.state.write();
+            *latest = receipt;
             let v2_before = machine.v2().stats();
             let mut applied = machine.apply_conf_change(entry, decision, conf_state)?;
             self.shared.stats.v2.wrote(&v2_before, &machine.v2().stats());
@@ -298,7 +319,7 @@ impl Apply {
 
     fn compact_rows(&self, rows: &HistoryRows, stamps: Vec<Op>, at: Revision) {
         let ApplyHandles { stats, clock, state, .. } = &self.shared;
-        let Published { machine, overlay } = &mut *state.write();
+        let Published { machine, overlay, .. } = &mut *state.write();
         let began = clock.now();
         let ops = machine.compact_step(rows, at);
         stats.compacted_rows.add(ops.len() as u64);
@@ -309,7 +330,7 @@ impl Apply {
     }
 
     fn compact_finish(&self, at: Revision) {
-        let Published { machine, overlay } = &mut *self.shared.state.write();
+        let Published { machine, overlay, .. } = &mut *self.shared.state.write();
         overlay.extend(machine.compact_finish(at));
         self.shared.stats.compaction_last.set(self.shared.clock.since_epoch().as_secs());
     }

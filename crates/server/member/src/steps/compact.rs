@@ -334,7 +334,10 @@ mod tests {
         let data = steps.shared.state.read().machine.v2().to_json().into();
         let metadata = proto::raftpb::SnapshotMetadata { index: 5, term: 1, ..Default::default() };
         let snapshot = Box::new(proto::raftpb::Snapshot { data, metadata });
-        apply(&mut steps, ToApply::Job(ApplyJob::Install(snapshot)));
+        apply(
+            &mut steps,
+            ToApply::Job(ApplyJob::Install(snapshot, crate::receipt::Receipt::UNLIMITED)),
+        );
         apply(&mut steps, ToApply::Replaced(received));
         while let Some(next) = job {
             apply(&mut steps, next);

@@ -14,6 +14,7 @@ use crate::boot::{self, Founding};
 use crate::clock::Clock;
 use crate::host::Host;
 use crate::message::{ApplyJob, Message, ToApply};
+use crate::receipt::Receipt;
 use crate::{Options, Tuning};
 
 /// A host that collects messages, and a clock that the test moves.
@@ -62,5 +63,5 @@ pub(super) fn entry(index: u64, request: InternalRaftRequest) -> ToApply {
     let header = Some(RequestHeader { id: index, ..RequestHeader::default() });
     let data = InternalRaftRequest { header, ..request }.encode_to_vec().into();
     let entry = Entry { index, term: 1, data, ..Entry::default() };
-    ToApply::Job(ApplyJob::Entries(vec![entry].into_iter()))
+    ToApply::Job(ApplyJob::Entries(vec![entry].into_iter(), Receipt::UNLIMITED))
 }

@@ -19,6 +19,7 @@ use wal::snap::SnapStore;
 use super::{Fault, Next, Step};
 use crate::host::Host;
 use crate::message::{CaptureFor, Message, ToApply, ToCompact, ToFlush, ToSnapshots};
+use crate::receipt::Receipt;
 use crate::shared::state::{Published, Urgency};
 use crate::steps::handles::FlushHandles;
 use defragment::Defragment;
@@ -44,7 +45,8 @@ pub struct Flush {
 
 /// The content of the next commit.
 struct Taken {
-    index: LogIndex,
+    /// For the last entry whose rows these are.
+    receipt: Receipt,
     rows: Arc<Rows>,
     captured: Option<(Frozen, Vec<CaptureFor>)>,
 }
@@ -52,7 +54,7 @@ struct Taken {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Replacement {
     None,
-    Requested(u64),
+    Requested(LogIndex),
     /// The file is new, but the state in memory is still the old one.
     AwaitsState,
 }
@@ -104,7 +106,7 @@ impl Flush {
         let frozen = if is_wanted { published.machine.freeze() } else { None };
         let captured = frozen.map(|frozen| (frozen, std::mem::take(&mut self.captures)));
         let rows = published.overlay.begin_flush();
-        self.taken = Some(Taken { index, rows, captured });
+        self.taken = Some(Taken { receipt: published.receipt.up_to(index), rows, captured });
     }
 
     /// Commits the rows that were taken, if any.
@@ -112,8 +114,8 @@ impl Flush {
         let (Some(taken), Some(engine)) = (self.taken.take(), &mut self.engine) else {
             return Ok(());
         };
-        let (shared, Taken { index, rows, captured }) = (&self.shared, taken);
-        let is_first = self.flushed.replace(index).is_none();
+        let (shared, Taken { receipt, rows, captured }) = (&self.shared, taken);
+        let is_first = self.flushed.replace(receipt.index()).is_none();
         let batch = if is_first { rows.to_first_batch() } else { rows.to_batch() };
         let began = shared.clock.now();
         engine.commit(&batch).map_err(Fault::during("commit database"))?;
@@ -164,11 +166,11 @@ impl Flush {
 
     /// A single rename replaces the file, so after a crash either the old or the received database
     /// is complete.
-    fn replace(&mut self, index: u64) -> Result<Arc<dyn View>, EngineError> {
+    fn replace(&mut self, index: LogIndex) -> Result<Arc<dyn View>, EngineError> {
         // The old engine locks the file.
         (self.engine, self.flushed) = (None, None);
         let options = &self.shared.options;
-        let (received, db) = (self.snaps.db_snapshot_path(index), options.paths.db());
+        let (received, db) = (self.snaps.db_snapshot_path(index.0), options.paths.db());
         let io = |source| bolt::BoltError::Io { path: received.clone(), source };
         options.disk.rename(&received, &db).map_err(io)?;
         options.disk.sync_dir(&options.paths.snap).map_err(io)?;
@@ -236,7 +238,11 @@ impl Step for Flush {
 }
 
 /// Tells clients and the quota what the database uses now.
-fn measure(shared: &FlushHandles, Published { machine, overlay }: &mut Published, sizes: Sizes) {
+fn measure(
+    shared: &FlushHandles,
+    Published { machine, overlay, .. }: &mut Published,
+    sizes: Sizes,
+) {
     shared.state.set_sizes(sizes);
     shared.state.count_waiting(overlay);
     shared.quota.measure(machine, sizes);

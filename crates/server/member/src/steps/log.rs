@@ -7,15 +7,16 @@
 
 use std::time::{Duration, Instant};
 
-use consensus::Input;
 use planted::Bug;
 use proto::raftpb;
+use types::LogIndex;
 use wal::snap::SnapStore;
 use wal::{Pace, Wal, WalError};
 
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
-use crate::message::{ApplyJob, LogWrite, Message, ToLog, ToPeers, ToSnapshots};
+use crate::message::{ApplyJob, LogWrite, Message, ToLog, ToPeers, ToRaft, ToSnapshots};
+use crate::receipt::Receipt;
 use crate::steps::handles::LogHandles;
 use crate::steps::snap_file;
 
@@ -28,6 +29,8 @@ pub struct Log {
     wal: Wal,
     snaps: SnapStore,
     jobs: Vec<ToLog>,
+    /// The end of the log, which is durable unless a group waits for its sync.
+    last_index: LogIndex,
     /// The group that waits for its sync, and when its write began.
     unsynced: Option<(Group, Instant)>,
     pauses: Pauses,
@@ -56,13 +59,21 @@ struct Group {
     last: Option<u64>,
     to_peers: Vec<raftpb::Message>,
     to_steps: Vec<Message>,
-    release: Option<u64>,
+    release: Option<LogIndex>,
 }
 
 impl Log {
-    pub(super) fn new(shared: &LogHandles, wal: Wal, snaps: SnapStore) -> Self {
+    pub(super) fn new(shared: &LogHandles, wal: Wal, snaps: SnapStore, start: Receipt) -> Self {
         let pauses = Pauses { last_write: shared.clock.now(), average: Duration::ZERO };
-        Self { shared: shared.clone(), wal, snaps, jobs: Vec::new(), unsynced: None, pauses }
+        Self {
+            shared: shared.clone(),
+            wal,
+            snaps,
+            jobs: Vec::new(),
+            last_index: start.index(),
+            unsynced: None,
+            pauses,
+        }
     }
 
     fn write(&mut self, jobs: Vec<ToLog>) -> Result<(Group, Instant), WalError> {
@@ -96,7 +107,14 @@ impl Log {
             let LogHandles { clock, stats } = &self.shared;
             let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
             self.wal.save_snapshot(&record)?;
-            group.to_steps.push(ApplyJob::Install(snapshot).into());
+            self.last_index = LogIndex(record.index);
+            group
+                .to_steps
+                .push(ApplyJob::Install(snapshot, Receipt::new(&self.wal, self.last_index)).into());
+        }
+        if let Some(last) = entries.last() {
+            assert!(must_sync, "entry {} would get a receipt without a sync", last.index);
+            self.last_index = LogIndex(last.index);
         }
         self.wal.append(&entries, hard_state.as_ref())?;
         group.must_sync |= must_sync;
@@ -119,7 +137,7 @@ impl Log {
         }
         stats.wal_bytes.set(self.wal.written_bytes());
         if let Some(index) = group.release {
-            self.wal.release_to(index)?;
+            self.wal.release_to(index.0)?;
         }
         if let Some(number) = group.last {
             host.observe(Observed::Synced(number));
@@ -143,7 +161,10 @@ impl Step for Log {
         let fault = Fault::during("write log");
         if let Some(written) = self.unsynced.take() {
             if let Some(number) = self.sync(written, host).map_err(fault)? {
-                host.send(Input::Persisted(number).into());
+                host.send(Message::Raft(ToRaft::Persisted(
+                    number,
+                    Receipt::new(&self.wal, self.last_index),
+                )));
             }
         } else if !self.jobs.is_empty() {
             let jobs = std::mem::take(&mut self.jobs);
@@ -151,7 +172,10 @@ impl Step for Log {
             if Bug::EarlyAck.is_on()
                 && let Some(number) = group.last
             {
-                host.send(Input::Persisted(number).into());
+                host.send(Message::Raft(ToRaft::Persisted(
+                    number,
+                    Receipt::new(&self.wal, self.last_index),
+                )));
             }
             self.unsynced = Some((group, began));
         }

@@ -20,6 +20,7 @@ use crate::host::{Host, Observed};
 use crate::message::{
     ApplyJob, CaptureFor, LogWrite, Message, ToApply, ToDuties, ToLog, ToPeers, ToRaft,
 };
+use crate::receipt::Receipt;
 use crate::shared::raft_state::RaftView;
 use crate::steps::handles::RaftHandles;
 use crate::waiters::RaftEnd;
@@ -33,6 +34,8 @@ pub struct Raft {
     shared: RaftHandles,
     waiters: RaftEnd,
     driver: Driver,
+    /// The latest one from `Log`.
+    receipt: Receipt,
     election_timeout: Duration,
     ticker: Ticker,
     /// Whether the ticks that were slept through have been made up for.
@@ -42,7 +45,7 @@ pub struct Raft {
     /// The record of a snapshot, until the commit index is on its way to the log.
     snapshot_record: Option<WalSnapshot>,
     /// Index and database of the snapshot that raft was given since the last run.
-    offered: Option<(u64, Arc<dyn View>)>,
+    offered: Option<(LogIndex, Arc<dyn View>)>,
     /// When the leader last changed or was lost. Cleared once all proposals made before that have
     /// been answered.
     leader_changed_at: Option<Instant>,
@@ -63,10 +66,17 @@ impl Step for Raft {
         let clock = &self.shared.clock;
         let mut input = match message {
             ToRaft::Input(input) => input,
+            ToRaft::Persisted(number, receipt) => {
+                let now = clock.now();
+                self.receipt = receipt;
+                self.slow_log.ended(number, now);
+                self.waiters.write_ended(number, now);
+                Input::Persisted(number)
+            }
             ToRaft::Applied { index, .. } => Input::Applied(index),
             ToRaft::Snapshot(snapshot, view) => {
                 self.log_keeper.made(clock.now());
-                self.offered = Some((snapshot.metadata.index, view));
+                self.offered = Some((LogIndex(snapshot.metadata.index), view));
                 Input::SnapshotReady(snapshot)
             }
             ToRaft::SnapshotRecord(record) => {
@@ -85,11 +95,6 @@ impl Step for Raft {
                 self.waiters.taken(proposals.iter().map(|(id, _)| *id));
             }
             Input::ProposeConfChange(id, _) => self.waiters.taken(std::iter::once(*id)),
-            Input::Persisted(number) => {
-                let now = clock.now();
-                self.slow_log.ended(*number, now);
-                self.waiters.write_ended(*number, now);
-            }
             Input::PeerExited(id) => self.waiters.process_ended(*id),
             Input::SnapshotSent { to, .. } => self.log_keeper.sent(*to, clock.now()),
             Input::Compact(index) => return self.log_keeper.put_off(*index),
@@ -129,7 +134,12 @@ impl Step for Raft {
 }
 
 impl Raft {
-    pub(super) fn new(shared: &RaftHandles, waiters: RaftEnd, mut driver: Driver) -> Self {
+    pub(super) fn new(
+        shared: &RaftHandles,
+        waiters: RaftEnd,
+        mut driver: Driver,
+        receipt: Receipt,
+    ) -> Self {
         let (now, tick) = (shared.clock.now(), shared.options.timing.tick);
         driver.set_limits(shared.tuning.memory.raft);
         let retention = Retention {
@@ -142,6 +152,7 @@ impl Raft {
             shared: shared.clone(),
             waiters,
             driver,
+            receipt,
             election_timeout: shared.options.timing.election_timeout(),
             ticker: Ticker::new(now, tick),
             is_awake: false,
@@ -270,7 +281,7 @@ impl Raft {
                     if let Some(last) = entries.last() {
                         self.waiters.committed(LogIndex(last.index));
                     }
-                    host.send(ApplyJob::Entries(entries.into_iter()).into());
+                    host.send(ApplyJob::Entries(entries.into_iter(), self.receipt).into());
                 }
                 Effect::InstallSnapshot(snapshot) => received = Some(Box::new(snapshot)),
                 Effect::ConfState { index, conf_state } => {
@@ -351,7 +362,7 @@ impl Raft {
         let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
         let is_allowed = self.release_filter.allows_snapshot(&self.shared, to);
         match &self.offered {
-            Some((offered, view)) if *offered == index && is_allowed => {
+            Some((offered, view)) if *offered == LogIndex(index) && is_allowed => {
                 tracing::info!(%to, index, bytes = view.image_len(), "sending snapshot");
                 host.send(Message::Peers(ToPeers::Snapshot(Box::new(message), Arc::clone(view))));
             }

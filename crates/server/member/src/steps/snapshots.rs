@@ -77,7 +77,7 @@ impl Snapshots {
         tracing::info!(index, bytes, "saved snapshot to disk");
         let previous = self.newest.0;
         self.newest = self.newest.max(LogIndex(index));
-        host.send(Message::Log(ToLog::Release(index)));
+        host.send(Message::Log(ToLog::Release(LogIndex(index))));
         let kept = self.shared.options.catchup_entries;
         host.send(Input::Compact(LogIndex(index.saturating_sub(kept))).into());
         host.send(Message::Apply(ToApply::SnapshotSaved(self.newest, bytes)));

@@ -10,30 +10,37 @@ use apply::{Machine, SnapshotBase};
 use backend::View;
 use consensus::Input;
 use proto::raftpb::Snapshot;
-use types::NodeId;
+use types::{LogIndex, NodeId};
 
 use super::{Apply, Waiting};
 use crate::boot;
 use crate::host::{Host, Observed};
 use crate::message::{Message, ToCompact, ToFlush, ToPeers, ToSnapshots};
+use crate::receipt::Receipt;
 use crate::shared::history::ViewSource;
 use crate::shared::state::Published;
 use crate::steps::Fault;
 
 impl Apply {
     /// Asks for the database file to be replaced.
-    pub(super) fn begin_install(&mut self, snapshot: Box<Snapshot>, host: &dyn Host) {
+    pub(super) fn begin_install(
+        &mut self,
+        snapshot: Box<Snapshot>,
+        receipt: Receipt,
+        host: &dyn Host,
+    ) {
         let (index, term) = (snapshot.metadata.index, snapshot.metadata.term);
         tracing::info!(index, term, "installing snapshot");
         self.shared.stats.snapshot_installs.set(1);
-        host.send(Message::Flush(ToFlush::Replace(index)));
-        self.waiting = Some(Waiting::Database(snapshot, None));
+        host.send(Message::Flush(ToFlush::Replace(receipt.up_to(LogIndex(index)).index())));
+        self.waiting = Some(Waiting::Database(snapshot, receipt, None));
     }
 
     /// Restores the state from the new database, and tells all who depend on the state.
     pub(super) fn install(
         &mut self,
         snapshot: Snapshot,
+        receipt: Receipt,
         view: Arc<dyn View>,
         host: &dyn Host,
     ) -> Result<(), Fault> {
@@ -48,7 +55,7 @@ impl Apply {
         let members = machine.membership().members.values();
         let peers = members.filter(|member| ![self.shared.local, NodeId(0)].contains(&member.id));
         let peers = peers.map(|member| (member.id, member.peer_urls.clone())).collect();
-        self.replace_state(Published::new(machine, restored.ops), view)?;
+        self.replace_state(Published::new(machine, restored.ops, receipt), view)?;
         host.send(Message::Publish);
         self.snapshots.advance(index);
         host.send(Message::Snapshots(ToSnapshots::Installed(index)));

@@ -50,7 +50,7 @@ impl Apply {
             return Ok(());
         };
         let (Continued { applied, position, events_left }, is_complete) = {
-            let Published { machine, overlay } = &mut *shared.state.write();
+            let Published { machine, overlay, .. } = &mut *shared.state.write();
             let view = &shared.state.view();
             let mut step = machine.delete_step(&OverlayHistory { overlay, view })?;
             let before = overlay.active().bytes();
@@ -90,17 +90,19 @@ impl Apply {
     /// Whether the next job must wait for more steps of the large delete.
     pub(super) fn must_wait_for_delete(&mut self) -> bool {
         let Some(delete) = &mut self.large_delete else { return false };
-        let Published { machine, overlay } = &*self.shared.state.read();
+        let Published { machine, overlay, .. } = &*self.shared.state.read();
         let rows = overlay.active();
         let is_full = rows.ops() - delete.rows.0
             >= HELD_COMMITS_MAX * self.shared.tuning.flush_rows
             || rows.bytes() - delete.rows.1 >= 2 * self.shared.tuning.memory.overlay_bytes;
         delete.blocks_jobs = match self.jobs.front() {
-            Some(ApplyJob::Entries(entries)) => entries.as_slice().first().is_some_and(|entry| {
-                is_full || (entry.entry_type == EntryType::Normal && !machine.can_apply(entry))
-            }),
+            Some(ApplyJob::Entries(entries, _)) => {
+                entries.as_slice().first().is_some_and(|entry| {
+                    is_full || (entry.entry_type == EntryType::Normal && !machine.can_apply(entry))
+                })
+            }
             Some(ApplyJob::CompactRows(..)) => is_full,
-            Some(ApplyJob::Install(_)) => true,
+            Some(ApplyJob::Install(..)) => true,
             Some(ApplyJob::CompactFinish(..) | ApplyJob::V2Watch(_)) | None => false,
         };
         delete.blocks_jobs

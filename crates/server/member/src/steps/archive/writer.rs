@@ -11,7 +11,7 @@ use archive::{ArchivedEntry, HistoryId, Mark, Object, Seen, Segment, SegmentId, 
 use bytes::Bytes;
 use planted::Bug;
 use proto::raftpb::{Entry, EntryType};
-use types::with_causes;
+use types::{LogIndex, Term, with_causes};
 use wal::{Lookup, WalError};
 
 use crate::host::Host;
@@ -32,8 +32,8 @@ const EMPTY_ENTRIES_MAX: usize = 10_000;
 
 /// What a round must bring into the archive.
 pub(super) struct Goal {
-    index: u64,
-    term: u64,
+    index: LogIndex,
+    term: Term,
     revision: u64,
     /// All that was acknowledged before this time is among them; `None` without a quorum.
     until_ms: Option<u64>,
@@ -115,13 +115,13 @@ impl Writer {
         let machine = &self.shared.state.read().machine;
         let (index, revision) =
             (machine.consistent_index().0, machine.store().current_revision().0);
-        let term = machine.applied_term().0;
+        let term = machine.applied_term();
         if self.seen.len() < SEEN_MAX && self.seen.back().is_none_or(|(seen, _)| seen.index < index)
         {
             let seen = Seen { index, unix_ms: self.shared.clock.unix_ms() };
             self.seen.push_back((seen, revision.cast_unsigned()));
         }
-        Goal { index, term, revision: revision.cast_unsigned(), until_ms }
+        Goal { index: LogIndex(index), term, revision: revision.cast_unsigned(), until_ms }
     }
 
     /// Writes the next object on the way to a goal.
@@ -158,7 +158,7 @@ impl Writer {
         for id in candidates.into_iter().rev().take(CANDIDATES_MAX) {
             let Tail { last, group_len, marks } = Tail::of(store.as_ref(), &id)?;
             let Some(SegmentId { end, link, group, .. }) =
-                last.filter(|it| it.end.index <= goal.index)
+                last.filter(|it| it.end.index <= goal.index.0)
             else {
                 continue;
             };
@@ -190,18 +190,18 @@ impl Writer {
             random,
         };
         self.begun = (random, Some(id));
-        tracing::info!(history = %id, index = goal.index, "beginning a new history in the archive");
+        tracing::info!(history = %id, index = goal.index.0, "beginning a new history in the archive");
         let (group, entries, unconfirmed, marks) = Default::default();
         // With a segment from the start, another member can continue this history. The entries that
         // found a cluster do not identify it.
         let is_request =
             |entry: &Entry| entry.entry_type == EntryType::Normal && !entry.data.is_empty();
-        let mut newest = (1..=goal.index).rev().take(FIRST_ENTRIES_MAX);
+        let mut newest = (1..=goal.index.0).rev().take(FIRST_ENTRIES_MAX);
         let first = newest.find(|index| {
             self.read_log(*index, *index, goal).is_ok_and(|it| it.iter().any(is_request))
         });
         let end = Mark {
-            index: first.map_or(goal.index, |first| first - 1),
+            index: first.map_or(goal.index.0, |first| first - 1),
             until_ms: 0,
             revision: goal.revision,
         };
@@ -210,8 +210,8 @@ impl Writer {
 
     fn extend(&mut self, open: &mut Open, goal: &Goal) -> Result<Progress, StoreError> {
         let next = open.end.index + 1 + open.entries.len() as u64;
-        if open.unconfirmed.is_none() && next <= goal.index {
-            let taken = match self.shared.archiving.take(next, goal.index) {
+        if open.unconfirmed.is_none() && next <= goal.index.0 {
+            let taken = match self.shared.archiving.take(next, goal.index.0) {
                 Ok(entries) => Ok(entries),
                 Err(last) => self.read_log(next, last, goal),
             };
@@ -234,7 +234,7 @@ impl Writer {
             open.unconfirmed = None;
             return Ok(Progress::More);
         }
-        if open.end.index + (open.entries.len() as u64) < goal.index {
+        if open.end.index + (open.entries.len() as u64) < goal.index.0 {
             return Ok(Progress::More);
         }
         self.mark(open, goal)?;
@@ -248,7 +248,7 @@ impl Writer {
         open: &mut Open,
         goal: &Goal,
     ) -> Result<Option<(Object, SegmentId)>, StoreError> {
-        let is_complete = open.end.index + open.entries.len() as u64 == goal.index;
+        let is_complete = open.end.index + open.entries.len() as u64 == goal.index.0;
         let last = open.entries.iter().rposition(|entry| !entry.data.is_empty());
         let Some(last) =
             last.or((open.entries.len() > EMPTY_ENTRIES_MAX).then_some(EMPTY_ENTRIES_MAX))
@@ -331,7 +331,7 @@ impl Writer {
                 options.disk.as_ref(),
                 &options.paths.wal,
                 (first..=last, bytes),
-                goal.term,
+                goal.term.0,
             );
             if let Some(entries) = read? {
                 return Ok(entries);

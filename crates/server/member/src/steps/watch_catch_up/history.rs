@@ -22,7 +22,7 @@ pub(super) fn read_chunk(
     bytes_max: usize,
 ) -> Result<Chunk, HistoryFault> {
     let (flushing, active, view, compacted) = {
-        let Published { machine, overlay } = &*state.read();
+        let Published { machine, overlay, .. } = &*state.read();
         let active = rows_between(overlay.active(), (from, to));
         // The view of the database is taken after reading the overlay (the changes not yet
         // committed to disk), so that no row is missing in both.

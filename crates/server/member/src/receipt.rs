@@ -1,0 +1,31 @@
+//! The proof that entries are durable, without which their rows cannot be committed.
+
+use types::LogIndex;
+use wal::Wal;
+
+/// States that this member's log is durable up to an index. It travels with the entries from `Log`
+/// through `Raft` and `Apply` to `Flush`.
+#[derive(Clone, Copy, Debug)]
+pub struct Receipt(LogIndex);
+
+impl Receipt {
+    /// For tests that apply entries without a log.
+    #[cfg(test)]
+    pub(crate) const UNLIMITED: Self = Self(LogIndex(u64::MAX));
+
+    /// Takes the log so that only its owner can issue a receipt: the start, and then the step `Log`.
+    pub(crate) fn new(_: &Wal, index: LogIndex) -> Self {
+        Self(index)
+    }
+
+    /// Returns the receipt for the entries up to `index`. Panics unless this one covers them.
+    pub(crate) fn up_to(self, index: LogIndex) -> Self {
+        let Self(end) = self;
+        assert!(index <= end, "entry {index} is applied, but the durable log ends at {end}");
+        Self(index)
+    }
+
+    pub(crate) fn index(self) -> LogIndex {
+        self.0
+    }
+}
