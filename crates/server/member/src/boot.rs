@@ -364,11 +364,11 @@ fn assemble(
         consistent_index: consistent,
     };
     let driver = Driver::new(driver_options(options, metadata.node_id), recovered)?;
-    // A crash may have lost the last commit index. Raft takes it from the database and does not
+    // A crash may have lost the last commit index. Raft derives it from the files and does not
     // write it again, but the next start ignores snapshots above the commit index in the log.
-    if replay.hard_state.commit < consistent.0 {
+    if replay.hard_state.commit < driver.committed().0 {
         let status = driver.status();
-        let state = HardState { term: status.term.0, vote: status.vote.0, commit: consistent.0 };
+        let state = HardState { term: status.term.0, vote: status.vote.0, commit: status.commit.0 };
         wal.append(&[], Some(&state))?;
         wal.flush(true)?;
     }

@@ -128,7 +128,12 @@ fn effective_hard_state(recovered: &Recovered) -> Result<HardState, StartError> 
             consistent_index: *consistent_index,
         });
     }
-    let commit = hard_state.commit.max(consistent_index.0).max(snapshot.index);
+    // A leader appends a configuration change only when the one before is committed. A torn write
+    // can lose that commit index, and a member that is two changes behind could win an election
+    // with a quorum that does not overlap the current one.
+    let mut changes = entries.iter().filter(|entry| entry.entry_type != raftpb::EntryType::Normal);
+    let proven = changes.nth_back(1).map_or(snapshot.index, |entry| entry.index);
+    let commit = hard_state.commit.max(consistent_index.0).max(proven);
     if last < commit {
         return Err(StartError::LogEndsBelowCommit {
             last: LogIndex(last),
