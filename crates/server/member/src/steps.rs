@@ -20,6 +20,8 @@ mod raft;
 mod scrub;
 pub(crate) mod snap_file;
 mod snapshots;
+#[cfg(test)]
+mod tests;
 mod v2_search;
 mod watch_catch_up;
 

@@ -1,5 +1,7 @@
 //! The steps of a new member, for tests that pass messages between them by hand.
 
+pub(super) mod lone;
+
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -18,7 +20,7 @@ use crate::receipt::Receipt;
 use crate::{Options, Tuning};
 
 /// A host that collects messages, and a clock that the test moves.
-pub(super) struct Surroundings {
+pub(crate) struct Surroundings {
     pub(super) now: Mutex<Instant>,
     pub(super) sent: Mutex<Vec<Message>>,
 }
@@ -44,6 +46,14 @@ pub(super) fn start(
     tuning: Tuning,
     change: impl FnOnce(&mut Options),
 ) -> (Arc<Surroundings>, Steps) {
+    start_with(tuning, duties::Settings { v2_enabled: false, v2_expires: false }, change)
+}
+
+fn start_with(
+    tuning: Tuning,
+    duties: duties::Settings,
+    change: impl FnOnce(&mut Options),
+) -> (Arc<Surroundings>, Steps) {
     let (disk, paths) = (simdisk::SimDisk::new(0).disk(), disk::Paths::new("/".as_ref(), None));
     let mut options = Options::alone(disk, paths, ClusterVersion::new(3, 5));
     change(&mut options);
@@ -51,7 +61,6 @@ pub(super) fn start(
     let founding = Founding { local: NodeId(1), cluster_id: ClusterId(1), members };
     let booted = boot::open(&options, Some(&founding)).unwrap();
     let host = Arc::new(Surroundings { now: Instant::now().into(), sent: Mutex::default() });
-    let duties = duties::Settings { v2_enabled: false, v2_expires: false };
     let attributes = Attributes { name: "m".into(), client_urls: Vec::new() };
     let setup = Setup { options, tuning, duties, attributes, clock: Arc::clone(&host) as _ };
     let (steps, ()) = Steps::new(booted, setup, |_| (Arc::clone(&host) as _, ()));

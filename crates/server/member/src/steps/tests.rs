@@ -1,0 +1,109 @@
+//! What must go on while `Apply` is slow, and the order of durability.
+
+use std::pin::{Pin, pin};
+use std::sync::mpsc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use consensus::Input;
+use membership::Release;
+use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest};
+use proto::raftpb::{self, Entry, MessageType};
+use types::{EtcdError, LeaseId, NodeId};
+
+use super::fixture::lone::{Lone, STEP};
+use super::*;
+use crate::message::{ApplyJob, ToApply, ToRaft};
+use crate::requests::{lease_checkpoints, renew_lease};
+use crate::shared::leasing::Attempt;
+
+const LEASE: LeaseId = LeaseId(1);
+
+fn with_lease() -> Lone {
+    let mut lone = Lone::start();
+    lone.grant(LEASE.0, 60);
+    lone.pass(5 * STEP);
+    lone
+}
+
+fn renew(lone: &Lone) -> impl Future<Output = Result<Attempt, EtcdError>> + use<> {
+    let (shared, host) = (Arc::clone(&lone.steps.shared), Arc::clone(&lone.host));
+    async move { renew_lease(&shared, &*host, LEASE, |_| std::future::pending()).await }
+}
+
+fn poll<T>(future: Pin<&mut impl Future<Output = T>>) -> Poll<T> {
+    future.poll(&mut Context::from_waker(Waker::noop()))
+}
+
+/// Returns the result of `work`, which runs while the replicated state is locked for writing.
+fn during_long_entry<T: Send>(shared: &Shared, work: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| {
+        let _locked = shared.state.write();
+        let (sender, result) = mpsc::channel();
+        scope.spawn(move || drop(sender.send(work())));
+        result.recv_timeout(Duration::from_secs(20)).expect("the work does not wait for the lock")
+    })
+}
+
+#[test]
+fn raft_runs_during_a_long_entry_next_to_a_member_without_v2() {
+    let Lone { host, mut steps, .. } = Lone::start();
+    steps.shared.releases.record(NodeId(2), Release::Go([3, 7, 1]));
+    let (message_type, entries) = (MessageType::Prop, vec![Entry::default()]);
+    let forwarded = raftpb::Message { message_type, from: 2, to: 1, entries, ..Default::default() };
+    let before = steps.raft.driver().status().last_index;
+    during_long_entry(&steps.shared, || {
+        steps.raft.receive(ToRaft::Input(Input::Message(forwarded)));
+        steps.raft.run(&*host).unwrap();
+    });
+    assert_eq!(steps.raft.driver().status().last_index, before.next());
+}
+
+#[test]
+fn a_lease_is_renewed_during_a_long_entry() {
+    let lone = with_lease();
+    let renewal = renew(&lone);
+    let attempt = during_long_entry(&lone.steps.shared, || poll(pin!(renewal)));
+    assert!(matches!(attempt, Poll::Ready(Ok(Attempt::Renewed(60)))));
+}
+
+#[test]
+fn a_renewal_after_a_stall_waits_for_a_quorum_but_not_for_apply() {
+    let mut lone = with_lease();
+    lone.applies = false;
+    lone.grant(2, 60);
+    lone.pass(5 * STEP);
+    *lone.host.now.lock().unwrap() += Duration::from_secs(20);
+    let mut renewal = pin!(renew(&lone));
+    assert!(poll(renewal.as_mut()).is_pending());
+    lone.pass(STEP);
+    assert!(matches!(poll(renewal), Poll::Ready(Ok(Attempt::Renewed(60)))));
+}
+
+/// The trigger of etcd's report 20615.
+#[test]
+fn a_lease_that_is_revoked_while_its_checkpoint_is_cleared_is_not_renewed() {
+    let mut lone = with_lease();
+    lone.propose(lease_checkpoints(&[(LEASE, 30)]));
+    lone.pass(5 * STEP);
+    let (shared, host) = (Arc::clone(&lone.steps.shared), Arc::clone(&lone.host));
+    let renewal = renew_lease(&shared, &*host, LEASE, async |clear| {
+        let lease_revoke = Some(LeaseRevokeRequest { id: LEASE.0 });
+        lone.propose(InternalRaftRequest { lease_revoke, ..Default::default() });
+        lone.propose(clear);
+        lone.pass(5 * STEP);
+        Ok(())
+    });
+    assert!(matches!(poll(pin!(renewal)), Poll::Ready(Ok(Attempt::Unknown))));
+}
+
+#[test]
+#[should_panic(expected = "is applied, but the durable log ends at")]
+fn rows_are_not_committed_with_the_receipt_for_earlier_entries() {
+    let Lone { host, mut steps, .. } = Lone::start();
+    let receipt = steps.shared.state.read().receipt;
+    let entry = Entry { index: receipt.index().next().0, term: 9, ..Entry::default() };
+    steps.apply.receive(ToApply::Job(ApplyJob::Entries(vec![entry].into_iter(), receipt)));
+    steps.apply.run(&*host).unwrap();
+    steps.flush.run(&*host).unwrap();
+}
