@@ -5,7 +5,7 @@
 //! Never:      guarantees the order of messages; raft does not need it.
 //! Invariants: a message is sent at most twice, and the second time only when a reused connection
 //!             turned out to be closed. A proposal is sent only once, because it could be executed
-//!             twice.
+//!             twice. So is a read request, whose copy can make an older leader serve a stale read.
 //! Source:     peer-protocol.md 5.
 
 use std::sync::Arc;
@@ -68,7 +68,7 @@ async fn work(core: Arc<PeerCore>, queue: Queue) {
             report(&core, &PostError::NoUrl, is_append);
             continue;
         };
-        if message.message_type == MessageType::Prop {
+        if matches!(message.message_type, MessageType::Prop | MessageType::ReadIndex) {
             kept = None;
         }
         let began = Instant::now();
