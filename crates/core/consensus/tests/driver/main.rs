@@ -16,4 +16,5 @@ mod recovery;
 mod single;
 mod snapshot;
 mod transcripts;
+mod upstream;
 mod wire;
