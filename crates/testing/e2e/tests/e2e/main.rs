@@ -44,6 +44,7 @@ mod tls;
 mod transcripts;
 mod trouble;
 mod tutorial;
+mod upstream;
 mod v2;
 mod v2_members;
 mod v2_to_v3;
