@@ -10,7 +10,7 @@
 //! Invariants: the load generator has a CPU core of its own, and all servers share another one.
 //!             This is the same for all compared servers. (Start-up and failover may use all
 //!             cores.) At the end of a run, also after a signal, all processes are stopped and
-//!             their directories removed. A failed request fails the run.
+//!             their directories removed. A failed request fails the run, unless a fault was injected.
 //! Source:     docs/performance.md.
 
 mod auth;
@@ -27,6 +27,7 @@ mod failover;
 mod features;
 mod figures;
 mod floor;
+mod followers;
 mod generator;
 mod history;
 mod kubernetes;
@@ -40,6 +41,7 @@ mod pin;
 mod procfs;
 mod questions;
 mod real;
+mod relay;
 mod results;
 mod rows;
 mod run;
@@ -61,7 +63,7 @@ use anyhow::{Context as _, Result, bail};
 
 use options::{Command, Options};
 use results::{Contender, Results, RowResult};
-use rows::{Amount, Content, Feature, Load, Row, Upkeep, Work};
+use rows::{Amount, Content, Feature, FollowerLoad, Load, Row, Upkeep, Work};
 use run::{Measured, Run, Tools};
 
 /// Runs `bench compare` with these arguments.
@@ -169,6 +171,8 @@ enum Stage {
     Cost(Feature, Option<u32>),
     /// A restore from the archive.
     Replay,
+    /// Requests to followers, on one newly started cluster at a time.
+    Followers(FollowerLoad),
 }
 
 impl Stage {
@@ -190,6 +194,7 @@ impl Stage {
             Self::Dns(_) => "DNS".to_owned(),
             Self::Templates => "templates".to_owned(),
             Self::Cost(feature, _) => format!("cost of {feature:?}"),
+            Self::Followers(load) => format!("{load:?} on followers"),
             Self::Replay => "replay of an archive".to_owned(),
         }
     }
@@ -219,6 +224,7 @@ impl Stage {
             Self::Dns(work) => done(dns::measure(run, *work)),
             Self::Templates => done(templates::measure(run)),
             Self::Cost(feature, rate) => done(features::cost(run, *feature, *rate)),
+            Self::Followers(load) => done(followers::measure(run, *load)),
             Self::Replay => done(features::replay(run)),
         }
         outcome
@@ -275,6 +281,7 @@ fn add(stages: &mut Vec<Stage>, work: Work) {
         Work::TemplateDelay => Stage::Templates,
         Work::Cost(feature, rate) => Stage::Cost(feature, rate),
         Work::Replay => Stage::Replay,
+        Work::Followers(load) => Stage::Followers(load),
     };
     for stage in stages.iter_mut() {
         match (stage, &wanted) {

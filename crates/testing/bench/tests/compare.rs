@@ -73,6 +73,22 @@ fn updates_over_tls_are_measured_beside_their_floor() {
 }
 
 #[test]
+fn events_and_stale_reads_are_measured_on_followers() {
+    let out = TempDir::new("compare-followers");
+    let mut command = compare(&["--only", "event-p50-30-rtt,stale-300", "--rounds", "1"]);
+    command.args(["--window", "0.3", "--steady", "0.1", "--warm-up", "0", "--etch"]);
+    command.arg(Program::Ours.path()).arg("--out").arg(out.path());
+    let output = command.output().expect("run bench");
+    assert!(output.status.success(), "{}", text(&output));
+    let json = std::fs::read_to_string(out.join("compare.json")).expect("results");
+    let json: serde_json::Value = serde_json::from_str(&json).expect("JSON");
+    let median = |row: usize, name| json["rows"][row]["contenders"][0][name]["median"].as_f64();
+    // The append, its acknowledgement and the commit index take half a round trip each.
+    assert!(median(0, "p50_ms").is_some_and(|ms| ms >= 1.5), "{json}");
+    assert!(median(1, "stale_loaded_percent").is_some_and(|share| share <= 100.0), "{json}");
+}
+
+#[test]
 fn the_rows_of_service_discovery_are_measured() {
     let out = TempDir::new("compare-discovery");
     let mut command = compare(&["--only", "discovery", "--rounds", "1", "--keys", "5"]);

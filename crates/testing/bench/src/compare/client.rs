@@ -8,18 +8,22 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
 use http_body_util::{BodyExt as _, Full};
 use prost::Message as _;
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::watch_client::WatchClient;
+use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
-    CompactionRequest, DefragmentRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest,
-    RangeRequest, RequestOp, SnapshotRequest, StatusRequest, StatusResponse, TxnRequest,
+    CompactionRequest, DefragmentRequest, DeleteRangeRequest, LeaseGrantRequest,
+    LeaseKeepAliveRequest, PutRequest, RangeRequest, RequestOp, SnapshotRequest, StatusRequest,
+    StatusResponse, TxnRequest, WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
+use tonic::{Status, Streaming};
 use tower::ServiceExt as _;
 
 /// Maximum time to wait for a response. It is longer than the server's own time-out for a request.
@@ -51,6 +55,27 @@ impl Client {
         let request = RangeRequest { key: "none".into(), ..RangeRequest::default() };
         let reply = within(PATIENCE, self.kv().range(request)).await?;
         Ok(reply.into_inner().header.map_or(0, |header| header.revision))
+    }
+
+    /// Whether a serializable get finds the key.
+    pub(super) async fn has_locally(&self, key: String) -> Result<bool, Status> {
+        let request =
+            RangeRequest { key: key.into(), serializable: true, ..RangeRequest::default() };
+        Ok(within(PATIENCE, self.kv().range(request)).await?.into_inner().count > 0)
+    }
+
+    /// Watches a key. Returns when the watcher is created.
+    pub(super) async fn watch(
+        &self,
+        key: &'static str,
+    ) -> Result<Streaming<WatchResponse>, Status> {
+        let create = WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
+        let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        let requests = stream::iter([request]).chain(stream::pending());
+        let mut client = WatchClient::new(self.channel.clone());
+        let mut responses = within(PATIENCE, client.watch(requests)).await?.into_inner();
+        within(PATIENCE, responses.message()).await?;
+        Ok(responses)
     }
 
     /// Puts a key.
@@ -90,6 +115,16 @@ impl Client {
         let request = LeaseGrantRequest { ttl: ttl.as_secs().cast_signed(), id: 0 };
         let mut leases = LeaseClient::new(self.channel.clone());
         Ok(within(PATIENCE, leases.lease_grant(request)).await?.into_inner().id)
+    }
+
+    /// Renews a lease once. Returns its TTL in seconds, which is 0 if the lease does not exist.
+    pub(super) async fn renew(&self, id: i64) -> Result<i64, Status> {
+        let requests = stream::iter([LeaseKeepAliveRequest { id }]);
+        let mut leases = LeaseClient::new(self.channel.clone());
+        let response =
+            async { leases.lease_keep_alive(requests).await?.into_inner().message().await };
+        let response = within(PATIENCE, response).await?;
+        Ok(response.ok_or_else(|| Status::unavailable("the stream ended without a response"))?.ttl)
     }
 
     /// Returns the number of keys that [`Client::put_leased`] has put and that still exist.

@@ -75,7 +75,7 @@ fn kill_leader(run: &Run, cluster: &mut Cluster) -> Result<Sample> {
 
 /// Waits until all members agree on a leader and are up to date. Returns the leader's index in
 /// `clients`.
-async fn settled(clients: &[Client]) -> Result<usize> {
+pub(super) async fn settled(clients: &[Client]) -> Result<usize> {
     let deadline = Instant::now() + PATIENCE;
     while Instant::now() < deadline {
         let mut told = Vec::new();

@@ -49,7 +49,8 @@ pub(super) enum Figure {
     StartS,
     /// Time from the last deadline of many leases until all are revoked, in s.
     LateS,
-    /// Time from the kill of the leader to the first acknowledged write, in ms.
+    /// Time from the kill of the leader to the first acknowledged write, or the longest time
+    /// between two confirmed lease renewals, in ms.
     GapMs,
     /// Time from the kill of the leader until each surviving member has acknowledged a write, in
     /// ms.
@@ -70,6 +71,12 @@ pub(super) enum Figure {
     ReplayS,
     /// Peak memory of that restore, divided by that of one with half as many entries.
     RssAllOverHalf,
+    /// Percentage of serializable gets on an idle follower that miss the latest put.
+    StaleIdlePercent,
+    /// The same under sustained load.
+    StaleLoadedPercent,
+    /// Percentage points that the load adds; 0 if it adds none.
+    StaleIncreasePoints,
 }
 
 impl Figure {
@@ -106,6 +113,9 @@ impl Figure {
             Self::SizeWithOverWithout => "size with/without",
             Self::ReplayS => "replay s",
             Self::RssAllOverHalf => "RSS all/half",
+            Self::StaleIdlePercent => "stale % idle",
+            Self::StaleLoadedPercent => "stale % loaded",
+            Self::StaleIncreasePoints => "stale % added",
         }
     }
 

@@ -15,8 +15,8 @@ usage: cargo xtask bench [OPTION]...     (builds the programs in release mode)
 
 Starts etch and each baseline with the same flags and with fsync, runs the same loads on them in
 turn, prints a table of medians and ratios, and writes compare.json. The generator and the servers
-have a CPU core each, but in the groups real and kubernetes the servers may use all cores. Exits with
-an error if a request failed.
+have a CPU core each, but in the groups real, kubernetes, events, stale and renewals the servers may
+use all cores. Exits with an error if a request failed.
 
   --baseline PATH    a Go etcd server to compare with, such as /usr/bin/etcd. May be repeated;
                      the better one counts. Without it, only etch is measured. With another etch
@@ -28,14 +28,15 @@ an error if a request failed.
   --etcdctl PATH     our client, for the row template-delay (default: beside our server)
   --coredns PATH     CoreDNS, which answers DNS for the baselines (default: $CLIENTS_COREDNS)
   --only NAME,...    rows or groups of rows: real, kubernetes, transactions, upkeep, bars (these
-                     are the default), loads, services, v2, discovery, features, large, all
+                     are the default), events, stale, renewals (needs strace), loads, services, v2,
+                     discovery, features, large, all
   --members 1|3      members per cluster (default: depends on the row); rows with many keys
                      always use one
   --rounds N         rounds per load (default 3)
   --quick            100k keys instead of 1M and shorter loads, for quick results
   --window SECONDS   measured time per load (default 5, quick 2)
-  --steady SECONDS   measured time per rate in the groups real and kubernetes (default 30,
-                     quick 5); a third of it for the idle cluster
+  --steady SECONDS   measured time per rate in the groups real, kubernetes, stale and renewals
+                     (default 30, quick 5); a third of it for the idle cluster
   --warm-up SECONDS  time before the measurement (default 1, quick 0.5)
   --idle SECONDS     idle time before memory is read (default 60, quick 10)
   --keys N           keys in the rows with many keys (default 1000000, quick 100000); below

@@ -175,7 +175,7 @@ fn counts(run: &Run, rate: u32) -> (u64, u64) {
 
 /// Spreads requests evenly over `length`. Each starts on time, whether or not earlier ones have
 /// been answered.
-async fn pace(
+pub(super) async fn pace(
     client: &impl Requests,
     numbers: std::ops::Range<u64>,
     length: Duration,

@@ -6,7 +6,10 @@
 //! Source:     docs/performance.md.
 
 mod features;
+mod followers;
 mod real;
+
+use std::time::Duration;
 
 use anyhow::{Result, bail};
 
@@ -78,6 +81,19 @@ pub(super) enum Work {
     Cost(Feature, Option<u32>),
     /// A restore of many entries from the archive.
     Replay,
+    /// Three members, as the clients of the followers see them.
+    Followers(FollowerLoad),
+}
+
+/// What the clients of followers do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FollowerLoad {
+    /// They watch a key that is updated `rate` times a second.
+    Events { rate: u32, peer_round_trip: Option<Duration> },
+    /// They make serializable gets right after puts.
+    StaleReads,
+    /// They renew a lease while each sync of the leader is delayed.
+    Renewals { sync_delay: Duration },
 }
 
 /// Something that only our server has, and that can be turned off.
@@ -476,6 +492,9 @@ static GROUPS: &[(&str, &[Row])] = &[
     ("transactions", real::TRANSACTIONS),
     ("upkeep", real::UPKEEP),
     ("bars", BARS),
+    ("events", followers::EVENTS),
+    ("stale", followers::STALE),
+    ("renewals", followers::RENEWALS),
     ("loads", LOADS),
     ("services", SERVICES),
     ("v2", V2),
@@ -519,8 +538,14 @@ impl Row {
     /// Returns the row for a comparison with another etch: ours may be worse by 5 % at most. The
     /// rows for DNS stay, because CoreDNS answers for every baseline, and those that have none.
     pub(super) fn against_etch(&self) -> Self {
-        let stays =
-            matches!(self.work, Work::DnsAnswers | Work::DnsDelay | Work::Cost(..) | Work::Replay);
+        let stays = matches!(
+            self.work,
+            Work::DnsAnswers
+                | Work::DnsDelay
+                | Work::Cost(..)
+                | Work::Replay
+                | Work::Followers(FollowerLoad::StaleReads)
+        );
         if stays { self.clone() } else { Self { bar: Some(Bar::Ratio(1.05)), goal: "", ..*self } }
     }
 

@@ -18,6 +18,7 @@ use nix::sys::signal::Signal;
 use super::certificates::Certificates;
 use super::child::Running;
 use super::pin::Affinity;
+use super::relay::Relay;
 use super::results::Contender;
 
 /// Maximum time for the start of a server with very many keys on a slow machine.
@@ -39,6 +40,8 @@ const FORBIDDEN: &str = "unsafe-no-fsync";
 pub(super) const DNS_PORT: u16 = 8053;
 /// The port for `/health` and `/metrics` of a member with TLS. kubeadm opens the same one.
 const METRICS_PORT: u16 = 2381;
+/// The port on which a member listens for peers when a relay has its advertised port.
+const RELAYED_PEER_PORT: u16 = 2382;
 
 /// The settings of a server, except for its addresses.
 #[derive(Clone, Copy, Debug, Default)]
@@ -59,6 +62,8 @@ pub(super) struct Settings {
     pub(super) without_authors: bool,
     /// Whether our server keeps an archive in the directory of its cluster.
     pub(super) archive: bool,
+    /// The round trip that relays add between members. This cannot change after the first start.
+    pub(super) peer_round_trip: Option<Duration>,
 }
 
 /// The cluster of one compared server, with all its members.
@@ -69,6 +74,7 @@ pub(super) struct Cluster {
     settings: Settings,
     program: PathBuf,
     certificates: Option<Certificates>,
+    _relays: Vec<Relay>,
 }
 
 /// A running or stopped member.
@@ -117,12 +123,18 @@ impl Cluster {
             host: *host,
             data_dir: directory.join(format!("m{number}.etcd")),
             log: directory.join(format!("m{number}.log")),
-            arguments: arguments(number, (scheme, *host), &directory, &peers.join(",")),
+            arguments: arguments(number, (settings, *host), &directory, &peers.join(",")),
             running: None,
         };
         let members = hosts.iter().enumerate().map(member).collect();
         let program = contender.path.clone();
-        let mut cluster = Self { members, directory, settings, program, certificates };
+        let relay = |&host: &Ipv4Addr| {
+            let target = (host, RELAYED_PEER_PORT).into();
+            Some(Relay::start((host, 2380).into(), target, settings.peer_round_trip?))
+        };
+        let _relays =
+            hosts.iter().filter_map(relay).collect::<Result<_, _>>().context("start a relay")?;
+        let mut cluster = Self { members, directory, settings, program, certificates, _relays };
         cluster.start(place)?;
         Ok(cluster)
     }
@@ -307,10 +319,12 @@ pub(super) fn check_environment() -> Result<()> {
 
 fn arguments(
     number: usize,
-    (scheme, host): (&str, Ipv4Addr),
+    (settings, host): (Settings, Ipv4Addr),
     directory: &Path,
     peers: &str,
 ) -> Vec<String> {
+    let scheme = settings.scheme();
+    let peer_port = if settings.peer_round_trip.is_some() { RELAYED_PEER_PORT } else { 2380 };
     let (client, peer) = (format!("{scheme}://{host}:2379"), format!("{scheme}://{host}:2380"));
     let data_dir = directory.join(format!("m{number}.etcd"));
     vec![
@@ -318,7 +332,7 @@ fn arguments(
         format!("--data-dir={}", data_dir.display()),
         format!("--listen-client-urls={client}"),
         format!("--advertise-client-urls={client}"),
-        format!("--listen-peer-urls={peer}"),
+        format!("--listen-peer-urls={scheme}://{host}:{peer_port}"),
         format!("--initial-advertise-peer-urls={peer}"),
         format!("--initial-cluster={peers}"),
         "--initial-cluster-token=bench".to_owned(),

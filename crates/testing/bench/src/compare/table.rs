@@ -33,6 +33,8 @@ const DETAILS: &[Figure] = &[
     Figure::LateS,
     Figure::GapMs,
     Figure::GapAllMs,
+    Figure::StaleIdlePercent,
+    Figure::StaleLoadedPercent,
 ];
 
 /// Formats one row of the results table, with the results of all servers. It is printed as soon as

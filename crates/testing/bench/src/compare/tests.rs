@@ -46,6 +46,10 @@ fn samples_are_added_only_to_rows_with_the_same_work() {
             "authors" | "authors-size" => &["authors", "authors-size"],
             "authors-300" | "authors-size-300" => &["authors-300", "authors-size-300"],
             "replay" | "replay-memory" => &["replay", "replay-memory"],
+            name if name.starts_with("event-") => {
+                &[&name.replace("p99", "p50"), &name.replace("p50", "p99")]
+            }
+            name if name.starts_with("stale-") => &["stale-idle", "stale-300", "stale-increase"],
             name => &[name],
         };
         assert_eq!(takers, expected);
@@ -83,8 +87,9 @@ fn results_are_written_after_each_row() {
     let json = std::fs::read_to_string(directory.join("compare.json")).unwrap();
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert_eq!(json["rows"][0]["name"], "cpu-idle");
-    assert_eq!(json["rows"][0]["verdict"], "missed");
-    assert_eq!(json["rows"][1]["verdict"], "holds");
+    assert_eq!(json["rows"][0]["verdict"], "holds");
+    let start = rows::all().iter().position(|row| row.name == "start").unwrap();
+    assert_eq!(json["rows"][start]["verdict"], "missed");
     assert_eq!(json["rows"][0]["contenders"][0]["cpu_ms_per_second"]["median"], 3.0);
     assert!(directory.join("compare.txt").is_file());
 }

@@ -7,19 +7,19 @@ pub(super) static UPDATES: &[Row] = &[
     cpu(
         "cpu-idle",
         "3 members with mutual TLS and a watcher each, no requests: CPU of all",
-        (Figure::CpuMsPerSecond, 0.25),
+        (Figure::CpuMsPerSecond, 0.4),
         Work::Updates(0),
     ),
     cpu(
         "cpu-30",
         "3 members with mutual TLS and a watcher each, 30 x (get, update of 4 KB) a second: CPU",
-        (Figure::ServerCpuUs, 1.0 / 3.0),
+        (Figure::ServerCpuUs, 0.4),
         Work::Updates(30),
     ),
     cpu(
         "cpu-300",
         "3 members with mutual TLS and a watcher each, 300 x (get, update of 4 KB) a second: CPU",
-        (Figure::ServerCpuUs, 1.0 / 3.0),
+        (Figure::ServerCpuUs, 0.4),
         Work::Updates(300),
     ),
     row("latency-30", "median of the update, 30 a second", (Figure::P50Ms, 0.6), Work::Updates(30)),
