@@ -5,13 +5,13 @@
 //!             its sync.
 //! Source:     docs/decisions/0067.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use planted::Bug;
 use proto::raftpb;
 use types::LogIndex;
 use wal::snap::SnapStore;
-use wal::{Pace, Wal, WalError};
+use wal::{Wal, WalError};
 
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
@@ -19,9 +19,6 @@ use crate::message::{ApplyJob, LogWrite, Message, ToLog, ToPeers, ToRaft, ToSnap
 use crate::receipt::Receipt;
 use crate::steps::handles::LogHandles;
 use crate::steps::snap_file;
-
-/// If the average pause between syncs is longer than this, the pace is [`Pace::Slow`].
-const SLOW_PAUSE: Duration = Duration::from_millis(12);
 
 /// Writes the log in groups: all that has arrived is written in one run and synced in the next.
 pub struct Log {
@@ -33,22 +30,6 @@ pub struct Log {
     last_index: LogIndex,
     /// The group that waits for its sync, and when its write began.
     unsynced: Option<(Group, Instant)>,
-    pauses: Pauses,
-}
-
-/// The pauses between the writes that are synced.
-struct Pauses {
-    last_write: Instant,
-    average: Duration,
-}
-
-impl Pauses {
-    fn note_write(&mut self, now: Instant) -> Pace {
-        // A single long pause must not make a fast log look slow.
-        let pause = (now - std::mem::replace(&mut self.last_write, now)).min(2 * SLOW_PAUSE);
-        self.average = (7 * self.average + pause) / 8;
-        if self.average > SLOW_PAUSE { Pace::Slow } else { Pace::Fast }
-    }
 }
 
 /// What follows when a group of writes is durable.
@@ -64,7 +45,6 @@ struct Group {
 
 impl Log {
     pub(super) fn new(shared: &LogHandles, wal: Wal, snaps: SnapStore, start: Receipt) -> Self {
-        let pauses = Pauses { last_write: shared.clock.now(), average: Duration::ZERO };
         Self {
             shared: shared.clone(),
             wal,
@@ -72,7 +52,6 @@ impl Log {
             jobs: Vec::new(),
             last_index: start.index(),
             unsynced: None,
-            pauses,
         }
     }
 
@@ -90,9 +69,6 @@ impl Log {
             }
         }
         let began = self.shared.clock.now();
-        if group.must_sync {
-            self.wal.set_pace(self.pauses.note_write(began));
-        }
         self.wal.flush(false)?;
         self.shared.stats.wal_writes.observe(self.shared.clock.now() - began);
         Ok((group, began))
@@ -180,29 +156,5 @@ impl Step for Log {
             self.unsynced = Some((group, began));
         }
         Ok(if self.unsynced.is_none() && self.jobs.is_empty() { Next::Idle } else { Next::Again })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_pace_follows_the_load_and_not_a_single_pause() {
-        let mut now = Instant::now();
-        let mut pauses = Pauses { last_write: now, average: Duration::ZERO };
-        for (count, ms, expected) in [
-            (50, 5, Pace::Fast),
-            (1, 60_000, Pace::Fast),
-            (10, 33, Pace::Slow),
-            (1, 0, Pace::Slow),
-            (10, 3, Pace::Fast),
-        ] {
-            let paces = (0..count).map(|_| {
-                now += Duration::from_millis(ms);
-                pauses.note_write(now)
-            });
-            assert_eq!(Vec::from_iter(paces).pop(), Some(expected), "{count} pauses of {ms} ms");
-        }
     }
 }
