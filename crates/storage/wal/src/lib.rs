@@ -28,4 +28,4 @@ pub use record::{Metadata, WalSnapshot};
 pub use replay::Replay;
 pub use salvage::Salvage;
 pub use scrub::Scrubber;
-pub use writer::{Options, Pace, Wal};
+pub use writer::{Options, Wal};

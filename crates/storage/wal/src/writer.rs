@@ -46,22 +46,11 @@ impl Default for Options {
     }
 }
 
-/// How often a log is written.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Pace {
-    /// Writes are frequent, so the log keeps the bytes per write low.
-    #[default]
-    Fast,
-    /// Writes are rare, so the log may write extra zeros to make syncs faster.
-    Slow,
-}
-
 /// An open log, locked against use by other processes.
 pub struct Wal {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     options: Options,
-    pace: Pace,
     /// The locked segments, oldest first; the last one is being written. Never empty.
     segments: Vec<Segment>,
     /// The end of the last segment, with the records that the next flush will write.
@@ -251,11 +240,6 @@ impl Wal {
         Ok(())
     }
 
-    /// Tells the log how often it is being written. That changes no byte of its files.
-    pub fn set_pace(&mut self, pace: Pace) {
-        self.pace = pace;
-    }
-
     /// Writes all queued records in one write. With `sync`, makes them and all earlier records
     /// durable. Starts a new segment when the current one is full.
     ///
@@ -327,7 +311,6 @@ impl Wal {
             disk,
             dir: dir.to_path_buf(),
             options,
-            pace: Pace::default(),
             segments,
             appender,
             crc: end.crc,
@@ -370,7 +353,7 @@ impl Wal {
     }
 
     fn write_pending(&mut self) -> Result<(), WalError> {
-        let written = self.appender.write(self.pace);
+        let written = self.appender.write();
         let bytes = written
             .map_err(|source| WalError::io("write wal segment", &self.tail().path, source))?;
         self.written += bytes as u64;

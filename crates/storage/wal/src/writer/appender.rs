@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use disk::{BlockFile, Disk, FirstWriteCost, OpenMode};
 
-use super::{Options, Pace};
+use super::Options;
 
 /// The usual size of a device's blocks in bytes, which is tried first.
 const SECTOR_BYTES: usize = 512;
@@ -25,9 +25,6 @@ const BUFFER_KEPT_MAX_BYTES: usize = 4 << 20;
 /// Bytes of zeros to write ahead of the records with [`FirstWriteCost::Journal`]. The next records
 /// overwrite them, so their syncs need no commit of the journal.
 const JOURNAL_ZEROS_BYTES: usize = 512 << 10;
-/// Bytes of zeros to write ahead with [`FirstWriteCost::Marking`]. More would delay the request
-/// whose write carries them.
-const MARKING_ZEROS_BYTES: usize = 64 << 10;
 
 /// The end of the segment that is being written.
 pub(super) struct Appender {
@@ -90,7 +87,7 @@ impl Appender {
 
     /// Writes the queued records in one write, and returns their size in bytes. After an error,
     /// the appender must not be used again.
-    pub(super) fn write(&mut self, pace: Pace) -> io::Result<usize> {
+    pub(super) fn write(&mut self) -> io::Result<usize> {
         let filled = self.buffer.len() - self.start;
         let records = filled - self.in_page;
         if records == 0 {
@@ -98,14 +95,10 @@ impl Appender {
         }
         let end = self.page_at + filled as u64;
         let mut len = filled;
-        let zeros = match (self.first_write_cost, pace) {
-            (FirstWriteCost::Journal, _) => JOURNAL_ZEROS_BYTES,
-            (FirstWriteCost::Marking, Pace::Slow) => MARKING_ZEROS_BYTES,
-            (FirstWriteCost::Marking, Pace::Fast) | (FirstWriteCost::Nothing, _) => 0,
-        };
+        let is_journaled = self.first_write_cost == FirstWriteCost::Journal;
         // After a larger write, the zeros would serve at most one further sync.
-        if end > self.zeroed && records <= zeros / 2 {
-            let ahead = (end + zeros as u64).next_multiple_of(PAGE_BYTES as u64);
+        if is_journaled && end > self.zeroed && records <= JOURNAL_ZEROS_BYTES / 2 {
+            let ahead = (end + JOURNAL_ZEROS_BYTES as u64).next_multiple_of(PAGE_BYTES as u64);
             self.zeroed = ahead.min(self.file_bytes).max(end);
             len += usize::try_from(self.zeroed - end).unwrap_or(0);
         }

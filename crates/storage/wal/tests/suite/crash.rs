@@ -5,7 +5,7 @@ use disk::FirstWriteCost;
 use proptest::prelude::*;
 use proto::raftpb::{Entry, HardState};
 use simdisk::{FileSystem, SimDisk};
-use wal::{Options, Pace, Replay, Wal, WalError};
+use wal::{Options, Replay, Wal, WalError};
 
 use crate::support::*;
 
@@ -163,8 +163,7 @@ fn check(seed: u64, steps: &[Step], crash_at: u64, options: Options) -> Result<(
     let mut wal = create(&sim, options);
     let mut model = Model { term: 1, ..Model::default() };
     sim.crash_at_write(sim.write_count() + crash_at);
-    for (number, step) in (0..).zip(steps) {
-        wal.set_pace(if seed >> number & 8 == 0 { Pace::Slow } else { Pace::Fast });
+    for step in steps {
         if run(&mut wal, &mut model, step).is_ok() {
             continue;
         }
