@@ -7,15 +7,14 @@
 //! Owns:       the worker threads and their watchdog; a `tokio` runtime, for its sockets, timers and
 //!             blocking threads.
 //! Uses:       `async_task`, `tokio`, timers of the kernel.
-//! Never:      spins; wakes a thread twice while nothing is to be done; knows what its tasks do.
-//! Invariants: a task holds up the others for at most [`FIRST_CHECK_LATEST`] and one
-//!             [`CHECK_INTERVAL`], unless all threads for their [`Priority`] are held up.
+//! Never:      spins; wakes a thread while nothing is to be done; knows what its tasks do.
+//! Invariants: a task holds up the others for at most [`FIRST_CHECK`] and one [`CHECK_INTERVAL`],
+//!             unless all threads for their [`Priority`] are held up.
 //! Source:     docs/decisions/0064-run-to-completion.md.
 
 mod pool;
 mod scheduler;
 mod timer;
-mod watchdog;
 
 use std::future::poll_fn;
 use std::io;
@@ -31,8 +30,6 @@ use timer::Timers;
 /// How long after a wake-up the watchdog first looks at the threads, if any still runs tasks. Its
 /// timer is cheap to set only if it ends after the kernel's next tick.
 pub const FIRST_CHECK: Duration = Duration::from_millis(5);
-/// The latest time for that first look while short wake-ups follow each other closely.
-pub const FIRST_CHECK_LATEST: Duration = Duration::from_millis(12);
 /// How often the watchdog looks from then on.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 

@@ -1,6 +1,6 @@
 //! The threads that carry out the orders of the scheduler, and the watchdog.
 //!
-//! Invariants: the watchdog's timer runs while the scheduler needs checks, and an idle
+//! Invariants: the watchdog's timer runs exactly while the scheduler needs checks, so an idle
 //!             executor has no timer. Tasks run outside of the `tokio` scheduler, so that another
 //!             thread can take the reactor while one of them blocks.
 
@@ -10,14 +10,13 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Poll, Waker};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_task::{Builder, Runnable, ScheduleInfo, Task, WithInfo};
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use tokio::runtime::{Handle, Runtime};
 
 use crate::scheduler::{Call, Cause, Order, Scheduler};
-use crate::watchdog::{Setting, Watchdog};
 use crate::{CHECK_INTERVAL, FIRST_CHECK, Priority};
 
 /// A worker that nobody has called for this long ends, which frees its stack and its heap.
@@ -40,12 +39,12 @@ pub(crate) struct Pool {
     /// Ends the sleep in the reactor, once `is_roused` is set.
     reactor: OnceLock<Waker>,
     is_roused: AtomicBool,
-    timer: TimerFd,
+    watchdog: TimerFd,
 }
 
 struct State {
     scheduler: Scheduler<Runnable>,
-    watchdog: Watchdog,
+    is_watched: bool,
     is_stopped: bool,
 }
 
@@ -62,18 +61,18 @@ impl Drop for Away<'_> {
 
 impl Pool {
     pub(crate) fn start(cores: usize) -> io::Result<Arc<Self>> {
-        let timer = TimerFd::new(ClockId::CLOCK_MONOTONIC, TimerFlags::TFD_CLOEXEC)?;
+        let watchdog = TimerFd::new(ClockId::CLOCK_MONOTONIC, TimerFlags::TFD_CLOEXEC)?;
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = Arc::new(builder.enable_all().thread_name("blocking").build()?);
-        let (scheduler, watchdog) = (Scheduler::new(cores), Watchdog::new(Instant::now()));
+        let scheduler = Scheduler::new(cores);
         let pool = Arc::new(Self {
             unparked: (0..scheduler.workers_max()).map(|_| Condvar::new()).collect(),
-            state: Mutex::new(State { scheduler, watchdog, is_stopped: false }),
+            state: Mutex::new(State { scheduler, is_watched: false, is_stopped: false }),
             runtime: Arc::downgrade(&runtime),
             handle: runtime.handle().clone(),
             reactor: OnceLock::new(),
             is_roused: AtomicBool::new(false),
-            timer,
+            watchdog,
         });
         let watched = Arc::clone(&pool);
         std::thread::Builder::new()
@@ -123,7 +122,7 @@ impl Pool {
     pub(crate) fn stop(&self) {
         let mut state = self.lock();
         state.is_stopped = true;
-        self.set_timer(Some(Setting::Start(FIRST_CHECK)));
+        self.set_watchdog(true);
         drop(state);
         self.unparked.iter().for_each(Condvar::notify_one);
         self.rouse();
@@ -150,20 +149,16 @@ impl Pool {
 
     /// Starts or stops the watchdog's timer first, so that two threads cannot do it out of order.
     fn unlock(&self, mut state: MutexGuard<'_, State>) {
-        if state.watchdog.is_active() != state.scheduler.needs_checks() && !state.is_stopped {
-            self.set_timer(state.watchdog.toggle(Instant::now()));
+        if state.is_watched != state.scheduler.needs_checks() && !state.is_stopped {
+            state.is_watched = !state.is_watched;
+            self.set_watchdog(state.is_watched);
         }
     }
 
-    fn set_timer(&self, setting: Option<Setting>) {
-        let result = match setting {
-            None => return,
-            Some(Setting::Stop) => self.timer.unset(),
-            Some(Setting::Start(delay)) => {
-                let times = Expiration::IntervalDelayed(delay.into(), CHECK_INTERVAL.into());
-                self.timer.set(times, TimerSetTimeFlags::empty())
-            }
-        };
+    fn set_watchdog(&self, is_on: bool) {
+        let interval = Expiration::IntervalDelayed(FIRST_CHECK.into(), CHECK_INTERVAL.into());
+        let (timer, flags) = (&self.watchdog, TimerSetTimeFlags::empty());
+        let result = if is_on { timer.set(interval, flags) } else { timer.unset() };
         result.expect("an open timer accepts a valid time");
     }
 
@@ -248,16 +243,10 @@ impl Pool {
     }
 
     fn watch(self: Arc<Self>, runtime: Arc<Runtime>) {
-        while self.timer.wait().is_ok() {
-            let mut state = self.lock();
-            if state.is_stopped {
-                break;
-            }
-            self.set_timer(state.watchdog.fired(Instant::now()));
-            drop(state);
+        while self.watchdog.wait().is_ok() && !self.lock().is_stopped {
             self.change(Scheduler::check);
         }
-        while Arc::strong_count(&runtime) > 1 && self.timer.wait().is_ok() {}
+        while Arc::strong_count(&runtime) > 1 && self.watchdog.wait().is_ok() {}
         // This wakes the tasks that wait for sockets or timers. Dropping those may wake others.
         drop(runtime);
         loop {
