@@ -149,6 +149,9 @@ impl Pool {
 
     /// Starts or stops the watchdog's timer first, so that two threads cannot do it out of order.
     fn unlock(&self, mut state: MutexGuard<'_, State>) {
+        if cfg!(debug_assertions) {
+            state.scheduler.check_workers();
+        }
         if state.is_watched != state.scheduler.needs_checks() && !state.is_stopped {
             state.is_watched = !state.is_watched;
             self.set_watchdog(state.is_watched);

@@ -225,6 +225,36 @@ impl<T> Scheduler<T> {
         self.ahead.drain(..).chain(self.normal.drain(..)).chain(self.behind.drain(..)).collect()
     }
 
+    /// Panics if a counter is wrong, or if tasks or the reactor are unattended although a worker is
+    /// available. The latter is expected before the first call, and after a thread failed to start.
+    #[cfg(test)]
+    fn check_invariants(&self) {
+        self.check_workers();
+        if self.active == 0 && self.workers.iter().any(|worker| worker.state != State::Held) {
+            assert!(!self.has_task(), "a task is runnable, but no worker is active");
+            assert!(self.reactor.is_some(), "no worker is active, and none has the reactor");
+        }
+    }
+
+    /// Panics if the counters or the reactor's owner disagree with the workers' states.
+    pub(crate) fn check_workers(&self) {
+        let is_active = |it: &&Worker| matches!(it.state, State::Called | State::Working { .. });
+        assert_eq!(self.active, self.workers.iter().filter(is_active).count(), "active workers");
+        let normal = self.workers.iter().filter(|worker| worker.runs_normal_task).count();
+        assert_eq!(self.normal_running, normal, "running normal tasks");
+        assert!(normal + URGENT_THREADS <= self.workers.len(), "{normal} normal tasks are running");
+        for (number, worker) in self.workers.iter().enumerate() {
+            let has_reactor = self.reactor == Some(number);
+            match worker.state {
+                State::Polling => assert!(has_reactor, "worker {number} polls without the reactor"),
+                State::Absent | State::Parked => {
+                    assert!(!has_reactor, "idle worker {number} has the reactor");
+                }
+                State::Called | State::Working { .. } | State::Held => {}
+            }
+        }
+    }
+
     fn share_load(&mut self) -> Option<Call> {
         if self.is_busy && self.active < self.cores && self.has_task() { self.call() } else { None }
     }

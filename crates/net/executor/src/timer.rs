@@ -124,7 +124,13 @@ impl Timers {
     }
 
     fn arm(&self, table: &mut Table) {
-        let wanted = table.set.values().map(|(due, _)| *due).min();
+        let earliest = table.set.values().map(|(due, _)| *due).min();
+        self.move_kernel_timer(table, earliest);
+        let is_in_time = earliest.is_none_or(|due| table.armed.is_some_and(|armed| armed <= due));
+        debug_assert!(is_in_time, "armed for {:?}, but due at {earliest:?}", table.armed);
+    }
+
+    fn move_kernel_timer(&self, table: &mut Table, wanted: Option<Instant>) {
         if wanted == table.armed {
             return;
         }

@@ -16,6 +16,7 @@ fn running(cores: usize) -> Scheduler<u32> {
 fn rest_of_the_tasks(scheduler: &mut Scheduler<u32>) -> Vec<u32> {
     let mut tasks = Vec::new();
     loop {
+        scheduler.check_invariants();
         match scheduler.next(0) {
             (Order::Run(task, _), None) => tasks.push(task),
             (Order::Peek, None) => {}
@@ -101,6 +102,7 @@ fn urgent_tasks_run_however_many_normal_ones_block() {
 #[test]
 fn no_order_of_events_leaves_a_task_or_the_reactor_alone() {
     for seed in 0..300_u64 {
+        println!("seed {seed}");
         let mut random = seed;
         let mut below = |end: usize| {
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -110,12 +112,16 @@ fn no_order_of_events_leaves_a_task_or_the_reactor_alone() {
         for _ in 0..500 {
             let worker = below(scheduler.workers_max());
             let state = scheduler.workers[worker].state;
-            let priority = [Urgent, Normal][below(2)];
+            let priority = [Urgent, Early, Normal][below(3)];
             let _call = match (below(5), state) {
                 (0, State::Polling) => scheduler.push(0, priority, Cause::Event),
                 (0, _) => scheduler.push(0, priority, [Cause::Batch, Cause::Other][below(2)]),
                 (1, _) => scheduler.check(),
                 (2, State::Working { .. }) => scheduler.step_away(worker, below(2) == 0),
+                (2, State::Held) => {
+                    scheduler.resume(worker);
+                    None
+                }
                 (2, State::Parked) => {
                     scheduler.remove(worker);
                     None
@@ -125,14 +131,7 @@ fn no_order_of_events_leaves_a_task_or_the_reactor_alone() {
                 }
                 _ => None,
             };
-            let count = |is: fn(State) -> bool| {
-                scheduler.workers.iter().filter(|worker| is(worker.state)).count()
-            };
-            let active = count(|state| matches!(state, State::Called | State::Working { .. }));
-            assert_eq!(scheduler.active, active, "seed {seed}");
-            let is_served = active > 0 || (scheduler.reactor.is_some() && !scheduler.has_task());
-            let are_all_held = count(|state| state == State::Held) == scheduler.workers_max();
-            assert!(is_served || are_all_held, "seed {seed}");
+            scheduler.check_invariants();
         }
     }
 }
