@@ -1453,7 +1453,7 @@ SECTIONS { .text.hot : { *(
 .text._ZN4sha18compress8compress17h*
 .text._ZN4slab13Slab$LT$T$GT$9insert_at17h*
 .text._ZN4want5Giver9poll_want17h*
-.text._ZN50_$LT$osdisk..OsFile$u20$as$u20$disk..BlockFile$GT$16first_write_cost17h*
+.text._ZN50_$LT$osdisk..OsFile$u20$as$u20$disk..BlockFile$GT$13write_profile17h*
 .text._ZN50_$LT$osdisk..OsFile$u20$as$u20$disk..BlockFile$GT$18disable_read_ahead17h*
 .text._ZN50_$LT$osdisk..OsFile$u20$as$u20$disk..BlockFile$GT$3len17h*
 .text._ZN50_$LT$osdisk..OsFile$u20$as$u20$disk..BlockFile$GT$4path17h*

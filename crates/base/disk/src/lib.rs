@@ -48,15 +48,15 @@ pub enum LockKind {
     Flock,
 }
 
-/// The extra cost of the first write to a preallocated block, compared with an overwrite.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FirstWriteCost {
-    /// Nothing: the file system copies on write, or is in memory or on another machine.
-    Nothing,
-    /// The file system pads the block and marks it as written. That adds a third to a synced write.
-    Marking,
-    /// The next sync also waits for the file system's journal, which takes a second flush.
-    Journal,
+/// How small synced writes are best made on a file system. The default is plain buffered writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WriteProfile {
+    /// The device's physical sector size in bytes, or `None` if direct writes do not help. A device
+    /// may accept smaller writes, but must then read the rest of the sector first.
+    pub direct_block_bytes: Option<usize>,
+    /// Whether the first write to a preallocated block makes the next sync commit the file system's
+    /// journal, which takes a second flush.
+    pub is_journaled: bool,
 }
 
 /// A file system. Paths are passed to it unchanged.
@@ -192,8 +192,8 @@ pub trait BlockFile: Send + Sync {
     /// Errors of the file system.
     fn try_lock(&self, kind: LockKind) -> io::Result<bool>;
 
-    /// Returns the extra cost of writing to a preallocated block for the first time.
-    fn first_write_cost(&self) -> FirstWriteCost;
+    /// Returns how to write efficiently to this file.
+    fn write_profile(&self) -> WriteProfile;
 
     /// Whether a directory still names the file, also through another link.
     fn has_name(&self) -> bool;

@@ -7,8 +7,8 @@
 //!             call. A lock is held exactly as long as the file on which it was taken.
 //! Source:     disk-formats.md 1 (modes 0700 and 0600, OFD locks for WAL, flock for the database).
 
-mod journal;
 mod owner;
+mod profile;
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
@@ -16,7 +16,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use disk::{BlockFile, Disk, FirstWriteCost, LockKind, OpenMode};
+use disk::{BlockFile, Disk, LockKind, OpenMode, WriteProfile};
 use nix::errno::Errno;
 use nix::fcntl::{self, FallocateFlags, FcntlArg, Flock, FlockArg, PosixFadviseAdvice};
 
@@ -164,8 +164,8 @@ impl BlockFile for OsFile {
         self.file.write_all_at(data, offset)
     }
 
-    fn first_write_cost(&self) -> FirstWriteCost {
-        journal::first_write_cost(&self.file)
+    fn write_profile(&self) -> WriteProfile {
+        profile::of(&self.file)
     }
 
     fn has_name(&self) -> bool {

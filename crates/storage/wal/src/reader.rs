@@ -15,10 +15,7 @@ use bytes::Bytes;
 use disk::BlockFile;
 
 use crate::WalError;
-use crate::record::{self, HEADER_LEN, Kind, Record};
-
-/// Unit in which a disk writes: a crash during a write leaves whole sectors.
-const SECTOR_BYTES: u64 = 512;
+use crate::record::{self, HEADER_LEN, Kind, Record, SECTOR_BYTES};
 
 /// Number of bytes to read from a segment in one operation.
 const CHUNK_BYTES: u64 = 256 * 1024;

@@ -15,6 +15,10 @@ use types::{ClusterId, NodeId};
 /// Size in bytes of the length field before each record.
 pub(crate) const HEADER_LEN: u64 = 8;
 
+/// The unit in which a write can be torn. It is part of the format, not a property of the device:
+/// a log may be read on another disk, and larger sectors are multiples of it.
+pub(crate) const SECTOR_BYTES: u64 = 512;
+
 /// Offset of the metadata record in every segment. The checksum record comes before it.
 pub(crate) const METADATA_AT: u64 = 16;
 

@@ -9,7 +9,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use disk::{BlockFile, FirstWriteCost, LockKind, OpenMode};
+use disk::{BlockFile, LockKind, OpenMode, WriteProfile};
 use rand::Rng as _;
 
 use crate::content::Change;
@@ -80,7 +80,7 @@ impl BlockFile for SimFile {
         let mut state = self.lock_for_write()?;
         let end = offset.checked_add(data.len() as u64).ok_or(io::ErrorKind::FileTooLarge)?;
         if self.mode == OpenMode::Direct {
-            let block_bytes = state.kind.direct_block_bytes.unwrap_or(1);
+            let block_bytes = state.kind.logical_sector_bytes.unwrap_or(1);
             if !(offset | end | data.as_ptr().addr() as u64).is_multiple_of(block_bytes) {
                 return Err(io::ErrorKind::InvalidInput.into());
             }
@@ -137,8 +137,8 @@ impl BlockFile for SimFile {
         Ok(self.lock()?.file_mut(self.inode)?.try_lock(kind, self.handle))
     }
 
-    fn first_write_cost(&self) -> FirstWriteCost {
-        self.lock().map_or(FirstWriteCost::Nothing, |state| state.kind.first_write_cost)
+    fn write_profile(&self) -> WriteProfile {
+        self.lock().map(|state| state.kind.profile).unwrap_or_default()
     }
 
     /// Knows only the name under which the file was opened.

@@ -31,7 +31,7 @@ impl Disk for SimFs {
         state.check_power()?;
         let inode = match (state.find(path), mode) {
             (Ok(_), OpenMode::CreateNew) => return Err(io::ErrorKind::AlreadyExists.into()),
-            (Ok(_), OpenMode::Direct) if state.kind.direct_block_bytes.is_none() => {
+            (Ok(_), OpenMode::Direct) if state.kind.logical_sector_bytes.is_none() => {
                 return Err(io::ErrorKind::InvalidInput.into());
             }
             (Ok(inode), _) => inode,

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use disk::{Disk, FirstWriteCost};
+use disk::{Disk, WriteProfile};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
@@ -32,15 +32,16 @@ use crate::tree::State;
 /// The properties in which real file systems differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileSystem {
-    /// The unit of direct writes in bytes, a power of two; `None` if there are no direct writes.
-    pub direct_block_bytes: Option<u64>,
-    /// See [`disk::BlockFile::first_write_cost`].
-    pub first_write_cost: FirstWriteCost,
+    /// The alignment that direct writes need, a power of two; `None` if they are unsupported.
+    pub logical_sector_bytes: Option<u64>,
+    /// What [`disk::BlockFile::write_profile`] reports.
+    pub profile: WriteProfile,
 }
 
 impl Default for FileSystem {
     fn default() -> Self {
-        Self { direct_block_bytes: Some(512), first_write_cost: FirstWriteCost::Journal }
+        let profile = WriteProfile { direct_block_bytes: Some(512), is_journaled: true };
+        Self { logical_sector_bytes: Some(512), profile }
     }
 }
 

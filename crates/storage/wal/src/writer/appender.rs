@@ -1,4 +1,4 @@
-//! Writes records to the end of a segment, past the page cache where the file system allows that.
+//! Writes records to the end of a segment, bypassing the page cache where that helps.
 //!
 //! Owns:       the records not written yet, and a copy of the segment's last, partly filled page.
 //! Never:      syncs; changes a byte of an earlier record; lengthens a file to fill a block.
@@ -12,17 +12,16 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use disk::{BlockFile, Disk, FirstWriteCost, OpenMode};
+use disk::{BlockFile, Disk, OpenMode, WriteProfile};
 
 use super::Options;
+use crate::record::SECTOR_BYTES;
 
-/// The usual size of a device's blocks in bytes, which is tried first.
-const SECTOR_BYTES: usize = 512;
-/// The other size in use. Direct writes come from memory with this alignment.
+/// The largest block size for direct writes, and the alignment of their memory.
 const PAGE_BYTES: usize = 4096;
 /// Size in bytes up to which the buffer is kept for reuse after a large group commit.
 const BUFFER_KEPT_MAX_BYTES: usize = 4 << 20;
-/// Bytes of zeros to write ahead of the records with [`FirstWriteCost::Journal`]. The next records
+/// Bytes of zeros to write ahead of the records on a journaled file system. The next records
 /// overwrite them, so their syncs need no commit of the journal.
 const JOURNAL_ZEROS_BYTES: usize = 512 << 10;
 
@@ -33,7 +32,7 @@ pub(super) struct Appender {
     direct: Option<(Arc<dyn BlockFile>, usize)>,
     /// The preallocated length of the file.
     file_bytes: u64,
-    first_write_cost: FirstWriteCost,
+    is_journaled: bool,
     /// Offset up to which zeros were written.
     zeroed: u64,
     buffer: Vec<u8>,
@@ -56,17 +55,16 @@ impl Appender {
         let (page_at, mut buffer) = (offset - in_page as u64, vec![0; in_page]);
         file.read_exact_at(page_at, &mut buffer)?;
         // Without syncs, the page cache saves the wait for the device.
-        let is_synced = !options.no_sync;
-        let direct = is_synced.then(|| disk.open(path, OpenMode::Direct).ok()).flatten();
+        let profile = if options.no_sync { WriteProfile::default() } else { file.write_profile() };
+        let is_supported = |bytes: &usize| {
+            PAGE_BYTES.is_multiple_of(*bytes) && (*bytes as u64).is_multiple_of(SECTOR_BYTES)
+        };
+        let block_bytes = profile.direct_block_bytes.filter(is_supported);
         Ok(Self {
             file: Arc::clone(file),
-            direct: direct.map(|file| (file, SECTOR_BYTES)),
+            direct: block_bytes.and_then(|it| Some((disk.open(path, OpenMode::Direct).ok()?, it))),
             file_bytes: file.len()?,
-            first_write_cost: if is_synced {
-                file.first_write_cost()
-            } else {
-                FirstWriteCost::Nothing
-            },
+            is_journaled: profile.is_journaled,
             zeroed: offset,
             buffer,
             start: 0,
@@ -95,17 +93,15 @@ impl Appender {
         }
         let end = self.page_at + filled as u64;
         let mut len = filled;
-        let is_journaled = self.first_write_cost == FirstWriteCost::Journal;
         // After a larger write, the zeros would serve at most one further sync.
-        if is_journaled && end > self.zeroed && records <= JOURNAL_ZEROS_BYTES / 2 {
+        if self.is_journaled && end > self.zeroed && records <= JOURNAL_ZEROS_BYTES / 2 {
             let ahead = (end + JOURNAL_ZEROS_BYTES as u64).next_multiple_of(PAGE_BYTES as u64);
             self.zeroed = ahead.min(self.file_bytes).max(end);
             len += usize::try_from(self.zeroed - end).unwrap_or(0);
         }
         if !self.write_directly(len)? {
             self.buffer.resize(self.start + len, 0);
-            let from = self.in_page & !(SECTOR_BYTES - 1);
-            self.file.write_at(self.page_at + from as u64, &self.buffer[self.start + from..])?;
+            self.write_from(&*self.file, self.offset() - self.offset() % SECTOR_BYTES)?;
         }
         self.keep_last_page(filled);
         Ok(records)
@@ -114,24 +110,27 @@ impl Appender {
     /// Writes the blocks with new bytes among the first `len`. Returns `false` if the page cache
     /// must be used.
     fn write_directly(&mut self, len: usize) -> io::Result<bool> {
-        while let Some((_, block_bytes)) = self.direct {
-            let from = self.in_page & !(block_bytes - 1);
-            let to = (len + block_bytes - 1) & !(block_bytes - 1);
-            if self.page_at + to as u64 > self.file_bytes || !self.align(to) {
-                break;
-            }
-            let Some((file, block_bytes)) = &mut self.direct else { break };
-            match file.write_at(self.page_at + from as u64, &self.buffer[self.start + from..]) {
-                // The blocks are larger, or the file system only pretends to know direct writes.
-                Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-                    if std::mem::replace(block_bytes, PAGE_BYTES) == PAGE_BYTES {
-                        self.direct = None;
-                    }
-                }
-                written => return written.map(|()| true),
-            }
+        let Some((_, block_bytes)) = self.direct else { return Ok(false) };
+        let to = len.next_multiple_of(block_bytes);
+        if self.page_at + to as u64 > self.file_bytes || !self.align(to) {
+            return Ok(false);
         }
-        Ok(false)
+        let Some((file, _)) = &self.direct else { return Ok(false) };
+        match self.write_from(&**file, self.offset() - self.offset() % block_bytes as u64) {
+            // The file system needs a larger alignment than its device.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+                self.direct = None;
+                Ok(false)
+            }
+            written => written.map(|()| true),
+        }
+    }
+
+    /// Writes the buffer from the file offset `from` on, which is in the last page.
+    fn write_from(&self, file: &dyn BlockFile, from: u64) -> io::Result<()> {
+        assert!(from.is_multiple_of(SECTOR_BYTES), "write starts inside a sector, at {from}");
+        let skipped = usize::try_from(from - self.page_at).expect("less than a page");
+        file.write_at(from, &self.buffer[self.start + skipped..])
     }
 
     /// Fills the content up to `len` bytes with zeros, and moves it to an aligned address if the

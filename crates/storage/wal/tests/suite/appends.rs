@@ -1,6 +1,6 @@
 //! How records reach the device on different file systems.
 
-use disk::FirstWriteCost::{Journal, Marking, Nothing};
+use disk::WriteProfile;
 use simdisk::{FileSystem, SimDisk};
 use wal::Options;
 
@@ -26,29 +26,34 @@ fn written(kind: FileSystem, count: u64, entry_bytes: usize) -> (SimDisk, u64) {
 }
 
 #[test]
-fn the_file_is_the_same_everywhere_and_zeros_are_written_only_where_they_gain() {
-    // Block size, cost of a first write, size of an entry, and the bytes written in percent of
-    // the records.
+fn writes_follow_the_file_systems_profile_and_produce_the_same_file() {
+    // Logical and physical sector size, journal, entry size, and the bytes written as a percentage
+    // of the records. Buffered writes add 5 %, 512-byte blocks 12 %, and 4096-byte blocks 97 %.
     let cases = [
-        (None, Nothing, 4200, 105..=106),
-        (Some(512), Nothing, 4200, 110..=113),
-        (Some(512), Marking, 4200, 110..=113),
-        (Some(4096), Nothing, 4200, 190..=200),
-        // Both sizes are refused at the first write.
-        (Some(1 << 16), Nothing, 4200, 105..=106),
-        (Some(512), Journal, 4200, 210..=260),
-        (None, Journal, 4200, 200..=250),
+        (Some(512), Some(512), false, 4200, 110..=113),
+        (Some(512), Some(4096), false, 4200, 190..=200),
+        (Some(4096), Some(4096), false, 4200, 190..=200),
+        // Direct writes would be accepted, but do not help.
+        (Some(512), None, false, 4200, 105..=106),
+        (Some(512), Some(16_384), false, 4200, 105..=106),
+        (Some(512), Some(0), false, 4200, 105..=106),
+        // Direct writes are rejected on opening, or on writing.
+        (None, Some(512), false, 4200, 105..=106),
+        (Some(1 << 16), Some(512), false, 4200, 105..=106),
+        (Some(512), Some(512), true, 4200, 210..=260),
+        (None, None, true, 4200, 200..=250),
         // Only the head of the log is followed by zeros.
-        (Some(512), Journal, 300_000, 100..=130),
+        (Some(512), Some(512), true, 300_000, 100..=130),
     ];
-    for (direct_block_bytes, first_write_cost, entry_bytes, percent) in cases {
-        let kind = FileSystem { direct_block_bytes, first_write_cost };
+    for (logical_sector_bytes, direct_block_bytes, is_journaled, entry_bytes, percent) in cases {
+        let profile = WriteProfile { direct_block_bytes, is_journaled };
+        let kind = FileSystem { logical_sector_bytes, profile };
         let count = 2_000_000 / entry_bytes as u64;
         let (sim, bytes) = written(kind, count, entry_bytes);
         let found = sim.written_bytes() * 100 / bytes;
         assert!(percent.contains(&found), "{kind:?}: {found} %");
         sim.crash();
-        let plain = FileSystem { direct_block_bytes: None, first_write_cost: Nothing };
+        let plain = FileSystem { logical_sector_bytes: None, profile: WriteProfile::default() };
         let expected = written(plain, count, entry_bytes).0.snapshot_files();
         assert!(sim.snapshot_files() == expected, "{kind:?}");
     }

@@ -1,7 +1,7 @@
 //! Power loss at every write: synced records are found again, and everything found is a prefix of
 //! what was written.
 
-use disk::FirstWriteCost;
+use disk::WriteProfile;
 use proptest::prelude::*;
 use proto::raftpb::{Entry, HardState};
 use simdisk::{FileSystem, SimDisk};
@@ -152,14 +152,9 @@ fn any_step() -> impl Strategy<Value = Step> {
 fn check(seed: u64, steps: &[Step], crash_at: u64, options: Options) -> Result<(), String> {
     let sim = fresh(seed);
     let blocks = [Some(512), Some(512), Some(4096), None];
-    sim.set_file_system(FileSystem {
-        direct_block_bytes: blocks[usize::try_from(seed % 4).unwrap()],
-        first_write_cost: if seed % 8 < 4 {
-            FirstWriteCost::Journal
-        } else {
-            FirstWriteCost::Marking
-        },
-    });
+    let direct_block_bytes = blocks[usize::try_from(seed % 4).unwrap()];
+    let profile = WriteProfile { direct_block_bytes, is_journaled: seed % 8 < 4 };
+    sim.set_file_system(FileSystem { profile, ..FileSystem::default() });
     let mut wal = create(&sim, options);
     let mut model = Model { term: 1, ..Model::default() };
     sim.crash_at_write(sim.write_count() + crash_at);
