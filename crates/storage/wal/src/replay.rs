@@ -164,6 +164,9 @@ fn replay(
     if replay.entries.first().is_some_and(|entry| entry.term < start.term) {
         replay.entries.clear();
     }
+    if let Some(last) = replay.entries.last() {
+        assert_eq!(last.index, start.index + replay.entries.len() as u64, "gap between entries");
+    }
     let (offset, crc) = (reader.offset(), reader.crc());
     Ok((replay, End { offset, crc, tail, metadata, last_index }))
 }

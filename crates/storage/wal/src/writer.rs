@@ -68,6 +68,8 @@ pub struct Wal {
     /// Index of the last appended entry or snapshot; it becomes part of the name of the next
     /// segment.
     last_index: u64,
+    /// The highest index of a snapshot record. Entries may continue from there too.
+    snapshot_index: u64,
     failed: bool,
 }
 
@@ -171,7 +173,10 @@ impl Wal {
         zero_behind(tail, &end, options)?;
         let appender = appender_of(&*disk, tail, &tail.path, end.offset, options)?;
         let wal = Self::resume(disk, dir, options, segments, appender, end);
-        Ok((Self { hard_state: replay.hard_state, ..wal }, replay))
+        let wal =
+            Self { hard_state: replay.hard_state, snapshot_index: replay.newest_record, ..wal };
+        wal.check_invariants();
+        Ok((wal, replay))
     }
 
     /// Reads the content of a log after the snapshot `start`, even while the log's member is
@@ -217,6 +222,9 @@ impl Wal {
     ///
     /// # Errors
     /// When an earlier operation failed.
+    ///
+    /// # Panics
+    /// If an entry would leave a gap, which would make the log unreadable.
     pub fn append(
         &mut self,
         entries: &[Entry],
@@ -224,6 +232,8 @@ impl Wal {
     ) -> Result<(), WalError> {
         self.check_usable()?;
         for entry in entries {
+            let last = self.last_index.max(self.snapshot_index);
+            assert!(entry.index <= last + 1, "entry {} leaves a gap after {last}", entry.index);
             self.fields.clear();
             entry.encode_head_into(&mut self.fields);
             let parts = [&self.fields[..], &entry.data];
@@ -249,6 +259,9 @@ impl Wal {
         self.check_usable()?;
         let result = self.try_flush(sync);
         self.failed |= result.is_err();
+        if sync && !self.failed {
+            self.assert_synced();
+        }
         result
     }
 
@@ -263,6 +276,7 @@ impl Wal {
         }
         self.put(Kind::Snapshot, &snapshot.encode());
         self.last_index = self.last_index.max(snapshot.index);
+        self.snapshot_index = self.snapshot_index.max(snapshot.index);
         self.flush(true)
     }
 
@@ -299,6 +313,27 @@ impl Wal {
         Scrubber::new(self.segments.iter().map(|it| it.path.clone()).collect(), self.tail_bytes())
     }
 
+    /// Checks the in-memory state, without I/O. A log that has failed is not checked.
+    ///
+    /// # Panics
+    /// If an invariant is violated.
+    pub fn check_invariants(&self) {
+        if self.failed {
+            return;
+        }
+        assert!(!self.segments.is_empty(), "no open segment");
+        for pair in self.segments.windows(2) {
+            assert_eq!(pair[0].sequence + 1, pair[1].sequence, "gap between segments");
+        }
+        assert!(self.tail_bytes() > record::METADATA_AT, "last segment has no header");
+        self.appender.check_invariants();
+    }
+
+    fn assert_synced(&self) {
+        assert!(!self.appender.has_queued(), "records are still queued");
+        assert!(!self.dirty, "records are written but not synced");
+    }
+
     fn resume(
         disk: Arc<dyn Disk>,
         dir: &Path,
@@ -320,6 +355,7 @@ impl Wal {
             metadata: end.metadata,
             hard_state: HardState::default(),
             last_index: end.last_index,
+            snapshot_index: 0,
             failed: false,
         }
     }
@@ -397,6 +433,8 @@ impl Wal {
 
     /// Renames the last segment from its temporary name `prepared` to its final name.
     fn name_tail(&self, prepared: &Path) -> Result<(), WalError> {
+        self.check_invariants();
+        self.assert_synced();
         let path = &self.tail().path;
         self.disk
             .rename(prepared, path)

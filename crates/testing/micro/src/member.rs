@@ -97,7 +97,7 @@ impl Member {
 
     fn over(engine: &MemoryEngine) -> Self {
         let folder = Folder::new();
-        let wal = log(&folder, Sync::Never);
+        let mut wal = log(&folder, Sync::Never);
         let view = engine.view();
         let base = SnapshotBase::default();
         let restored =
@@ -109,6 +109,7 @@ impl Member {
             ..membership::Member::default()
         };
         let (entries, hard_state) = consensus::new_cluster(&[member]);
+        wal.append(&entries, Some(&hard_state)).expect("append to log");
         let options =
             Options { id: LOCAL, election_ticks: 10, heartbeat_ticks: 1, pre_vote: true, seed: 1 };
         let recovered = Recovered { entries, hard_state, ..Recovered::default() };

@@ -78,6 +78,23 @@ impl Appender {
         self.page_at + self.in_page as u64
     }
 
+    /// Whether records are waiting to be written.
+    pub(super) fn has_queued(&self) -> bool {
+        self.buffer.len() > self.start + self.in_page
+    }
+
+    /// Panics if the buffer does not line up with the file.
+    pub(super) fn check_invariants(&self) {
+        let Self { start, page_at, in_page, .. } = *self;
+        let len = self.buffer.len();
+        assert!(page_at.is_multiple_of(PAGE_BYTES as u64), "last page starts at {page_at}");
+        assert!(in_page < PAGE_BYTES, "last page has {in_page} bytes");
+        assert!(start + in_page <= len, "buffer {start}..{len} lacks {in_page} written bytes");
+        assert!(start.is_multiple_of(8), "buffer starts unaligned, at {start}");
+        assert!(in_page.is_multiple_of(8), "written records end unaligned, at {in_page}");
+        assert!(len.is_multiple_of(8), "queued records end unaligned, at {len}");
+    }
+
     /// Returns the buffer to whose end records are added.
     pub(super) fn queue(&mut self) -> &mut Vec<u8> {
         &mut self.buffer
@@ -91,6 +108,7 @@ impl Appender {
         if records == 0 {
             return Ok(0);
         }
+        self.check_invariants();
         let end = self.page_at + filled as u64;
         let mut len = filled;
         // After a larger write, the zeros would serve at most one further sync.

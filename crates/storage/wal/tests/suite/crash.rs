@@ -160,16 +160,28 @@ fn check(seed: u64, steps: &[Step], crash_at: u64, options: Options) -> Result<(
     sim.crash_at_write(sim.write_count() + crash_at);
     for step in steps {
         if run(&mut wal, &mut model, step).is_ok() {
+            check_invariants(&sim, &wal);
             continue;
         }
         let replay;
         (wal, replay) = reboot(&sim, options)?;
         model.recover(&replay)?;
+        check_invariants(&sim, &wal);
         sim.crash_at_write(sim.write_count() + crash_at);
     }
     drop(wal);
     let (_, replay) = reboot(&sim, options)?;
     model.recover(&replay)
+}
+
+/// Also checks the invariant that takes I/O: only zeros follow the last record.
+fn check_invariants(sim: &SimDisk, wal: &Wal) {
+    wal.check_invariants();
+    let mut files = sim.snapshot_files().into_iter();
+    let (_, last) =
+        files.rfind(|(path, _)| path.extension().is_some_and(|it| it == "wal")).unwrap();
+    let rest = &last[usize::try_from(wal.tail_bytes()).unwrap()..];
+    assert!(rest == vec![0; rest.len()], "data after the last record");
 }
 
 /// Opens the log after a power loss, with another power loss while it is being opened.

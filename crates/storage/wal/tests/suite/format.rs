@@ -14,7 +14,7 @@ const GO_3_5: &[u8] = include_bytes!("../fixtures/go-3.5.1.wal");
 fn new_log_has_the_bytes_of_3_5() {
     let sim = fresh(1);
     let mut wal = create(&sim, Options::default());
-    wal.append(&[entry(2, 4, Bytes::new())], Some(&state(1, 0, 3))).unwrap();
+    wal.append(&[entry(2, 1, Bytes::new())], Some(&state(1, 0, 3))).unwrap();
     wal.flush(true).unwrap();
     let bytes = content(&sim, &segment(0, 0));
     assert_eq!(bytes.len(), 64_000_000);
@@ -25,7 +25,7 @@ fn new_log_has_the_bytes_of_3_5() {
     let at = frames(&bytes);
     assert_eq!(at.len(), 5);
     assert_eq!(bytes[at[3]..at[3] + 10], hex("1000000000000000 0802"));
-    assert_eq!(bytes[at[3] + 16..at[4]], hex("1a06 0800 1002 1804"));
+    assert_eq!(bytes[at[3] + 16..at[4]], hex("1a06 0800 1002 1801"));
     assert_eq!(bytes[at[4] + 16..at[4] + 24], hex("1a06 0801 1000 1803"));
 }
 
