@@ -121,7 +121,7 @@ pub(super) static LISTED: &[Flag] = &[
         Kind::Duration,
         "0s",
         Group::Storage,
-        "Longest time until a change is committed to the database (0 means 5s, or 1 MiB of changes).",
+        "Longest time until a change is committed to the database (0 means 900ms, or 1 MiB of changes).",
     ),
     shown(
         "backend-batch-limit",

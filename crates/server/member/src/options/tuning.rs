@@ -42,7 +42,8 @@ pub struct Tuning {
 impl Default for Tuning {
     fn default() -> Self {
         Self {
-            flush_interval: Duration::from_secs(5),
+            // Leaves 100 ms for the commit, so that a copy of the file lacks at most one second.
+            flush_interval: Duration::from_millis(900),
             flush_pause: Duration::from_millis(100),
             flush_rows: limits::OVERLAY_OPS_MAX,
             flush_bytes: 1 << 20,

@@ -11,6 +11,8 @@ use crate::shared::state::Urgency;
 pub(super) struct Schedule {
     interval: Duration,
     pause: Duration,
+    /// When the last commit took its rows.
+    began: Instant,
     /// When the last commit, or the last attempt at one, has ended.
     ended: Instant,
     due: Option<Instant>,
@@ -21,13 +23,15 @@ impl Schedule {
     pub(super) fn new(tuning: &Tuning, now: Instant) -> Self {
         let (interval, pause) = (tuning.flush_interval, tuning.flush_pause);
         let pause = pause.min(interval);
-        Self { interval, pause, ended: now, due: now.checked_add(pause) }
+        Self { interval, pause, began: now, ended: now, due: now.checked_add(pause) }
     }
 
     /// Brings the next commit forward if `urgency` asks for that.
     pub(super) fn plan(&mut self, urgency: Urgency, now: Instant) {
         let wanted = match urgency {
             Urgency::None => None,
+            // A change that is reported right after a commit may have waited since that began.
+            Urgency::Later if !self.has_paused(now) => self.began.checked_add(self.interval),
             Urgency::Later => now.checked_add(self.interval),
             Urgency::Soon => self.ended.checked_add(self.pause),
             Urgency::Now => Some(now),
@@ -41,7 +45,11 @@ impl Schedule {
 
     /// Returns whether a commit must begin. If so, nothing is planned any more.
     pub(super) fn begin(&mut self, now: Instant) -> bool {
-        self.due.take_if(|due| *due <= now).is_some()
+        let is_due = self.due.take_if(|due| *due <= now).is_some();
+        if is_due {
+            self.began = now;
+        }
+        is_due
     }
 
     pub(super) fn end(&mut self, now: Instant) {
@@ -63,12 +71,13 @@ mod tests {
         use Urgency::{Later, Now, Soon};
         let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);
-        // The last commit has ended at 1,000.
+        // The last commit ran from 700 to 1,000.
         type Changes<'a> = &'a [(Urgency, u64)];
-        let cases: [(Changes<'_>, Option<u64>); 7] = [
+        let cases: [(Changes<'_>, Option<u64>); 8] = [
             (&[], None),
             (&[(Urgency::None, 1_010)], None),
-            (&[(Later, 2_000), (Later, 3_000)], Some(7_000)),
+            (&[(Later, 2_000), (Later, 2_500)], Some(2_900)),
+            (&[(Later, 1_000)], Some(1_600)),
             (&[(Later, 1_010), (Soon, 1_020)], Some(1_100)),
             (&[(Soon, 1_020), (Later, 1_030)], Some(1_100)),
             (&[(Later, 1_010), (Soon, 3_000)], Some(1_100)),
@@ -76,7 +85,7 @@ mod tests {
         ];
         for (requests, expected) in cases {
             let mut schedule = Schedule::new(&Tuning::default(), start);
-            assert!(!schedule.begin(at(99)) && schedule.begin(at(100)));
+            assert!(!schedule.begin(at(99)) && schedule.begin(at(700)));
             schedule.end(at(1_000));
             requests.iter().for_each(|(urgency, millis)| schedule.plan(*urgency, at(*millis)));
             assert_eq!(schedule.due(), expected.map(at), "{requests:?}");

@@ -50,13 +50,17 @@ impl Pair {
         *self.host.now.lock().unwrap() = end;
     }
 
-    fn put(&mut self, bytes: usize) {
+    fn apply_put(&mut self, bytes: usize) {
         self.index += 1;
         let put =
             PutRequest { key: "k".into(), value: vec![7; bytes].into(), ..Default::default() };
         let request = InternalRaftRequest { put: Some(put), ..Default::default() };
         self.steps.apply.receive(fixture::entry(self.index, request));
         self.steps.apply.run(&*self.host).unwrap();
+    }
+
+    fn put(&mut self, bytes: usize) {
+        self.apply_put(bytes);
         let sent = std::mem::take(&mut *self.host.sent.lock().unwrap());
         for message in sent {
             if let Message::Flush(message) = message {
@@ -78,7 +82,7 @@ fn commits_follow_volume_age_flags_and_quota_and_then_nothing_wakes() {
     // Tuning, quota, number and size of the puts, milliseconds between them, and the commits.
     let cases = [
         (default, 0, (1, 10), 1, 1),
-        (default, 0, (300, 4096), 33, 2),
+        (default, 0, (300, 4096), 33, 11),
         (default, 0, (600, 4096), 3, 3),
         (default, 0, (30, 400_000), 10, 4),
         (interval, 0, (30, 400_000), 10, 1),
@@ -100,6 +104,27 @@ fn commits_follow_volume_age_flags_and_quota_and_then_nothing_wakes() {
 }
 
 #[test]
+fn a_write_is_committed_within_a_second_even_if_it_arrives_during_a_commit() {
+    let commit_time = Duration::from_millis(100);
+    let mut pair = Pair::new(Tuning::default(), 0);
+    pair.put(10);
+    for commits in 2..5 {
+        let Next::At(due) = pair.next else { panic!("no commit is scheduled") };
+        // Except for the first, each write has already waited for one commit.
+        let waited = if commits == 2 { Duration::ZERO } else { commit_time };
+        let age = waited + (due - pair.host.now()) + commit_time;
+        assert!(age <= Duration::from_secs(1), "commit {commits} ends after {age:?}");
+        *pair.host.now.lock().unwrap() = due;
+        // This run takes the rows, and the next one commits them.
+        assert_eq!(pair.steps.flush.run(&*pair.host).unwrap(), Next::Again);
+        pair.apply_put(10);
+        *pair.host.now.lock().unwrap() += commit_time;
+        pair.wake();
+        assert_eq!(pair.commits(), commits);
+    }
+}
+
+#[test]
 fn the_size_includes_a_write_before_and_after_its_commit() {
     let mut pair = Pair::new(Tuning::default(), 0);
     let before = pair.steps.shared.state.sizes().in_use_bytes;
@@ -109,6 +134,6 @@ fn the_size_includes_a_write_before_and_after_its_commit() {
         assert_eq!(pair.commits(), commits);
         assert!((95_000..130_000).contains(&(sizes.in_use_bytes - before)), "{sizes:?}");
         assert!(sizes.total_bytes >= sizes.in_use_bytes);
-        pair.pass(Duration::from_secs(5));
+        pair.pass(Duration::from_secs(1));
     }
 }
