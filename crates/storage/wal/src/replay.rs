@@ -247,6 +247,8 @@ impl State<'_> {
         self.last_index = entry.index;
         let Some(place) = entry.index.checked_sub(self.start.index).and_then(|n| n.checked_sub(1))
         else {
+            // The snapshot covers this entry, but it still replaces all later ones.
+            self.replay.entries.clear();
             return Ok(());
         };
         let entries = &mut self.replay.entries;

@@ -346,3 +346,14 @@ fn a_log_in_use_is_read_without_being_touched() {
     assert!(!replay.repaired);
     assert_eq!(sim.snapshot_files(), before);
 }
+
+/// The replaced entries can have the higher term: their leader was deposed before it replicated them.
+#[test]
+fn entries_that_were_replaced_from_before_the_snapshot_stay_replaced() {
+    let sim = fresh(1);
+    let mut wal = create(&sim, SMALL);
+    wal.append(&[1, 2, 3].map(|index| entry(3, index, "replaced")), None).unwrap();
+    wal.append(&[1, 2].map(|index| entry(2, index, "kept")), Some(&state(4, 0, 2))).unwrap();
+    wal.save_snapshot(&snapshot(2, 2)).unwrap();
+    assert_eq!(Wal::read(&*sim.disk(), dir(), snapshot(2, 2)).unwrap().entries, []);
+}
