@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use cli::{Call, Command, Flag, Kind, ProgressBar, Stop, note, print, table};
 use config::EndpointUrl;
+use datadir::Lag;
 use datadir::recover::{Found, Recovery, longest};
 use datadir::restore::Restored;
 use disk::Disk;
@@ -48,6 +49,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     let urls = EndpointUrl::parse_list(&call.flags.string("initial-advertise-peer-urls"));
     let urls: Vec<String> = urls.map_err(failed)?.iter().map(ToString::to_string).collect();
 
+    let lag = Lag::of(&best.path);
     let recovery =
         Recovery::begin(&datadir::disk_for_copy(data_dir, &best.path), data_dir).map_err(failed)?;
     let mut bar = ProgressBar::new("copied");
@@ -66,6 +68,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     for line in doubts(best) {
         note(&line);
     }
+    offline::warn_of_lag(&best.path, lag, &offline::recover_arguments(data_dir, &call.flags));
     Ok(())
 }
 

@@ -87,8 +87,12 @@ impl Source {
             return Ok(Self::Cluster(session.client.clone()));
         }
         let hint = "--from takes a snapshot file, file:///DIR or s3://BUCKET/PREFIX";
-        Self::of_file(Path::new(session.call.flags.text("from").unwrap_or_default()))
-            .map_err(|stop| stop.with_hint(hint))
+        let path = Path::new(session.call.flags.text("from").unwrap_or_default());
+        let lag = datadir::Lag::of(path);
+        let source = Self::of_file(path).map_err(|stop| stop.with_hint(hint))?;
+        // Raising the revision would compact the history that the caller wants to read.
+        offline::warn_of_lag(path, lag, "--data-dir recovered.etcd --bump-revision 0");
+        Ok(source)
     }
 
     /// Restores an archive into a temporary file.

@@ -10,13 +10,14 @@
 //!
 //! Reading order: `rows` (reads a database), `past` (reads snapshot and log), `tree` (builds the v2 tree from either),
 //! `place` (writes a new directory), `owner`; then the commands `restore`, `v2` (backup), `recover`, `defrag`,
-//! `storage_version`, `inspect`, `from_archive`, `saved`.
+//! `storage_version`, `inspect`, `from_archive`, `saved`, `lag`.
 
 mod database;
 pub mod defrag;
 mod error;
 pub mod from_archive;
 mod inspect;
+mod lag;
 mod owner;
 mod past;
 mod place;
@@ -32,6 +33,7 @@ pub mod v2;
 
 pub use error::{BackupError, reason_of};
 pub use inspect::{Inspection, inspect};
+pub use lag::Lag;
 pub use owner::{disk_for_copy, disk_for_member};
 pub use past::Past;
 pub use rows::hash_kv;

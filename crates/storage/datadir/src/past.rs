@@ -51,6 +51,12 @@ impl Source {
         Self { disk, snap, wal }
     }
 
+    /// Like [`Source::new`], for the directory `member` itself, which may have been renamed.
+    pub(crate) fn in_member_dir(disk: Arc<dyn Disk>, dir: &Path, wal_dir: Option<&Path>) -> Self {
+        let wal = wal_dir.map_or_else(|| dir.join("wal"), Path::to_path_buf);
+        Self { disk, snap: dir.join("snap"), wal }
+    }
+
     /// Reads snapshot and log. If `at_most` is given, snapshots with a higher index are ignored.
     pub(crate) fn read(&self, at_most: Option<u64>) -> Result<Past, BackupError> {
         for dir in [&self.snap, &self.wal] {

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bolt::Bolt;
-use disk::{BlockFile, Disk, LockKind, OpenMode, Paths};
+use disk::{BlockFile, Disk, LockKind, OpenMode};
 use types::Revision;
 
 use crate::past::Source;
@@ -81,12 +81,12 @@ impl Found {
         path: &Path,
         wal_dir: Option<&Path>,
     ) -> Result<Self, BackupError> {
-        let db = Paths::new(path, wal_dir).db();
+        let source = source_at(disk, path, wal_dir);
+        let db = source.snap.join("db");
         let is_there = disk.exists(&db).map_err(BackupError::io("stat", &db))?;
         let lock = if is_there { Some(lock(disk.as_ref(), &db)?) } else { None };
         let (index, _, revision, keys) =
             if is_there { read_database(disk.as_ref(), &db)? } else { (0, 0, Revision::ZERO, 0) };
-        let source = Source::new(Arc::clone(disk), path, wal_dir);
         let past = source.read(Some(index))?;
         if past.last_index() == 0 {
             return Err(BackupError::NothingLogged { path: source.wal });
@@ -106,6 +106,16 @@ impl Found {
             is_behind: past.entries.iter().any(|entry| entry.index > index && is_v3(entry)),
             _lock: lock,
         })
+    }
+}
+
+/// Accepts a data directory, or its directory `member` under any name.
+fn source_at(disk: &Arc<dyn Disk>, dir: &Path, wal_dir: Option<&Path>) -> Source {
+    let has = |name| disk.exists(&dir.join(name)).unwrap_or(false);
+    if has("snap") && !has("member") {
+        Source::in_member_dir(Arc::clone(disk), dir, wal_dir)
+    } else {
+        Source::new(Arc::clone(disk), dir, wal_dir)
     }
 }
 
@@ -169,7 +179,7 @@ impl Recovery {
     ) -> Result<(), BackupError> {
         let cluster = NewCluster::new(name.to_owned(), peer_urls.to_vec());
         if from.member.is_some() {
-            let source = Source::new(Arc::clone(&self.disk), &from.path, from.wal_dir.as_deref());
+            let source = source_at(&self.disk, &from.path, from.wal_dir.as_deref());
             let backup = Backup { disk: &self.disk, place: &self.place.unfinished, cluster };
             return backup.make(&source, true, &mut |_| {}).map(drop);
         }

@@ -9,6 +9,7 @@
 pub mod archive;
 mod backup_command;
 mod defrag;
+mod lag;
 mod manual;
 mod report;
 mod restore;
@@ -16,6 +17,7 @@ mod status;
 
 pub use backup_command::back_up;
 pub use defrag::defragment;
+pub use lag::{recover_arguments, warn_of_lag};
 pub use manual::write_manual;
 pub use report::{FORMATS, Value, print_report, require_format};
 pub use restore::{RESTORE_FLAGS, raise_by, restore};

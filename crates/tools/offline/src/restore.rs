@@ -8,10 +8,11 @@ use config::EndpointUrl;
 use config::bootstrap::{
     InitialCluster, RESOLVE_TIMEOUT, check_members, parse_initial_cluster, system_resolver,
 };
+use datadir::Lag;
 use datadir::restore::{self, Founders, Options, Restored};
 use membership::bootstrap::initial_members;
 
-use crate::{BAD_ARGUMENTS, failed};
+use crate::{BAD_ARGUMENTS, failed, recover_arguments, warn_of_lag};
 
 /// Flags of `snapshot restore`.
 pub const RESTORE_FLAGS: &[Flag] = &[
@@ -63,6 +64,8 @@ pub fn restore(call: &Call) -> Result<(), Stop> {
         skip_hash_check: flags.is("skip-hash-check"),
         raise_by,
     };
+    // Checked first, because a running member may commit after the file has been copied.
+    let lag = Lag::of(&options.file);
     let mut bar = ProgressBar::new("restored");
     let restored = restore::run(&options, &founders, &mut |done, whole| bar.show(done, whole));
     bar.end();
@@ -72,6 +75,7 @@ pub fn restore(call: &Call) -> Result<(), Stop> {
         let (id, name, urls) = (member.id, &member.name, member.peer_urls.join(","));
         note(&format!("added member {id} ({name}={urls}) to cluster {}", founders.cluster_id));
     }
+    warn_of_lag(&options.file, lag, &recover_arguments(&options.data_dir, flags));
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use disk::Paths;
 use membership::ClusterVersion;
 use runtime::boot;
 use simdisk::SimDisk;

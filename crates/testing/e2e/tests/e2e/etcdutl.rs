@@ -3,6 +3,7 @@
 //!
 //! Source:     etcdctl-v3.md 11; disk-formats.md 8 to 12.
 
+mod bare_database;
 mod recover;
 mod restore;
 mod words;

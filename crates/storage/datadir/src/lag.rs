@@ -1,0 +1,72 @@
+//! Compares a member's database file with the WAL next to it.
+//!
+//! Never:      locks or changes a file; the member may be running.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use osdisk::OsDisk;
+use proto::entry::{EntryPayload, decode_payload};
+use proto::raftpb::{Entry, EntryType};
+use wal::Wal;
+
+use crate::BackupError;
+use crate::past::Source;
+use crate::restore::has_hash;
+use crate::rows::Rows;
+use crate::v2::is_v3;
+
+/// Why a database file may lack writes that its member has acknowledged.
+#[derive(Debug)]
+pub enum Lag {
+    /// The WAL has requests that the file lacks.
+    Behind {
+        /// The directory that contains `snap` and `wal`.
+        member_dir: PathBuf,
+        /// The number of such requests. The last ones may be uncommitted.
+        requests: usize,
+    },
+    /// There is a WAL, but the comparison failed.
+    Unreadable(BackupError),
+    /// The file was copied, or its member has a separate WAL directory.
+    NoWal,
+}
+
+impl Lag {
+    /// Returns `None` if the file is up to date, is missing, or is a snapshot with a checksum.
+    #[must_use]
+    pub fn of(file: &Path) -> Option<Self> {
+        std::fs::metadata(file).ok().filter(|it| it.is_file() && !has_hash(it.len()))?;
+        // Either the file or `snap` may be a symbolic link.
+        let paths = [std::path::absolute(file), file.canonicalize()];
+        let Some(member_dir) = paths.iter().flatten().find_map(|path| member_dir(path)) else {
+            return Some(Self::NoWal);
+        };
+        match count_missing(file, member_dir) {
+            Ok(0) => None,
+            Ok(requests) => Some(Self::Behind { member_dir: member_dir.into(), requests }),
+            Err(error) => Some(Self::Unreadable(error)),
+        }
+    }
+}
+
+fn member_dir(file: &Path) -> Option<&Path> {
+    let dir = file.parent().filter(|snap| snap.ends_with("snap"))?.parent()?;
+    // A WAL that cannot be listed is reported when it is read.
+    Wal::exists(&OsDisk, &dir.join("wal")).unwrap_or(true).then_some(dir)
+}
+
+fn count_missing(file: &Path, member_dir: &Path) -> Result<usize, BackupError> {
+    let (index, _) = Rows::open(&OsDisk, file)?.position()?;
+    let past = Source::in_member_dir(Arc::new(OsDisk), member_dir, None).read(Some(index))?;
+    let later = past.entries.iter().filter(|entry| entry.index > index);
+    Ok(later.filter(|entry| is_v3(entry) || is_v2_write(entry)).count())
+}
+
+/// Writes under `/0/` describe the old cluster, which a restore replaces anyway.
+fn is_v2_write(entry: &Entry) -> bool {
+    let Ok(EntryPayload::V2(request)) = decode_payload(&entry.data) else { return false };
+    entry.entry_type == EntryType::Normal
+        && matches!(request.method.as_str(), "PUT" | "POST" | "DELETE")
+        && !request.path.starts_with("/0/")
+}
