@@ -126,7 +126,8 @@ fn check(flag: &Flag, key: &str, value: &str) -> Result<(), String> {
 }
 
 /// Decodes UTF-8 or UTF-16, with the line ends of any system.
-fn decode(bytes: &[u8]) -> String {
+#[must_use]
+pub fn decode(bytes: &[u8]) -> String {
     let wide = |unit: fn([u8; 2]) -> u16| {
         String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
     };

@@ -159,7 +159,8 @@ impl Archive {
 }
 
 fn read_identities(path: &Path) -> Result<Identities, Stop> {
-    let text = std::fs::read_to_string(path).map_err(|error| datadir::reason_of(&error));
-    text.and_then(|text| text.parse())
+    let bytes = std::fs::read(path).map_err(|error| datadir::reason_of(&error));
+    bytes
+        .and_then(|bytes| config::file::decode(&bytes).parse())
         .map_err(|why| failed(format_args!("read {}: {why}", path.display())))
 }

@@ -4,6 +4,7 @@
 //! Source:     etcdctl-v3.md 11; disk-formats.md 8 to 12.
 
 mod bare_database;
+mod identity;
 mod recover;
 mod restore;
 mod words;
