@@ -25,6 +25,9 @@ pub struct HashReply {
     pub compact_revision: Revision,
     /// The revision up to which rows are included.
     pub hash_revision: Revision,
+    /// Whether a healthy Go member may compute a different hash from the same history
+    /// (decision 0007). etch members always agree with each other.
+    pub may_be_ambiguous: bool,
 }
 
 /// The data from the index that is needed to hash the rows. With it, the rows can be read without a
@@ -39,6 +42,7 @@ pub struct HashPlan {
     /// Which revisions at or before `compacted` to include: those that a compaction at `revision`
     /// would keep, in ascending order.
     keep: Vec<RevKey>,
+    may_be_ambiguous: bool,
 }
 
 impl Store {
@@ -74,13 +78,19 @@ impl Store {
         }
         let revision = if revision == Revision::ZERO { self.current_revision } else { revision };
         let compacted = self.compacted_revision;
+        let mut has_key = self.raise_at(revision).is_some();
         let kept = self.index.iter().filter_map(|entry| {
-            entry.visible_at(revision).map(|position| entry.change(position).revision())
+            let position = entry.visible_at(revision)?;
+            // Newer Go releases overlook a key that this very revision deletes and puts again.
+            let is_recreated = position > 0 && entry.change(position - 1).main == revision;
+            has_key |= !is_recreated;
+            Some(entry.change(position).revision())
         });
         let kept = kept.chain(self.raise_at(revision));
         let mut keep: Vec<_> = kept.filter(|kept| kept.main <= compacted).collect();
         keep.sort_unstable();
-        Ok(HashPlan { revision, compacted, keep })
+        let may_be_ambiguous = !has_key && compacted > Revision::ZERO;
+        Ok(HashPlan { revision, compacted, keep, may_be_ambiguous })
     }
 }
 
@@ -88,8 +98,6 @@ impl Store {
 #[derive(Clone, Copy, Debug)]
 pub struct CompactionHash {
     reply: HashReply,
-    /// Whether a key exists at the revision.
-    has_key: bool,
 }
 
 impl CompactionHash {
@@ -97,19 +105,23 @@ impl CompactionHash {
     /// before it was at `previous`.
     #[must_use]
     pub fn new(revision: Revision, previous: Revision) -> Self {
-        let reply =
-            HashReply { hash: first_hash(), compact_revision: previous, hash_revision: revision };
-        Self { reply, has_key: false }
+        let reply = HashReply {
+            hash: first_hash(),
+            compact_revision: previous,
+            hash_revision: revision,
+            may_be_ambiguous: previous > Revision::ZERO,
+        };
+        Self { reply }
     }
 
     /// Whether the hash includes the next row. Ask before the compaction deletes the row.
     pub fn covers(&mut self, store: &Store, revision: RevKey, tombstone: bool, key: &[u8]) -> bool {
         let is_new = revision.main > self.reply.compact_revision;
-        if is_new && self.has_key {
+        if is_new && self.is_comparable() {
             return true;
         }
         let is_kept = !tombstone && store.compaction_keeps(key, revision, self.reply.hash_revision);
-        self.has_key |= is_kept;
+        self.reply.may_be_ambiguous &= !is_kept;
         is_new || is_kept
     }
 
@@ -127,7 +139,7 @@ impl CompactionHash {
     /// Whether etcd is sure to have the same hash. It may differ if no key exists at the revision.
     #[must_use]
     pub fn is_comparable(&self) -> bool {
-        self.has_key
+        !self.reply.may_be_ambiguous
     }
 }
 
@@ -157,8 +169,12 @@ impl HashPlan {
             ControlFlow::Continue(())
         };
         history.scan(RevKey::default(), &mut feed)?;
-        let (compact_revision, hash_revision) = (self.compacted, self.revision);
-        Ok(HashReply { hash, compact_revision, hash_revision })
+        Ok(HashReply {
+            hash,
+            compact_revision: self.compacted,
+            hash_revision: self.revision,
+            may_be_ambiguous: self.may_be_ambiguous,
+        })
     }
 
     /// Whether the hash includes the row at `revision`. Rows that a compaction may have deleted on
@@ -167,7 +183,7 @@ impl HashPlan {
     ///
     /// etcd differs in one case: if a compaction at the hashed revision would keep nothing, it
     /// includes all rows that still exist. Its hash then changes while the compaction runs, so this
-    /// behaviour is not copied.
+    /// behaviour is not copied; see [`HashReply::may_be_ambiguous`].
     fn covers(&self, revision: RevKey) -> bool {
         revision.main > self.compacted || self.keep.binary_search(&revision).is_ok()
     }

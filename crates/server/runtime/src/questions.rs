@@ -63,14 +63,20 @@ async fn hash_of(handle: &Handle, peer: &Peer, revision: Revision) -> Option<Has
     struct Body {
         hash: u32,
         compact_revision: i64,
+        etch: bool,
     }
-    let body = format!(r#"{{"revision":{revision}}}"#).into();
+    let body = format!(r#"{{"revision":{revision},"etch":true}}"#).into();
     let mut call = Call { body, ..Call::get(hash::PATH) };
     let cluster_id = HeaderValue::try_from(handle.cluster_id().to_string()).ok()?;
     call.headers.insert("x-etcd-cluster-id", cluster_id);
     let answer = call_peer(handle, peer, &call).await?;
-    let Body { hash, compact_revision } = serde_json::from_slice(&answer).ok()?;
-    Some(HashReply { hash, compact_revision: Revision(compact_revision), hash_revision: revision })
+    let Body { hash, compact_revision, etch } = serde_json::from_slice(&answer).ok()?;
+    Some(HashReply {
+        hash,
+        compact_revision: Revision(compact_revision),
+        hash_revision: revision,
+        may_be_ambiguous: !etch,
+    })
 }
 
 /// Returns the body from the first URL at which the call succeeds.

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use mvcc::{CompactionHash, HashReply};
 use types::{EtcdError, RevKey, Revision};
 
-use crate::rows::Fixture;
+use crate::rows::{Fixture, delete_op, put_op, success};
 
 fn hash(fixture: &Fixture, revision: i64) -> Result<HashReply, EtcdError> {
     fixture.store.hash_kv(Revision(revision), &fixture.rows).unwrap()
@@ -19,6 +19,7 @@ fn known_hashes() {
         hash: 1_168_594_307,
         compact_revision: Revision(-1),
         hash_revision: Revision(2),
+        may_be_ambiguous: false,
     };
     assert_eq!(hash(&fixture, 0), Ok(reply));
     fixture.put("q", "s");
@@ -80,6 +81,19 @@ fn a_completely_compacted_store_hashes_like_an_empty_one() {
     fixture.rows.write(&ops);
     assert_eq!(fixture.rows.key.len(), 1);
     assert_eq!(hash(&fixture, 0).unwrap().hash, empty, "with the tombstone");
+}
+
+#[test]
+fn a_hash_is_ambiguous_only_after_a_compaction_and_if_go_sees_no_key() {
+    let is_ambiguous = |fixture: &Fixture, at| hash(fixture, at).unwrap().may_be_ambiguous;
+    let mut fixture = Fixture::default();
+    fixture.put("a", "1");
+    let _ = fixture.delete("a", "");
+    assert!(!is_ambiguous(&fixture, 3));
+    fixture.compact_fully(2);
+    fixture.put("a", "2");
+    let _ = fixture.txn(&success(vec![delete_op("a", "\0"), put_op("a", "3")])).unwrap();
+    assert_eq!([2, 3, 4, 5].map(|at| is_ambiguous(&fixture, at)), [false, true, false, true]);
 }
 
 /// Gives a store the row and the mark of a restore that raises the revision.

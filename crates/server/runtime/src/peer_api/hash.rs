@@ -15,6 +15,9 @@ pub(crate) const PATH: &str = "/members/hashkv";
 struct Body {
     #[serde(default)]
     revision: i64,
+    /// Whether the caller hashes as etch does. The response then says the same about this member.
+    #[serde(default)]
+    etch: bool,
 }
 
 /// Answers a request for `/members/hashkv`. Returns `None` if the request is for any other path.
@@ -31,8 +34,17 @@ pub(crate) async fn answer(handle: &Handle, request: PeerRequest) -> Option<Peer
         return Some(text(StatusCode::BAD_REQUEST, "error unmarshalling request"));
     };
     Some(match for_peers(handle, Revision(body.revision)).await {
+        // Every check of Go's etcd skips a peer that responds with an error.
+        Ok((hash, _)) if hash.may_be_ambiguous && !body.etch => {
+            text(StatusCode::CONFLICT, "hashes of an empty, compacted store are not comparable")
+        }
+        // Go asks for revision 0 only after a compaction at 0. It then mistakes that compaction's
+        // hash for its current one, and would blame this member for having compacted.
+        Ok((hash, _)) if body.revision == 0 && hash.compact_revision >= Revision::ZERO => {
+            text(StatusCode::CONFLICT, "hashes at revision 0 are not comparable")
+        }
         Ok((hash, current)) => {
-            let json = hash_json(current, hash.hash, hash.compact_revision);
+            let json = hash_json(&body, current, hash);
             reply(StatusCode::OK, "application/json", json, &own)
         }
         Err(EtcdError::Compacted) => {
@@ -59,13 +71,17 @@ pub(crate) async fn for_peers(
 }
 
 /// Builds the JSON body of the reply. Fields with the value zero are omitted, as by Go's encoder.
-fn hash_json(revision: Revision, hash: u32, compact_revision: Revision) -> String {
+fn hash_json(request: &Body, revision: Revision, reply: HashReply) -> String {
+    let HashReply { hash, compact_revision, .. } = reply;
     let mut json = format!(r#"{{"header":{{"revision":{revision}}}"#);
     if hash != 0 {
         json.push_str(&format!(r#","hash":{hash}"#));
     }
     if compact_revision != Revision::ZERO {
         json.push_str(&format!(r#","compact_revision":{compact_revision}"#));
+    }
+    if request.etch {
+        json.push_str(r#","etch":true"#);
     }
     json.push('}');
     json

@@ -30,6 +30,7 @@ mod exchange;
 mod file_locks;
 mod forced;
 mod from_go;
+mod hashes;
 mod joining;
 mod leaders;
 mod leases;

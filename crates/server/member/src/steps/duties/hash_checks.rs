@@ -241,6 +241,7 @@ impl Hashes {
             }
             theirs
                 .filter(|it| it.compact_revision == own.compact_revision)
+                .filter(|it| !(it.may_be_ambiguous && own.may_be_ambiguous))
                 .map(|it| (peer, it.hash))
         };
         let known = peers.into_iter().filter_map(comparable).chain([(local, own.hash)]).collect();

@@ -11,17 +11,22 @@ fn diverged(label: &str, settings: &[(&str, &str)]) -> Cluster {
     assert_works(cluster.members());
     cluster.member_mut(2).terminate();
     assert_eq!(etcdctl(cluster.member(0), "alarm list"), "");
+    change_rows(&cluster, |value| Some([&value[..value.len() - 1], b"!"].concat()));
+    cluster
+}
+
+/// Replaces or deletes each row of the last member's `key` bucket.
+fn change_rows(cluster: &Cluster, new_value: fn(&[u8]) -> Option<Vec<u8>>) {
     let path = cluster.specs()[2].data_dir().join("member/snap/db");
     let mut database =
         bolt::Bolt::create_or_open(&osdisk::OsDisk, &path, Default::default()).expect("open");
     let mut rows = Vec::new();
     let mut change = |key: &[u8], value: &[u8]| {
-        rows.push((key.to_vec().into(), Some([&value[..value.len() - 1], b"!"].concat().into())));
+        rows.push((key.to_vec().into(), new_value(value).map(Into::into)));
         ControlFlow::Continue(())
     };
     database.view().scan(b"key", b"", &mut change).expect("scan");
     database.commit(&bolt::SortedBatch { buckets: vec![("key".into(), rows)] }).expect("commit");
-    cluster
 }
 
 fn assert_last_is_blamed(cluster: &Cluster) {
@@ -58,5 +63,21 @@ fn the_check_of_compactions_raises_the_alarm() {
     let mut cluster = diverged("hash-compaction", &settings);
     cluster.member_mut(2).restart();
     etcdctl(cluster.member(0), "compaction 2");
+    assert_last_is_blamed(&cluster);
+}
+
+/// Such a member does not compare its hash with that of a Go member, but with etch's it must.
+#[test]
+fn a_member_that_has_lost_all_keys_after_a_compaction_is_found() {
+    let adjust = |_, spec: Spec| spec.set("corrupt-check-time", "200ms");
+    let mut cluster = Cluster::start_with("hash-empty", &[Program::Ours; 3], adjust);
+    let put = crate::calls::parse(&etcdctl(cluster.member(2), "put k v -w json"));
+    etcdctl(cluster.member(2), &format!("compaction --physical {}", put["header"]["revision"]));
+    cluster.member_mut(2).terminate();
+    change_rows(&cluster, |_| None);
+    let checking = cluster.specs()[2].clone().set("feature-gates", "InitialCorruptCheck=true");
+    let (exit, log) = checking.run_to_end(PATIENCE);
+    assert_refused(exit, &log, "found data inconsistency with peers");
+    *cluster.member_mut(2) = cluster.specs()[2].spawn();
     assert_last_is_blamed(&cluster);
 }

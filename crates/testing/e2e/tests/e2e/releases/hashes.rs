@@ -1,0 +1,78 @@
+//! Line 10: corruption checks raise no false alarm where Go hashes differently (decision 0007).
+
+use e2e::{Cluster, Program, eventually};
+
+use super::{STEADY_LEADER, put};
+use crate::calls::{Caller, PATIENCE};
+use crate::maintenance::move_leader;
+
+for_releases!(an_empty_compacted_store_passes_all_checks);
+
+fn an_empty_compacted_store_passes_all_checks(go: Program) {
+    let mut cluster = start_with_checks(go);
+    let ours = Caller::new(cluster.member(0).client());
+    put(&ours, "a", "1");
+    put(&ours, "a", "2");
+    ours.ok("kv/compaction", r#"{"revision":3,"physical":true}"#);
+    ours.ok("kv/deleterange", r#"{"key":`a`}"#);
+    assert_no_alarm(&cluster);
+    for member in cluster.members_mut() {
+        member.terminate();
+        member.restart();
+        assert!(member.log().contains("initial corruption checking passed"));
+    }
+    Caller::new(cluster.member(0).client())
+        .ok("kv/compaction", r#"{"revision":4,"physical":true}"#);
+    assert_no_alarm(&cluster);
+}
+
+#[test]
+fn a_transaction_that_deletes_and_puts_the_only_key_raises_no_alarm() {
+    let cluster = start_with_checks(Program::GoEtcd37);
+    let ours = Caller::new(cluster.member(0).client());
+    put(&ours, "a", "1");
+    ours.ok("kv/compaction", r#"{"revision":2,"physical":true}"#);
+    let delete = r#"{"request_delete_range":{"key":`a`,"range_end":"AA=="}}"#;
+    ours.ok("kv/txn", format!(r#"{{"success":[{delete},{{"request_put":{{"key":`a`}}}}]}}"#));
+    assert_no_alarm(&cluster);
+}
+
+#[test]
+fn a_compaction_at_revision_0_raises_no_alarm() {
+    let cluster = start_with_checks(Program::GoEtcd37);
+    let members = Caller::for_all(&cluster);
+    // A check that Go runs during this compaction could blame even a Go member.
+    move_leader(&members, 0);
+    put(&members[1], "a", "1");
+    members[1].ok("kv/compaction", r#"{"revision":0,"physical":true}"#);
+    assert_no_alarm(&cluster);
+}
+
+fn start_with_checks(go: Program) -> Cluster {
+    Cluster::start_with("release-checks", &[Program::Ours, go], |_, spec| {
+        let spec = spec.set(STEADY_LEADER.0, STEADY_LEADER.1);
+        if spec.runs(Program::GoEtcd34) || spec.runs(Program::GoEtcd351) {
+            spec.set("logger", "zap")
+                .set("experimental-initial-corrupt-check", "true")
+                .set("experimental-corrupt-check-time", "200ms")
+        } else {
+            spec.set("feature-gates", "InitialCorruptCheck=true,CompactHashCheck=true")
+                .set("corrupt-check-time", "200ms")
+                .set("compact-hash-check-time", "200ms")
+        }
+    })
+}
+
+/// Lets each member lead for three checks. The first may have begun earlier, and an alarm is raised
+/// only after its check.
+fn assert_no_alarm(cluster: &Cluster) {
+    let members = Caller::for_all(cluster);
+    for leader in [1, 0] {
+        move_leader(&members, leader);
+        let checks = || cluster.member(leader).log().matches("finished peer corruption").count();
+        let goal = checks() + 3;
+        eventually("corruption checks", PATIENCE, || (checks() >= goal).then_some(()));
+        let alarms = &members[leader].ok("maintenance/alarm", "{}")["alarms"];
+        assert!(alarms.is_null(), "m{leader} leads: {alarms}");
+    }
+}
