@@ -154,6 +154,11 @@ pub trait PeerApi: Send + Sync + 'static {
         let _unused = id;
     }
 
+    /// Whether this member currently follows the peer as its leader.
+    fn is_leader(&self, _id: NodeId) -> bool {
+        false
+    }
+
     /// Reports the result of [`crate::Transport::send_snapshot`], exactly once for each call.
     fn snapshot_sent(&self, id: NodeId, ok: bool);
 

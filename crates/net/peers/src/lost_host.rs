@@ -19,8 +19,13 @@ use crate::activity::lock;
 use crate::peer::PeerCore;
 use crate::shared_timer::SharedTimer;
 
-/// Number of heartbeat intervals without any data after which a leader's machine is tested.
-const SILENT_INTERVALS: u32 = 2;
+/// Minimum number of heartbeat intervals without any data before a leader's machine is probed.
+const SILENT_INTERVALS_MIN: u32 = 2;
+/// The probe starts this long before half of the election timeout has passed. That leaves time for
+/// the probe and the election at the default timeout, and hardly counts at longer ones.
+const PROBE_LEAD: Duration = Duration::from_millis(300);
+/// A connection attempt may take at least the election timeout divided by this.
+const ATTEMPTS_PER_ELECTION_TIMEOUT: u32 = 20;
 /// Number of connections that must fail, so that a single lost packet means nothing.
 const ATTEMPTS: usize = 2;
 /// An attempt may take this many round trips.
@@ -71,7 +76,6 @@ fn next_estimate(estimate: Option<Duration>, took: Duration) -> Duration {
 
 /// Records a raft heartbeat, which only leaders send. [`note_data`] must follow.
 pub(crate) fn note_heartbeat(core: &PeerCore) {
-    core.shared.heartbeat_from.store(core.id.0, Ordering::Relaxed);
     core.contact.is_watched.store(true, Ordering::Relaxed);
 }
 
@@ -80,27 +84,36 @@ pub(crate) fn note_data(core: &PeerCore, now: Instant) {
     let mut heard_at = lock(&core.contact.heard_at);
     *heard_at = Some(now);
     let Some(interval) = core.shared.options.network.heartbeat_interval else { return };
-    if core.contact.is_watched.load(Ordering::Relaxed) && leads(core) {
-        core.contact.silence.set(now + SILENT_INTERVALS * interval);
+    if core.contact.is_watched.load(Ordering::Relaxed) {
+        core.contact.silence.set(now + silence_max(interval, core.shared.options.election_timeout));
     }
 }
 
-fn leads(core: &PeerCore) -> bool {
-    core.shared.heartbeat_from.load(Ordering::Relaxed) == core.id.0
+/// Returns how long a leader may be silent before its machine is probed. Operators raise the
+/// election timeout to ride out network outages, so this must grow with it.
+fn silence_max(heartbeat_interval: Duration, election_timeout: Duration) -> Duration {
+    (election_timeout / 2).saturating_sub(PROBE_LEAD).max(SILENT_INTERVALS_MIN * heartbeat_interval)
 }
 
 /// Watches a peer whenever it leads, until the task is cancelled.
 pub(crate) async fn run(core: Arc<PeerCore>, heartbeat_interval: Duration) {
     let contact = &core.contact;
+    let election_timeout = core.shared.options.election_timeout;
+    let silence_max = silence_max(heartbeat_interval, election_timeout);
+    let attempt_timeout =
+        (heartbeat_interval / 2).max(election_timeout / ATTEMPTS_PER_ELECTION_TIMEOUT);
     loop {
         contact.silence.fired().await;
         let heard_at = contact.heard_at();
-        let is_silent = |at: Instant| at.elapsed() >= SILENT_INTERVALS * heartbeat_interval;
-        if !leads(&core) || !heard_at.is_some_and(is_silent) {
+        if heard_at.is_none_or(|at| at.elapsed() < silence_max) {
             continue;
         }
         contact.is_watched.store(false, Ordering::Relaxed);
-        if !is_unreachable(&core, heartbeat_interval / 2).await {
+        // A member that has handed over its leadership is expected to fall silent.
+        if !core.shared.api.is_leader(core.id) {
+            continue;
+        }
+        if !is_unreachable(&core, attempt_timeout).await {
             tracing::info!(peer = %core.id, "the last leader is silent, but its machine answers");
         } else if contact.heard_at() == heard_at {
             tracing::warn!(peer = %core.id, "the last leader's machine does not answer");
@@ -127,6 +140,20 @@ async fn is_unreachable(core: &PeerCore, patience_min: Duration) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_tolerated_silence_grows_with_the_election_timeout() {
+        let ms = Duration::from_millis;
+        for (heartbeat, election, expected) in [
+            (10, 100, 20),
+            (100, 1000, 200),
+            (100, 5000, 2200),
+            (500, 5000, 2200),
+            (200, 1000, 400),
+        ] {
+            assert_eq!(silence_max(ms(heartbeat), ms(election)), ms(expected));
+        }
+    }
 
     #[test]
     fn one_slow_answer_hardly_counts_but_a_longer_way_does() {

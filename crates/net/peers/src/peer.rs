@@ -9,7 +9,7 @@
 
 pub(crate) mod queue;
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -50,8 +50,6 @@ pub(crate) struct Shared {
     pub(crate) warnings: RecentWarnings,
     /// Whether the cluster has had a leader since the start of this member.
     pub(crate) has_had_leader: AtomicBool,
-    /// ID of the peer that has sent the last raft heartbeat.
-    pub(crate) heartbeat_from: AtomicU64,
 }
 
 impl Shared {

@@ -84,7 +84,6 @@ impl Transport {
             snapshots_in: Arc::new(Semaphore::new(limits::SNAPSHOTS_IN_MAX)),
             warnings: RecentWarnings::default(),
             has_had_leader: AtomicBool::new(false),
-            heartbeat_from: 0.into(),
         });
         let (stopped, draining) = (watch::Sender::new(false), watch::Sender::new(false));
         let rounds = Arc::new(Rounds::new(SharedTimer::new(executor)));

@@ -95,6 +95,10 @@ impl PeerApi for NodeApi {
         self.queues.raft.report(Input::PeerExited(id));
     }
 
+    fn is_leader(&self, id: NodeId) -> bool {
+        self.shared.raft.view().leader == Some(id)
+    }
+
     fn snapshot_sent(&self, id: NodeId, ok: bool) {
         self.queues.raft.control(ToRaft::Input(Input::SnapshotSent { to: id, ok }));
     }

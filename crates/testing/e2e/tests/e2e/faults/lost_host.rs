@@ -9,11 +9,12 @@ use super::member::{Member, Storage};
 use super::network::{Direction, Partition};
 use super::{MEMBERS, PATIENCE, namespace};
 use crate::calls::Caller;
+use crate::maintenance::move_leader;
 
 /// An election that takes clearly less than this timeout was held early.
 const SETTINGS: [(&str, &str); 1] = [("election-timeout", "5000")];
-const EARLY: Duration = Duration::from_secs(4);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+const EARLY: Duration = Duration::from_millis(4800);
+const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 
 #[test]
 fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
@@ -47,6 +48,37 @@ fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
         assert!(began.elapsed() < EARLY && have_logged("machine does not answer"));
         partition.heal();
     });
+}
+
+#[test]
+fn short_outages_cause_no_election_with_a_long_timeout() {
+    namespace::isolated(|| {
+        let settings = [("election-timeout", "10000")];
+        let spawn = |at| Member::spawn_with(at, Storage::MachineDisk, &settings);
+        let members: Vec<Member> = (0..MEMBERS).map(spawn).collect();
+        let at = eventually("a leader", PATIENCE, || members.iter().position(Member::is_leader));
+        let is_suspected = || members.iter().any(|it| it.etcd.log().contains("does not answer"));
+        for _ in 0..3 {
+            for member in &members {
+                Caller::new(member.etcd.client()).ok("kv/put", r#"{"key":`k`}"#);
+            }
+            let partition = Partition::begin(at, Direction::Both);
+            assert_eq!(until(Duration::from_secs(1), || is_suspected().then_some(())), None);
+            partition.heal();
+        }
+        assert!(members[at].is_leader());
+    });
+}
+
+#[test]
+fn a_leader_that_has_handed_over_is_not_reported_as_silent() {
+    let mut cluster = crate::calls::start("silent-handover", &[e2e::Program::Ours; 3], &SETTINGS);
+    let members = Caller::for_all(&cluster);
+    // Each member leads in turn, so that the streams have opened before the last handover.
+    (0..3).for_each(|leader| move_leader(&members, leader));
+    cluster.member_mut(2).terminate();
+    let is_reported = || cluster.members().iter().any(|it| it.log().contains("the last leader"));
+    assert_eq!(until(LONGEST_PAUSE, || is_reported().then_some(())), None);
 }
 
 #[test]
