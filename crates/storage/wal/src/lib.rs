@@ -9,6 +9,7 @@
 //!             for an incompletely written end of the log, which etcd repairs too.
 //! Source:     disk-formats.md 2 and 3; docs/format/wal.md and docs/format/snap.md.
 
+mod clean_stop;
 mod error;
 mod lookup;
 mod names;
@@ -21,6 +22,7 @@ mod scrub;
 pub mod snap;
 mod writer;
 
+pub use clean_stop::CleanStop;
 pub use error::WalError;
 pub use lookup::{Lookup, segments_from};
 pub use purge::{drop_cached, purge, purge_snaps, remove};

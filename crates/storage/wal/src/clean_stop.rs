@@ -1,0 +1,188 @@
+//! Records at a clean stop which entries at the end of the log the member has not acknowledged.
+//!
+//! The commit index in the log cannot tell: it is written late, so a killed member may have
+//! acknowledged entries after it.
+//!
+//! Owns:       the file `clean-stop.tmp` next to the segments.
+//! Invariants: a record is valid only while the log ends with the entry that it names. Without a
+//!             valid record, every entry counts as possibly acknowledged.
+//! Source:     docs/format/wal.md, "Clean stop".
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use disk::{Disk, OpenMode};
+use proto::raftpb::Entry;
+
+use crate::Replay;
+
+/// Go's etcd warns about unknown files in this directory, unless their names end in `.tmp`.
+const NAME: &str = "clean-stop.tmp";
+const RECORD_BYTES: usize = 28;
+
+/// Follows the end of a running member's log, to write the record when the member stops.
+pub struct CleanStop {
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+    last: Position,
+    /// The highest index that an earlier process may have acknowledged. A crash followed by a run
+    /// without a quorum leaves it above the commit index.
+    inherited: u64,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Position {
+    term: u64,
+    index: u64,
+}
+
+impl Position {
+    fn of_last(entries: &[Entry]) -> Option<Self> {
+        entries.last().map(|entry| Self { term: entry.term, index: entry.index })
+    }
+}
+
+impl CleanStop {
+    /// Starts to follow the log in `dir`, and removes an outdated record.
+    #[must_use]
+    pub fn open(disk: Arc<dyn Disk>, dir: &Path, log: &Replay) -> Self {
+        let last = Position::of_last(&log.entries).unwrap_or_default();
+        let recorded = read(&*disk, dir, last);
+        let path = dir.join(NAME);
+        if recorded.is_none() && disk.exists(&path).unwrap_or(false) {
+            // If this fails, the record is still ignored.
+            let _ = disk.remove_file(&path);
+        }
+        Self { disk, dir: dir.to_owned(), last, inherited: recorded.unwrap_or(last.index) }
+    }
+
+    /// Removes the entries after `commit` that the member has certainly not acknowledged from the
+    /// end of `entries`, and returns them. Changes no file.
+    pub fn split_off_unacknowledged(
+        disk: &dyn Disk,
+        dir: &Path,
+        entries: &mut Vec<Entry>,
+        commit: u64,
+    ) -> Vec<Entry> {
+        let last = Position::of_last(entries).unwrap_or_default();
+        let kept = read(disk, dir, last).unwrap_or(last.index).max(commit);
+        entries.split_off(entries.partition_point(|entry| entry.index <= kept))
+    }
+
+    /// Notes entries that were appended to the log. They may replace earlier ones.
+    pub fn appended(&mut self, entries: &[Entry]) {
+        if let (Some(first), Some(last)) = (entries.first(), Position::of_last(entries)) {
+            self.inherited = self.inherited.min(first.index.saturating_sub(1));
+            self.last = last;
+        }
+    }
+
+    /// Writes the record if the log has unacknowledged entries. `commit` is the final commit index
+    /// of this process.
+    ///
+    /// # Errors
+    /// Those of the file system. The stop then counts as a crash.
+    pub fn save(&self, commit: u64) -> io::Result<()> {
+        let acknowledged = self.inherited.max(commit);
+        if acknowledged >= self.last.index {
+            return Ok(());
+        }
+        let file = self.disk.open(&self.dir.join(NAME), OpenMode::CreateOrOpen)?;
+        file.write_at(0, &encode(acknowledged, self.last))?;
+        file.sync_data()?;
+        self.disk.sync_dir(&self.dir)
+    }
+}
+
+fn encode(acknowledged: u64, last: Position) -> Vec<u8> {
+    let mut record = [acknowledged, last.term, last.index].map(u64::to_le_bytes).concat();
+    record.extend(crc32c::crc32c(&record).to_le_bytes());
+    record
+}
+
+/// Returns the highest index that may have been acknowledged, if there is a valid record.
+fn read(disk: &dyn Disk, dir: &Path, last: Position) -> Option<u64> {
+    let mut record = [0; RECORD_BYTES];
+    disk.open(&dir.join(NAME), OpenMode::Read).ok()?.read_exact_at(0, &mut record).ok()?;
+    let acknowledged = u64::from_le_bytes(*record.first_chunk()?);
+    (encode(acknowledged, last) == record).then_some(acknowledged)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A log in memory, with its record on a simulated disk.
+    struct Member(Arc<dyn Disk>, Replay);
+
+    impl Member {
+        fn new() -> Self {
+            Self(simdisk::SimDisk::new(1).disk(), Replay::default())
+        }
+
+        /// Starts a process that appends entries. Dropping the result is a crash.
+        fn run(&mut self, term: u64, indexes: &[u64]) -> CleanStop {
+            let mut stop = CleanStop::open(Arc::clone(&self.0), Path::new("/"), &self.1);
+            indexes.iter().for_each(|&index| stop.appended(&[self.append(term, index)]));
+            stop
+        }
+
+        fn append(&mut self, term: u64, index: u64) -> Entry {
+            let entry = Entry { term, index, ..Entry::default() };
+            self.1.entries.retain(|entry| entry.index < index);
+            self.1.entries.push(entry.clone());
+            entry
+        }
+
+        fn last_kept(&self, commit: u64) -> usize {
+            let mut entries = self.1.entries.clone();
+            CleanStop::split_off_unacknowledged(&*self.0, Path::new("/"), &mut entries, commit);
+            entries.len()
+        }
+    }
+
+    #[test]
+    fn a_record_survives_restarts_that_append_nothing() {
+        let mut member = Member::new();
+        member.run(1, &[1, 2, 3]).save(1).unwrap();
+        member.run(1, &[]);
+        member.run(1, &[]).save(1).unwrap();
+        assert_eq!([0, 1, 2].map(|commit| member.last_kept(commit)), [1, 1, 2]);
+    }
+
+    #[test]
+    fn entries_from_before_a_crash_are_kept_until_they_are_replaced() {
+        let mut member = Member::new();
+        member.run(1, &[1, 2, 3]);
+        member.run(1, &[]).save(1).unwrap();
+        assert_eq!(member.last_kept(1), 3);
+        member.run(2, &[4]).save(1).unwrap();
+        assert_eq!(member.last_kept(1), 3);
+        member.run(3, &[3]).save(1).unwrap();
+        assert_eq!(member.last_kept(1), 2);
+    }
+
+    #[test]
+    fn a_record_is_ignored_after_another_binary_has_written_the_log() {
+        for (term, index) in [(1, 4), (2, 3), (2, 2)] {
+            let mut member = Member::new();
+            member.run(1, &[1, 2, 3]).save(1).unwrap();
+            member.append(term, index);
+            assert_eq!(member.last_kept(1), member.1.entries.len());
+            member.run(term, &[]).save(index).unwrap();
+            assert!(member.0.list(Path::new("/")).unwrap().is_empty());
+        }
+    }
+
+    #[test]
+    fn a_corrupt_or_truncated_record_is_ignored() {
+        let mut member = Member::new();
+        member.run(1, &[1, 2, 3]).save(2).unwrap();
+        let file = member.0.open(&Path::new("/").join(NAME), OpenMode::ReadWrite).unwrap();
+        file.write_at(0, &[1]).unwrap();
+        assert_eq!(member.last_kept(1), 3);
+        file.set_len(8).unwrap();
+        assert_eq!(member.last_kept(1), 3);
+    }
+}
