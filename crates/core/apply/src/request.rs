@@ -1,5 +1,7 @@
 //! The v3 request in a log entry.
 
+use std::collections::BTreeMap;
+
 use auth::{Authorizer, Change};
 use proto::entry::{EntryPayload, decode_payload};
 use proto::etcdserverpb as pb;
@@ -48,6 +50,25 @@ pub fn is_known_entry(entry: &Entry) -> bool {
         (EntryType::ConfChange, _) => true,
         (EntryType::ConfChangeV2, _) => false,
     }
+}
+
+/// Summarizes the requests in `entries` for an operator, without keys or values:
+/// `1 DeleteRange, 2 Put (log entries 7 to 9)`. Returns `None` if there are none.
+#[must_use]
+pub fn summarize_requests(entries: &[Entry]) -> Option<String> {
+    let mut counts = BTreeMap::<String, usize>::new();
+    for entry in entries.iter().filter(|entry| !entry.data.is_empty()) {
+        let kind = match (entry.entry_type, decode_payload(&entry.data)) {
+            (EntryType::Normal, Ok(EntryPayload::V3(it))) => format!("{:?}", Request::of(&it).1),
+            (EntryType::Normal, _) => "v2".to_owned(),
+            (EntryType::ConfChange | EntryType::ConfChangeV2, _) => "ConfChange".to_owned(),
+        };
+        *counts.entry(kind).or_default() += 1;
+    }
+    let counts: Vec<_> = counts.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
+    let first = entries.first()?.index;
+    let last = entries.last()?.index;
+    (!counts.is_empty()).then(|| format!("{} (log entries {first} to {last})", counts.join(", ")))
 }
 
 impl<'a> Request<'a> {

@@ -43,9 +43,9 @@ pub struct ForcedCluster {
 /// `etcdctl backup` of etcd 3.4 renumbers the entries in the log but not the applied index in the
 /// database. Such a gap is filled with empty entries.
 ///
-/// The requests behind the commit index count as committed too, whatever their term: a member that
-/// was killed may have acknowledged them before it recorded that index (decision 0065). It records
-/// the commit of a configuration change at once, so the first such change ends them.
+/// Requests after the commit index count as committed too, because a killed member may have
+/// acknowledged them; after a clean stop, the caller leaves them out. The commit of a configuration
+/// change is recorded at once, so the first such change ends them.
 #[must_use]
 pub fn force_new_cluster(
     id: NodeId,

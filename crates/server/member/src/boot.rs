@@ -29,7 +29,7 @@ use membership::{ClusterVersion, Member};
 use proto::raftpb::{ConfState, HardState, Snapshot};
 use types::{Bucket, ClusterId, LogIndex, NodeId, Term};
 use wal::snap::SnapStore;
-use wal::{Metadata, Replay, Wal, WalSnapshot};
+use wal::{CleanStop, Metadata, Replay, Wal, WalSnapshot};
 
 use self::adoption::Adoption;
 use self::keys::KeysAhead;
@@ -63,6 +63,8 @@ pub struct Booted {
     pub metadata: Metadata,
     /// The raft log, ready for appending entries.
     pub wal: Wal,
+    /// Records the unacknowledged end of the log when the member stops.
+    pub clean_stop: CleanStop,
     /// The snapshot files.
     pub snaps: SnapStore,
     /// The database.
@@ -182,7 +184,7 @@ pub fn open(options: &Options, founding: Option<&Founding>) -> Result<Booted, Bo
     if options.force_new_cluster && matches!(found, Found::Existing { .. }) {
         let conf_state = conf_state_of(&replay, snapshot.as_ref());
         let consistent = consistent_index(database.view().as_ref())?;
-        force_new_cluster(&mut wal, &mut replay, &conf_state, consistent)?;
+        force_new_cluster(options, &mut wal, &mut replay, &conf_state, consistent)?;
     }
     if let Some(founding) = founding.filter(|founding| lacks(founding, &replay)) {
         append_founding_entries(&mut wal, &mut replay, founding)?;
@@ -353,6 +355,7 @@ fn assemble(
     // because it names the damage.
     let engine = Box::new(database.check()?);
     let (machine, restored) = restored?;
+    let clean_stop = CleanStop::open(Arc::clone(&options.disk), &options.paths.wal, &replay);
     let recovered = Recovered {
         snapshot: proto::raftpb::SnapshotMetadata {
             conf_state,
@@ -375,6 +378,7 @@ fn assemble(
     Ok(Booted {
         metadata,
         wal,
+        clean_stop,
         snaps,
         engine,
         machine,
@@ -428,11 +432,18 @@ fn snapshot_base(
 /// Rewrites the end of the log so that this member is the only one of its cluster, for
 /// `--force-new-cluster` (disk-formats.md 4, point 8).
 fn force_new_cluster(
+    Options { disk, paths, .. }: &Options,
     wal: &mut Wal,
     replay: &mut Replay,
     conf_state: &ConfState,
     consistent: LogIndex,
 ) -> Result<(), BootError> {
+    let commit = replay.hard_state.commit.max(consistent.0);
+    let tail =
+        CleanStop::split_off_unacknowledged(&**disk, &paths.wal, &mut replay.entries, commit);
+    if let Some(requests) = apply::summarize_requests(&tail) {
+        tracing::info!(requests, "discarding uncommitted WAL entries");
+    }
     let forced = consensus::bootstrap::force_new_cluster(
         replay.metadata.node_id,
         replay.hard_state,
@@ -441,12 +452,15 @@ fn force_new_cluster(
         conf_state,
         consistent,
     );
-    let hard_state: HardState = forced.hard_state;
-    wal.append(&forced.appended, Some(&hard_state))?;
+    let tail = &forced.kept[forced.kept.partition_point(|entry| entry.index <= commit)..];
+    if let Some(requests) = apply::summarize_requests(tail) {
+        tracing::warn!(requests, "no clean stop recorded: applying requests that may have failed");
+    }
+    wal.append(&forced.appended, Some(&forced.hard_state))?;
     wal.flush(true)?;
     replay.entries = forced.kept;
     replay.entries.extend(forced.appended);
-    replay.hard_state = hard_state;
+    replay.hard_state = forced.hard_state;
     Ok(())
 }
 

@@ -180,7 +180,12 @@ impl Recovery {
         let cluster = NewCluster::new(name.to_owned(), peer_urls.to_vec());
         if from.member.is_some() {
             let source = source_at(&self.disk, &from.path, from.wal_dir.as_deref());
-            let backup = Backup { disk: &self.disk, place: &self.place.unfinished, cluster };
+            let backup = Backup {
+                disk: &self.disk,
+                place: &self.place.unfinished,
+                cluster,
+                keeps_whole_log: true,
+            };
             return backup.make(&source, true, &mut |_| {}).map(drop);
         }
         let file = self.disk.open(&from.path, OpenMode::Read);

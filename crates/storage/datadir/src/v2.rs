@@ -33,7 +33,7 @@ use rand::{RngCore as _, SeedableRng as _};
 use types::{Bucket, ClusterId, NodeId, Op};
 use v2store::Store;
 use wal::snap::SnapStore;
-use wal::{Metadata, Wal, WalSnapshot};
+use wal::{CleanStop, Metadata, Wal, WalSnapshot};
 
 use crate::error::reason_of;
 use crate::past::{Past, Source};
@@ -121,7 +121,12 @@ pub fn run_on(
 ) -> Result<u64, BackupError> {
     let place = prepare(disk, options)?;
     let source = Source::new(Arc::clone(disk), &options.data_dir, options.wal_dir.as_deref());
-    let backup = Backup { disk, place: &place.unfinished, cluster: NewCluster::of_placeholder() };
+    let backup = Backup {
+        disk,
+        place: &place.unfinished,
+        cluster: NewCluster::of_placeholder(),
+        keeps_whole_log: false,
+    };
     let mut make = || {
         if options.data_dir == options.backup_dir {
             // At this point etcd's tool has already created the snapshot directory, so its error message names the log
@@ -160,6 +165,8 @@ pub(crate) struct Backup<'a> {
     pub(crate) disk: &'a Arc<dyn Disk>,
     pub(crate) place: &'a Paths,
     pub(crate) cluster: NewCluster,
+    /// Whether to keep even the entries that `--force-new-cluster` drops after a clean stop.
+    pub(crate) keeps_whole_log: bool,
 }
 
 impl Backup<'_> {
@@ -184,7 +191,16 @@ impl Backup<'_> {
             let index = if is_there { Rows::open(disk, &db)?.position()?.0 } else { 0 };
             copied = Some(index);
         }
-        let past = source.read(copied)?;
+        let mut past = source.read(copied)?;
+        if !self.keeps_whole_log {
+            let commit = past.commit.max(copied.unwrap_or(0));
+            CleanStop::split_off_unacknowledged(
+                &**self.disk,
+                &source.wal,
+                &mut past.entries,
+                commit,
+            );
+        }
         if past.last_index() == 0 {
             return Err(BackupError::NothingLogged { path: source.wal.clone() });
         }
