@@ -173,7 +173,7 @@ impl Steps {
                 (Archive::new(&all.into(), it, &host), Bases::new(&all.into(), it, &host))
             }),
             raft: Raft::new(&all.into(), raft_end, driver, receipt),
-            log: Log::new(&all.into(), wal, snaps.clone(), receipt),
+            log: Log::new(&all.into(), wal, booted.clean_stop, snaps.clone(), receipt),
             fetch: Fetch::new(&all.into()),
             apply: Apply::new(&all.into(), apply_end, &host, settings, adopted, snapshot_index),
             flush: Flush::new(&all.into(), engine, snaps.clone()),

@@ -50,7 +50,7 @@ handles! {
     /// Never `state`: a long entry holds its lock, and heartbeats would wait for that.
     RaftHandles: local, options, tuning, clock, stats, raft, releases, summary;
     /// Never `state`: acknowledgements would wait for a long entry.
-    LogHandles: clock, stats;
+    LogHandles: clock, stats, raft;
     FetchHandles: options;
     ApplyHandles: local, options, tuning, clock, stats, state, summary, raft, releases, quota,
         leasing, logins, ids, watch, archiving, changes, changed_keys, closing;

@@ -11,7 +11,7 @@ use planted::Bug;
 use proto::raftpb;
 use types::LogIndex;
 use wal::snap::SnapStore;
-use wal::{Wal, WalError};
+use wal::{CleanStop, Wal, WalError};
 
 use super::{Fault, Next, Step};
 use crate::host::{Host, Observed};
@@ -24,6 +24,7 @@ use crate::steps::snap_file;
 pub struct Log {
     shared: LogHandles,
     wal: Wal,
+    stop: CleanStop,
     snaps: SnapStore,
     jobs: Vec<ToLog>,
     /// The end of the log, which is durable unless a group waits for its sync.
@@ -44,10 +45,17 @@ struct Group {
 }
 
 impl Log {
-    pub(super) fn new(shared: &LogHandles, wal: Wal, snaps: SnapStore, start: Receipt) -> Self {
+    pub(super) fn new(
+        shared: &LogHandles,
+        wal: Wal,
+        stop: CleanStop,
+        snaps: SnapStore,
+        start: Receipt,
+    ) -> Self {
         Self {
             shared: shared.clone(),
             wal,
+            stop,
             snaps,
             jobs: Vec::new(),
             last_index: start.index(),
@@ -80,7 +88,7 @@ impl Log {
             hard_state.iter_mut().for_each(|state| state.vote = 0);
         }
         if let Some(snapshot) = received {
-            let LogHandles { clock, stats } = &self.shared;
+            let LogHandles { clock, stats, .. } = &self.shared;
             let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
             self.wal.save_snapshot(&record)?;
             self.last_index = LogIndex(record.index);
@@ -93,6 +101,7 @@ impl Log {
             self.last_index = LogIndex(last.index);
         }
         self.wal.append(&entries, hard_state.as_ref())?;
+        self.stop.appended(&entries);
         group.must_sync |= must_sync;
         group.last = Some(number);
         group.to_peers.extend(then);
@@ -156,5 +165,12 @@ impl Step for Log {
             self.unsynced = Some((group, began));
         }
         Ok(if self.unsynced.is_none() && self.jobs.is_empty() { Next::Idle } else { Next::Again })
+    }
+
+    fn finish(&mut self, _: &dyn Host) -> Result<(), Fault> {
+        if let Err(error) = self.stop.save(self.shared.raft.committed().0) {
+            tracing::warn!(%error, "failed to record the clean stop");
+        }
+        Ok(())
     }
 }
