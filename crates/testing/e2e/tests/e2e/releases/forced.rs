@@ -1,10 +1,11 @@
 //! Line 5: `--force-new-cluster` on the directories of three members of ours.
 
-use e2e::{Program, eventually};
+use e2e::{Cluster, Etcd, Program, eventually};
 
 use super::contents::{self, Contents};
-use super::{SHORT_LOG, on_copy, put, start_with, v2};
+use super::{SHORT_LOG, STEADY_LEADER, etcdutl, on_copy, put, start_with, v2};
 use crate::calls::{Caller, PATIENCE};
+use crate::maintenance::move_leader;
 
 #[test]
 fn one_of_three_members_goes_on_alone() {
@@ -21,7 +22,7 @@ fn one_of_three_members_goes_on_alone() {
     eventually("a further entry", PATIENCE, || {
         caller.call("lease/grant", r#"{"TTL":9000}"#).get("ID").cloned()
     });
-    cluster.members_mut().iter_mut().for_each(e2e::Etcd::kill9);
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
     for (number, contents) in all.into_iter().enumerate() {
         let expected = contents.alone(&format!("m{number}"));
         for program in [Program::Ours, Program::GoEtcd351, Program::GoEtcd34] {
@@ -37,4 +38,64 @@ fn one_of_three_members_goes_on_alone() {
             }
         }
     }
+}
+
+#[test]
+fn after_a_clean_stop_a_delete_without_quorum_is_dropped() {
+    let mut cluster = with_uncommitted_delete();
+    let member = cluster.member_mut(0);
+    member.terminate();
+    assert!(has_key(&force(member, Program::GoEtcd351)));
+    assert!(has_key(&force(member, Program::Ours)));
+    restart_without_quorum_and_stop(member);
+    assert!(has_key(&force(member, Program::Ours)));
+
+    let source = member.spec().data_dir().display().to_string();
+    let backup = format!("{source}.backup");
+    let result = etcdutl(&["backup", "--data-dir", &source, "--backup-dir", &backup]);
+    assert_eq!(result.exit, e2e::Exit::Code(0), "{}", result.stderr);
+    let restored = member.spec().clone().set("data-dir", backup).set("force-new-cluster", "true");
+    assert!(has_key(&restored.start()));
+}
+
+/// The files do not show whether the killed member has acknowledged the delete.
+#[test]
+fn after_a_crash_a_delete_without_quorum_is_kept_and_logged() {
+    let assert_kept = |forced: Etcd| {
+        assert!(!has_key(&forced));
+        let is_warning =
+            |line: &str| line.contains("no clean stop") && line.contains("1 DeleteRange");
+        assert!(forced.log().lines().any(is_warning));
+    };
+    let mut cluster = with_uncommitted_delete();
+    let member = cluster.member_mut(0);
+    member.kill9();
+    assert_kept(force(member, Program::Ours));
+    restart_without_quorum_and_stop(member);
+    assert_kept(force(member, Program::Ours));
+}
+
+/// Returns a cluster in which only m0 runs, and a delete of the key `k` has timed out there.
+fn with_uncommitted_delete() -> Cluster {
+    let mut cluster = start_with("release-tail", &[Program::Ours; 2], &[STEADY_LEADER]);
+    let members = Caller::for_all(&cluster);
+    move_leader(&members, 0);
+    put(&members[0], "k", "v");
+    cluster.member_mut(1).kill9();
+    assert!(members[0].call("kv/deleterange", r#"{"key":`k`}"#)["header"].is_null());
+    cluster
+}
+
+fn restart_without_quorum_and_stop(member: &mut Etcd) {
+    *member = member.spec().spawn();
+    eventually("the peer port", PATIENCE, || e2e::http::get(member.peer(), "/version").ok());
+    member.terminate();
+}
+
+fn force(member: &Etcd, program: Program) -> Etcd {
+    on_copy(member, program).unset(STEADY_LEADER.0).set("force-new-cluster", "true").start()
+}
+
+fn has_key(member: &Etcd) -> bool {
+    Caller::new(member.client()).ok("kv/range", r#"{"key":`k`}"#)["kvs"].is_array()
 }
