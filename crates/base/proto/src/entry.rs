@@ -7,6 +7,8 @@
 //!             request is never mistaken for a v3 request.
 //! Source:     peer-protocol.md 12.6; api-v3.md 1.9, 1.10.
 
+mod deep_txn;
+
 use bytes::Bytes;
 use prost::Message as _;
 use prost::encoding::decode_varint;
@@ -101,8 +103,8 @@ fn is_bare_v2(data: &Bytes) -> bool {
 fn decode_v3(data: &Bytes) -> Result<EntryPayload, String> {
     // The request is decoded into a box, because its type is large and every member decodes every
     // log entry.
-    let request =
-        Box::<InternalRaftRequest>::decode(data.clone()).map_err(|error| error.to_string())?;
+    let request = Box::<InternalRaftRequest>::decode(data.clone())
+        .or_else(|error| deep_txn::decode(data.clone()).ok_or_else(|| error.to_string()))?;
     // The entry contains a v2 request if the field for it is present, even if the field is empty.
     // The generated type cannot tell an empty field from an absent one, because it declares the
     // field as plain bytes.
