@@ -40,6 +40,7 @@ mod new_clusters;
 mod snapshots;
 mod stale_rows;
 mod to_go;
+mod transactions;
 
 use e2e::{Api, Cluster, Etcd, Etcdctl, Finished, Program, Spec, eventually, http};
 use serde_json::{Value, json};
