@@ -14,6 +14,8 @@ pub enum Program {
     /// Our offline tool `etcdutl`. Its path is in `ETCH_ETCDUTL_BIN`; by default, it is one
     /// directory above the test program.
     OurEtcdutl,
+    /// An earlier release of our server. Its path is in `ETCH_PREVIOUS_ETCD_BIN`.
+    PreviousEtch,
     /// Go's server 3.4 from Debian. Its path is in `GO_ETCD_34`, by default `/usr/bin/etcd`.
     GoEtcd34,
     /// Go's client 3.4 from Debian. Its path is in `GO_ETCDCTL_34`, by default `/usr/bin/etcdctl`.
@@ -49,6 +51,7 @@ impl Program {
             Self::Ours => ours("ETCH_ETCD_BIN", "etcd"),
             Self::OurEtcdctl => ours("ETCH_ETCDCTL_BIN", "etcdctl"),
             Self::OurEtcdutl => ours("ETCH_ETCDUTL_BIN", "etcdutl"),
+            Self::PreviousEtch => named("ETCH_PREVIOUS_ETCD_BIN"),
             Self::GoEtcd34 => or("GO_ETCD_34", "/usr/bin/etcd"),
             Self::GoEtcdctl34 => or("GO_ETCDCTL_34", "/usr/bin/etcdctl"),
             Self::GoEtcd351 => in_351("etcd"),

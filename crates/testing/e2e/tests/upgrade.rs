@@ -1,0 +1,148 @@
+//! Tests clusters that mix this build with the previous release of etch, which `.ci/full` builds.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use e2e::v3::Client;
+use e2e::{Api, Cluster, Etcd, Etcdctl, Exit, Program, SetAtEnd, eventually};
+use prost::Message as _;
+use proto::etcdserverpb as pb;
+use proto::mvccpb::KeyValue;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// Enough writers and writes for the previous release to switch to its replication for high load.
+const WRITERS: usize = 12;
+const WRITES_PER_PHASE: usize = 600;
+
+/// The revision of each acknowledged put, by key.
+type Acknowledged = Mutex<BTreeMap<Bytes, i64>>;
+
+#[test]
+fn a_rolling_upgrade_and_rollback_under_load_lose_nothing() {
+    let mut cluster = start("upgrade", &[Program::PreviousEtch; 3]);
+    let servers: Vec<_> = cluster.members().iter().map(Etcd::client).collect();
+    let acknowledged = &Acknowledged::default();
+    let is_done = &AtomicBool::new(false);
+    let count = || acknowledged.lock().expect("no writer panics").len();
+    let run_phase = |cluster: &Cluster, leader| {
+        move_leader(cluster, leader);
+        let goal = count() + WRITES_PER_PHASE;
+        eventually("more writes", TIMEOUT, || (count() >= goal).then_some(()));
+    };
+    std::thread::scope(|scope| {
+        let _stop = SetAtEnd(is_done);
+        for (writer, &server) in servers.iter().cycle().take(WRITERS).enumerate() {
+            scope.spawn(move || write(writer, server, acknowledged, is_done));
+        }
+        for program in [Program::Ours, Program::PreviousEtch] {
+            for number in 0..3 {
+                // Each release leads each mix, and takes over files after a stop and after a kill.
+                run_phase(&cluster, number);
+                let member = cluster.member_mut(number);
+                if number == 1 {
+                    member.kill9();
+                } else {
+                    member.terminate();
+                }
+                *member = member.spec().clone().program(program).start();
+                run_phase(&cluster, number);
+            }
+            assert_consistent(&cluster, acknowledged);
+        }
+    });
+    assert_consistent(&cluster, acknowledged);
+    println!("{} acknowledged writes", count());
+}
+
+#[test]
+fn an_empty_compacted_store_raises_no_alarm() {
+    let mut cluster = start("upgrade-hashes", &[Program::PreviousEtch, Program::Ours]);
+    for line in ["put a 1", "put a 2", "compaction 3 --physical", "del a"] {
+        etcdctl(&cluster, line);
+    }
+    for leader in [0, 1] {
+        cluster.member_mut(leader).terminate();
+        cluster.member_mut(leader).restart();
+        move_leader(&cluster, leader);
+        eventually("two checks", TIMEOUT, || {
+            cluster.member(leader).log().matches("finished peer corruption check").nth(1).map(drop)
+        });
+        assert_eq!(etcdctl(&cluster, "alarm list"), "");
+    }
+}
+
+fn start(label: &str, programs: &[Program]) -> Cluster {
+    Cluster::start_with(label, programs, |_, spec| {
+        spec.set("snapshot-count", "1000")
+            .set("snapshot-catchup-entries", "100")
+            .set("election-timeout", "3000")
+            .set("corrupt-check-time", "1s")
+            .set("feature-gates", "InitialCorruptCheck=true")
+    })
+}
+
+/// Puts a new key with each request, because a failed put may still take effect.
+fn write(writer: usize, server: SocketAddr, acknowledged: &Acknowledged, is_done: &AtomicBool) {
+    let client = Client::new(server);
+    let mut number = 0;
+    eventually("the end of the test", 10 * TIMEOUT, || {
+        number += 1;
+        let key = Bytes::from(format!("load/{writer}/{number}"));
+        let put = pb::PutRequest { key: key.clone(), value: key.clone(), ..Default::default() };
+        if let Ok(response) = client.unary::<pb::PutResponse>("/etcdserverpb.KV/Put", &put) {
+            let revision = response.header.expect("a header").revision;
+            acknowledged.lock().expect("no writer panics").insert(key, revision);
+        }
+        is_done.load(Ordering::Relaxed).then_some(())
+    });
+}
+
+/// Asserts that every member has every acknowledged put at its revision, and the same hash.
+fn assert_consistent(cluster: &Cluster, acknowledged: &Acknowledged) {
+    let expected = acknowledged.lock().expect("no writer panics").clone();
+    let revision = *expected.values().max().expect("a write");
+    let mut hashes = Vec::new();
+    for member in cluster.members() {
+        let client = Client::new(member.client());
+        let all = pb::RangeRequest {
+            key: "load/".into(),
+            range_end: "load0".into(),
+            keys_only: true,
+            ..Default::default()
+        };
+        let range: pb::RangeResponse = client.unary("/etcdserverpb.KV/Range", &all).expect("keys");
+        let pairs = range.kvs.into_iter().map(|it| KeyValue::decode(&*it.0).expect("a pair"));
+        let found: BTreeMap<_, _> = pairs.map(|it| (it.key, it.mod_revision)).collect();
+        for (key, revision) in &expected {
+            assert_eq!(found.get(key), Some(revision), "{key:?} on {}", member.client());
+        }
+        let request = pb::HashKvRequest { revision };
+        let hash = client.unary::<pb::HashKvResponse>("/etcdserverpb.Maintenance/HashKV", &request);
+        hashes.push(hash.expect("a hash").hash);
+    }
+    assert_eq!(hashes, [hashes[0]; 3]);
+    assert_eq!(etcdctl(cluster, "alarm list"), "");
+}
+
+fn move_leader(cluster: &Cluster, to: usize) {
+    let client = |number| Client::new(cluster.member(number).client());
+    let status = client(to)
+        .unary::<pb::StatusResponse>("/etcdserverpb.Maintenance/Status", &pb::StatusRequest {});
+    let target_id = status.expect("a status").header.expect("a header").member_id;
+    eventually("the new leader", TIMEOUT, || {
+        let path = "/etcdserverpb.Maintenance/MoveLeader";
+        let request = pb::MoveLeaderRequest { target_id };
+        client(cluster.leader()?).unary::<pb::MoveLeaderResponse>(path, &request).ok()
+    });
+}
+
+fn etcdctl(cluster: &Cluster, line: &str) -> String {
+    let arguments: Vec<_> = line.split(' ').chain(["--command-timeout=60s"]).collect();
+    let result = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints()).run(&arguments);
+    assert_eq!(result.exit, Exit::Code(0), "{line}: {}", result.stderr);
+    result.stdout
+}
