@@ -136,7 +136,7 @@ impl Process {
                 self.to_raft.drain(..).for_each(|message| steps.raft.receive(message));
                 steps.raft.run(host).inspect(|_| steps.raft.driver().check_invariants())
             }
-            Task::Log => steps.log.run(host),
+            Task::Log => steps.log.run(host).inspect(|_| steps.log.check_invariants()),
             Task::Fetch => steps.fetch.run(host),
             Task::Apply => steps.apply.run(host),
             Task::Flush => steps.flush.run(host),

@@ -63,6 +63,19 @@ impl Log {
         }
     }
 
+    /// Checks the log files' invariants.
+    ///
+    /// # Panics
+    /// If one is broken.
+    pub fn check_invariants(&self) {
+        self.wal.check_invariants();
+    }
+
+    /// Returns the receipt for all that is written. It may be sent only after the sync.
+    fn receipt(&self) -> Receipt {
+        Receipt::new(&self.wal, self.last_index)
+    }
+
     fn write(&mut self, jobs: Vec<ToLog>) -> Result<(Group, Instant), WalError> {
         let mut group = Group::default();
         for job in jobs {
@@ -92,9 +105,7 @@ impl Log {
             let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
             self.wal.save_snapshot(&record)?;
             self.last_index = LogIndex(record.index);
-            group
-                .to_steps
-                .push(ApplyJob::Install(snapshot, Receipt::new(&self.wal, self.last_index)).into());
+            group.to_steps.push(ApplyJob::Install(snapshot, self.receipt()).into());
         }
         if let Some(last) = entries.last() {
             assert!(must_sync, "entry {} would get a receipt without a sync", last.index);
@@ -146,10 +157,7 @@ impl Step for Log {
         let fault = Fault::during("write log");
         if let Some(written) = self.unsynced.take() {
             if let Some(number) = self.sync(written, host).map_err(fault)? {
-                host.send(Message::Raft(ToRaft::Persisted(
-                    number,
-                    Receipt::new(&self.wal, self.last_index),
-                )));
+                host.send(Message::Raft(ToRaft::Persisted(number, self.receipt())));
             }
         } else if !self.jobs.is_empty() {
             let jobs = std::mem::take(&mut self.jobs);
@@ -157,10 +165,7 @@ impl Step for Log {
             if Bug::EarlyAck.is_on()
                 && let Some(number) = group.last
             {
-                host.send(Message::Raft(ToRaft::Persisted(
-                    number,
-                    Receipt::new(&self.wal, self.last_index),
-                )));
+                host.send(Message::Raft(ToRaft::Persisted(number, self.receipt())));
             }
             self.unsynced = Some((group, began));
         }
