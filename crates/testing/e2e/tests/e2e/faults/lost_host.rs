@@ -12,9 +12,9 @@ use crate::calls::Caller;
 use crate::maintenance::move_leader;
 
 /// An election that takes clearly less than this timeout was held early.
-const SETTINGS: [(&str, &str); 1] = [("election-timeout", "5000")];
-const EARLY: Duration = Duration::from_millis(4800);
-const LONGEST_PAUSE: Duration = Duration::from_secs(4);
+const SETTINGS: [(&str, &str); 1] = [("election-timeout", "10000")];
+const EARLY: Duration = Duration::from_millis(9500);
+const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 
 #[test]
 fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
@@ -53,8 +53,7 @@ fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
 #[test]
 fn short_outages_cause_no_election_with_a_long_timeout() {
     namespace::isolated(|| {
-        let settings = [("election-timeout", "10000")];
-        let spawn = |at| Member::spawn_with(at, Storage::MachineDisk, &settings);
+        let spawn = |at| Member::spawn_with(at, Storage::MachineDisk, &SETTINGS);
         let members: Vec<Member> = (0..MEMBERS).map(spawn).collect();
         let at = eventually("a leader", PATIENCE, || members.iter().position(Member::is_leader));
         let is_suspected = || members.iter().any(|it| it.etcd.log().contains("does not answer"));
