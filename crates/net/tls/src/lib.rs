@@ -28,3 +28,4 @@ pub use server::{Accepted, Acceptor, ServerSettings, server};
 pub use watched::{Watched, certificate_ends, reload_failures};
 pub use worded::Worded;
 pub use words::{is_hang_up, words};
+pub use x509::verify_chain;

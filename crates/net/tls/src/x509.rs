@@ -21,3 +21,23 @@ pub(crate) use certificate::Certificate;
 pub(crate) use chain::{Authorities, Presented, Purpose};
 pub(crate) use host::{check_host, is_host};
 pub(crate) use refusal::{Refusal, validity_text};
+
+/// Verifies DER certificates as a handshake does, but without a connection or a clock. `host` is the
+/// server's name, or `None` for a client certificate. `now` is in seconds since 1970.
+///
+/// # Errors
+/// The reason for which a handshake would reject the chain.
+pub fn verify_chain(
+    leaf: &[u8],
+    intermediates: &[Vec<u8>],
+    root: &[u8],
+    host: Option<&str>,
+    now: i64,
+) -> Result<(), String> {
+    let verify = || {
+        let roots = Authorities::new(vec![Certificate::parse(root).ok_or(Refusal::Malformed)?]);
+        let presented = Presented::parse(leaf, intermediates)?;
+        roots.verify(&presented, host.map_or(Purpose::Client, Purpose::Server), now).map(drop)
+    };
+    verify().map_err(|refusal| refusal.to_string())
+}

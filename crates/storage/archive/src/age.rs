@@ -66,8 +66,10 @@ impl FromStr for Identities {
 
 /// Why a file cannot be decrypted.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub enum Refusal {
+    /// It is not encrypted to any of the keys.
     WrongIdentity,
+    /// It is malformed, or fails authentication.
     Damaged,
 }
 
@@ -84,7 +86,11 @@ impl Identities {
         self.0.is_empty()
     }
 
-    pub(crate) fn decrypt(&self, file: &[u8]) -> Result<Vec<u8>, Refusal> {
+    /// Decrypts a file in the binary format of `age`.
+    ///
+    /// # Errors
+    /// See [`Refusal`].
+    pub fn decrypt(&self, file: &[u8]) -> Result<Vec<u8>, Refusal> {
         let end = file.windows(5).position(|bytes| bytes == b"\n--- ").ok_or(Refusal::Damaged)?;
         let (header, rest) = file.split_at(end + "\n---".len());
         let (mac, rest) = rest[1..].split_at_checked(43).ok_or(Refusal::Damaged)?;

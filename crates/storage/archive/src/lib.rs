@@ -30,7 +30,7 @@ mod verify;
 #[cfg(test)]
 mod tests;
 
-pub use age::{Identities, Recipient};
+pub use age::{Identities, Recipient, Refusal};
 pub use catalog::{Base, History, Span, Tail, bases, histories};
 pub use content::{ArchivedEntry, Head, Part, Row, Seen, Segment};
 pub use directory::DirectoryStore;

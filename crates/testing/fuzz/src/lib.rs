@@ -6,6 +6,7 @@
 //! Invariants: the same code, target and seed give the same inputs.
 //! Source:     docs/fuzzing.md.
 
+mod der;
 mod fields;
 mod inputs;
 mod mutate;

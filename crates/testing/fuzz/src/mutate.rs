@@ -5,6 +5,7 @@ use std::ops::Range;
 use rand::Rng;
 use rand::rngs::SmallRng;
 
+use crate::der::{element, elements};
 use crate::fields::{Field, fields, part, uint};
 
 /// Longer inputs are truncated.
@@ -28,6 +29,8 @@ pub(crate) enum Syntax {
     Text,
     /// Enclosing lengths are corrected.
     Protobuf,
+    /// The same for the elements of DER.
+    Der,
     /// Nothing moves, and most changes are near the start of a page.
     Pages,
 }
@@ -38,6 +41,7 @@ pub(crate) fn mutate(rng: &mut SmallRng, syntax: Syntax, input: &mut Vec<u8>, do
         Syntax::Binary => binary(rng, input, donor),
         Syntax::Text => text(rng, input, donor),
         Syntax::Protobuf => protobuf(rng, input, donor),
+        Syntax::Der => der(rng, input, donor),
         Syntax::Pages => pages(rng, input),
     }
     input.truncate(INPUT_MAX_BYTES);
@@ -111,6 +115,30 @@ fn protobuf(rng: &mut SmallRng, input: &mut Vec<u8>, donor: &[u8]) {
     };
     let range = field.span.clone();
     replace(input, range, &new);
+}
+
+fn der(rng: &mut SmallRng, input: &mut Vec<u8>, donor: &[u8]) {
+    let Some(own) = elements(input).filter(|own| !own.is_empty()) else {
+        let syntax = *pick(rng, &[Syntax::Text, Syntax::Binary]);
+        return mutate(rng, syntax, input, donor);
+    };
+    // Values follow their identifiers, and a certificate's extensions come last.
+    let at = if rng.random_ratio(1, 3) { own.len() - 1 } else { rng.random_range(0..own.len()) };
+    let (tag, content) = own[at];
+    let foreign = elements(donor).and_then(|all| all.get(at).copied()).unwrap_or((tag, donor));
+    let mut encoded: Vec<_> = own.iter().map(|(tag, content)| element(*tag, content)).collect();
+    encoded[at] = match rng.random_range(0..40) {
+        0 => Vec::new(),
+        1 => encoded[at].repeat(2),
+        2 => element(foreign.0, foreign.1),
+        3 => element(tag ^ rng.random_range(1..32), content),
+        _ => {
+            let mut content = content.to_vec();
+            der(rng, &mut content, foreign.1);
+            element(tag, &content)
+        }
+    };
+    *input = encoded.concat();
 }
 
 fn pages(rng: &mut SmallRng, input: &mut [u8]) {

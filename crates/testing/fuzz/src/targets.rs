@@ -1,5 +1,8 @@
 //! The table of targets.
 
+mod age;
+mod archives;
+mod certificates;
 mod configuration;
 mod connections;
 mod database;
@@ -9,6 +12,7 @@ mod log;
 mod machine;
 mod peers;
 mod rpc;
+mod templates;
 mod v2_requests;
 mod v2_tree;
 mod values;
@@ -20,7 +24,7 @@ use bytes::Bytes;
 use disk::{Disk, OpenMode};
 use simdisk::SimDisk;
 
-use crate::mutate::Syntax::{self, Binary, Pages, Protobuf, Text};
+use crate::mutate::Syntax::{self, Binary, Der, Pages, Protobuf, Text};
 
 /// A decoder, and the inputs that mutation starts from.
 pub struct Target {
@@ -67,6 +71,12 @@ pub const TARGETS: &[Target] = &[
     target("flags", 1000, Text, configuration::command_lines, configuration::read_command_line),
     target("flag-values", 6000, Text, configuration::values, configuration::read_value),
     target("config-file", 1000, Text, configuration::files, configuration::read_file),
+    target("x509", 500, Der, certificates::certificates, certificates::read_certificate),
+    target("x509-chains", 100, Der, certificates::chains, certificates::read_chain),
+    target("age-files", 100, Text, age::files, age::read_file),
+    target("age-keys", 100, Text, age::keys, age::read_keys),
+    target("archive", 100, Protobuf, archives::archives, archives::read_archive),
+    target("templates", 200, Text, templates::templates, templates::render),
 ];
 
 const fn target(

@@ -50,7 +50,10 @@ pub struct Rendered {
 
 /// A parsed template.
 #[derive(Debug)]
-pub struct Template(Tree);
+pub struct Template {
+    tree: Tree,
+    steps_max: u64,
+}
 
 impl Template {
     /// Parses a template of at most 4 MiB. `name` appears in errors. A byte-order mark at the
@@ -59,14 +62,21 @@ impl Template {
     /// # Errors
     /// The syntax is wrong, or the template names a function or a variable that does not exist.
     pub fn parse(name: &str, text: &[u8], dialect: Dialect) -> Result<Self, Error> {
-        Tree::parse(name, text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text), dialect).map(Self)
+        let tree = Tree::parse(name, text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text), dialect)?;
+        Ok(Self { tree, steps_max: limits::STEPS_MAX })
+    }
+
+    /// Limits each render to this many loop iterations and template calls.
+    #[must_use]
+    pub fn with_steps_max(self, steps_max: u64) -> Self {
+        Self { steps_max, ..self }
     }
 
     /// Renders the template, to at most 32 MiB. Blocks for up to 30 s, and for 5 s more if it asks
     /// DNS.
     #[must_use]
     pub fn render(&self, data: &Data) -> Rendered {
-        self.render_within(data, &Value::Absent, Budget::full())
+        self.render_within(data, &Value::Absent, Budget::new(self.steps_max))
     }
 
     /// Renders the template with a JSON text as dot, and with an empty store. The JSON stands for
@@ -76,13 +86,13 @@ impl Template {
     /// The text is not JSON, or the template fails.
     pub fn render_json(&self, json: &[u8]) -> Result<Vec<u8>, Error> {
         let dot = functions::json::parse_as_struct(json);
-        let dot = dot.map_err(|reason| self.0.error(0, &format!("bad data: {reason}")))?;
-        self.render_within(&Data::default(), &dot, Budget::full()).output
+        let dot = dot.map_err(|reason| self.tree.error(0, &format!("bad data: {reason}")))?;
+        self.render_within(&Data::default(), &dot, Budget::new(self.steps_max)).output
     }
 
     fn render_within(&self, data: &Data, dot: &Value, budget: Budget) -> Rendered {
         let mut context = Context::new(data, budget);
-        let output = run::run(&self.0, &mut context, dot);
+        let output = run::run(&self.tree, &mut context, dot);
         Rendered { output, wanted: context.wanted }
     }
 }

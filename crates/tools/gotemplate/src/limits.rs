@@ -28,7 +28,7 @@ pub(crate) const TEXT_MAX_BYTES: usize = 32 << 20;
 /// The values that a render holds at once.
 const HELD_MAX_BYTES: usize = 256 << 20;
 /// Turns of `range` and calls of templates. They end an endless loop long before the time does.
-const STEPS_MAX: u64 = 10_000_000;
+pub(crate) const STEPS_MAX: u64 = 10_000_000;
 const TIME_MAX: Duration = Duration::from_secs(30);
 
 /// Refuses a text of this size if it is too large.
@@ -49,17 +49,19 @@ pub(crate) fn append(text: &mut Vec<u8>, more: &[u8]) -> Result<(), String> {
 /// The steps and the time that are left to a render.
 pub(crate) struct Budget {
     pub(crate) steps: u64,
+    pub(crate) steps_max: u64,
     pub(crate) deadline: Instant,
 }
 
 impl Budget {
-    pub(crate) fn full() -> Self {
-        Self { steps: STEPS_MAX, deadline: Instant::now() + TIME_MAX }
+    pub(crate) fn new(steps_max: u64) -> Self {
+        Self { steps: steps_max, steps_max, deadline: Instant::now() + TIME_MAX }
     }
 
     /// Counts a turn of `range` or a call of a template.
     pub(crate) fn step(&mut self) -> Result<(), String> {
-        let spent = || format!("more than {STEPS_MAX} turns of range and calls of templates");
+        let spent =
+            || format!("more than {} turns of range and calls of templates", self.steps_max);
         self.steps = self.steps.checked_sub(1).ok_or_else(spent)?;
         self.check()
     }

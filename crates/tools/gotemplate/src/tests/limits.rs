@@ -55,8 +55,8 @@ fn endless_work_is_stopped() {
     {
         let template = Template::parse("t", text.as_bytes(), Confd).unwrap();
         for (budget, reason) in [
-            (Budget { steps: 1000, ..Budget::full() }, "turns of range and calls of templates"),
-            (Budget { deadline: Instant::now(), ..Budget::full() }, "takes more than 30 s"),
+            (Budget::new(1000), "turns of range and calls of templates"),
+            (Budget { deadline: Instant::now(), ..Budget::new(u64::MAX) }, "takes more than 30 s"),
         ] {
             let error = template.render_within(&data(), &Value::Absent, budget).output.unwrap_err();
             assert!(error.to_string().ends_with(reason), "{error}");
@@ -121,7 +121,8 @@ fn a_lookup_reads_only_the_keys_with_its_beginning() {
     let keys = (0..10_000).map(|index| (key(index).into(), "x".into())).collect();
     let text = br#"{{range ls "/services"}}{{range gets (printf "/services/%s/*" .)}}{{.Value}}{{end}}{{end}}"#;
     let data = Data { keys: Arc::new(keys), ..Data::default() };
-    let budget = Budget { deadline: Instant::now() + Duration::from_secs(10), ..Budget::full() };
+    let budget =
+        Budget { deadline: Instant::now() + Duration::from_secs(10), ..Budget::new(u64::MAX) };
     let rendered =
         Template::parse("t", text, Confd).unwrap().render_within(&data, &Value::Absent, budget);
     assert_eq!(rendered.output, Ok(vec![b'x'; 10_000]));
