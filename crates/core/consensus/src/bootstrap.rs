@@ -65,11 +65,12 @@ pub fn force_new_cluster(
     let vote = if term == hard_state.term { hard_state.vote } else { 0 };
     let effective = Effective::from_log(conf_state, &entries);
     let last = entries.last().map_or(start.0, |entry| entry.index);
-    let mut log = Log { last: commit, term, entries: Vec::new() };
-    if commit.saturating_sub(last) <= GAP_ENTRIES_MAX {
-        log.last = last.min(commit);
-        log.fill_to(commit);
+    if commit.saturating_sub(last) > GAP_ENTRIES_MAX {
+        // The log stays as it is, and the driver refuses to start from it.
+        return ForcedCluster { kept: entries, appended: Vec::new(), hard_state };
     }
+    let mut log = Log { last: last.min(commit), term, entries: Vec::new() };
+    log.fill_to(commit);
     if !effective.voters.contains(&id.0) {
         let context = json::conf_change_context(&survivor(id), effective.learners.contains(&id.0));
         log.push(ConfChangeType::AddNode, id.0, context);
@@ -242,7 +243,7 @@ mod tests {
         use EntryType::{ConfChange, Normal};
         assert_eq!(kinds, [(2, Normal), (3, Normal), (4, ConfChange), (5, ConfChange)]);
         assert_eq!(forced.hard_state.commit, 5);
-        assert_eq!(force(u64::MAX / 2).appended.len(), 2, "a damaged log is not filled up");
+        assert_eq!(force(u64::MAX / 2).appended, [], "a corrupt log is not changed");
     }
 
     #[test]
