@@ -83,7 +83,12 @@ pub async fn renew_lease<F: Future<Output = Result<(), EtcdError>>>(
         }
         detector.confirm(stalls);
     }
+    // Asked first: in the other order, the revocation could be applied in between.
+    let is_revoked = shared.raft.revokes.is_pending(id, shared.state.applied());
     let mut attempt = shared.leasing.renew(id);
+    if is_revoked && matches!(attempt, Attempt::Renewed(_)) {
+        return Ok(Attempt::Undecided);
+    }
     // The next leader would use a checkpoint in place of the full time to live.
     let cleared = shared.leasing.checkpoints_to_clear(id);
     if matches!(attempt, Attempt::Renewed(_)) && !cleared.is_empty() {

@@ -39,8 +39,8 @@ pub enum Attempt {
     Unknown,
     /// This member does not lead, or has not applied the first entry of its term yet.
     NotLeading,
-    /// A checkpoint of the lease is being written; the renewal must be repeated afterwards.
-    Checkpointing,
+    /// A checkpoint or a revocation of the lease is not applied yet; the renewal must be repeated.
+    Undecided,
 }
 
 /// The deadlines of all leases, kept while this member leads.
@@ -130,7 +130,7 @@ impl Leasing {
         let mut state = self.enter();
         match state.deadlines.renew(self.stopwatch.now_ms(), id) {
             // The lease is extended all the same, so that it does not end during the wait.
-            Renewal::Renewed(_) if state.checkpoints.is_pending(id) => Attempt::Checkpointing,
+            Renewal::Renewed(_) if state.checkpoints.is_pending(id) => Attempt::Undecided,
             Renewal::Renewed(ttl_seconds) => Attempt::Renewed(ttl_seconds),
             Renewal::Expired => {
                 let waiting = state.waiting.entry(id).or_insert_with(|| watch::Sender::new(()));

@@ -1,6 +1,7 @@
 //! What the step `Raft` publishes for requests and for the other steps.
 
 pub(crate) mod leadership;
+mod logged_revokes;
 pub(crate) mod sole_member;
 pub(crate) mod stall_detector;
 
@@ -14,6 +15,7 @@ use types::{LogIndex, NodeId, Term};
 
 use crate::clock::Clock;
 use crate::shared::raft_state::leadership::Leadership;
+use crate::shared::raft_state::logged_revokes::LoggedRevokes;
 use crate::shared::raft_state::sole_member::SoleMember;
 use crate::shared::raft_state::stall_detector::StallDetector;
 
@@ -43,6 +45,7 @@ pub struct RaftState {
     log_is_slow: AtomicBool,
     log_was_slow: AtomicBool,
     details: Mutex<Details>,
+    pub(crate) revokes: LoggedRevokes,
     pub(crate) sole_member: SoleMember,
     pub(crate) stall_detector: StallDetector,
 }
@@ -72,6 +75,7 @@ impl RaftState {
             log_is_slow: AtomicBool::default(),
             log_was_slow: AtomicBool::default(),
             details: Mutex::new(details),
+            revokes: LoggedRevokes::default(),
             sole_member: SoleMember::default(),
             stall_detector: StallDetector::new(clock.now()),
         }

@@ -73,7 +73,10 @@ impl Step for Raft {
                 self.waiters.write_ended(number, now);
                 Input::Persisted(number)
             }
-            ToRaft::Applied { index, .. } => Input::Applied(index),
+            ToRaft::Applied { index, .. } => {
+                self.shared.raft.revokes.applied(index);
+                Input::Applied(index)
+            }
             ToRaft::Snapshot(snapshot, view) => {
                 self.log_keeper.made(clock.now());
                 self.offered = Some((LogIndex(snapshot.metadata.index), view));
@@ -267,11 +270,7 @@ impl Raft {
                 }
                 Effect::Persist { number, entries, hard_state, snapshot, must_sync, mut then } => {
                     self.release_filter.outgoing(&self.shared, &mut then);
-                    if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
-                        self.waiters
-                            .write_began(number, (LogIndex(first.index), LogIndex(last.index)));
-                        self.slow_log.began(number, LogIndex(last.index), self.shared.clock.now());
-                    }
+                    self.write_began(number, &entries);
                     self.unrecorded_since = None;
                     let received = snapshot.and_then(|_| received.take());
                     let write = LogWrite { number, entries, hard_state, received, must_sync, then };
@@ -323,6 +322,15 @@ impl Raft {
         Ok(())
     }
 
+    fn write_began(&mut self, number: u64, entries: &[raftpb::Entry]) {
+        let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
+        self.waiters.write_began(number, (LogIndex(first.index), LogIndex(last.index)));
+        self.slow_log.began(number, LogIndex(last.index), self.shared.clock.now());
+        if self.shared.raft.view().is_leader {
+            self.shared.raft.revokes.appended(entries);
+        }
+    }
+
     fn role_changed(&mut self, view: RaftView, lost_leader: bool) {
         let (local, RaftView { term, leader, .. }) = (self.shared.local, view);
         let now = self.shared.clock.now();
@@ -331,6 +339,7 @@ impl Raft {
             self.shared.raft.leader_lost(now - since);
         }
         let before = self.shared.raft.replace_view(view, now).leader;
+        self.shared.raft.revokes.clear();
         if lost_leader || leader != before {
             self.leader_changed_at = Some(now);
         }

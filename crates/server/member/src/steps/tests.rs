@@ -80,6 +80,23 @@ fn a_renewal_after_a_stall_waits_for_a_quorum_but_not_for_apply() {
     assert!(matches!(poll(renewal), Poll::Ready(Ok(Attempt::Renewed(60)))));
 }
 
+#[test]
+fn a_renewal_waits_for_a_committed_revocation_of_its_own_lease_only() {
+    let mut lone = with_lease();
+    lone.applies = false;
+    let mut revoke_and_renew = |id| {
+        let lease_revoke = Some(LeaseRevokeRequest { id });
+        lone.propose(InternalRaftRequest { lease_revoke, ..Default::default() });
+        lone.pass(5 * STEP);
+        poll(pin!(renew(&lone)))
+    };
+    assert!(matches!(revoke_and_renew(2), Poll::Ready(Ok(Attempt::Renewed(60)))));
+    assert!(matches!(revoke_and_renew(LEASE.0), Poll::Ready(Ok(Attempt::Undecided))));
+    lone.applies = true;
+    lone.pass(STEP);
+    assert!(matches!(poll(pin!(renew(&lone))), Poll::Ready(Ok(Attempt::Unknown))));
+}
+
 /// The trigger of etcd's report 20615.
 #[test]
 fn a_lease_that_is_revoked_while_its_checkpoint_is_cleared_is_not_renewed() {

@@ -143,7 +143,7 @@ impl Handle {
             match timeout_at(deadline, attempt).await.map_err(|_| EtcdError::Timeout)?? {
                 Attempt::Renewed(ttl_seconds) => return Ok(Some(ttl_seconds)),
                 Attempt::NotLeading => return Ok(None),
-                Attempt::Checkpointing => pause(deadline).await?,
+                Attempt::Undecided => pause(deadline).await?,
                 Attempt::Unknown if is_applied => return Err(EtcdError::LeaseNotFound),
                 // The lease may have been granted by an entry that is committed but not applied
                 // yet.

@@ -112,7 +112,7 @@ fn a_renewal_that_waits_for_a_checkpoint_keeps_its_lease() {
     table.restore(LEASE, 600, 60);
     leasing.promote(Term(5), &table, ELECTION);
     assert!(leasing.begin_checkpoints(&table, false).is_some());
-    assert!(matches!(leasing.renew(LEASE), Attempt::Checkpointing));
+    assert!(matches!(leasing.renew(LEASE), Attempt::Undecided));
     assert!(leasing.remaining_seconds(LEASE) > Some(61));
 }
 

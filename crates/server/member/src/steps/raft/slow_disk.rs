@@ -18,6 +18,8 @@ const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// A write lags if it takes half a timeout, and this many times as long as its commit. Equal disks
 /// differ by a factor of two, because a write may first wait for the sync in progress.
 const LAG_FACTOR: u32 = 4;
+/// A write also lags if it is still pending this many timeouts after its commit.
+const STUCK_TIMEOUTS: u32 = 10;
 /// A leader hands over when it has waited this many timeouts for lagging writes in a row.
 const LAG_TIMEOUTS: u32 = 2;
 /// Timeouts between two attempts. A transfer that fails blocks writes for an election timeout.
@@ -80,7 +82,7 @@ impl SlowLog {
 
     /// Whether writes are pending, and none has finished for a timeout.
     pub(super) fn is_slow(&self, now: Instant) -> bool {
-        self.waited(now) >= self.timeout
+        self.pending.front().is_some_and(|write| self.waited(write, now) >= self.timeout)
     }
 
     /// Whether a leader should transfer its leadership.
@@ -93,21 +95,18 @@ impl SlowLog {
         self.next_attempt = now + RETRY_TIMEOUTS * self.timeout;
     }
 
-    fn waited(&self, now: Instant) -> Duration {
-        self.pending.front().map_or(Duration::ZERO, |write| now - write.began.max(self.ended))
+    fn waited(&self, write: &Write, now: Instant) -> Duration {
+        now - write.began.max(self.ended)
     }
 
-    /// Returns the time spent on lagging writes in a row, up to the oldest pending one.
+    /// Returns the time spent on lagging writes in a row, if a pending write lags. That need not be
+    /// the oldest one, which may be from a time when all disks were slow.
     fn lag(&self, now: Instant) -> Duration {
-        let lags = |write: &Write| {
-            let limit = write.commit_time.map(|time| (LAG_FACTOR * time).max(self.timeout / 2));
-            limit.is_some_and(|limit| now - write.began >= limit)
-        };
-        if self.pending.front().is_some_and(lags) {
-            self.lagged + self.waited(now)
-        } else {
-            Duration::ZERO
-        }
+        let long = self.pending.iter().take_while(|write| now - write.began >= self.timeout / 2);
+        let mut committed = long.map_while(|write| Some((write, write.commit_time?)));
+        let limit = |time: Duration| (LAG_FACTOR * time).min(time + STUCK_TIMEOUTS * self.timeout);
+        let lagging = committed.find(|(write, time)| now - write.began >= limit(*time));
+        lagging.map_or(Duration::ZERO, |(write, _)| self.lagged + self.waited(write, now))
     }
 }
 
@@ -158,6 +157,21 @@ mod tests {
             ("short timeout", 100, 100, &[200], 10, &[]),
         ] {
             assert_eq!(attempts(timeout, interval, syncs, commit), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn a_leader_hands_over_if_only_its_followers_recover_from_a_shared_stall() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        for (writes_go_on, expected) in [(true, 62), (false, 70)] {
+            let mut log = SlowLog::new(Duration::from_secs(1), start);
+            log.began(1, LogIndex(1), at(0));
+            if writes_go_on {
+                log.began(2, LogIndex(2), at(60));
+            }
+            log.committed(LogIndex(2), at(60));
+            assert_eq!((60..300).find(|now| log.should_hand_over(at(*now))), Some(expected));
         }
     }
 }
