@@ -23,8 +23,10 @@ pub enum Lag {
     Behind {
         /// The directory that contains `snap` and `wal`.
         member_dir: PathBuf,
-        /// The number of such requests. The last ones may be uncommitted.
+        /// The number of such requests.
         requests: usize,
+        /// A summary of those that the member does not know to be committed.
+        unconfirmed: Option<String>,
     },
     /// There is a WAL, but the comparison failed.
     Unreadable(BackupError),
@@ -42,11 +44,7 @@ impl Lag {
         let Some(member_dir) = paths.iter().flatten().find_map(|path| member_dir(path)) else {
             return Some(Self::NoWal);
         };
-        match count_missing(file, member_dir) {
-            Ok(0) => None,
-            Ok(requests) => Some(Self::Behind { member_dir: member_dir.into(), requests }),
-            Err(error) => Some(Self::Unreadable(error)),
-        }
+        compare(file, member_dir).unwrap_or_else(|error| Some(Self::Unreadable(error)))
     }
 }
 
@@ -56,11 +54,17 @@ fn member_dir(file: &Path) -> Option<&Path> {
     Wal::exists(&OsDisk, &dir.join("wal")).unwrap_or(true).then_some(dir)
 }
 
-fn count_missing(file: &Path, member_dir: &Path) -> Result<usize, BackupError> {
+fn compare(file: &Path, member_dir: &Path) -> Result<Option<Lag>, BackupError> {
     let (index, _) = Rows::open(&OsDisk, file)?.position()?;
     let past = Source::in_member_dir(Arc::new(OsDisk), member_dir, None).read(Some(index))?;
     let later = past.entries.iter().filter(|entry| entry.index > index);
-    Ok(later.filter(|entry| is_v3(entry) || is_v2_write(entry)).count())
+    let missing: Vec<_> = later.filter(|it| is_v3(it) || is_v2_write(it)).cloned().collect();
+    let committed = missing.partition_point(|entry| entry.index <= past.commit);
+    Ok((!missing.is_empty()).then(|| Lag::Behind {
+        member_dir: member_dir.into(),
+        requests: missing.len(),
+        unconfirmed: apply::summarize_requests(&missing[committed..]),
+    }))
 }
 
 /// Writes under `/0/` describe the old cluster, which a restore replaces anyway.

@@ -11,12 +11,16 @@ pub fn warn_of_lag(file: &Path, lag: Option<Lag>, arguments: &str) {
     let file = file.display();
     match lag {
         None => {}
-        Some(Lag::Behind { member_dir, requests }) => {
+        Some(Lag::Behind { member_dir, requests, unconfirmed }) => {
             let noun = if requests == 1 { "request" } else { "requests" };
             note(&format!("warning: {file} lacks the last {requests} {noun} in its member's WAL"));
+            if let Some(unconfirmed) = unconfirmed {
+                note(&format!("warning: these may have failed for their clients: {unconfirmed}"));
+            }
+            hint("recover creates a one-member cluster: run it once, then add the other members");
             let source = quote(member_dir.as_os_str().as_bytes());
             hint(&format!(
-                "to lose nothing, stop the member and run: etcdutl recover {source} {arguments}"
+                "to apply them all, stop the member and run: etcdutl recover {source} {arguments}"
             ));
         }
         Some(Lag::Unreadable(error)) => {

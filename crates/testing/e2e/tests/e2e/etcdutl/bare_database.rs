@@ -4,9 +4,10 @@ use std::fs;
 use std::process::Command;
 
 use e2e::Program::{OurEtcdctl, OurEtcdutl, Ours};
-use e2e::{Exit, Program, Spec};
+use e2e::{Exit, Program, Spec, eventually};
 
 use super::{PATIENCE, Site, etcdctl, has_v2, keys, put_v2};
+use crate::calls::{self, Caller};
 
 const DB: &str = "m.etcd/member/snap/db";
 const RESTORE: &[&str] = &["snapshot", "restore", "--skip-hash-check"];
@@ -40,6 +41,8 @@ fn stderr_of(site: &Site, tool: Program, command: &[&str], arguments: &[&str]) -
 #[track_caller]
 fn follow_advice(site: &Site, stderr: &str, spec: &Spec, data_dir: &str) {
     assert!(stderr.contains("lacks the last 3 requests in its member's WAL"), "{stderr}");
+    assert!(stderr.contains("recover creates a one-member cluster: run it once"), "{stderr}");
+    assert!(!stderr.contains("may have failed"), "{stderr}");
     let advice = stderr.lines().find_map(|line| line.split_once("run: etcdutl ")).expect(stderr).1;
     let mut shell = Command::new("sh");
     shell.arg("-c").arg(format!("\"$0\" {advice}")).arg(OurEtcdutl.path());
@@ -88,4 +91,23 @@ fn only_a_database_that_is_known_to_be_complete_gets_no_warning() {
     fs::remove_dir_all(wal).unwrap();
     let stderr = restore("missing");
     assert!(stderr.contains("use etcdutl recover DATA_DIR[=WAL_DIR]"), "{stderr}");
+}
+
+#[test]
+fn a_delete_without_a_quorum_is_named_before_the_advice() {
+    let site = Site::new("etcdutl-uncommitted");
+    let options = [("election-timeout", "5000")];
+    let mut cluster = calls::start("etcdutl-uncommitted-pair", &[Ours; 2], &options);
+    let leader = cluster.wait_leader(PATIENCE);
+    let clients = Caller::for_all(&cluster);
+    cluster.member_mut(1 - leader).kill9();
+    let _delete = clients[leader].open("kv/deleterange", r#"{"key":`k`}"#);
+    let db = cluster.member(leader).spec().data_dir().join("member/snap/db");
+    let mut attempt = 0;
+    eventually("the delete to reach the WAL", PATIENCE, || {
+        attempt += 1;
+        let arguments = [&*db.to_string_lossy(), &format!("--data-dir={attempt}")];
+        let stderr = site.run(OurEtcdutl, &[RESTORE, &arguments].concat()).stderr;
+        stderr.contains("may have failed for their clients: 1 DeleteRange").then_some(())
+    });
 }
