@@ -200,9 +200,9 @@ fn item_116_debug_shows_requests(case: &mut Case) {
     let stderr = format!(
         "start to sync cluster using endpoints({url})\ncURL Command: curl -X GET {url}/v2/members\n\
          got endpoints({url}) after sync\nCluster-Endpoints: {url}\n\
-         cURL Command: curl -X PUT {url}/v2/keys/~?prevExist=false -d \"ttl=5&value=a+b\"\n"
+         cURL Command: curl -X PUT {url}/v2/keys/~?prevExist=false -d \"ttl=500&value=a+b\"\n"
     );
-    check(case, &["--debug", "mk", "/~", "a b", "--ttl", "5"], 0, "a b\n", &stderr);
+    check(case, &["--debug", "mk", "/~", "a b", "--ttl", "500"], 0, "a b\n", &stderr);
 }
 
 /// A watch command of `etcdctl`, which runs until the test stops it.
