@@ -12,9 +12,10 @@ use crate::calls::Caller;
 use crate::maintenance::move_leader;
 
 /// An election that takes clearly less than this timeout was held early.
-const SETTINGS: [(&str, &str); 1] = [("election-timeout", "10000")];
-const EARLY: Duration = Duration::from_millis(9500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
+const SETTINGS: [(&str, &str); 1] = [("election-timeout", "7000")];
+const EARLY: Duration = Duration::from_millis(6700);
+/// Longer than the silence before a probe (3.2 s), but shorter than the timeout of a stream (5 s).
+const LONGEST_PAUSE: Duration = Duration::from_millis(4500);
 
 #[test]
 fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
@@ -23,15 +24,19 @@ fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
         let mut members: Vec<Member> = (0..MEMBERS).map(spawn).collect();
         let at = eventually("a leader", PATIENCE, || members.iter().position(Member::is_leader));
         let (mut leader, followers) = (members.remove(at), members);
-        // A leader that was paused sends its late heartbeats no later than its answer to a read.
+        let has_streams = |it: &Member| it.etcd.log().matches("opened stream").count() >= 4;
+        eventually("all streams", PATIENCE, || followers.iter().all(has_streams).then_some(()));
+        // A read on the leader sends heartbeats, and they arrive before a follower's read ends.
+        let on_leader = Caller::new(leader.etcd.client());
         let hear_heartbeats = || {
+            on_leader.ok("kv/range", r#"{"key":`k`}"#);
             for follower in &followers {
                 Caller::new(follower.etcd.client()).ok("kv/range", r#"{"key":`k`}"#);
             }
         };
         let have_logged = |text| followers.iter().all(|it| it.etcd.log().contains(text));
 
-        // Only heartbeats on a stream count, and the streams may still be opening.
+        // Only heartbeats on a stream count.
         eventually("the test of a paused leader's machine", PATIENCE, || {
             hear_heartbeats();
             leader.etcd.signal(Signal::SIGSTOP);
