@@ -154,6 +154,8 @@ test("an outage is explained, and what is known stays when the member is gone", 
   const leader = cluster.members.find((member) => member.name === name);
   const [local, other] = cluster.members.filter((member) => member !== leader);
   if (!leader || !local || !other) throw new Error("the cluster has no leader");
+  // Only the leader knows the time that a lease has left. An empty list needs no leader.
+  await cluster.grantLease(3000);
   await ui.open(local, "overview");
   await ui.sees("allHealthy");
   await expect(stat(ui, "archive")).toContainText(ui.t("safeUntil", { revision: 1 }));
