@@ -7,6 +7,7 @@
 //! Source:     raft thesis 9 (election time), etcd's v3 API.
 
 mod slow_disks;
+mod v2_expiry;
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,5 @@
 //! Tests the v2 API during failures: watches that continue after restarts, elections and snapshots;
-//! many idle long-polls; many keys that expire together.
+//! many idle long-polls; keys that expire.
 //!
 //! Uses:       only our server. Single requests are tested in `checklist_v2`, and random ones in
 //!             `differential`.
@@ -8,9 +8,9 @@
 mod directory;
 mod expiry;
 mod history;
-mod kept_connection;
+pub(crate) mod kept_connection;
 mod odd_keys;
-mod poll;
+pub(crate) mod poll;
 mod watches;
 
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ use e2e::http;
 
 /// Writes a key. Returns the store index of the write.
 #[track_caller]
-fn put(server: SocketAddr, key: &str, form: &str) -> u64 {
+pub(crate) fn put(server: SocketAddr, key: &str, form: &str) -> u64 {
     try_put(server, key, form).expect("the write gets a response")
 }
 
@@ -32,7 +32,7 @@ fn try_put(server: SocketAddr, key: &str, form: &str) -> Option<u64> {
 
 /// Returns the current index of a member's v2 store.
 #[track_caller]
-fn index_of(server: SocketAddr) -> u64 {
+pub(crate) fn index_of(server: SocketAddr) -> u64 {
     let reply = http::get(server, "/v2/keys/").expect("the root is answered");
     let index = reply.header("X-Etcd-Index").expect("an index");
     index.parse().expect("a number")

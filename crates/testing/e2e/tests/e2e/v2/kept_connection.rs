@@ -60,7 +60,7 @@ impl KeptConnection {
 }
 
 /// Writes all these numbers as fast as possible, over several connections.
-pub(super) fn write_many(
+pub(crate) fn write_many(
     server: SocketAddr,
     writes: std::ops::Range<u64>,
     target: impl Fn(u64) -> String + Sync,

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use e2e::http;
 
 /// An open v2 watch. The headers of its response have arrived.
-pub(super) struct Poll {
+pub(crate) struct Poll {
     reader: BufReader<TcpStream>,
     /// The status line and the headers of the response.
     pub(super) head: String,
@@ -14,7 +14,7 @@ pub(super) struct Poll {
 
 impl Poll {
     /// Opens a v2 watch and waits for the headers of the response.
-    pub(super) fn open(server: SocketAddr, target: &str) -> io::Result<Self> {
+    pub(crate) fn open(server: SocketAddr, target: &str) -> io::Result<Self> {
         let asked = Self::ask(server, target)?;
         Self::read_head(asked)
     }
@@ -41,7 +41,7 @@ impl Poll {
 
     /// Returns the next event, or `None` at the end of the response body. An incomplete body is an
     /// error.
-    pub(super) fn next(&mut self) -> io::Result<Option<String>> {
+    pub(crate) fn next(&mut self) -> io::Result<Option<String>> {
         let mut size = String::new();
         if self.reader.read_line(&mut size)? == 0 {
             return Err(ErrorKind::UnexpectedEof.into());
@@ -64,7 +64,7 @@ impl Poll {
 
 /// Returns the `modifiedIndex` in an event.
 #[track_caller]
-pub(super) fn modified_index(event: &str) -> u64 {
+pub(crate) fn modified_index(event: &str) -> u64 {
     let (_, rest) = event.split_once("\"modifiedIndex\":").expect("an index");
     let digits = rest.split(|c: char| !c.is_ascii_digit()).next().expect("digits");
     digits.parse().expect("a number")
