@@ -18,14 +18,12 @@ use crate::v2::{index_of, put};
 const KEYS: u64 = 3_000;
 /// Maximum time that a write may take while the keys expire.
 const SLOWEST: Duration = Duration::from_secs(10);
-/// Minimum time for writing all keys with a TTL. After that time, all these keys expire within one
-/// second.
+/// Minimum time from the first write until the keys expire. All keys must be written before then.
 const WRITING: Duration = Duration::from_secs(13);
 
 #[test]
 fn many_keys_expire_exactly_once_during_other_writes() {
-    let keys = std::env::var("ETCH_V2_STORM_KEYS").ok().map(|text| text.parse());
-    let keys: u64 = keys.map_or(KEYS, |number| number.expect("a number"));
+    let keys = crate::faults::setting("ETCH_V2_STORM_KEYS").unwrap_or(KEYS);
     // Without fsync, a slow disk cannot delay the writes.
     let quick = |_: usize, spec: Spec| spec.set("unsafe-no-fsync", "true");
     let cluster = Cluster::start_with("v2-storm", &[Program::Ours], quick);
