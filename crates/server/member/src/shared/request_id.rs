@@ -11,8 +11,7 @@ const TIME_MASK: u64 = (1 << (SUFFIX_BITS - COUNTER_BITS)) - 1;
 
 /// Generates request IDs. An ID combines the member ID, the start time of the process and a counter
 /// in one number (internals/peer-protocol.md). These parts have 16, 40 and 8 bits. Incrementing an
-/// ID
-/// counts through the lower 48 bits, so the counter may overflow into the start time.
+/// ID counts through the lower 48 bits, so the counter may overflow into the start time.
 #[derive(Debug)]
 pub(crate) struct RequestIds {
     prefix: u64,

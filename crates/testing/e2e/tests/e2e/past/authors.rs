@@ -103,12 +103,11 @@ fn v2_users_are_recorded_and_see_their_keys_only() {
 
 #[test]
 fn recording_can_be_turned_off_and_does_not_lower_the_largest_value() {
-    let largest = |records: &str| {
-        let mut site = Site::start(
-            "authors-off",
-            1,
-            &[("max-request-bytes", "2000"), ("record-authors", records)],
-        );
+    // The same member for both settings: the request ID counts towards the limit, and its encoded
+    // size depends on the member ID.
+    let mut site = Site::start("authors-off", 1, &[("max-request-bytes", "2000")]);
+    let mut largest = |records: &str| {
+        site.restart(|spec| spec.set("record-authors", records));
         let put = |bytes: &usize| format!("etcdctl put k {}", "x".repeat(*bytes));
         let sizes: Vec<usize> = (1_936..2_000).collect();
         let accepted = sizes.partition_point(|bytes| site.run(&put(bytes)).code == 0);
@@ -116,13 +115,12 @@ fn recording_can_be_turned_off_and_does_not_lower_the_largest_value() {
         // A key or value cannot send control sequences to the terminal.
         http::form(site.cluster.member(0).client(), "PUT", "/v2/keys/%1b[2J%0a", "value=%1b[2J%0a")
             .expect("a reply");
-        let table = site.ok("etcdctl history --v2 --prefix /");
+        let table = site.ok("etcdctl history --v2 --prefix / --limit 1");
         assert!(table.lines().count() == 2 && !table.contains('\x1b'), "{table}");
         assert_eq!(table.contains("unknown"), records == "false", "{table}");
         (accepted, site.changes("etcdctl history k --limit 1", &["cause"]))
     };
     let (on, off) = (largest("true"), largest("false"));
-    // The ID in the header takes nine or ten bytes, depending on the member.
-    assert!(on.0.abs_diff(off.0) <= 1, "{on:?} {off:?}");
+    assert_eq!(on.0, off.0);
     assert_eq!((on.1, off.1), (vec!["client".to_owned()], vec!["-".to_owned()]));
 }
