@@ -11,6 +11,9 @@ pub const TIME_FORMS: &str = "2026-12-24T17:59:00Z, '2026-12-24 17:59' (local), 
 const DAY_SECONDS: i64 = 86_400;
 const WEEKDAYS: &str = "mon tue wed thu fri sat sun";
 const MONTHS: &str = "jan feb mar apr may jun jul aug sep oct nov dec";
+/// Values of `TZ` that mean UTC on a system without time zone files.
+const UTC_NAMES: [&str; 7] =
+    ["", "UTC", "GMT", "Etc/UTC", "Etc/GMT", "localtime", "/etc/localtime"];
 const UNITS: [(&[&str], u64); 5] = [
     (&["second", "sec"], 1),
     (&["minute", "min"], 60),
@@ -24,19 +27,24 @@ const UNITS: [(&[&str], u64); 5] = [
 pub struct Clock {
     now_ms: i64,
     zone: TimeZone,
+    /// `TZ` names a zone that cannot be loaded. Times are then shown in UTC, and need an offset.
+    is_zone_unknown: bool,
 }
 
 impl Clock {
     /// Reads the system's clock, and its time zone or that of the variable `TZ`.
     #[must_use]
     pub fn local() -> Self {
-        let zone = std::env::var("TZ")
-            .map_or_else(|_| TimeZone::local(), |it| TimeZone::from_posix_tz(&it));
+        let name = std::env::var_os("TZ").unwrap_or_else(|| "localtime".into());
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Self {
-            now_ms: now.as_millis().try_into().unwrap_or(i64::MAX),
-            zone: zone.unwrap_or_else(|_| TimeZone::utc()),
-        }
+        Self::new(now.as_millis().try_into().unwrap_or(i64::MAX), &name.to_string_lossy())
+    }
+
+    fn new(now_ms: i64, zone_name: &str) -> Self {
+        let zone = TimeZone::from_posix_tz(zone_name).ok();
+        let is_zone_unknown =
+            zone.is_none() && !UTC_NAMES.contains(&zone_name.trim_start_matches(':'));
+        Self { now_ms, zone: zone.unwrap_or_else(TimeZone::utc), is_zone_unknown }
     }
 
     /// Returns the current time in milliseconds since the Unix epoch.
@@ -49,7 +57,7 @@ impl Clock {
     ///
     /// # Errors
     /// The text is not a time after 1970, or is a local time that a daylight saving change skips or
-    /// repeats.
+    /// repeats, or whose time zone cannot be loaded.
     pub fn parse(&self, text: &str) -> Result<i64, String> {
         let lower = text.trim().trim_matches(['"', ',']).to_lowercase();
         let parsed = match ago(&lower) {
@@ -146,6 +154,9 @@ impl Clock {
                 return is_name.then_some(Err("has a time zone that is not the local one"));
             };
             return Some(Ok((as_utc - offset) * 1_000 + millis));
+        }
+        if self.is_zone_unknown {
+            return Some(Err("is a local time, but the time zone in TZ cannot be loaded"));
         }
         let found =
             DateTime::find(year, month, day, hour, minute, second, 0, self.zone.as_ref()).ok()?;
@@ -252,10 +263,33 @@ fn digits<T: std::str::FromStr>(text: &str, count: std::ops::RangeInclusive<usiz
 mod tests {
     use super::*;
 
+    const NOW_MS: i64 = 1_798_135_200_000;
+
+    #[test]
+    fn an_unknown_time_zone_is_not_taken_for_utc() {
+        for (name, is_known) in [
+            ("Europe/Berlim", false),
+            (":/no/file", false),
+            ("", true),
+            ("UTC", true),
+            (":Etc/UTC", true),
+        ] {
+            let clock = Clock::new(NOW_MS, name);
+            for local in
+                ["2026-12-24 17:59", "2026-12-24", "17:59", "yesterday", "Dec 24 17:59 2026"]
+            {
+                let result = clock.parse(local).map(drop).map_err(|error| error.contains("TZ"));
+                assert_eq!(result, if is_known { Ok(()) } else { Err(true) }, "{name} {local}");
+            }
+            for exact in ["2026-12-24T17:59:00Z", "18:59+01:00", "1m", "1798135140"] {
+                assert_eq!(clock.parse(exact), Ok(NOW_MS - 60_000), "{name} {exact}");
+            }
+        }
+    }
+
     #[test]
     fn times_as_people_type_them() {
-        let zone = TimeZone::from_posix_tz("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        let clock = Clock { now_ms: 1_798_135_200_000, zone };
+        let clock = Clock::new(NOW_MS, "CET-1CEST,M3.5.0,M10.5.0/3");
         for (text, expected) in [
             ("now", "2026-12-24T19:00:00.000+01:00"),
             ("2026-12-24T17:59:00Z", "2026-12-24T18:59:00.000+01:00"),
