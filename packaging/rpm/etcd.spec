@@ -22,6 +22,8 @@ The server etcd and the tools etcdctl and etcdutl, written in Rust.
 %install
 mkdir -p "%{buildroot}/var/lib/etcd"
 cp -a "%{_topdir}/SOURCES/." "%{buildroot}"
+# An installation without documentation still gets these.
+install -D -m 644 -t "%{buildroot}/usr/share/licenses/etcd" "%{buildroot}"/usr/share/doc/etch/*LICENSE*
 
 %pre
 getent group etcd >/dev/null || groupadd --system etcd
@@ -60,4 +62,5 @@ fi
 /usr/share/zsh/site-functions/*
 /usr/share/etch
 %doc /usr/share/doc/etch
+%license /usr/share/licenses/etcd
 %doc /usr/share/man/man1/*

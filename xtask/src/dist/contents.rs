@@ -5,13 +5,13 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::{Binaries, Inventory, PROGRAMS, build, copy, output, write};
+use super::{Binaries, Inventory, PROGRAMS, build, copy, output, sbom, write};
 
 /// Files and directories of the repository, and where they go.
 const COPIED: &[(&str, &str)] = &[
     ("LICENSE", "doc/etch/LICENSE"),
     ("CHANGELOG.md", "doc/etch/CHANGELOG.md"),
-    ("crates/server/frontend/generated/licenses.txt", "doc/etch/CONSOLE-LICENSES"),
+    (sbom::CONSOLE_LICENCES, "doc/etch/CONSOLE-LICENSES"),
     ("docs/guides/install.md", "doc/etch/install.md"),
     ("examples/load-balancing", "etch/load-balancing"),
     ("packaging/etcd.conf", "etch/etcd.conf"),

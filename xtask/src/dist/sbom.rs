@@ -1,4 +1,4 @@
-//! The crates that the binaries are made of: a CycloneDX bill of materials, and their licences.
+//! The crates and npm packages in the binaries: a CycloneDX bill of materials, and their licences.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -7,18 +7,23 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
+use walkdir::WalkDir;
 
 use super::{PROGRAMS, VERSION, cargo, cargo_on_programs, output};
 
-/// Name prefixes of licence files.
+/// Written by the console's build, with a heading `## NAME - VERSION (LICENCE)` for each package.
+pub(super) const CONSOLE_LICENCES: &str = "crates/server/frontend/generated/licenses.txt";
+/// Name prefixes of licence files, and of directories with such files.
 const LICENCE_FILES: [&str; 5] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE"];
 
-/// The part of `cargo metadata` that is about crates in the binaries.
+/// What the binaries are made of. Crates are described as in `cargo metadata`.
 pub(super) struct Inventory {
     /// The packages by Cargo's ID, which can contain a local path and is never written.
     packages: BTreeMap<String, Value>,
     /// The dependencies of each package.
     nodes: Vec<Value>,
+    /// The npm packages in the console, as CycloneDX components.
+    console: Vec<Value>,
 }
 
 impl Inventory {
@@ -36,14 +41,22 @@ impl Inventory {
             .filter(|package| used.contains(label(package).as_str()))
             .map(|package| (text(&package["id"]).to_owned(), package.clone()))
             .collect();
-        Ok(Self { packages, nodes: list(&metadata["resolve"]["nodes"]).cloned().collect() })
+        let console = fs::read_to_string(crate::workspace().join(CONSOLE_LICENCES))
+            .context(CONSOLE_LICENCES)?;
+        let console = console.lines().filter_map(npm_component).collect();
+        Ok(Self {
+            packages,
+            nodes: list(&metadata["resolve"]["nodes"]).cloned().collect(),
+            console,
+        })
     }
 
     /// Returns the bill of materials as CycloneDX 1.5 in JSON.
     pub(super) fn cyclonedx(&self) -> String {
-        let programs: Vec<_> =
-            self.packages.values().filter(|package| is_program(package)).map(label).collect();
-        let mut dependencies = vec![json!({"ref": "etch", "dependsOn": programs})];
+        let programs = self.packages.values().filter(|package| is_program(package)).map(component);
+        let parts = programs.chain(self.console.clone()).map(|part| part["bom-ref"].clone());
+        let mut dependencies = vec![json!({"ref": "etch", "dependsOn": Value::from_iter(parts)})];
+        let components = self.packages.values().map(component).chain(self.console.clone());
         dependencies.extend(self.nodes.iter().filter_map(|node| self.dependencies(node)));
         let product =
             json!({"type": "application", "bom-ref": "etch", "name": "etch", "version": VERSION});
@@ -52,27 +65,26 @@ impl Inventory {
             "specVersion": "1.5",
             "version": 1,
             "metadata": {"component": product},
-            "components": self.packages.values().map(component).collect::<Vec<_>>(),
+            "components": Value::from_iter(components),
             "dependencies": dependencies,
         });
         format!("{document:#}\n")
     }
 
-    /// Returns the licence of each third-party crate, with the texts in its top directory.
+    /// Returns the licence of each third-party crate, with its texts and those of bundled code.
     pub(super) fn licence_texts(&self) -> Result<String> {
         let mut texts = String::new();
         for package in self.packages.values().filter(|package| !is_ours(package)) {
             texts += &format!("==== {}: {} ====\n\n", label(package), text(&package["license"]));
             let directory = Path::new(text(&package["manifest_path"])).with_file_name("");
-            let mut entries = fs::read_dir(&directory)
-                .and_then(Iterator::collect::<Result<Vec<_>, _>>)
-                .with_context(|| format!("list {}", directory.display()))?;
-            entries.sort_by_key(fs::DirEntry::file_name);
-            for entry in entries.iter().filter(|entry| entry.path().is_file()) {
-                let name = entry.file_name().to_string_lossy().to_uppercase();
-                if LICENCE_FILES.iter().any(|start| name.starts_with(start)) {
-                    texts += &String::from_utf8_lossy(&fs::read(entry.path())?);
-                    texts.push('\n');
+            for entry in WalkDir::new(&directory).sort_by_file_name() {
+                let path = entry?.into_path();
+                let relative = path.strip_prefix(&directory)?;
+                if is_licence(relative) && path.is_file() {
+                    let bytes =
+                        fs::read(&path).with_context(|| format!("read {}", path.display()))?;
+                    let licence = String::from_utf8_lossy(&bytes);
+                    texts += &format!("-- {} --\n\n{licence}\n", relative.display());
                 }
             }
         }
@@ -104,6 +116,26 @@ fn component(package: &Value) -> Value {
         component["purl"] = format!("pkg:cargo/{name}@{}", version.replace('+', "%2B")).into();
     }
     component
+}
+
+/// Parses a line of [`CONSOLE_LICENCES`], if it is a heading.
+fn npm_component(line: &str) -> Option<Value> {
+    let (name, rest) = line.strip_prefix("## ")?.split_once(" - ")?;
+    let (version, licence) = rest.strip_suffix(')')?.split_once(" (")?;
+    let url = format!("pkg:npm/{}@{version}", name.replace('@', "%40"));
+    Some(json!({
+        "type": "library",
+        "bom-ref": url,
+        "purl": url,
+        "name": name,
+        "version": version,
+        "licenses": [{"expression": licence}],
+    }))
+}
+
+fn is_licence(path: &Path) -> bool {
+    let mut names = path.iter().map(|name| name.to_string_lossy().to_uppercase());
+    names.any(|name| LICENCE_FILES.iter().any(|start| name.starts_with(start)))
 }
 
 /// Names a package as `cargo tree` does.
