@@ -5,8 +5,9 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::process::Command;
 
-use e2e::{Process, TempDir};
+use e2e::{Process, TempDir, eventually};
 
+use super::TIMEOUT;
 use super::namespace::run;
 
 /// Room for a log segment of 64 MB, the copy that its repair leaves, and a small database.
@@ -50,12 +51,15 @@ pub(crate) struct SlowSyncs {
 }
 
 impl SlowSyncs {
+    /// Returns when the delay applies to all threads of the process.
     pub(crate) fn begin(process: u32, delay_ms: u32) -> Self {
         let directory = TempDir::new("slow-syncs");
         let mut command = Command::new("strace");
         command.args(["-f", "-p", &process.to_string(), "-e", "trace=fsync,fdatasync", "-e"]);
         command.arg(format!("inject=fsync,fdatasync:delay_enter={delay_ms}ms"));
         let strace = Process::spawn("strace", command, &directory.join("strace.log"));
+        let attached = format!("Process {process} attached");
+        eventually("strace to attach", TIMEOUT, || strace.log().contains(&attached).then_some(()));
         Self { strace, _directory: directory }
     }
 
