@@ -17,6 +17,8 @@ const UNITS: [&str; 4] = [
     "etcdctl-register@.service",
     "etcdctl-template.service",
 ];
+/// The licence files, in `share/doc/etch`.
+const LICENCES: [&str; 3] = ["LICENSE", "THIRD-PARTY-LICENSES", "CONSOLE-LICENSES"];
 
 /// A kind of artifact.
 #[derive(Clone, Copy, Debug)]
@@ -100,6 +102,9 @@ fn deb(binaries: &Binaries, share: &Path, staging: &Path) -> Result<PathBuf> {
     fill_prefix(binaries, share, &root.join("usr"))?;
     let zsh = root.join("usr/share/zsh");
     fs::rename(zsh.join("site-functions"), zsh.join("vendor-completions"))?;
+    // An installation without documentation still gets this file.
+    let licences = output(Command::new("cat").args(LICENCES).current_dir(share.join("doc/etch")))?;
+    write(&root.join("usr/share/doc/etcd-server/copyright"), licences)?;
     write_units(&root, "/usr/bin/")?;
     // A drop-in file would also change a unit that the operator has put in place of ours.
     let unit = source("etcd.service")? + &source("deb/etcd.service.tail")?;
