@@ -1,5 +1,6 @@
 //! Times as people type them, and as the tools print them: in the local time zone, with its offset.
 
+use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use config::duration::parse_with_days;
@@ -12,8 +13,9 @@ const DAY_SECONDS: i64 = 86_400;
 const WEEKDAYS: &str = "mon tue wed thu fri sat sun";
 const MONTHS: &str = "jan feb mar apr may jun jul aug sep oct nov dec";
 /// Values of `TZ` that mean UTC on a system without time zone files.
-const UTC_NAMES: [&str; 7] =
-    ["", "UTC", "GMT", "Etc/UTC", "Etc/GMT", "localtime", "/etc/localtime"];
+const UTC_NAMES: [&str; 5] = ["", "UTC", "GMT", "Etc/UTC", "Etc/GMT"];
+/// The time zone that applies without `TZ`.
+const SYSTEM_ZONE: &str = "/etc/localtime";
 const UNITS: [(&[&str], u64); 5] = [
     (&["second", "sec"], 1),
     (&["minute", "min"], 60),
@@ -27,7 +29,7 @@ const UNITS: [(&[&str], u64); 5] = [
 pub struct Clock {
     now_ms: i64,
     zone: TimeZone,
-    /// `TZ` names a zone that cannot be loaded. Times are then shown in UTC, and need an offset.
+    /// The zone cannot be loaded. Times are then shown in UTC, and need an offset.
     is_zone_unknown: bool,
 }
 
@@ -42,8 +44,11 @@ impl Clock {
 
     fn new(now_ms: i64, zone_name: &str) -> Self {
         let zone = TimeZone::from_posix_tz(zone_name).ok();
-        let is_zone_unknown =
-            zone.is_none() && !UTC_NAMES.contains(&zone_name.trim_start_matches(':'));
+        let is_zone_unknown = zone.is_none()
+            && match zone_name.trim_start_matches(':') {
+                "localtime" | SYSTEM_ZONE => !is_absent_or_utc(Path::new(SYSTEM_ZONE)),
+                name => !UTC_NAMES.contains(&name),
+            };
         Self { now_ms, zone: zone.unwrap_or_else(TimeZone::utc), is_zone_unknown }
     }
 
@@ -156,7 +161,9 @@ impl Clock {
             return Some(Ok((as_utc - offset) * 1_000 + millis));
         }
         if self.is_zone_unknown {
-            return Some(Err("is a local time, but the time zone in TZ cannot be loaded"));
+            return Some(Err(
+                "is a local time, but the time zone in TZ or /etc/localtime cannot be loaded",
+            ));
         }
         let found =
             DateTime::find(year, month, day, hour, minute, second, 0, self.zone.as_ref()).ok()?;
@@ -259,6 +266,14 @@ fn digits<T: std::str::FromStr>(text: &str, count: std::ops::RangeInclusive<usiz
     is_number.then(|| text.parse().ok()).flatten()
 }
 
+/// Whether a zone file that cannot be loaded means UTC. Images without zone files may keep the link.
+fn is_absent_or_utc(zone_file: &Path) -> bool {
+    match zone_file.read_link() {
+        Ok(target) => target.ends_with("UTC") || target.ends_with("GMT"),
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -285,6 +300,20 @@ mod tests {
                 assert_eq!(clock.parse(exact), Ok(NOW_MS - 60_000), "{name} {exact}");
             }
         }
+    }
+
+    #[test]
+    fn a_corrupt_system_zone_is_not_taken_for_utc() {
+        let file = std::env::temp_dir().join(format!("etch-localtime-{}", std::process::id()));
+        assert!(is_absent_or_utc(&file));
+        for (target, is_utc) in [("/none/Etc/UTC", true), ("/none/Europe/Berlin", false)] {
+            std::os::unix::fs::symlink(target, &file).unwrap();
+            assert_eq!(is_absent_or_utc(&file), is_utc, "{target}");
+            std::fs::remove_file(&file).unwrap();
+        }
+        std::fs::write(&file, "TZif").unwrap();
+        assert!(!is_absent_or_utc(&file));
+        std::fs::remove_file(&file).unwrap();
     }
 
     #[test]
