@@ -61,10 +61,16 @@ pub fn is_same_cluster(view: &MembersResponse, largest: &MembersResponse) -> boo
     view.cluster_id == largest.cluster_id && (shared.count() > 1 || largest.members.len() <= 2)
 }
 
-/// Whether no finding could explain why a request to the cluster times out.
+/// Whether timeouts at the members with these IDs show a stall that no finding reports yet.
+///
+/// A member that does not take part may time out while the others work. A majority cannot.
 #[must_use]
-pub fn seems_responsive(cluster: &MembersResponse) -> bool {
-    cluster.members.iter().all(|it| it.participation == Participation::Active.name())
+pub fn timeouts_show_stall(cluster: &MembersResponse, member_ids: &[u64]) -> bool {
+    let has_timed_out = |member: &&MemberState| member_ids.contains(&member.id);
+    let is_active = |member: &MemberState| member.participation == Participation::Active.name();
+    let voters = cluster.members.iter().filter(|it| !it.is_learner);
+    let is_majority = 2 * voters.clone().filter(has_timed_out).count() > voters.count();
+    (is_majority || cluster.members.iter().filter(has_timed_out).any(is_active))
         && cluster.findings.iter().all(|it| Severity::of(it) != Severity::Critical)
 }
 

@@ -17,7 +17,7 @@ mod tests;
 
 pub use endpoints::{
     EndpointCheck, add_endpoint_findings, add_stall, best_view, is_partial, is_same_cluster,
-    login_blocked, seems_responsive,
+    login_blocked, timeouts_show_stall,
 };
 pub use examination::Examination;
 pub use finding::{Severity, name_of};

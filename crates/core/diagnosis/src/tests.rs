@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use proto::etch::{ArchiveProgress, Certificate, MemberState, MembersResponse};
 
-use crate::{Examination, Follower, Observation, Report};
+use crate::{Examination, Follower, Observation, Report, timeouts_show_stall};
 
 /// Members with IDs from 1, of which the first one leads.
 struct Scene {
@@ -73,7 +73,7 @@ impl Scene {
     }
 
     /// Returns the kinds of the findings, and how many members may fail.
-    fn verdict(mut self) -> (String, u32) {
+    fn verdict(&mut self) -> (String, u32) {
         let (mut examination, mut now) = (Examination::default(), Duration::ZERO);
         while let Some(interval) = examination.assess(&mut self.cluster, &self.observed, now) {
             now += interval;
@@ -109,6 +109,24 @@ fn each_state_has_its_findings() {
     check(|it| it.report(3).id = 7, "unchecked", 0);
     check(|it| it.observed.clear(), "unchecked unchecked unchecked", 0);
     check(|it| it.secede(3), "foreign", 0);
+}
+
+#[test]
+fn timeouts_show_a_stall_at_an_active_member_or_at_a_majority() {
+    // At member 1, at 3, and at 2 and 3.
+    let stalls = |change: fn(&mut Scene)| {
+        let mut scene = Scene::healthy(3, 100);
+        change(&mut scene);
+        scene.verdict();
+        [&[1][..], &[3], &[2, 3]].map(|ids| timeouts_show_stall(&scene.cluster, ids))
+    };
+    assert_eq!(stalls(|_| {}), [true, true, true]);
+    assert_eq!(stalls(|it| it.report(3).applied = 99), [true, false, true]);
+    assert_eq!(stalls(|it| it.report(3).leader = 0), [true, false, true]);
+    assert_eq!(stalls(|it| it.observed.retain(|id, _| *id == 1)), [true, false, true]);
+    assert_eq!(stalls(|it| it.observed.clear()), [false, false, true]);
+    // The finding `no-leader` is the better explanation.
+    assert_eq!(stalls(|it| it.report(1).leader = 0), [false, false, false]);
 }
 
 #[test]

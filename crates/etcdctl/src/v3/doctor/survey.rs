@@ -74,8 +74,10 @@ pub(crate) async fn examine(client: &Client, depth: Depth) -> Result<MembersResp
         cluster = diagnosis::best_view(cluster, outside);
     }
     diagnosis::add_endpoint_findings(&mut cluster, &checks);
-    // Go's members report nothing unusual while all their disks hang.
-    if has_timed_out && diagnosis::seems_responsive(&cluster) && times_out(client, depth).await {
+    // While their disks hang, Go's members report nothing unusual, or do not report at all.
+    let asked = Vec::from_iter(views.iter().map(|(_, view)| view.local));
+    let may_be_stalled = has_timed_out && diagnosis::timeouts_show_stall(&cluster, &asked);
+    if may_be_stalled && times_out(client, depth).await {
         diagnosis::add_stall(&mut cluster);
     }
     Ok(cluster)

@@ -3,10 +3,10 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use e2e::wait::SetAtEnd;
-use e2e::{Authority, Cluster, Program, TempDir};
+use e2e::{Authority, Cluster, Program, TempDir, eventually};
 use serde_json::json;
 
-use super::{STEADY_LEADER, start_with};
+use super::{STEADY_LEADER, start_with, versions};
 use crate::calls::{Caller, TIMEOUT};
 use crate::doctor::{etcdctl, expect};
 use crate::faults::disk::SlowSyncs;
@@ -51,18 +51,41 @@ fn faults_are_named(program: Program) {
     expect(&endpoints, &[], 2, &["no-quorum", "down", "no-space"]);
 }
 
+/// Starts a cluster that writes nothing more by itself, and returns it with its leader.
+fn start_idle(program: Program) -> (Cluster, usize) {
+    let cluster = start_with("doctor-idle", &[program; 3], &[STEADY_LEADER]);
+    if program == Program::GoEtcd37 {
+        // Its last write after a start is the storage version.
+        let is_settled = |member| versions(member)["storage"] == "3.7.0";
+        let members = cluster.members();
+        eventually("the storage version", TIMEOUT, || members.iter().all(is_settled).then_some(()));
+    }
+    expect(&cluster.endpoints(), &[], 0, &[]);
+    let leader = cluster.wait_leader(TIMEOUT);
+    (cluster, leader)
+}
+
+fn hang_disk(cluster: &Cluster, member: usize) -> SlowSyncs {
+    SlowSyncs::begin(cluster.member(member % 3).id(), 60_000)
+}
+
 #[test]
 fn hanging_disks_are_found_in_an_idle_cluster() {
     for (program, count, code, kind) in
         [(Program::Ours, 1, 1, "lag"), (Program::GoEtcd37, 3, 2, "stalled")]
     {
-        let cluster = start_with("doctor-idle", &[program; 3], &[STEADY_LEADER]);
-        let leader = cluster.wait_leader(TIMEOUT);
-        expect(&cluster.endpoints(), &[], 0, &[]);
-        let hang = |step| SlowSyncs::begin(cluster.member((leader + step) % 3).id(), 60_000);
-        let _hanging = Vec::from_iter((1..=count).map(hang));
+        let (cluster, leader) = start_idle(program);
+        let _hanging = Vec::from_iter((1..=count).map(|step| hang_disk(&cluster, leader + step)));
         assert_eq!(expect(&cluster.endpoints(), &[], code, &[kind])["quorum"]["may_fail"], 0);
     }
+}
+
+#[test]
+fn a_member_that_is_down_does_not_hide_a_stall() {
+    let (mut cluster, leader) = start_idle(Program::GoEtcd37);
+    cluster.member_mut((leader + 1) % 3).kill9();
+    let _hanging = [leader, leader + 2].map(|member| hang_disk(&cluster, member));
+    expect(&cluster.endpoints(), &[], 2, &["stalled", "down"]);
 }
 
 #[test]
