@@ -71,7 +71,13 @@ fn original_with_debians_client() {
 #[cfg(feature = "real")]
 #[test]
 fn original_on_go() {
-    follow(Transcript::read(ORIGINAL), Program::GoEtcd34, Program::GoEtcdctl34);
+    let mut page = Transcript::read(ORIGINAL);
+    // Go's server may stop before it responds to its own removal. With `--no-sync`, the client uses
+    // the first member, which stays, instead of a random one.
+    for step in &mut page.steps {
+        step.command = step.command.replace("member remove", "--no-sync member remove");
+    }
+    follow(page, Program::GoEtcd34, Program::GoEtcdctl34);
 }
 
 #[test]
