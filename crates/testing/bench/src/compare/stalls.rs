@@ -1,7 +1,8 @@
 //! Measures writes at a fixed rate while a server compacts, defragments or saves a snapshot.
 //!
 //! Owns:       a cluster of one member for each compared server, with many revisions per key.
-//! Invariants: the result's note names each server whose maintenance outlasts the measured window.
+//! Invariants: the compaction or the snapshot must happen within the measured window; otherwise
+//!             there is an error.
 
 use std::time::{Duration, Instant};
 
@@ -107,23 +108,17 @@ fn snapshots(run: &Run, clusters: &mut [Cluster]) -> Result<Measured> {
         }
     }
     let mut samples = run.no_samples();
-    let mut overruns = String::new();
     for round in 0..run.scale.rounds {
         for place in run.order(round) {
             let (cluster, label) = (&clusters[place], &run.contenders[place].label);
-            let (sample, is_within_window) = snapshot(run, cluster, saving)
+            let sample = snapshot(run, cluster, saving)
                 .with_context(|| format!("save a snapshot of {label}"))?;
             run.say(&format!("snapshot of {label}, round {}: {}", round + 1, sample.line()));
-            if !is_within_window {
-                overruns += &format!("; {label} in round {}: longer than the window", round + 1);
-            }
             samples[place].push(sample);
         }
     }
     let note = match saving {
-        SnapshotTrigger::Stream => {
-            format!("a client reads Maintenance.Snapshot to its end{overruns}")
-        }
+        SnapshotTrigger::Stream => "a client reads Maintenance.Snapshot to its end".to_owned(),
         SnapshotTrigger::Raft => {
             for cluster in clusters.iter_mut() {
                 restart(run, cluster, None)?;
@@ -160,8 +155,7 @@ fn saving(run: &Run, clusters: &[Cluster]) -> Result<SnapshotTrigger> {
     Ok(SnapshotTrigger::Stream)
 }
 
-/// Returns the sample, and whether the snapshot ended within the measured window.
-fn snapshot(run: &Run, cluster: &Cluster, saving: SnapshotTrigger) -> Result<(Sample, bool)> {
+fn snapshot(run: &Run, cluster: &Cluster, saving: SnapshotTrigger) -> Result<Sample> {
     let before = cluster.snapshots();
     let windows = if saving == SnapshotTrigger::Stream { STREAM_WINDOWS } else { 1 };
     let mut load = Steady::start(run, cluster, run.scale.window() * windows)?;
@@ -172,13 +166,15 @@ fn snapshot(run: &Run, cluster: &Cluster, saving: SnapshotTrigger) -> Result<(Sa
             let size = Client::new(&endpoint)?.snapshot().await.context("read a snapshot")?;
             if size == 0 { bail!("the snapshot is empty") } else { Ok(()) }
         })?;
+        if !load.is_running()? {
+            bail!("the snapshot took longer than the window");
+        }
     }
-    let is_within_window = saving == SnapshotTrigger::Raft || load.is_running()?;
     let sample = load.finish()?;
     if saving == SnapshotTrigger::Raft && cluster.snapshots() == before {
         bail!("no raft snapshot was saved within the window");
     }
-    Ok((sample, is_within_window))
+    Ok(sample)
 }
 
 /// Compacts at the current revision and waits until the old revisions are deleted from the

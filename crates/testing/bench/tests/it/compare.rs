@@ -88,18 +88,6 @@ fn events_and_stale_reads_are_measured_on_followers() {
     assert!(median(1, "stale_loaded_percent").is_some_and(|share| share <= 100.0), "{json}");
 }
 
-/// `cargo xtask dist` runs these rows with a short window, and must also succeed on a slow machine.
-#[test]
-fn maintenance_may_end_after_the_window() {
-    let out = TempDir::new("compare-stalls");
-    let mut command = compare(&["--only", "stall-compaction,stall-snapshot", "--rounds", "1"]);
-    command.args(["--keys", "100", "--window", "0.05", "--warm-up", "0", "--etch"]);
-    command.arg(Program::Ours.path()).arg("--out").arg(out.path());
-    let output = command.output().expect("run bench");
-    assert!(output.status.success(), "{}", text(&output));
-    assert!(text(&output).contains("longest write stall while a snapshot"), "{}", text(&output));
-}
-
 #[test]
 fn the_rows_of_service_discovery_are_measured() {
     let out = TempDir::new("compare-discovery");
