@@ -102,7 +102,7 @@ fn deb(binaries: &Binaries, share: &Path, staging: &Path) -> Result<PathBuf> {
     fill_prefix(binaries, share, &root.join("usr"))?;
     let zsh = root.join("usr/share/zsh");
     fs::rename(zsh.join("site-functions"), zsh.join("vendor-completions"))?;
-    // An installation without documentation still gets this file.
+    // Systems that exclude /usr/share/doc from packages usually keep the `copyright` files.
     let licences = output(Command::new("cat").args(LICENCES).current_dir(share.join("doc/etch")))?;
     write(&root.join("usr/share/doc/etcd-server/copyright"), licences)?;
     write_units(&root, "/usr/bin/")?;

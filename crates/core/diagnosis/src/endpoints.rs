@@ -61,9 +61,10 @@ pub fn is_same_cluster(view: &MembersResponse, largest: &MembersResponse) -> boo
     view.cluster_id == largest.cluster_id && (shared.count() > 1 || largest.members.len() <= 2)
 }
 
-/// Whether timeouts at the members with these IDs show a stall that no finding reports yet.
+/// Whether to report a stall, given that requests to the members with these IDs have timed out.
 ///
-/// A member that does not take part may time out while the others work. A majority cannot.
+/// An isolated or lagging member can time out while the cluster works, so the IDs must include an
+/// active member or a majority of the voters. A critical finding already explains the timeouts.
 #[must_use]
 pub fn timeouts_show_stall(cluster: &MembersResponse, member_ids: &[u64]) -> bool {
     let has_timed_out = |member: &&MemberState| member_ids.contains(&member.id);

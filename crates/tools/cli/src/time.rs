@@ -266,7 +266,8 @@ fn digits<T: std::str::FromStr>(text: &str, count: std::ops::RangeInclusive<usiz
     is_number.then(|| text.parse().ok()).flatten()
 }
 
-/// Whether a zone file that cannot be loaded means UTC. Images without zone files may keep the link.
+/// Whether `zone_file` does not exist, or is a link to a UTC zone. In a container image without
+/// time zone data, that link can exist although its target does not.
 fn is_absent_or_utc(zone_file: &Path) -> bool {
     match zone_file.read_link() {
         Ok(target) => target.ends_with("UTC") || target.ends_with("GMT"),

@@ -51,7 +51,7 @@ pub(crate) struct SlowSyncs {
 }
 
 impl SlowSyncs {
-    /// Returns when the delay applies to all threads of the process.
+    /// Starts strace, and waits until it has attached to all threads of the process.
     pub(crate) fn begin(process: u32, delay_ms: u32) -> Self {
         let directory = TempDir::new("slow-syncs");
         let mut command = Command::new("strace");
