@@ -14,8 +14,11 @@ use super::{Target, cargo, output, write};
 /// Rows of the benchmark. Code that none of them runs is optimised for size.
 const LOADS: &str = "real,put-3,put-100k,put-lease,put-auth,txn,delete,mixed,range-1000,keys-only,\
     count,page-500,watch-1000,watch-catch-up,keepalive,lock,gateway-put,v2-set,v2-get,v2-watch,dns,\
-    start,stall-compaction,stall-snapshot,archive";
-const SIZE: &str = "--quick --rounds 1 --window 1 --steady 15 --idle 1 --keys 20000";
+    start,stall-compaction,archive";
+/// Rows, and their window in seconds. A snapshot that outlasts its window fails the benchmark, so
+/// that row gets enough time for a slow machine.
+const RUNS: [(&str, &str); 2] = [(LOADS, "1"), ("stall-snapshot", "15")];
+const SIZE: &str = "--quick --rounds 1 --steady 15 --idle 1 --keys 20000";
 /// A server ends by a signal, so its counters must live in a mapped file (`%c`).
 const MAPPED_COUNTERS: &str = "-Cllvm-args=-runtime-counter-relocation";
 /// The mapped counter file has no room for the targets of indirect calls.
@@ -46,10 +49,13 @@ impl Profiler {
         if counters.exists() {
             fs::remove_dir_all(&counters).context("remove the previous counters")?;
         }
-        let mut bench = cargo("run");
-        bench.args(["--package=bench", "--", "compare", "--only", LOADS]).args(SIZE.split(' '));
-        bench.arg("--etch").arg(server).arg("--out").arg(directory.join("bench"));
-        output(bench.env("LLVM_PROFILE_FILE", counters.join("%p%c.profraw")))?;
+        for (rows, window) in RUNS {
+            let mut bench = cargo("run");
+            bench.args(["--package=bench", "--", "compare", "--only", rows, "--window", window]);
+            bench.args(SIZE.split(' ')).arg("--etch").arg(&server);
+            bench.arg("--out").arg(directory.join("bench"));
+            output(bench.env("LLVM_PROFILE_FILE", counters.join("%p%c.profraw")))?;
+        }
 
         let (profile, layout) = (directory.join("etcd.profdata"), directory.join("layout.ld"));
         output(Command::new(&self.profdata).args(["merge", "-o"]).args([&profile, &counters]))?;
