@@ -9,6 +9,7 @@
 //! Source:     decision 0073.
 
 mod leases;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::v3::etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest};
+use client::v3::mvccpb::KeyValue;
 use futures_util::StreamExt as _;
 use registry::{DISABLED_PREFIX, STATUS_PREFIX};
 use tokio::time::{Instant, sleep, timeout};
@@ -24,6 +26,7 @@ use crate::span::Subtree;
 use crate::store::{Expiry, Found, Needs, Store};
 use leases::Leases;
 pub(crate) use leases::PROBE_INTERVAL;
+use writes::{Identity, Write, Writes};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The interval and batch size for requesting the remaining TTLs of leases.
@@ -36,6 +39,8 @@ const STATUS_KEYS_MAX: i64 = 10_000;
 pub(crate) struct Grace {
     began: Instant,
     leases: Mutex<Leases>,
+    /// Locked after `leases`.
+    writes: Mutex<Writes>,
 }
 
 /// The expiring keys of one file, as of its last read.
@@ -46,8 +51,11 @@ pub(crate) struct Expiring {
 }
 
 struct Known {
+    identity: Arc<Identity>,
     value: Bytes,
     lease: Arc<Expiry>,
+    /// The last v3 revision at which the key is known to have had this lease.
+    revision: i64,
     hold: Option<Hold>,
 }
 
@@ -93,8 +101,8 @@ impl Expiring {
 impl Grace {
     /// Starts two tasks. They send nothing while no file has an expiring key.
     pub(crate) fn start(store: &Store, period: Duration) -> Arc<Self> {
-        let grace =
-            Arc::new(Self { began: Instant::now(), leases: Mutex::new(Leases::new(period)) });
+        let leases = Mutex::new(Leases::new(period));
+        let grace = Arc::new(Self { began: Instant::now(), leases, writes: Mutex::default() });
         let client = store.v3.with_time_limit(Some(PROBE_TIMEOUT));
         tokio::spawn(probe(Arc::downgrade(&grace), client.clone(), store.v2.keys.clone()));
         tokio::spawn(request_ttls(Arc::downgrade(&grace), client));
@@ -110,22 +118,38 @@ impl Grace {
         found: &mut Found,
     ) -> usize {
         let mut leases = self.leases();
+        let mut writes = self.writes();
         let now = self.began.elapsed();
         // A template without keys is rendered without a request.
         if !needs.keys.is_empty() || !needs.services.is_empty() {
             leases.contact(now);
         }
         let present = found.expiries.iter().map(|(key, expiry)| {
+            let value = found.values[key].clone();
+            let identity = writes.track(Identity::of(key, &value, Some(*expiry)));
             let lease = leases.track(*expiry, key);
-            (key.clone(), Known { value: found.values[key].clone(), lease, hold: None })
+            (key.clone(), Known { identity, value, lease, revision: found.revision, hold: None })
         });
         let mut missing = std::mem::replace(&mut expiring.keys, present.collect());
         missing.retain(|key, _| !found.values.contains_key(key));
         expiring.held_for = None;
-        // go-zero returns under a new key, with the same value.
         let mut returned = None::<BTreeSet<_>>;
         let mut count = 0;
         for (key, mut known) in missing {
+            let was_held = known.hold.is_some();
+            if found.revision < known.revision {
+                // The cluster was restored, so all remembered writes are newer.
+                known.revision = 0;
+            }
+            // The key returned and left again since the last read, so its new lease decides.
+            if let Some(write) = writes.last(&known.identity)
+                && known.revision < write.revision
+                && write.revision <= found.revision
+            {
+                let Some(lease) = write.lease.clone() else { continue };
+                leases.replaced(*known.lease, *lease);
+                known = Known { lease, revision: write.revision, hold: None, ..known };
+            }
             let missing_since = known.hold.map_or(now, |hold| hold.missing_since);
             let Some(until) = leases.hold_until(*known.lease, missing_since) else { continue };
             // Further outages do not extend the time.
@@ -134,14 +158,13 @@ impl Grace {
                 continue;
             }
             let returned = returned.get_or_insert_with(|| {
-                expiring.keys.iter().map(|(key, it)| identity(key, it)).collect()
+                expiring.keys.values().map(|it| Arc::clone(&it.identity)).collect()
             });
-            if returned.contains(&identity(&key, &known))
-                && is_named_after_lease(&key, *known.lease)
-            {
+            if returned.contains(&known.identity) {
                 continue;
             }
-            count += usize::from(known.hold.replace(Hold { missing_since, until }).is_none());
+            known.hold = Some(Hold { missing_since, until });
+            count += usize::from(!was_held);
             // The key was removed on purpose if its lease turns out to be alive.
             let left = if leases.may_be_alive(*known.lease) {
                 TTL_INTERVAL
@@ -155,6 +178,21 @@ impl Grace {
         count
     }
 
+    /// Notes a put that a v3 watch has reported.
+    pub(crate) fn written(&self, pair: &KeyValue) {
+        let expiry = Expiry::of_lease(pair.lease);
+        let mut leases = self.leases();
+        self.writes().record(&Identity::of(&pair.key, &pair.value, expiry), || Write {
+            revision: pair.mod_revision,
+            lease: expiry.map(|expiry| leases.track(expiry, &pair.key)),
+        });
+    }
+
+    /// Forgets the puts, because a restore may have discarded them.
+    pub(crate) fn forget_writes(&self) {
+        self.writes().clear();
+    }
+
     /// Whether this process started during an outage, and instances may not have returned yet.
     pub(crate) fn may_lack_unseen_keys(&self) -> bool {
         self.leases().may_lack_unseen_keys()
@@ -163,21 +201,17 @@ impl Grace {
     fn leases(&self) -> MutexGuard<'_, Leases> {
         self.leases.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-/// The parent of a key, and its value.
-fn identity(key: &Bytes, known: &Known) -> (Bytes, Bytes) {
-    (key.slice(..key.iter().rposition(|it| *it == b'/').unwrap_or(0)), known.value.clone())
-}
-
-fn is_named_after_lease(key: &[u8], expiry: Expiry) -> bool {
-    matches!(expiry, Expiry::Lease(id) if key.ends_with(id.to_string().as_bytes()))
+    fn writes(&self) -> MutexGuard<'_, Writes> {
+        self.writes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Reads one of the expiring keys at each interval, because the user may read no other.
 async fn probe(grace: Weak<Grace>, v3: client::v3::Client, v2: client::Keys) {
     while let Some(grace) = grace.upgrade() {
         sleep(PROBE_INTERVAL).await;
+        grace.writes().prune();
         let Some((expiry, key)) = grace.leases().any() else { continue };
         let has_responded = match expiry {
             Expiry::Lease(_) => v3
@@ -218,3 +252,6 @@ async fn request_ttls(grace: Weak<Grace>, client: client::v3::Client) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -74,12 +74,21 @@ pub(crate) enum Expiry {
     Ttl(u64),
 }
 
+impl Expiry {
+    /// Converts the `lease` field of a v3 key, which is 0 without a lease.
+    pub(crate) fn of_lease(id: i64) -> Option<Self> {
+        (id != 0).then_some(Self::Lease(id))
+    }
+}
+
 /// Keys and values.
 #[derive(Default)]
 pub(crate) struct Found {
     pub(crate) values: BTreeMap<Bytes, Bytes>,
     /// The keys that expire. If both stores have a key, its lease counts.
     pub(crate) expiries: BTreeMap<Bytes, Expiry>,
+    /// The revision at which v3 was read, or 0 if it was not.
+    pub(crate) revision: i64,
     hasher: DefaultHasher,
     bytes: usize,
 }
@@ -203,10 +212,9 @@ impl Store {
             in_v2.clear();
         }
         for_v3.extend(needs.services.iter().cloned());
-        let mut revision = 0;
         let mut denied = BTreeMap::new();
         for span in outermost(&for_v3) {
-            match self.read_v3(&span, &mut revision, &mut found).await {
+            match self.read_v3(&span, &mut found).await {
                 Err(Failure::Refused(error)) if is_denial(&error) => {
                     denied.insert(span, error);
                 }
@@ -214,7 +222,7 @@ impl Store {
             }
         }
         for span in &in_v2 {
-            self.read_v3_if_served(span, &mut revision, &mut found).await?;
+            self.read_v3_if_served(span, &mut found).await?;
         }
         // `-template` asks for a key with and without its leading slash. Permission for either is
         // enough.
@@ -228,7 +236,7 @@ impl Store {
         // If v3 has never been written to, confd's rule for v2 applies.
         if let Some(error) =
             absent.into_values().flatten().next().filter(|_| needs.are_keys_required)
-            && (self.backend == Backend::V2 || (revision == 1 && self.v2.has_keys().await?))
+            && (self.backend == Backend::V2 || (found.revision == 1 && self.v2.has_keys().await?))
         {
             return Err(Failure::Refused(error));
         }
@@ -236,23 +244,22 @@ impl Store {
     }
 
     /// Reads a span that v2 has too. A user of v2 may have no access to v3, as behind a v2 proxy.
-    async fn read_v3_if_served(
-        &self,
-        span: &Subtree,
-        revision: &mut i64,
-        found: &mut Found,
-    ) -> Result<(), Failure> {
+    async fn read_v3_if_served(&self, span: &Subtree, found: &mut Found) -> Result<(), Failure> {
         let closed_at = || self.v3_closed_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let may_close = !self.is_v3_used.load(Relaxed) && *revision == 0;
+        let may_close = !self.is_v3_used.load(Relaxed) && found.revision == 0;
         if may_close && closed_at().is_some_and(|at| at.elapsed() < CLOSED_MEMORY) {
             return Ok(());
         }
-        match self.read_v3(span, revision, found).await {
+        match self.read_v3(span, found).await {
             Err(Failure::Refused(error)) if is_denial(&error) => Ok(()),
             // If v2 still responds and v3 then fails again, v3 is not served, which is not an
             // outage.
-            Err(_) if may_close && *revision == 0 && self.v2.present_index(span).await.is_ok() => {
-                if self.read_v3(span, revision, found).await.is_err()
+            Err(_)
+                if may_close
+                    && found.revision == 0
+                    && self.v2.present_index(span).await.is_ok() =>
+            {
+                if self.read_v3(span, found).await.is_err()
                     && closed_at().replace(Instant::now()).is_none()
                 {
                     self.log.warning("Cannot read v3, so only v2 keys are used; -backend etcdv2 skips the attempt");
@@ -263,13 +270,8 @@ impl Store {
         }
     }
 
-    /// Reads at `revision`. If that is 0, reads at the current revision and stores it there.
-    async fn read_v3(
-        &self,
-        span: &Subtree,
-        revision: &mut i64,
-        found: &mut Found,
-    ) -> Result<(), Failure> {
+    /// Reads at `found.revision`. If that is 0, reads at the current revision and stores it there.
+    async fn read_v3(&self, span: &Subtree, found: &mut Found) -> Result<(), Failure> {
         let request = |(key, end): (String, String)| RangeRequest {
             key: key.into(),
             range_end: end.into(),
@@ -279,7 +281,8 @@ impl Store {
         let (mut next, mut below) =
             (request(span.range()), span.is_tree.then(|| span.range_below()));
         loop {
-            let page = self.v3.range(RangeRequest { revision: *revision, ..next.clone() }).await;
+            let page =
+                self.v3.range(RangeRequest { revision: found.revision, ..next.clone() }).await;
             let page = match (page, below.take()) {
                 (Ok(page), _) => page,
                 (Err(error), Some(below)) if is_denial(&error.to_string()) => {
@@ -292,12 +295,12 @@ impl Store {
                 }
                 (Err(error), _) => return Err(self.failure(span, &error)),
             };
-            if *revision == 0 {
-                *revision = page.header.map_or(0, |header| header.revision);
+            if found.revision == 0 {
+                found.revision = page.header.map_or(0, |header| header.revision);
             }
             let last = page.kvs.last().filter(|_| page.more).map(|pair| pair.key.clone());
             for pair in page.kvs.into_iter().filter(|pair| span.has(&pair.key)) {
-                let expiry = (pair.lease != 0).then_some(Expiry::Lease(pair.lease));
+                let expiry = Expiry::of_lease(pair.lease);
                 self.is_v3_used.store(true, Relaxed);
                 found.add(pair.key, pair.value, pair.mod_revision.unsigned_abs(), expiry)?;
             }

@@ -9,12 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::v3::etcdserverpb::WatchCreateRequest;
+use client::v3::mvccpb::event::EventType;
 use client::{Error, Watch};
 use tokio::sync::mpsc::Sender;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
 use crate::engine::Message;
+use crate::grace::Grace;
 use crate::log::Log;
 use crate::schedule::retry_backoff;
 use crate::span::{Subtree, cover};
@@ -57,14 +59,20 @@ pub(crate) struct Watches {
 #[derive(Clone)]
 struct Reporter {
     store: Arc<Store>,
+    grace: Option<Arc<Grace>>,
     inbox: Sender<Message>,
     log: Log,
 }
 
 impl Watches {
-    pub(crate) fn new(store: Arc<Store>, inbox: Sender<Message>, log: Log) -> Self {
+    pub(crate) fn new(
+        store: Arc<Store>,
+        grace: Option<Arc<Grace>>,
+        inbox: Sender<Message>,
+        log: Log,
+    ) -> Self {
         Self {
-            reporter: Reporter { store, inbox, log },
+            reporter: Reporter { store, grace, inbox, log },
             running: BTreeMap::new(),
             denied: BTreeMap::new(),
         }
@@ -120,27 +128,40 @@ impl Reporter {
         }
     }
 
-    /// Follows one stream until it breaks, or until the cluster refuses it.
+    /// Follows a range until its revision goes backwards, or until the cluster refuses the watch.
+    /// After a reconnect it replays the missed events, because [`Grace`] needs the puts among them.
     async fn follow_v3(&self, span: &Subtree, (key, end): (String, String)) -> Result<(), String> {
-        let mut watcher = self.store.v3.watch(WatchCreateRequest {
-            key: key.into(),
-            range_end: end.into(),
-            fragment: true,
-            ..WatchCreateRequest::default()
-        });
-        let mut has_begun = false;
+        let watch_from = |start_revision| {
+            self.store.v3.watch(WatchCreateRequest {
+                key: key.clone().into(),
+                range_end: end.clone().into(),
+                start_revision,
+                fragment: true,
+                ..WatchCreateRequest::default()
+            })
+        };
+        let mut watcher = watch_from(0);
+        let mut newest = 0;
         loop {
             let response = watcher.next().await.map_err(|error| error.to_string())?;
+            let revision = response.header.as_ref().map_or(0, |header| header.revision);
             if response.canceled && response.compact_revision == 0 {
                 return Err(response.cancel_reason);
             }
-            // The client would resume from the last revision, but a restored cluster reuses
-            // revisions.
-            if response.canceled || (response.created && has_begun) {
+            // A restored cluster reuses revisions, which the resumed watch would skip.
+            if response.created && revision < newest {
+                self.grace.iter().for_each(|grace| grace.forget_writes());
                 return Ok(());
             }
-            if !std::mem::replace(&mut has_begun, true) {
+            newest = newest.max(revision).max(response.compact_revision);
+            if response.canceled {
+                watcher = watch_from(response.compact_revision);
+            } else if response.created {
                 self.report(News::Began(span.key.clone())).await;
+            }
+            if let Some(grace) = &self.grace {
+                let puts = response.events.iter().filter(|event| event.r#type() == EventType::Put);
+                puts.filter_map(|event| event.kv.as_ref()).for_each(|pair| grace.written(pair));
             }
             let pairs = response.events.iter().filter_map(|event| event.kv.as_ref());
             let keys = pairs.map(|pair| String::from_utf8_lossy(&pair.key).into_owned());

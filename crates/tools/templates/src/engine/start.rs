@@ -79,16 +79,17 @@ pub async fn run(settings: Settings, mut config: Config) -> Result<(), Stop> {
 
 impl Engine {
     fn new(settings: Arc<Settings>, store: Arc<Store>, inbox: mpsc::Sender<Message>) -> Self {
+        let has_grace = settings.mode != Mode::Once && !settings.outage_grace.is_zero();
+        let grace = has_grace.then(|| Grace::start(&store, settings.outage_grace));
         let is_watching = settings.mode == Mode::Watch;
-        let watches = is_watching
-            .then(|| Watches::new(Arc::clone(&store), inbox.clone(), settings.log.clone()));
+        let watches = is_watching.then(|| {
+            Watches::new(Arc::clone(&store), grace.clone(), inbox.clone(), settings.log.clone())
+        });
         let schedule = Schedule::new(Rules {
             is_once: settings.mode == Mode::Once,
             width: if is_watching { WATCH_WIDTH } else { 1 },
             has_child: settings.exec.is_some(),
         });
-        let has_grace = settings.mode != Mode::Once && !settings.outage_grace.is_zero();
-        let grace = has_grace.then(|| Grace::start(&store, settings.outage_grace));
         Self {
             settings,
             grace,

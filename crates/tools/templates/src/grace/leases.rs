@@ -140,6 +140,18 @@ impl Leases {
         }
     }
 
+    /// Notes that a key has moved to a new lease. That lease may end before its TTL is known, so
+    /// the old TTL decides whether the outage was long enough.
+    pub(super) fn replaced(&mut self, old: Expiry, new: Expiry) {
+        let granted = self.leases.get(&old).map(|it| it.granted).unwrap_or_default();
+        if let Some(lease) = self.leases.get_mut(&new)
+            && lease.granted.is_zero()
+            && !can_expire(lease.suspicion.outage, granted)
+        {
+            lease.suspicion = Suspicion::default();
+        }
+    }
+
     /// Whether this is a v3 lease that the cluster has not yet reported as gone.
     pub(super) fn may_be_alive(&self, expiry: Expiry) -> bool {
         matches!(expiry, Expiry::Lease(_)) && self.leases.get(&expiry).is_some_and(|it| !it.is_gone)

@@ -122,6 +122,71 @@ fn an_instance_that_fails_after_an_outage_is_not_kept() {
     site.wait_output("cat web.cfg", "");
 }
 
+/// What happens to a template's watch while the template is paused.
+#[derive(Clone, Copy, PartialEq)]
+enum Watch {
+    Intact,
+    Broken,
+    Compacted,
+}
+
+#[test]
+fn keys_that_return_between_two_reads_are_kept_only_if_they_expire_again() {
+    std::thread::scope(|scope| {
+        for watch in [Watch::Intact, Watch::Broken, Watch::Compacted] {
+            for sees_expiry in [false, true] {
+                scope.spawn(move || return_between_two_reads(watch, sees_expiry));
+            }
+        }
+    });
+}
+
+fn return_between_two_reads(watch: Watch, sees_expiry: bool) {
+    let label = format!("service-return-{}-{sees_expiry}", watch as u8);
+    let mut site = Site::start(&label, Program::Ours);
+    site.write("web.tmpl", r#"{{range ls "/web"}}{{.Value}} {{end}}"#);
+    let mut template = site
+        .shell
+        .start("etcdctl template -backend etcdv3 -template web.tmpl:web.cfg -outage-grace 1h");
+    wait_for(&template, "has been updated", 1);
+    let grant = |ttl: u32| format!("id=$(etcdctl lease grant {ttl} | cut -d ' ' -f 2)");
+    let put = |name: &str| format!("etcdctl put /web/{name} {name} --lease $id");
+    let put_go_zero = "etcdctl put /web/$((0x$id)) go-zero --lease $id";
+    let run_all = |site: &Site, lines: &[&str]| site.output(&lines.join(" && "));
+    let wait_empty = |site: &Site| site.wait_output("etcdctl get --prefix /web/ | wc -l", "0\n");
+
+    let id = run_all(&site, &[&grant(9), "printf $id"]);
+    let mut owner = site.shell.start(&format!("etcdctl lease keep-alive {id}"));
+    let puts = ["dead", "expired", "permanent", "stopped"].map(put).join(" && ");
+    run_all(&site, &[&format!("id={id}"), put_go_zero, &puts]);
+    site.wait_output("cat web.cfg", "go-zero dead expired permanent stopped ");
+    // To the template, its own pause is an outage.
+    template.signal(Signal::SIGSTOP);
+    owner.signal(Signal::SIGKILL);
+    wait_empty(&site);
+    if sees_expiry {
+        template.signal(Signal::SIGCONT);
+        wait_for(&template, "Keeping 5 expired key", 1);
+        template.signal(Signal::SIGSTOP);
+    }
+    if watch != Watch::Intact {
+        Outage::Kill.cause(&mut site, 0, || {});
+        site.wait_output("etcdctl put other 1", "OK\n");
+    }
+    if watch == Watch::Compacted {
+        site.output(
+            "etcdctl compact $(etcdctl put other 2 -w fields | sed -n 's/.Revision. : //p')",
+        );
+    }
+
+    let (put_permanent, delete) = ("etcdctl put /web/permanent x", "etcdctl del --prefix /web/");
+    run_all(&site, &[&grant(600), put_go_zero, &put("stopped"), put_permanent, delete]);
+    run_all(&site, &[&grant(5), &put("expired")]);
+    wait_empty(&site);
+    template.signal(Signal::SIGCONT);
+    site.wait_output("cat web.cfg", "dead expired ");
+}
+
 impl Outage {
     fn cause(self, site: &mut Site, seconds: u64, meanwhile: impl FnOnce()) {
         let members = site.cluster.members_mut();

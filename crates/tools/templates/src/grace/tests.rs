@@ -1,0 +1,71 @@
+//! Which watched write decides about a missing key.
+
+use super::*;
+use Step::{Absent, Present, Put, Restore};
+
+/// Leases that the outage can and cannot expire, and one whose TTL never becomes known.
+const SHORT: i64 = 9;
+const LONG: i64 = 600;
+const UNKNOWN: i64 = 1;
+
+/// The fields are a revision and a lease.
+#[derive(Debug)]
+enum Step {
+    Present(i64, i64),
+    Absent(i64),
+    Put(i64, i64),
+    Restore,
+}
+
+/// Whether the key is kept after these steps, which follow an outage of ten seconds.
+fn is_kept(steps: &[Step]) -> bool {
+    let mut leases = Leases::new(Duration::from_secs(20));
+    leases.contact(Duration::from_secs(10));
+    let grace = Grace { began: Instant::now(), leases: leases.into(), writes: Mutex::default() };
+    let (key, mut expiring) = (Bytes::from("key"), Expiring::default());
+    let mut read = |revision, lease| {
+        let mut found = Found::default();
+        found.revision = revision;
+        if let Some(expiry) = Expiry::of_lease(lease) {
+            found.restore(&key, &key);
+            found.expiries.insert(key.clone(), expiry);
+        }
+        grace.restore(&mut expiring, &Needs::default(), &mut found);
+    };
+    for step in steps {
+        match *step {
+            Present(revision, lease) => read(revision, lease),
+            Absent(revision) => read(revision, 0),
+            Put(mod_revision, lease) => {
+                let key = key.clone();
+                grace.written(&KeyValue { key, mod_revision, lease, ..KeyValue::default() });
+            }
+            Restore => grace.forget_writes(),
+        }
+        for id in [SHORT, LONG] {
+            grace.leases().alive(id, Duration::from_secs(id.unsigned_abs()), Duration::ZERO);
+        }
+    }
+    expiring.held_for().is_some()
+}
+
+#[test]
+fn the_last_lease_before_the_read_decides() {
+    for (steps, expected) in [
+        (&[Present(5, SHORT), Absent(9)][..], true),
+        (&[Present(5, SHORT), Put(7, LONG), Absent(9)], false),
+        (&[Present(5, SHORT), Put(7, 0), Absent(9)], false),
+        (&[Present(5, LONG), Put(7, SHORT), Absent(9)], true),
+        (&[Present(5, SHORT), Put(7, UNKNOWN), Absent(9)], true),
+        (&[Present(5, LONG), Put(7, UNKNOWN), Absent(9)], false),
+        // The watch is behind the reads, or ahead of them.
+        (&[Present(5, SHORT), Put(4, LONG), Absent(9)], true),
+        (&[Present(5, SHORT), Absent(9), Put(7, LONG), Absent(9)], false),
+        (&[Present(5, SHORT), Put(10, LONG), Absent(9)], true),
+        // A restore reuses revisions.
+        (&[Present(5, SHORT), Put(7, LONG), Restore, Present(5, SHORT), Absent(9)], true),
+        (&[Present(5, SHORT), Restore, Absent(1), Put(2, LONG), Absent(3)], false),
+    ] {
+        assert_eq!(is_kept(steps), expected, "{steps:?}");
+    }
+}
