@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::v3::etcdserverpb::WatchCreateRequest;
+use client::v3::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use client::v3::mvccpb::event::EventType;
 use client::{Error, Watch};
 use tokio::sync::mpsc::Sender;
@@ -149,7 +149,7 @@ impl Reporter {
                 return Err(response.cancel_reason);
             }
             // A restored cluster reuses revisions, which the resumed watch would skip.
-            if response.created && revision < newest {
+            if response.created && newest > 0 && !self.has_reached(newest, &key).await {
                 self.grace.iter().for_each(|grace| grace.forget_writes());
                 return Ok(());
             }
@@ -167,6 +167,18 @@ impl Reporter {
             let keys = pairs.map(|pair| String::from_utf8_lossy(&pair.key).into_owned());
             self.report(News::Changed(keys.collect())).await;
         }
+    }
+
+    /// Whether a read of `key` confirms this revision. A watch's own header cannot: it may come from
+    /// a lagging member, and Go's gRPC proxy repeats the requested revision in it.
+    async fn has_reached(&self, revision: i64, key: &str) -> bool {
+        let request = RangeRequest {
+            key: key.to_owned().into(),
+            count_only: true,
+            ..RangeRequest::default()
+        };
+        let header = self.store.v3.range(request).await.ok().and_then(|response| response.header);
+        header.is_some_and(|header| header.revision >= revision)
     }
 
     async fn watch_v2(self, span: Subtree) {

@@ -139,3 +139,39 @@ fn neither_store_hides_the_other() {
         put /mixed/web/a v3; put /mixed/both/a lost; set2 /mixed/both/a won; set2 /mixed/db/a v2; once; cat out/a"#;
     check(&member(), &[("mixed", script, "exit 0|[v2 v3 won]", "")]);
 }
+
+/// Go's proxy confirms a shared watch with the requested revision, which hides a restore.
+#[cfg(feature = "real")]
+#[test]
+fn reused_revisions_are_noticed_behind_a_go_proxy() {
+    let mut cluster = Cluster::start("templates-proxy", Program::Ours, 1);
+    let (writer, address) = (Host::new(&cluster), format!("{}:2379", cluster.addresses().claim()));
+    let proxy_line = format!(
+        "{} grpc-proxy start --endpoints {} --listen-addr {address}",
+        Program::GoEtcd34.path().display(),
+        cluster.member(0).client()
+    );
+    let [old, new] = [(); 2].map(|()| Host::at(&format!("http://{address}")));
+    let start = |host: &Host| {
+        host.sh(r#"resource name '{{getv "/app/name" ""}}'"#);
+        host.start("-watch -backend etcdv3")
+    };
+    let follows = |host: &Host, numbers: std::ops::Range<u32>| {
+        for number in numbers {
+            writer.sh(&format!("put /app/name {number}"));
+            host.wait_for("out/name", &number.to_string());
+        }
+    };
+    let proxy = writer.shell.start(&proxy_line);
+    let mut running = start(&old);
+    follows(&old, 0..10);
+    running.0.signal(Signal::SIGSTOP);
+    drop(proxy);
+
+    cluster.start_over(Program::Ours);
+    let _proxy = writer.shell.start(&proxy_line);
+    let _sharing = start(&new);
+    follows(&new, 10..13);
+    running.0.signal(Signal::SIGCONT);
+    follows(&old, 13..16);
+}
