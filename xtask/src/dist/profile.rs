@@ -15,8 +15,8 @@ use super::{Target, cargo, output, write};
 const LOADS: &str = "real,put-3,put-100k,put-lease,put-auth,txn,delete,mixed,range-1000,keys-only,\
     count,page-500,watch-1000,watch-catch-up,keepalive,lock,gateway-put,v2-set,v2-get,v2-watch,dns,\
     start,stall-compaction,archive";
-/// Rows, and their window in seconds. A snapshot that outlasts its window fails the benchmark, so
-/// that row gets enough time for a slow machine.
+/// The `--only` and `--window` (seconds) of each benchmark run. A snapshot that outlasts its window
+/// fails the benchmark, so its run gets enough time for a slow machine.
 const RUNS: [(&str, &str); 2] = [(LOADS, "1"), ("stall-snapshot", "15")];
 const SIZE: &str = "--quick --rounds 1 --steady 15 --idle 1 --keys 20000";
 /// A server ends by a signal, so its counters must live in a mapped file (`%c`).

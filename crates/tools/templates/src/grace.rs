@@ -138,7 +138,7 @@ impl Grace {
         for (key, mut known) in missing {
             let was_held = known.hold.is_some();
             if found.revision < known.revision {
-                // The cluster was restored, so all remembered writes are newer.
+                // A restore lowered the revision, so the old one would hide new writes.
                 known.revision = 0;
             }
             // The key returned and left again since the last read, so its new lease decides.
