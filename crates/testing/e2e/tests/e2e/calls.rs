@@ -116,15 +116,19 @@ impl Caller {
         }
         let service = api::descriptors().get_service_by_name(method.service).expect("a service");
         let declared = service.methods().find(|it| it.name() == method.name).expect("a method");
-        let metadata: Vec<_> = self.token.iter().map(|token| ("token", token.as_str())).collect();
-        let mut stream =
-            self.grpc.stream(&format!("/{}/{}", method.service, method.name), &metadata);
+        let mut stream = self.stream(&format!("/{}/{}", method.service, method.name));
         for request in serde_json::Deserializer::from_str(&body).into_iter::<Value>() {
             let request = DynamicMessage::deserialize(declared.input(), request.expect("JSON"));
             stream.send(&request.expect("a request of this method"));
         }
         stream.half_close();
         Responses::Grpc(stream, declared)
+    }
+
+    /// Opens a gRPC stream with this client's connection and token.
+    pub(crate) fn stream(&self, path: &str) -> Stream {
+        let metadata: Vec<_> = self.token.iter().map(|token| ("token", token.as_str())).collect();
+        self.grpc.stream(path, &metadata)
     }
 }
 

@@ -24,14 +24,14 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Where members keep their data.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Storage {
+pub(crate) enum Storage {
     MachineDisk,
     SmallDisk,
 }
 
 /// One member, with what outlives its processes.
-pub(super) struct Member {
-    pub(super) etcd: Etcd,
+pub(crate) struct Member {
+    pub(crate) etcd: Etcd,
     pub(super) small_disk: Option<SmallDisk>,
     /// Whether the test knows that the process has ended.
     pub(super) is_down: bool,
@@ -49,7 +49,7 @@ impl Member {
     }
 
     /// Like [`Member::spawn`], with other settings.
-    pub(super) fn spawn_with(number: usize, storage: Storage, settings: &[(&str, &str)]) -> Self {
+    pub(crate) fn spawn_with(number: usize, storage: Storage, settings: &[(&str, &str)]) -> Self {
         let (directory, namespace) = (TempDir::new("faults"), network::connect(number));
         let disk = directory.join("disk");
         let peers: Vec<String> =
@@ -90,7 +90,7 @@ impl Member {
         assert!(self.is_down || exit.is_none(), "{} ended with {exit:?}", self.etcd.client());
     }
 
-    pub(super) fn is_leader(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         let status = self.client.unary("/etcdserverpb.Maintenance/Status", &StatusRequest {});
         status.is_ok_and(|status: StatusResponse| {
             status.header.is_some_and(|header| header.member_id == status.leader)

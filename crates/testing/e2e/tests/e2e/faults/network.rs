@@ -34,17 +34,17 @@ pub(super) fn connect(member: usize) -> Namespace {
 
 /// Which packets a partition drops.
 #[derive(Clone, Copy)]
-pub(super) enum Direction {
+pub(crate) enum Direction {
     Both,
     Outgoing,
     Incoming,
 }
 
 /// Rules that cut a member off from the others.
-pub(super) struct Partition;
+pub(crate) struct Partition;
 
 impl Partition {
-    pub(super) fn begin(member: usize, direction: Direction) -> Self {
+    pub(crate) fn begin(member: usize, direction: Direction) -> Self {
         // TCP's bare acknowledgements pass, or else the other direction would stall too.
         const DATA: &str = "tcp flags & psh == psh";
         let host = host(member);
@@ -67,7 +67,7 @@ impl Partition {
         count.and_then(|count| count.parse().ok()).expect("a number of packets")
     }
 
-    pub(super) fn heal(self) {
+    pub(crate) fn heal(self) {
         nft("delete table ip faults");
     }
 }
