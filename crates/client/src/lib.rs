@@ -20,6 +20,7 @@ mod members;
 mod network_text;
 mod node;
 mod null;
+mod owned_task;
 mod srv;
 mod status;
 mod tree;

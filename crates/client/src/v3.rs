@@ -17,8 +17,8 @@
 //! Source:     etcd's v3 API.
 //!
 //! Reading order: `config`, `client` (calls), `failover` (retries), `balance` and `health` (choose the
-//! member), `login`, `stream`, then one file for each service; finally `session`, `lock` and `election`, which are
-//! built from these services.
+//! member), `login`, `stream`, then one file for each service; finally `session`, `queue` and `contender`, from which
+//! `lock`, `lock_guard` and `election` are built.
 
 mod auth;
 mod balance;
@@ -26,6 +26,8 @@ mod client;
 mod cluster;
 pub mod compare;
 mod config;
+mod contender;
+mod deadline;
 mod election;
 mod error;
 mod failover;
@@ -42,6 +44,7 @@ mod messages;
 mod mirror;
 pub mod op;
 mod outage;
+mod queue;
 mod relay;
 mod search;
 mod session;

@@ -4,6 +4,7 @@
 //!             long as the server's history reaches back far enough.
 //! Source:     etcd 3.4's v2 API.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,7 @@ use crate::error::Error;
 use crate::escape::Pairs;
 use crate::exchange::{Ask, Request};
 use crate::node::{self, Response};
+use crate::owned_task::OwnedTask;
 
 /// Maximum number of immediate empty responses before the watch fails. An etcd server sends an
 /// empty response only after minutes, so a server that does it at once is not etcd.
@@ -33,7 +35,9 @@ pub struct Watch {
 /// A watch of one key.
 pub struct Watcher {
     client: Client,
-    waiting: Waiting,
+    waiting: Arc<Waiting>,
+    /// The long poll in progress, which outlives a cancelled call.
+    poll: Option<OwnedTask<Result<Response, Error>>>,
 }
 
 struct Waiting {
@@ -69,30 +73,38 @@ impl Watcher {
     pub(crate) fn new(client: Client, path: Vec<u8>, how: Watch) -> Self {
         let index = if how.after_index == 0 { 0 } else { how.after_index.wrapping_add(1) };
         let waiting = Waiting { path, recursive: how.recursive, index: AtomicU64::new(index) };
-        Self { client, waiting }
+        Self { client, waiting: Arc::new(waiting), poll: None }
     }
 
-    /// Waits for the next change.
+    /// Waits for the next change. After a cancellation, the next call continues the same request.
     ///
     /// # Errors
     /// See [`Error`]; code 401 if the server's history no longer contains the next event. Calling this again is
     /// allowed.
     pub async fn next(&mut self) -> Result<Response, Error> {
-        let mut empty = 0;
         loop {
-            let begin = Instant::now();
-            let reply = self.client.send(&self.waiting, Repeat::Freely).await?;
-            match node::read(&reply) {
-                Err(Error::EmptyBody) if empty < EMPTY_ANSWERS_MAX => {
-                    empty = if begin.elapsed() < EMPTY_ANSWER_MIN { empty + 1 } else { 0 };
-                }
-                Ok(response) => {
-                    let next = response.node.modified_index.saturating_add(1);
-                    self.waiting.index.store(next, Ordering::Relaxed);
-                    return Ok(response);
-                }
-                Err(error) => return Err(error),
+            let start = || OwnedTask::spawn(poll(self.client.clone(), Arc::clone(&self.waiting)));
+            let result = self.poll.get_or_insert_with(start).await;
+            self.poll = None;
+            if let Some(response) = result.transpose()? {
+                let next = response.node.modified_index.saturating_add(1);
+                self.waiting.index.store(next, Ordering::Relaxed);
+                return Ok(response);
             }
+        }
+    }
+}
+
+async fn poll(client: Client, waiting: Arc<Waiting>) -> Result<Response, Error> {
+    let mut empty = 0;
+    loop {
+        let begin = Instant::now();
+        let reply = client.send(&*waiting, Repeat::Freely).await?;
+        match node::read(&reply) {
+            Err(Error::EmptyBody) if empty < EMPTY_ANSWERS_MAX => {
+                empty = if begin.elapsed() < EMPTY_ANSWER_MIN { empty + 1 } else { 0 };
+            }
+            result => return result,
         }
     }
 }

@@ -4,35 +4,65 @@
 //! Invariants: sessions of this client and of Go's client can take part in the same election.
 //! Source:     Go's `concurrency.Election`.
 
-use super::client::Client;
-use super::error::Error;
-use super::lock::{QueueEntry, oldest};
+use std::time::Instant;
+
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+
+use super::etcdserverpb::Compare;
 use super::mvccpb::KeyValue;
 use super::mvccpb::event::EventType;
-use super::session::Session;
-use super::{Operation, Txn, compare, op};
+use super::queue::{Turn, oldest, wait_for_event};
+use super::{Client, Error, Event, Session, contender, op};
 
-/// The leadership in an election, held by a session.
+/// The leadership in an election, held by a session. If this is dropped, the session keeps leading.
 pub struct Election<'a> {
     session: &'a Session,
-    place: QueueEntry,
+    turn: Turn,
 }
 
 impl<'a> Election<'a> {
     /// Waits until the session is the leader. Other clients can read `value` from then on.
     ///
+    /// After an error or a cancellation, the session leaves the queue in the background. A call with
+    /// the same value within 100 ms of a cancellation continues the wait at the same position.
+    ///
     /// # Errors
-    /// Fails if the cluster refuses a request, or if the session expires while it waits.
+    /// Fails if the cluster refuses a request, or if the session's deadline has passed.
     pub async fn campaign(session: &'a Session, name: &str, value: &[u8]) -> Result<Self, Error> {
-        let place = QueueEntry::take(session, name, value).await?;
-        place.wait_for_turn(session).await?;
-        Ok(Self { session, place })
+        Ok(Self { session, turn: contender::enter(session, name, Some(op::owned(value))).await? })
     }
 
     /// The key of the leader.
     #[must_use]
     pub fn key(&self) -> &[u8] {
-        &self.place.key
+        self.turn.key()
+    }
+
+    /// A fencing token for other systems: a revision at which the leadership was held.
+    /// It increases with each new leader, like `ETCD_LOCK_REV`.
+    #[must_use]
+    pub fn token(&self) -> i64 {
+        self.turn.header.revision
+    }
+
+    /// A transaction condition that is true only while the leadership is held.
+    #[must_use]
+    pub fn fence(&self) -> Compare {
+        self.turn.entry.fence()
+    }
+
+    /// The time before which the leadership cannot expire: see [`Session::deadline`]. It also stays in
+    /// the past once [`Self::lost`] has completed.
+    #[must_use]
+    pub fn deadline(&self) -> Instant {
+        self.turn.deadline()
+    }
+
+    /// Completes when the deadline has passed or the key is deleted. It can be cancelled and called
+    /// again at any rate.
+    pub async fn lost(&self) {
+        self.turn.lost().await;
     }
 
     /// Changes the value of the leader.
@@ -40,27 +70,32 @@ impl<'a> Election<'a> {
     /// # Errors
     /// [`Error::SessionExpired`] if the session is no longer the leader; otherwise the error of the request.
     pub async fn proclaim(&self, value: &[u8]) -> Result<(), Error> {
-        let answer =
-            self.while_leading(op::put_leased(self.key(), value, self.session.lease())).await?;
-        if answer { Ok(()) } else { Err(Error::SessionExpired) }
+        self.session.deadline.check()?;
+        if self.turn.entry.put(value).await? { Ok(()) } else { Err(Error::SessionExpired) }
     }
 
     /// Gives up the leadership, so that the next session becomes the leader.
     ///
     /// # Errors
-    /// Fails if the cluster does not execute the request. The leadership then ends with the
-    /// session.
+    /// Fails if the cluster does not execute the request. It is then retried in the background, as
+    /// it is if this is cancelled after its first poll.
     pub async fn resign(self) -> Result<(), Error> {
-        self.while_leading(op::delete(self.key())).await.map(drop)
+        contender::leave(self.session, self.turn.entry).await
     }
 
-    async fn while_leading(&self, request: impl Operation) -> Result<bool, Error> {
-        let txn =
-            Txn::new().when(compare::created_at(self.key(), self.place.revision)).then(request);
-        Ok(txn.commit(self.session.client()).await?.succeeded)
+    /// Returns the current leader, and then each new leader and each new value. The stream ends
+    /// only with an error, if the cluster refuses a request.
+    pub fn leaders(client: &Client, name: &str) -> BoxStream<'static, Result<KeyValue, Error>> {
+        let prefix = format!("{name}/");
+        let observer =
+            Observer { client: client.clone(), prefix, changes: stream::empty().boxed() };
+        Box::pin(stream::try_unfold(observer, async |mut observer| {
+            Ok(Some((observer.next().await?, observer)))
+        }))
     }
 
-    /// Calls `each` with the current leader, and then for each new leader and each new value.
+    /// Calls `each` with the items of [`Election::leaders`]. Each call starts over, so use that
+    /// stream in a `select!` loop.
     ///
     /// # Errors
     /// Fails if the cluster refuses a request, or if `each` returns an error.
@@ -69,52 +104,39 @@ impl<'a> Election<'a> {
         name: &str,
         mut each: impl FnMut(&KeyValue) -> Result<(), E>,
     ) -> Result<(), E> {
-        let prefix = format!("{name}/").into_bytes();
+        let mut leaders = Self::leaders(client, name);
+        while let Some(leader) = leaders.try_next().await? {
+            each(&leader)?;
+        }
+        Ok(())
+    }
+}
+
+struct Observer {
+    client: Client,
+    prefix: String,
+    /// The events of the current leader's key. They end if the watch is cancelled.
+    changes: BoxStream<'static, Result<Event, Error>>,
+}
+
+impl Observer {
+    async fn next(&mut self) -> Result<KeyValue, Error> {
+        if let Some(event) = self.changes.try_next().await?
+            && event.r#type() == EventType::Put
+        {
+            return Ok(event.kv.unwrap_or_default());
+        }
         loop {
-            let found = client.range(oldest(&prefix)).await?;
-            let revision = found.header.map_or(0, |header| header.revision);
-            match found.kvs.first() {
-                Some(leader) => {
-                    each(leader)?;
-                    follow(client, leader, revision, &mut each).await?;
-                }
-                None => wait_for_candidate(client, &prefix, revision).await?,
+            let mut found = self.client.range(oldest(&self.prefix)).await?;
+            let start = found.header.unwrap_or_default().revision + 1;
+            if let Some(leader) = found.kvs.pop() {
+                let responses = self.client.watch(op::watch(&leader.key, start)).into_stream();
+                let events = responses.map_ok(|response| stream::iter(response.events).map(Ok));
+                self.changes = events.try_flatten().boxed();
+                return Ok(leader);
             }
-        }
-    }
-}
-
-/// Calls `each` for each new value of a leader, until the leader's key is deleted.
-async fn follow<E: From<Error>>(
-    client: &Client,
-    leader: &KeyValue,
-    revision: i64,
-    each: &mut impl FnMut(&KeyValue) -> Result<(), E>,
-) -> Result<(), E> {
-    let mut watcher = client.watch(op::watch(&leader.key, revision + 1));
-    loop {
-        let response = watcher.next().await?;
-        for event in &response.events {
-            if event.r#type() == EventType::Delete {
-                return Ok(());
-            }
-            if let Some(pair) = &event.kv {
-                each(pair)?;
-            }
-        }
-        if response.canceled {
-            return Ok(());
-        }
-    }
-}
-
-async fn wait_for_candidate(client: &Client, prefix: &[u8], revision: i64) -> Result<(), Error> {
-    let mut watcher = client.watch(op::watch_prefix(prefix, revision + 1));
-    loop {
-        let response = watcher.next().await?;
-        let is_put = |event: &super::messages::Event| event.r#type() == EventType::Put;
-        if response.canceled || response.events.iter().any(is_put) {
-            return Ok(());
+            let candidates = op::watch_prefix(&self.prefix, start);
+            wait_for_event(&self.client, candidates, EventType::Put).await?;
         }
     }
 }

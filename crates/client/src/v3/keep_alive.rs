@@ -1,9 +1,19 @@
 //! Keeps a lease alive.
 //!
+//! A slow member looks like a dead one. So an overdue renewal is not given up: another one goes to
+//! the next member, and any response counts.
+//!
+//! Invariants: a stream carries one renewal at a time, so each response has a known send time.
 //! Source:     etcd's v3 API.
 
+use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use tokio::time::{Instant, timeout_at};
 
 use super::balance::Member;
 use super::client::Client;
@@ -12,113 +22,283 @@ use super::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use super::health;
 use super::outage::Outage;
 use super::stream::{Opening, Stream, ended};
+use crate::owned_task::OwnedTask;
 
 /// Backoff after a member has failed to renew the lease, before another one is tried.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Response timeout for the first member. It doubles for each further member, so that a renewal can
-/// succeed even if all members are slow.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest time to wait for one member's response.
-const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(32);
+const BACKOFF: Duration = Duration::from_millis(100);
+/// While the TTL is unknown, each renewal in flight adds this to the retry interval.
+const RETRY_STEP: Duration = Duration::from_millis(300);
+const RETRY_INTERVAL_MAX: Duration = Duration::from_secs(2);
+/// Maximum number of renewals in flight. A further one replaces the oldest.
+const ATTEMPTS_MAX: usize = 16;
+/// How long the response to a cancelled call is kept for the next call.
+const UNCLAIMED_MAX: Duration = Duration::from_millis(250);
+/// etcd's limit. A longer TTL in a response could overflow the clock.
+const TTL_MAX_SECONDS: i64 = 9_000_000_000;
 
-/// Renews a lease. It uses the same stream as long as the member responds.
+type Connection = (Arc<Member>, Stream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>);
+
+/// Renews a lease. It uses the same stream as long as the member responds promptly.
 pub struct KeepAlive {
     client: Client,
     id: i64,
-    stream: Option<(Arc<Member>, Stream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>)>,
+    confirmed: Option<Confirmed>,
+    /// Whether [`KeepAlive::run`] has reported the lease as alive, and so must report its deadline.
+    is_running: bool,
+    idle: Option<Connection>,
+    /// The renewals in flight, oldest first. All were sent after the confirmed one.
+    attempts: VecDeque<Attempt>,
+    untried: VecDeque<Arc<Member>>,
+    /// No renewal is sent before this time.
+    retry_at: Instant,
+    outage: Outage,
+}
+
+/// A grant or a renewal to which the cluster has responded.
+#[derive(Clone, Copy)]
+pub(super) struct Confirmed {
+    sent: Instant,
+    /// Zero if the lease is gone.
+    pub(super) ttl: Duration,
+}
+
+pub(super) struct Renewal {
+    pub(super) confirmed: Confirmed,
+    response: LeaseKeepAliveResponse,
+    received: Instant,
+}
+
+struct Attempt {
+    member: Arc<Member>,
+    sent: Instant,
+    was_open: bool,
+    task: OwnedTask<Result<Reply, Error>>,
+}
+
+struct Reply {
+    connection: Connection,
+    response: LeaseKeepAliveResponse,
+    received: Instant,
 }
 
 impl Client {
     /// Prepares to renew a lease. No request is sent yet.
     #[must_use]
     pub fn keep_alive(&self, id: i64) -> KeepAlive {
-        KeepAlive { client: self.clone(), id, stream: None }
+        KeepAlive::new(self, id, None)
     }
 }
 
 impl KeepAlive {
-    /// Renews the lease once. If the lease no longer exists, the TTL in the response is 0.
+    /// Renews the lease once. If the lease no longer exists, the TTL in the response is 0. The TTL
+    /// counts from when the request was sent: see [`KeepAlive::deadline`].
+    ///
+    /// After a cancellation, the next call continues the same renewal, unless its response arrived
+    /// more than 250 ms ago.
     ///
     /// # Errors
     /// Fails if the cluster refuses the request. If members fail, this tries others until the caller cancels it.
     pub async fn renew(&mut self) -> Result<LeaseKeepAliveResponse, Error> {
-        let (mut outage, mut time) = (Outage::default(), RESPONSE_TIMEOUT);
+        let called = Instant::now();
         loop {
-            let was_open = self.stream.is_some();
-            let error = match tokio::time::timeout(time, self.try_renew()).await {
-                Ok(Ok(response)) => return Ok(response),
-                Ok(Err(error)) => error,
-                Err(_) => {
-                    time = RESPONSE_TIMEOUT_MAX.min(time * 2);
-                    health::silent()
-                }
-            };
-            let stream = self.stream.take();
-            // The token of a stream cannot be replaced. Opening another stream logs in again.
-            if was_open && self.client.can_renew(&error) {
-                continue;
+            let Renewal { response, received, .. } = self.renew_at(called).await?;
+            self.attempts.clear();
+            self.retry_at = called;
+            if called <= received + UNCLAIMED_MAX {
+                return Ok(response);
             }
-            if !error.is_passing_for_stream() {
-                return Err(error);
-            }
-            if let Some((member, _)) = stream {
-                member.set_healthy(false);
-            }
-            outage.record(&self.client, &error);
-            tokio::time::sleep(PAUSE).await;
         }
     }
 
-    /// Renews the lease after each third of its TTL, until the lease has expired. Calls `each` with
-    /// each response.
+    /// Renews the lease at once, and then after each third of its TTL. Calls `each` with each
+    /// response. After a cancellation, the next call keeps the schedule and the deadline.
     ///
     /// # Errors
-    /// [`Error::SessionExpired`] if the lease has expired, or if no member has renewed it for a whole TTL. Also the
-    /// errors of [`KeepAlive::renew`].
+    /// [`Error::SessionExpired`] if the lease is gone, or if [`KeepAlive::deadline`] passes after
+    /// the first call of `each`. Also the errors of [`KeepAlive::renew`].
     pub async fn run(
         &mut self,
         mut each: impl FnMut(&LeaseKeepAliveResponse),
     ) -> Result<(), Error> {
-        let mut time_limit = None;
         loop {
-            let renewed = match time_limit {
-                None => self.renew().await?,
-                Some(time_limit) => match tokio::time::timeout(time_limit, self.renew()).await {
-                    Ok(renewed) => renewed?,
-                    Err(_) => return Err(Error::SessionExpired),
+            let renewal = match self.confirmed.filter(|_| self.is_running) {
+                None => self.establish().await?,
+                Some(last) => match timeout_at(last.deadline(), self.renew_when_due()).await {
+                    Ok(renewal) => renewal?,
+                    Err(_) => break,
                 },
             };
-            let Ok(ttl @ 1..) = u64::try_from(renewed.ttl) else {
-                return Err(Error::SessionExpired);
-            };
-            each(&renewed);
-            let pause = Duration::from_secs(ttl) / 3;
-            time_limit = Some(Duration::from_secs(ttl) - pause);
-            tokio::time::sleep(pause).await;
+            if renewal.confirmed.deadline() <= Instant::now() {
+                break;
+            }
+            self.is_running = true;
+            each(&renewal.response);
+        }
+        self.is_running = false;
+        Err(Error::SessionExpired)
+    }
+
+    /// The time before which the lease cannot expire: when the last confirmed renewal was sent,
+    /// plus the TTL. `None` before the first response.
+    #[must_use]
+    pub fn deadline(&self) -> Option<std::time::Instant> {
+        self.confirmed.map(|last| last.deadline().into_std())
+    }
+
+    pub(super) fn new(client: &Client, id: i64, confirmed: Option<Confirmed>) -> Self {
+        Self {
+            client: client.clone(),
+            id,
+            confirmed,
+            is_running: false,
+            idle: None,
+            attempts: VecDeque::new(),
+            untried: VecDeque::new(),
+            retry_at: Instant::now(),
+            outage: Outage::default(),
         }
     }
 
-    async fn try_renew(&mut self) -> Result<LeaseKeepAliveResponse, Error> {
-        let request = LeaseKeepAliveRequest { id: self.id };
-        let (_, stream) = match &mut self.stream {
-            Some(open) => {
-                // A failed send is ignored: reading the response reports why the stream ended.
-                open.1.send(request);
-                open
+    /// Renews until the deadline leaves time for the next response, or the lease is gone.
+    pub(super) async fn establish(&mut self) -> Result<Renewal, Error> {
+        loop {
+            let renewal = self.renew_at(Instant::now()).await?;
+            let last = renewal.confirmed;
+            if last.ttl.is_zero() || Instant::now() + last.retry_interval() < last.deadline() {
+                return Ok(renewal);
             }
-            None => {
-                let member = self.client.reachable_first().await.into_iter().next();
-                let member = member.ok_or(Error::NoEndpoints)?;
-                // The member counts as failed until it responds. If it never does, other members
-                // are tried first the next time.
-                member.set_healthy(false);
-                let opening = Opening::new("/etcdserverpb.Lease/LeaseKeepAlive", request);
-                let opening = Opening { has_more_requests: true, ..opening };
-                let stream = self.client.open_at(&member, &opening).await?;
-                member.set_healthy(true);
-                self.stream.insert((member, stream))
-            }
-        };
-        stream.next().await?.ok_or_else(ended)
+        }
     }
+
+    pub(super) async fn renew_when_due(&mut self) -> Result<Renewal, Error> {
+        self.renew_at(self.confirmed.map_or_else(Instant::now, Confirmed::due)).await
+    }
+
+    /// Sends renewals from `due` on, until one is confirmed.
+    async fn renew_at(&mut self, due: Instant) -> Result<Renewal, Error> {
+        loop {
+            let send_at = due.max(self.retry_at);
+            let finished = poll_fn(|context| self.poll_attempts(context));
+            // A timer would not fire for a caller that always cancels within its resolution.
+            let finished = if send_at <= Instant::now() {
+                finished.now_or_never()
+            } else {
+                timeout_at(send_at, finished).await.ok()
+            };
+            match finished {
+                None => self.send()?,
+                Some((attempt, Ok(reply))) => return Ok(self.confirm(attempt.sent, reply)),
+                Some((attempt, Err(error))) => self.retry_after(&attempt, error)?,
+            }
+        }
+    }
+
+    /// Removes the newest attempt that has finished.
+    fn poll_attempts(&mut self, context: &mut Context) -> Poll<(Attempt, Result<Reply, Error>)> {
+        for position in (0..self.attempts.len()).rev() {
+            if let Poll::Ready(result) = self.attempts[position].task.poll_unpin(context) {
+                let attempt = self.attempts.remove(position).expect("it was just polled");
+                return Poll::Ready((attempt, result.unwrap_or_else(|| Err(ended()))));
+            }
+        }
+        Poll::Pending
+    }
+
+    fn send(&mut self) -> Result<(), Error> {
+        if self.untried.is_empty() {
+            self.untried = self.client.members_in_turn().into();
+        }
+        let (member, stream) = self.idle.take().unzip();
+        let member = member.or_else(|| self.untried.pop_front()).ok_or(Error::NoEndpoints)?;
+        self.untried.retain(|other| !Arc::ptr_eq(other, &member));
+        if self.attempts.front().is_some_and(|oldest| oldest.sent.elapsed() >= RETRY_INTERVAL_MAX) {
+            self.outage.record(&self.client, &health::silent());
+        }
+        if self.attempts.len() == ATTEMPTS_MAX {
+            self.attempts.pop_front();
+        }
+        let sent = Instant::now();
+        let was_open = stream.is_some();
+        let request = LeaseKeepAliveRequest { id: self.id };
+        let reply = exchange(self.client.clone(), Arc::clone(&member), stream, request);
+        self.attempts.push_back(Attempt { member, sent, was_open, task: OwnedTask::spawn(reply) });
+        let interval = match self.confirmed.filter(|last| !last.ttl.is_zero()) {
+            Some(last) => last.retry_interval(),
+            None => RETRY_INTERVAL_MAX.min(self.attempts.iter().map(|_| RETRY_STEP).sum()),
+        };
+        self.retry_at = sent + interval;
+        Ok(())
+    }
+
+    fn confirm(&mut self, sent: Instant, reply: Reply) -> Renewal {
+        let Reply { connection, response, received } = reply;
+        let overtaken = self.attempts.partition_point(|other| other.sent <= sent);
+        self.attempts.drain(..overtaken).for_each(|other| other.member.set_healthy(false));
+        connection.0.set_healthy(true);
+        self.idle = Some(connection);
+        self.untried.clear();
+        self.outage = Outage::default();
+        let confirmed = *self.confirmed.insert(Confirmed::new(sent, response.ttl));
+        self.retry_at = self.retry_at.min(received + confirmed.retry_interval());
+        Renewal { response, confirmed, received }
+    }
+
+    fn retry_after(&mut self, attempt: &Attempt, error: Error) -> Result<(), Error> {
+        // The token of a stream cannot be replaced. Opening another stream logs in again.
+        if attempt.was_open && self.client.can_renew(&error) {
+            self.retry_at = Instant::now();
+            return Ok(());
+        }
+        if !error.is_passing_for_stream() {
+            return Err(error);
+        }
+        attempt.member.set_healthy(false);
+        self.outage.record(&self.client, &error);
+        self.retry_at = self.retry_at.min(Instant::now() + BACKOFF);
+        Ok(())
+    }
+}
+
+impl Confirmed {
+    pub(super) fn new(sent: Instant, ttl_seconds: i64) -> Self {
+        let ttl = Duration::from_secs(ttl_seconds.clamp(0, TTL_MAX_SECONDS).unsigned_abs());
+        Self { sent, ttl }
+    }
+
+    pub(super) fn deadline(self) -> Instant {
+        self.sent + self.ttl
+    }
+
+    /// When the next renewal is due.
+    pub(super) fn due(self) -> Instant {
+        self.sent + self.ttl / 3
+    }
+
+    /// Leaves time for at least six attempts before the deadline.
+    fn retry_interval(self) -> Duration {
+        RETRY_INTERVAL_MAX.min(self.ttl / 8)
+    }
+}
+
+/// Sends one renewal, on a new stream if there is none.
+async fn exchange(
+    client: Client,
+    member: Arc<Member>,
+    stream: Option<Stream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>>,
+    request: LeaseKeepAliveRequest,
+) -> Result<Reply, Error> {
+    let opening = Opening::new("/etcdserverpb.Lease/LeaseKeepAlive", request);
+    let opening = Opening { has_more_requests: true, ..opening };
+    let mut connection = match stream {
+        Some(stream) => {
+            // A failed send is ignored: reading the response reports why the stream ended.
+            stream.send(request);
+            (member, stream)
+        }
+        // All calls wait for the same login, so it must not be left hanging at a dead member.
+        None if client.has_password() => client.open(&opening).await?,
+        None => (Arc::clone(&member), client.open_at(&member, &opening).await?),
+    };
+    let response = connection.1.next().await?.ok_or_else(ended)?;
+    Ok(Reply { connection, response, received: Instant::now() })
 }

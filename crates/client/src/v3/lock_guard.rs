@@ -1,13 +1,10 @@
 //! A lock that owns its lease, and is released when it is dropped.
 
-use std::time::Duration;
+use std::time::Instant;
 
-use super::etcdserverpb::Compare;
-use super::lock::{QueueEntry, wait_for_deletion};
-use super::{Client, Error, Session, compare};
-
-/// The interval between attempts to watch the lock's key.
-const WATCH_BACKOFF: Duration = Duration::from_millis(100);
+use super::etcdserverpb::{Compare, ResponseHeader};
+use super::queue::{Queue, QueueEntry, Turn};
+use super::{Client, Error, Session};
 
 /// A held lock. It excludes [`super::Lock`], `etcdctl lock` and Go's `concurrency.Mutex`.
 ///
@@ -25,7 +22,7 @@ const WATCH_BACKOFF: Duration = Duration::from_millis(100);
 #[must_use = "the lock is released when this is dropped"]
 pub struct LockGuard {
     session: OwnedSession,
-    place: QueueEntry,
+    turn: Turn,
 }
 
 /// Revokes its lease in the background when it is dropped.
@@ -38,9 +35,12 @@ impl Client {
     /// # Errors
     /// Fails if the cluster rejects a request, or if the lease expires while waiting.
     pub async fn lock(&self, name: &str, ttl_seconds: i64) -> Result<LockGuard, Error> {
-        let guard = self.enqueue(name, ttl_seconds).await?;
-        guard.place.wait_for_turn(guard.session()).await?;
-        Ok(guard)
+        let (session, entry, header) = self.enqueue(name, ttl_seconds).await?;
+        let header = match header {
+            Some(header) => header,
+            None => entry.queue.deadline.limit(entry.wait_for_turn()).await??,
+        };
+        Ok(LockGuard { session, turn: Turn::new(entry, header) })
     }
 
     /// Like [`Client::lock`], but returns `None` if somebody else holds the lock.
@@ -48,16 +48,24 @@ impl Client {
     /// # Errors
     /// Fails if the cluster rejects a request, or if no member responds in time.
     pub async fn try_lock(&self, name: &str, ttl_seconds: i64) -> Result<Option<LockGuard>, Error> {
-        let guard = self.enqueue(name, ttl_seconds).await?;
-        if guard.place.was_first() { Ok(Some(guard)) } else { guard.release().await.map(|()| None) }
+        let (session, entry, header) = self.enqueue(name, ttl_seconds).await?;
+        match header {
+            Some(header) => Ok(Some(LockGuard { session, turn: Turn::new(entry, header) })),
+            None => session.close().await.map(|()| None),
+        }
     }
 
-    async fn enqueue(&self, name: &str, ttl_seconds: i64) -> Result<LockGuard, Error> {
-        let mut session = OwnedSession(None);
-        let place =
-            QueueEntry::take(session.0.insert(Session::new(self, ttl_seconds).await?), name, b"")
-                .await?;
-        Ok(LockGuard { session, place })
+    /// Revoking the lease is all the cleanup that this needs: it also fails a write in flight.
+    async fn enqueue(
+        &self,
+        name: &str,
+        ttl_seconds: i64,
+    ) -> Result<(OwnedSession, QueueEntry, Option<ResponseHeader>), Error> {
+        let session = Session::new(self, ttl_seconds).await?;
+        let queue = Queue::new(&session, name);
+        let session = OwnedSession(Some(session));
+        let (entry, header) = queue.deadline.limit(queue.join(None)).await??;
+        Ok((session, entry, header))
     }
 }
 
@@ -65,52 +73,47 @@ impl LockGuard {
     /// The key that exists while the lock is held.
     #[must_use]
     pub fn key(&self) -> &[u8] {
-        &self.place.key
+        self.turn.key()
     }
 
-    /// A fencing token for other systems. It increases with each new holder.
+    /// A fencing token for other systems: a revision at which the lock was held. It increases with
+    /// each new holder, like `ETCD_LOCK_REV` and the revision in the header of Go's `Mutex`.
     #[must_use]
     pub fn token(&self) -> i64 {
-        self.place.revision
+        self.turn.header.revision
     }
 
-    /// A condition that holds only while this guard has the lock.
+    /// A transaction condition that is true only while the lock is held.
     #[must_use]
     pub fn fence(&self) -> Compare {
-        compare::created_at(self.key(), self.token())
+        self.turn.entry.fence()
     }
 
-    /// Completes when the lock's key is deleted, or its lease could not be renewed for a whole TTL.
+    /// The time before which the lock cannot expire: see [`Session::deadline`]. It also stays in
+    /// the past once [`Self::lost`] has completed.
+    #[must_use]
+    pub fn deadline(&self) -> Instant {
+        self.turn.deadline()
+    }
+
+    /// Completes when the deadline has passed or the key is deleted. It can be cancelled and called
+    /// again at any rate.
     pub async fn lost(&self) {
-        let client = self.session().client();
-        let deleted = async {
-            loop {
-                match self.place.confirm(client).await {
-                    Ok(header) => {
-                        drop(wait_for_deletion(client, self.key(), header.revision).await)
-                    }
-                    Err(Error::SessionExpired) => return,
-                    Err(_) => {}
-                }
-                tokio::time::sleep(WATCH_BACKOFF).await;
-            }
-        };
-        tokio::select! {
-            () = deleted => {}
-            () = self.session().expired() => {}
-        }
+        self.turn.lost().await;
     }
 
     /// Releases the lock, and waits until that is done.
     ///
     /// # Errors
     /// Fails if the lease has expired, or cannot be revoked. It then expires after its TTL.
-    pub async fn release(mut self) -> Result<(), Error> {
-        self.session.0.take().expect("only taken here").close().await
+    pub async fn release(self) -> Result<(), Error> {
+        self.session.close().await
     }
+}
 
-    fn session(&self) -> &Session {
-        self.session.0.as_ref().expect("only taken by `release`")
+impl OwnedSession {
+    async fn close(mut self) -> Result<(), Error> {
+        self.0.take().expect("only taken here and on drop").close().await
     }
 }
 

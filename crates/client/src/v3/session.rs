@@ -2,19 +2,26 @@
 //!
 //! Source:     Go's package `clientv3/concurrency`.
 
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::client::Client;
+use super::contender::Contenders;
+use super::deadline::Deadline;
 use super::error::Error;
 use super::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
+use super::keep_alive::{Confirmed, KeepAlive};
+use crate::owned_task::OwnedTask;
 
-/// A lease and the task that renews it.
+/// A lease and the task that renews it. If this is dropped, the lease expires after its TTL.
 pub struct Session {
     client: Client,
     lease: i64,
-    has_expired: watch::Receiver<bool>,
-    renewal: JoinHandle<()>,
+    ttl: Duration,
+    pub(super) deadline: Deadline,
+    pub(super) contenders: Contenders,
+    _renewal: OwnedTask<()>,
 }
 
 impl Session {
@@ -23,16 +30,27 @@ impl Session {
     /// # Errors
     /// Fails if the lease cannot be created.
     pub async fn new(client: &Client, ttl_seconds: i64) -> Result<Self, Error> {
+        let sent = Instant::now();
         let granted = client.lease_grant(LeaseGrantRequest { ttl: ttl_seconds, id: 0 }).await?;
-        let (sender, has_expired) = watch::channel(false);
-        let mut keep_alive = client.keep_alive(granted.id);
-        let renewal = tokio::spawn(async move {
-            // When `run` returns, the lease is no longer renewed. So the session has expired,
-            // whatever the result is.
-            let _ = keep_alive.run(|_| {}).await;
-            let _ = sender.send(true);
-        });
-        Ok(Self { client: client.clone(), lease: granted.id, has_expired, renewal })
+        let grant = Confirmed::new(sent, granted.ttl);
+        let mut keep_alive = KeepAlive::new(client, granted.id, Some(grant));
+        let mut deadline = grant.deadline();
+        // A slow grant may have used up the TTL. Nobody relies on the lease yet, so a renewal counts
+        // even after the deadline.
+        if grant.due() <= Instant::now()
+            && let Some(Ok(renewal)) = client.in_time(keep_alive.establish()).await
+        {
+            deadline = renewal.confirmed.deadline();
+        }
+        let deadline = Deadline::new(deadline);
+        Ok(Self {
+            client: client.clone(),
+            lease: granted.id,
+            ttl: grant.ttl,
+            _renewal: OwnedTask::spawn(renew(keep_alive, deadline.clone())),
+            deadline,
+            contenders: Contenders::default(),
+        })
     }
 
     /// The ID of the session's lease.
@@ -41,32 +59,64 @@ impl Session {
         self.lease
     }
 
+    /// The TTL that the cluster has granted, which may be longer than the requested one.
+    #[must_use]
+    pub fn ttl(&self) -> Duration {
+        self.ttl
+    }
+
     /// The client with which the session was created.
     #[must_use]
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Waits until the lease has expired, or until it could not be renewed for a whole TTL.
-    pub async fn expired(&self) {
-        let mut has_expired = self.has_expired.clone();
-        // Waiting fails only if the task that renews the lease has ended. Then the lease expires,
-        // too.
-        let _ = has_expired.wait_for(|has_expired| *has_expired).await;
+    /// The time before which the lease cannot expire: when the last confirmed renewal or the grant
+    /// was sent, plus the TTL. Once it has passed, or the lease is known to be gone, it stays in
+    /// the past, and the lease is no longer renewed.
+    #[must_use]
+    pub fn deadline(&self) -> std::time::Instant {
+        self.deadline.time().into_std()
     }
 
-    /// Revokes the lease. This deletes all keys that belong to it.
+    /// Waits until [`Session::deadline`] differs from `known`.
+    pub async fn deadline_changed(&self, known: std::time::Instant) {
+        self.deadline.changed(known.into()).await;
+    }
+
+    /// Waits until [`Session::deadline`] has passed.
+    pub async fn expired(&self) {
+        self.deadline.passed().await;
+    }
+
+    /// Revokes the lease. This deletes all keys that belong to it. Once polled, the request
+    /// continues for up to one TTL even if this is cancelled.
     ///
     /// # Errors
     /// Fails if the cluster does not execute the request. The lease then expires after its TTL.
     pub async fn close(self) -> Result<(), Error> {
-        self.renewal.abort();
-        self.client.lease_revoke(LeaseRevokeRequest { id: self.lease }).await.map(drop)
+        self.deadline.set(Instant::now());
+        let (mut sender, result) = tokio::sync::oneshot::channel();
+        tokio::spawn(async move {
+            let is_moot = async {
+                sender.closed().await;
+                tokio::time::sleep(self.ttl).await;
+            };
+            let revoke = self.client.lease_revoke(LeaseRevokeRequest { id: self.lease });
+            tokio::select! {
+                revoked = revoke => drop(sender.send(revoked.map(drop))),
+                () = is_moot => {}
+            }
+        });
+        result.await.unwrap_or(Err(Error::SessionExpired))
     }
 }
 
-impl Drop for Session {
-    fn drop(&mut self) {
-        self.renewal.abort();
+async fn renew(mut keep_alive: KeepAlive, deadline: Deadline) {
+    while let Ok(result) = deadline.limit(keep_alive.renew_when_due()).await {
+        // A refusal does not end the lease, and the next member may accept the renewal.
+        if let Ok(renewal) = result {
+            deadline.set(renewal.confirmed.deadline());
+        }
     }
 }

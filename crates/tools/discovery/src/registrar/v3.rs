@@ -130,11 +130,9 @@ async fn renew(client: &Client, id: i64, period: Duration) {
     let mut keep_alive = client.keep_alive(id);
     loop {
         tokio::time::sleep(period).await;
-        match keep_alive.renew().await {
-            Ok(renewed) if renewed.ttl <= 0 => return,
-            Ok(_) => {}
-            // Not reported here: the entry writes hit the same error and report it.
-            Err(_) => keep_alive = client.keep_alive(id),
+        // An error is not reported here: the entry writes hit the same one and report it.
+        if keep_alive.renew().await.is_ok_and(|renewed| renewed.ttl <= 0) {
+            return;
         }
     }
 }
