@@ -11,7 +11,7 @@ mod usage;
 mod write_profile;
 
 pub use alarm::Alarm;
-pub use children::{adopt_orphans, disposition};
+pub use children::{adopt_orphans, children, disposition};
 pub use files::{advise, allocate, direct_flag, mount_id, reserve, try_ofd_lock};
 pub use huge_pages::{refuse_huge_pages, with_huge_pages};
 pub use memory::memory_limit;

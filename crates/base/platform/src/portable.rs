@@ -134,6 +134,12 @@ pub fn terminate_with_parent() -> io::Result<()> {
 /// Leaves orphans to PID 1.
 pub fn adopt_orphans() {}
 
+/// Returns `None`: POSIX has no call for the children of a process.
+#[must_use]
+pub fn children(_process: Pid) -> Option<Vec<Pid>> {
+    None
+}
+
 /// Returns `None`: POSIX has no call for the signal handlers of another process.
 #[must_use]
 pub fn disposition(_process: Pid, _signal: Signal) -> Option<Disposition> {

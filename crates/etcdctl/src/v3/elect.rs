@@ -3,6 +3,7 @@
 //! Source:     Go's etcdctl.
 
 use std::ffi::OsString;
+use std::time::Instant;
 
 use cli::{Call, Command, Flag, Kind, Stop};
 use client::v3::etcdserverpb::RangeRequest;
@@ -35,7 +36,8 @@ pub(crate) const COMMAND: Command = Command::new(
 .with_details(
     "Waits until it is the leader, prints its key and proposal, and leads until interrupted. With\n\
      a command, runs it instead, resigns when it exits, and exits with its exit code. The command\n\
-     gets the variables ETCD_LOCK_KEY and ETCD_LOCK_REV, and SIGTERM if the lease is lost.",
+     gets the variables ETCD_LOCK_KEY and ETCD_LOCK_REV. If the lease cannot be renewed, it gets\n\
+     SIGTERM and then SIGKILL before the lease can expire.",
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
@@ -68,9 +70,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         }
         let lease = Lease::new(&session.client, ttl).await.map_err(failed)?;
         let led = lead(&session, &lease, command, &mut ended).await;
-        let closed = lease.close().await;
-        led?;
-        closed.map_err(failed)
+        super::lock::close(lease, led).await
     })
 }
 
@@ -107,13 +107,15 @@ async fn lead(
     };
     let request = RangeRequest { key: election.key().to_vec().into(), ..RangeRequest::default() };
     let answer = session.client.range(request).await.map_err(failed)?;
+    // The leadership may have ended during that request.
+    if answer.kvs.is_empty() || lease.deadline() <= Instant::now() {
+        return Err(Stop::error(FAILED, EXPIRED));
+    }
     if !command.is_empty() {
-        // The candidate's key may have been deleted during the campaign.
-        let own = answer.kvs.first().ok_or_else(|| Stop::error(FAILED, EXPIRED))?;
         let turn =
-            Tenure { name: "leadership", lease, key: &own.key, revision: own.create_revision };
+            Tenure { name: "leadership", lease, key: election.key(), revision: election.token() };
         // The caller revokes the lease, which ends the leadership.
-        return turn.run(command, ended).await;
+        return turn.run(command, election.lost(), ended).await;
     }
     session.show(&answer)?;
     tokio::select! {

@@ -4,6 +4,8 @@
 
 mod command;
 
+use std::time::Duration;
+
 use cli::{Call, Command, Flag, Stop};
 use client::v3::etcdserverpb::RangeRequest;
 use client::v3::{Error, Lock, Session as Lease};
@@ -28,7 +30,8 @@ pub(crate) const COMMAND: Command = Command::new(
 .with_details(
     "Prints its key when it has the lock, and releases the lock on Ctrl-C. With a command, runs\n\
      it instead and exits with its exit code. The command gets the variables ETCD_LOCK_KEY and\n\
-     ETCD_LOCK_REV.",
+     ETCD_LOCK_REV. If the lease cannot be renewed, it gets SIGTERM and then SIGKILL before the\n\
+     lease can expire.",
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
@@ -41,24 +44,27 @@ fn run(call: &Call) -> Result<(), Stop> {
         let ttl = session.call.flags.number("ttl");
         let lease = Lease::new(&session.client, ttl).await.map_err(failed)?;
         let name = session.call.word(0);
-        let held = {
-            // If this program is interrupted while others hold the lock, it stops waiting for the
-            // lock.
-            let lock = tokio::select! {
-                lock = Lock::acquire(&lease, &name) => Some(lock.map_err(|it| not_won(it, &lease, LOST))?),
-                _ = ended.wait() => None,
-            };
-            match lock {
-                Some(lock) => hold(&session, &lease, lock, &mut ended).await,
-                None => Err(Stop::error(FAILED, "context canceled")),
-            }
+        let lock = tokio::select! {
+            lock = Lock::acquire(&lease, &name) => lock.map_err(|it| not_won(it, &lease, LOST)),
+            _ = ended.wait() => Err(Stop::error(FAILED, "context canceled")),
         };
-        let closed = lease.close().await;
-        held?;
-        closed.map_err(failed)
+        let held = async { hold(&session, &lease, lock?, &mut ended).await }.await;
+        close(lease, held).await
     })
 }
 
+/// Revokes the lease, which deletes the key. An earlier failure takes precedence.
+pub(super) async fn close(lease: Lease, result: Result<(), Stop>) -> Result<(), Stop> {
+    if result.is_ok() {
+        return lease.close().await.map_err(failed);
+    }
+    // After its deadline, the lease is about to expire anyway.
+    let _ = tokio::time::timeout_at((lease.deadline() + CLOSE_TIME).into(), lease.close()).await;
+    result
+}
+
+/// How long after a lease's deadline a revocation is given up.
+const CLOSE_TIME: Duration = Duration::from_secs(1);
 const LOST: &str = "lock lost on init";
 
 /// Returns the error of a failed wait. `deleted` is the message for a key that was deleted meanwhile.
@@ -81,14 +87,13 @@ async fn hold(
         return Err(Stop::error(FAILED, LOST));
     }
     if session.call.arguments.len() > 1 {
-        let turn =
-            Tenure { name: "lock", lease, key: lock.key(), revision: lock.header().revision };
-        let executed = turn.run(&session.call.arguments[1..], ended).await;
-        let released = lock.release().await.map_err(failed);
-        // The command's failure takes precedence. An unreleased lock expires with its lease anyway.
-        return executed.and(released);
+        let turn = Tenure { name: "lock", lease, key: lock.key(), revision: lock.token() };
+        // The caller revokes the lease, which releases the lock.
+        return turn.run(&session.call.arguments[1..], lock.lost(), ended).await;
     }
-    session.show(&answer)?;
+    if lease.expired().now_or_never().is_none() {
+        session.show(&answer)?;
+    }
     tokio::select! {
         _ = ended.wait() => lock.release().await.map_err(failed),
         () = lease.expired() => Err(Stop::error(FAILED, "session expired")),

@@ -1,18 +1,16 @@
-//! Stops a child if this process is killed.
+//! Stops a child if this process is killed, or is paused at the child's deadline.
 
 use std::io::{self, PipeWriter, Write as _};
 use std::process::Stdio;
+use std::time::Instant;
 
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 
 use crate::process::{Process, Scope, shell};
 
-/// The guard's script. It reads the ID to kill, then waits for EOF, which means that its parent has
-/// died.
-const SCRIPT: &str = "trap '' HUP INT QUIT TERM; read -r id || exit; read -r end; signal=TERM; \
-    for second in 1 2 3 4 5 6 7 8 9 10; do kill -$signal $id || exit; signal=0; sleep 1; done; \
-    kill -KILL $id";
+/// It reads one line: the ID to kill, and optionally the seconds until the deadline.
+const SCRIPT: &str = include_str!("guard.sh");
 
 /// A shell that sends SIGTERM to a child, and SIGKILL after ten seconds, when this is dropped or
 /// this process dies.
@@ -30,7 +28,9 @@ impl Guard {
             return None;
         }
         let started = io::pipe().and_then(|(reader, input)| {
-            let mut command = shell(SCRIPT);
+            // A variable keeps the script out of process listings.
+            let mut command = shell(r#"eval "$ETCDCTL_GUARD""#);
+            command.env("ETCDCTL_GUARD", SCRIPT);
             command.stdin(reader).stdout(Stdio::null()).stderr(Stdio::null());
             Ok(Self { shell: Box::new(Process::spawn(command, Scope::Group)?), input })
         });
@@ -42,14 +42,20 @@ impl Guard {
         started.inspect_err(warn).ok()
     }
 
-    /// Guards a process, or for a negative ID a process group.
-    pub(crate) fn watch(&mut self, target: Pid) {
+    /// Guards a process, or for a negative ID a process group. It gets SIGKILL at `deadline`.
+    pub(crate) fn watch(&mut self, target: Pid, deadline: Option<Instant>) {
+        let left = deadline.map(|time| time.saturating_duration_since(Instant::now()));
+        let seconds = left.map(|left| format!("{:.3}", left.as_secs_f64())).unwrap_or_default();
         // If the guard has died, the child runs unguarded.
-        let _ = self.input.write_all(format!("{target}\n").as_bytes());
+        let _ = self.input.write_all(format!("{target} {seconds}\n").as_bytes());
+    }
+
+    pub(crate) fn id(&self) -> Pid {
+        self.shell.id()
     }
 
     /// Stops the guard without signalling the child, whose PID may be reused.
     pub(crate) fn dismiss(self) {
-        self.shell.signal(Signal::SIGKILL);
+        self.shell.stop(Signal::SIGKILL);
     }
 }

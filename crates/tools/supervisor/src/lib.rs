@@ -10,7 +10,9 @@ mod process;
 
 mod capture;
 mod guard;
+mod job;
 mod reaper;
 
 pub use capture::{Captured, Leftovers, capture};
+pub use job::Job;
 pub use process::{Process, Scope, exit_code, parse_signal, shell};

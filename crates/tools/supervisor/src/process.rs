@@ -16,13 +16,13 @@ use crate::guard::Guard;
 use crate::reaper;
 
 /// Interval for polling whether a group is empty or a handler is installed. Neither has an event.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a process may take to install a signal handler.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Replaces `HANDLER_TIMEOUT` for a process whose handler may never be detectable.
 const START_TIME: Duration = Duration::from_secs(1);
 /// How long to wait for killed processes to exit. One that is blocked on disk I/O may never exit.
-const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Which processes a stop reaches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl Process {
         // Start the guard first, to minimise the time in which the child is unguarded.
         let mut guard = Guard::start();
         let mut process = Self::spawn(command, scope)?;
-        guard.iter_mut().for_each(|guard| guard.watch(process.stop_target()));
+        guard.iter_mut().for_each(|guard| guard.watch(process.stop_target(), None));
         process.guard = guard;
         Ok(process)
     }

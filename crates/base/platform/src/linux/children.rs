@@ -11,14 +11,20 @@ pub fn adopt_orphans() {
     let _ = nix::sys::prctl::set_child_subreaper(true);
 }
 
+/// Returns the children of a process, or `None` if they are unknown.
+#[must_use]
+pub fn children(process: Pid) -> Option<Vec<Pid>> {
+    let threads = std::fs::read_dir(directory(process)? + "/task").ok()?.flatten();
+    let lists = threads.filter_map(|it| std::fs::read_to_string(it.path().join("children")).ok());
+    let ids = lists.reduce(|all, list| all + &list)?;
+    Some(ids.split_whitespace().filter_map(|id| id.parse().ok().map(Pid::from_raw)).collect())
+}
+
 /// Returns what a process would do with a signal now, or `None` if that is unknown.
 #[must_use]
 pub fn disposition(process: Pid, signal: Signal) -> Option<Disposition> {
-    // The mounted `/proc` may belong to another PID namespace.
-    if std::fs::read_link("/proc/self").ok()?.to_str()? != Pid::this().to_string() {
-        return None;
-    }
-    let read = |name: &str| std::fs::read_to_string(format!("/proc/{process}/{name}")).ok();
+    let directory = directory(process)?;
+    let read = |name: &str| std::fs::read_to_string(format!("{directory}/{name}")).ok();
     let status = read("status")?;
     let is_in = |field: &str| {
         let mask = status.lines().find_map(|line| line.strip_prefix(field))?;
@@ -33,4 +39,10 @@ pub fn disposition(process: Pid, signal: Signal) -> Option<Disposition> {
     } else {
         Disposition::Unhandled
     })
+}
+
+/// Returns `None` if the mounted `/proc` belongs to another PID namespace.
+fn directory(process: Pid) -> Option<String> {
+    let is_ours = std::fs::read_link("/proc/self").ok()?.to_str()? == Pid::this().to_string();
+    is_ours.then(|| format!("/proc/{process}"))
 }

@@ -3,17 +3,24 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use cli::{Stop, start_text, status_text};
 use client::v3::Session as Lease;
+use client::v3::etcdserverpb::LeaseTimeToLiveRequest;
 use nix::sys::signal::Signal;
 use signal_hook::consts::SIGTERM;
-use supervisor::{Process, Scope};
+use supervisor::Job;
+use tokio::time::{sleep_until, timeout_at};
 
 use crate::v3::session::{FAILED, Interrupted};
 
 /// Exit code if a signal ended the command, as in Go's etcdctl.
 const ENDED_BY_SIGNAL: i32 = 255;
+/// The command is killed this long before the lease's deadline, because timers fire late.
+const KILL_MARGIN: Duration = Duration::from_millis(50);
+/// The command gets SIGTERM at most this long before it must be gone.
+const GRACE_MAX: Duration = Duration::from_secs(1);
 
 /// A lock that is held, or a leadership.
 pub(in crate::v3) struct Tenure<'a> {
@@ -27,10 +34,12 @@ pub(in crate::v3) struct Tenure<'a> {
 
 impl Tenure<'_> {
     /// Runs a command and propagates its exit code. The command gets SIGTERM if etcdctl receives
-    /// SIGTERM, is killed, or loses its lease.
+    /// SIGTERM, is killed, or is about to lose its lease. It does not outlive the lease's deadline.
+    /// `deleted` completes when the key is gone.
     pub(in crate::v3) async fn run(
         &self,
         words: &[OsString],
+        deleted: impl Future<Output = ()>,
         ended: &mut Interrupted,
     ) -> Result<(), Stop> {
         let mut command = Command::new(&words[0]);
@@ -41,32 +50,112 @@ impl Tenure<'_> {
             .stdin(Stdio::null())
             .env("ETCD_LOCK_KEY", OsStr::from_bytes(self.key))
             .env("ETCD_LOCK_REV", self.revision.to_string());
-        // If etcdctl is killed, the command must not keep running after someone else takes over.
-        let process = Process::spawn_guarded(command, Scope::Process)
+        let deadline = self.wait_for_time_to_run().await?;
+        let mut job = Job::spawn(command, deadline - KILL_MARGIN)
             .map_err(|error| Stop::error(FAILED, start_text(&words[0], &error)))?;
-        let mut is_lost = false;
-        let status = loop {
-            tokio::select! {
-                status = process.wait() => break status,
-                signal = ended.wait(), if !is_lost => {
-                    // Ctrl-C does not have to be forwarded: the terminal sends it to all processes
-                    // of the group, and the command is one of them.
-                    if signal == SIGTERM {
-                        process.signal(Signal::SIGTERM);
-                    }
-                }
-                () = self.lease.expired(), if !is_lost => {
-                    is_lost = true;
-                    let name = self.name;
-                    cli::note(&format!("the {name} is lost: its lease could not be renewed in time"));
-                    process.signal(Signal::SIGTERM);
-                }
-            }
-        };
+        let lost = self.supervise(&mut job, deadline, deleted, ended).await;
+        if let Some(deadline) = lost {
+            self.stop(&mut job, deadline).await;
+            // Only now, because a write to a full pipe blocks.
+            let name = self.name;
+            cli::note(&format!("the {name} is lost: its lease could not be renewed in time"));
+        }
+        let status = job.process().wait().await;
         match status.code() {
-            Some(0) if is_lost => Err(Stop::error(FAILED, "session expired")),
+            Some(0) if lost.is_some() => Err(Stop::error(FAILED, "session expired")),
             Some(0) => Ok(()),
             code => Err(Stop::error(code.unwrap_or(ENDED_BY_SIGNAL), status_text(status))),
         }
+    }
+
+    /// Returns the lease's deadline as soon as the command would not get SIGTERM at once.
+    async fn wait_for_time_to_run(&self) -> Result<Instant, Stop> {
+        loop {
+            let deadline = self.lease.deadline();
+            if Instant::now() < self.terminate_at(deadline) {
+                return Ok(deadline);
+            }
+            let changed = timeout_at(deadline.into(), self.lease.deadline_changed(deadline));
+            changed.await.map_err(|_| Stop::error(FAILED, "session expired"))?;
+        }
+    }
+
+    /// Returns `None` when the command exits, or else the time by which it must be stopped.
+    async fn supervise(
+        &self,
+        job: &mut Job,
+        mut deadline: Instant,
+        deleted: impl Future<Output = ()>,
+        ended: &mut Interrupted,
+    ) -> Option<Instant> {
+        let mut revoked = std::pin::pin!(self.revoked(deleted));
+        loop {
+            tokio::select! {
+                biased;
+                () = &mut revoked => return Some(deadline.min(Instant::now() + GRACE_MAX)),
+                () = self.extended(deadline) => {
+                    deadline = self.lease.deadline();
+                    job.set_deadline(deadline - KILL_MARGIN);
+                }
+                () = sleep_until(self.terminate_at(deadline).into()) => return Some(deadline),
+                _ = job.process().wait() => return None,
+                signal = ended.wait() => {
+                    // Ctrl-C does not have to be forwarded: the terminal sends it to all processes
+                    // of the group, and the command is one of them.
+                    if signal == SIGTERM {
+                        job.process().signal(Signal::SIGTERM);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Sends SIGTERM, and SIGKILL just before `deadline`. A renewal postpones that.
+    async fn stop(&self, job: &mut Job, mut deadline: Instant) {
+        job.process().signal(Signal::SIGTERM);
+        let mut known = self.lease.deadline();
+        let mut has_exited = false;
+        loop {
+            tokio::select! {
+                () = sleep_until((deadline - KILL_MARGIN).into()) => return job.kill().await,
+                () = self.extended(known) => {
+                    known = self.lease.deadline();
+                    deadline = known;
+                    job.set_deadline(deadline - KILL_MARGIN);
+                }
+                _ = job.process().wait(), if !has_exited => {
+                    has_exited = true;
+                    job.signal_all(Signal::SIGTERM);
+                }
+                () = job.wait_all(), if has_exited => return,
+            }
+        }
+    }
+
+    /// Completes when the lease is gone. A command may delete its key to release the lock early, as
+    /// with Go's etcdctl, so a deletion only prompts a check.
+    async fn revoked(&self, deleted: impl Future<Output = ()>) {
+        let is_gone = async {
+            deleted.await;
+            let request = LeaseTimeToLiveRequest { id: self.lease.lease(), keys: false };
+            let lease = self.lease.client().lease_time_to_live(request).await;
+            lease.is_ok_and(|lease| lease.granted_ttl == 0)
+        };
+        tokio::select! {
+            true = is_gone => {}
+            () = self.lease.expired() => {}
+        }
+    }
+
+    async fn extended(&self, known: Instant) {
+        self.lease.deadline_changed(known).await;
+        if self.lease.deadline() < known {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    /// The grace period is short, because a renewal during it would have saved the command.
+    fn terminate_at(&self, deadline: Instant) -> Instant {
+        deadline - GRACE_MAX.min(self.lease.ttl() / 10)
     }
 }

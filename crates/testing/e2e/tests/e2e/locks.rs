@@ -1,6 +1,12 @@
 //! Tests locks with many waiters on several members, and the calls of the services Lock, Election,
 //! Auth and Maintenance while the leader is lost. Also the commands that `etcdctl` runs under a lock.
 
+mod cancellation;
+mod deadlines;
+mod link;
+mod stopping;
+mod tokens;
+
 use e2e::{Addresses, Etcd, Program, Shell, TempDir, eventually};
 use nix::sys::signal::Signal;
 use serde_json::json;

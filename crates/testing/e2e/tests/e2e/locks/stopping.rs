@@ -1,0 +1,108 @@
+//! The command of `etcdctl lock` or `elect` has stopped before the next holder starts, and is left
+//! alone while the lease is safe.
+
+use std::time::Duration;
+
+use client::v3::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
+use e2e::{Exit, Process, Program, Shell, eventually, until};
+use nix::sys::signal::Signal;
+
+use super::link::{Link, NEVER, Site, TIMEOUT, with_site};
+
+/// It ignores SIGTERM, and prints its process ID.
+const WORKER: &str = "trap '' TERM; echo worker $$; exec sleep 60";
+/// The worker as the command, and as the child of a script that does not forward signals.
+const COMMANDS: [&str; 2] =
+    ["lock one --ttl 3 sh worker", "elect two me --ttl 3 -- sh -c 'sh worker; true'"];
+
+fn shell(site: &Site, link: &Link) -> Shell {
+    let shell = Shell::new(site.cluster.directory().join("shell"), Program::OurEtcdctl, &link.url);
+    std::fs::write(shell.home().join("worker"), WORKER).expect("write the script");
+    shell
+}
+
+/// Waits for a line with this label and a process ID. Returns whether that process is alive.
+fn is_alive(etcdctl: &Process, label: &str) -> bool {
+    let id = eventually(label, TIMEOUT, || {
+        etcdctl.log().lines().find_map(|line| Some(line.strip_prefix(label)?.trim().to_owned()))
+    });
+    let stat = std::fs::read_to_string(format!("/proc/{id}/stat"));
+    stat.is_ok_and(|stat| !stat.contains(") Z"))
+}
+
+fn assert_no_overlap(fault: impl Fn(&Link, &mut Process)) {
+    with_site(async |site| {
+        let link = site.link().await;
+        let shell = shell(site, &link);
+        let commands = &COMMANDS[..if platform::IS_PORTABLE { 1 } else { 2 }];
+        let mut holders =
+            Vec::from_iter(commands.iter().map(|it| shell.start(&format!("etcdctl {it}"))));
+        assert!(holders.iter().all(|holder| is_alive(holder, "worker")));
+        holders.iter_mut().for_each(|holder| fault(&link, holder));
+        for (holder, name) in holders.iter().zip(["one", "two"]) {
+            // A process on a busy machine needs time to die, as the next one does to start.
+            let next = format!(
+                "env ETCDCTL_ENDPOINTS={} etcdctl lock {name} true",
+                site.cluster.endpoints()[0]
+            );
+            assert_eq!(shell.start(&next).wait(TIMEOUT), Exit::Code(0));
+            assert!(!is_alive(holder, "worker"), "{name}");
+        }
+        link.delay_requests(Duration::ZERO);
+        for holder in &mut holders {
+            holder.signal(Signal::SIGCONT);
+            assert_ne!(holder.wait(TIMEOUT), Exit::Code(0));
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_command_stops_in_time_without_a_network() {
+    assert_no_overlap(|link, _| link.delay_requests(NEVER));
+}
+
+#[test]
+fn a_command_stops_in_time_while_etcdctl_is_paused() {
+    assert_no_overlap(|_, etcdctl| etcdctl.signal(Signal::SIGSTOP));
+}
+
+#[test]
+fn a_command_stops_in_time_after_etcdctl_is_killed() {
+    assert_no_overlap(|_, etcdctl| etcdctl.signal(Signal::SIGKILL));
+}
+
+#[test]
+fn a_revocation_stops_the_command_but_no_other_child() {
+    with_site(async |site| {
+        let link = site.link().await;
+        let line = "sh -c 'cat fifo & echo other $!; exec etcdctl lock l --ttl 600 sh worker'";
+        let shell = shell(site, &link);
+        shell.start("mkfifo fifo").wait(TIMEOUT);
+        let mut holder = shell.start(line);
+        assert!(is_alive(&holder, "worker"));
+        let id = site.etcd.lease_leases(Default::default()).await?.leases[0].id;
+        site.etcd.lease_revoke(LeaseRevokeRequest { id }).await?;
+        assert_eq!(holder.wait(TIMEOUT), Exit::Code(255));
+        assert!(!is_alive(&holder, "worker") && is_alive(&holder, "other"));
+        shell.start("true > fifo").wait(TIMEOUT);
+        Ok(())
+    });
+}
+
+#[test]
+fn slow_responses_and_a_slow_shutdown_stop_nothing() {
+    with_site(async |site| {
+        let link = site.link().await;
+        let shell = shell(site, &link);
+        let id = site.etcd.lease_grant(LeaseGrantRequest { ttl: 4, id: 0 }).await?.id;
+        let mut renewer = shell.start(&format!("etcdctl lease keep-alive {id:x}"));
+        let mut holder = shell.start("etcdctl lock l --ttl 4 sh worker");
+        assert!(is_alive(&holder, "worker"));
+        link.delay_responses(Duration::from_millis(1500));
+        holder.signal(Signal::SIGTERM);
+        assert_eq!(until(Duration::from_secs(6), || holder.exit().or(renewer.exit())), None);
+        assert!(!holder.log().contains("lost"));
+        Ok(())
+    });
+}

@@ -1,0 +1,37 @@
+trap '' HUP INT QUIT TERM
+read -r id seconds || exit
+ids=$id
+# /proc may be missing, or belong to another PID namespace.
+read -r self rest < /proc/self/stat
+
+# Prints those of its arguments that exist, with their descendants.
+tree() {
+    for process do
+        kill -0 "$process" || continue
+        echo "$process"
+        [ "$self" = $$ ] || continue
+        for list in /proc/"$process"/task/*/children; do
+            children=
+            read -r children < "$list"
+            tree $children
+        done
+    done
+}
+
+# 0 is the guard's own group, which includes its timer.
+finish() { kill -KILL $(tree $ids) 0; }
+trap finish USR1
+if [ -n "$seconds" ]; then
+    sleep "$seconds" && kill -USR1 $$ &
+fi
+
+# The input ends when the parent dies.
+read -r end
+ids=$(tree "$id")
+kill -TERM "$id"
+for second in 1 2 3 4 5 6 7 8 9 10; do
+    ids=$(for process in $ids; do kill -0 "$process" && echo "$process"; done)
+    [ -n "$ids" ] || break
+    sleep 1 & wait $!
+done
+finish
