@@ -33,8 +33,13 @@ const CONNECT_REPLY_MAX_BYTES: usize = 8192;
 /// value is the default of Go.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
+/// How much may wait unsent in a socket. A ping or a lease renewal cannot overtake these bytes, and
+/// the progress of an upload is visible only when the socket takes more.
+#[cfg(target_os = "linux")]
+const UNSENT_MAX_BYTES: u32 = 32 << 10;
+
 /// What an HTTP/2 client sends first.
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// How long to wait for a server's first bytes after the preface. Some proxies send none before the client's settings.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -189,6 +194,8 @@ fn tune(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
     let _ = SockRef::from(stream).set_tcp_keepalive(&keepalive);
+    #[cfg(target_os = "linux")]
+    let _ = SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_MAX_BYTES);
 }
 
 /// Asks an HTTP proxy to open a tunnel to `host`.

@@ -2,18 +2,23 @@
 //!
 //! Source:     Go's client also lets its endpoints take turns.
 
+mod liveness;
+
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use http::Uri;
+use hyper_util::rt::TokioIo;
 use tonic::transport::{Channel, Endpoint as Target};
 
 use super::config::Config;
 use super::error::Error;
 use super::health::Health;
+use super::login::PendingLogin;
 use crate::connect::{Dialer, Tls};
 use crate::endpoint::Endpoint;
+use liveness::{Activity, Monitored, Pings};
 
 /// How long a failed member stays at the end of the order.
 const FAILURE_BACKOFF: Duration = Duration::from_secs(10);
@@ -22,12 +27,29 @@ const FAILURE_BACKOFF: Duration = Duration::from_secs(10);
 /// every 5 seconds.
 const KEEP_ALIVE_TIME_MIN: Duration = Duration::from_secs(10);
 
-/// A member and the connection to it.
+/// Disables hyper's ping timeout in favour of [`Monitored`].
+const NEVER: Duration = Duration::from_secs(100 * 365 * 86_400);
+
+/// How much a member may send on one stream before the application reads it.
+const STREAM_WINDOW_MAX_BYTES: u32 = 1 << 20;
+/// The largest window that HTTP/2 allows.
+const WINDOW_MAX_BYTES: u32 = u32::MAX >> 1;
+/// Further streams get another connection. This many cannot exhaust the largest window, even though
+/// the HTTP/2 library charges each small frame 256 bytes against half of it.
+const CONNECTION_STREAMS_MAX: usize = 64;
+
+/// A member and the connections to it.
 pub struct Member {
     /// The endpoint as the user wrote it.
     pub(super) name: String,
-    /// The connection, opened lazily.
+    /// The connection for calls, opened lazily.
     pub channel: Channel,
+    /// The connections for streams. Each stream holds a reference to its connection.
+    stream_channels: Mutex<Vec<Arc<Channel>>>,
+    /// Creates a lazy connection with this flow-control window.
+    new_channel: Box<dyn Fn(u32) -> Channel + Send + Sync>,
+    pub(super) activity: Activity,
+    pub(super) login: PendingLogin,
     pub(super) health: Health,
     failed_at: Mutex<Option<Instant>>,
 }
@@ -40,6 +62,19 @@ impl Member {
         if !is_healthy {
             self.health.forget();
         }
+    }
+
+    /// Returns a connection on which one more stream may stay unread without delaying anything else.
+    pub(super) fn stream_channel(&self) -> Arc<Channel> {
+        let mut channels = self.stream_channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let streams = |channel: &Arc<Channel>| Arc::strong_count(channel) - 1;
+        let free = channels.iter().find(|it| streams(it) < CONNECTION_STREAMS_MAX).cloned();
+        channels.retain(|channel| streams(channel) > 0);
+        free.unwrap_or_else(|| {
+            let channel = Arc::new((self.new_channel)(WINDOW_MAX_BYTES));
+            channels.push(Arc::clone(&channel));
+            channel
+        })
     }
 
     fn is_resting(&self) -> bool {
@@ -130,21 +165,38 @@ fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Membe
     let origin =
         Uri::builder().scheme("http").authority(endpoint.host_header()).path_and_query("/");
     let origin = origin.build().map_err(|_| invalid())?;
+    let pings = Pings {
+        interval: config.keep_alive_time.clamp(KEEP_ALIVE_TIME_MIN, NEVER),
+        timeout: config.keep_alive_timeout.min(NEVER),
+    };
     let target = Target::from(origin)
-        .http2_keep_alive_interval(config.keep_alive_time.max(KEEP_ALIVE_TIME_MIN))
-        .keep_alive_timeout(config.keep_alive_timeout)
-        .initial_stream_window_size(1 << 20)
-        .initial_connection_window_size(config.unread_max_bytes)
+        .http2_keep_alive_interval(pings.interval)
+        .keep_alive_timeout(NEVER)
+        .initial_stream_window_size(STREAM_WINDOW_MAX_BYTES.min(config.unread_max_bytes))
         .keep_alive_while_idle(config.pings_while_idle)
         .user_agent(concat!("etch/", env!("CARGO_PKG_VERSION")))
         .map_err(|_| invalid())?;
-    let (dialer, health) = (Arc::clone(dialer), Health::new(config.dial_timeout));
+    let activity = Activity::new();
+    let route = (Arc::clone(dialer), uri, activity.clone());
     let connect = tower::service_fn(move |_: Uri| {
-        let (dialer, uri) = (Arc::clone(&dialer), uri.clone());
-        async move { dialer.connect(&uri).await }
+        let (dialer, uri, activity) = route.clone();
+        let monitor = move |io| TokioIo::new(Monitored::new(TokioIo::new(io), activity, pings));
+        async move { dialer.connect(&uri).await.map(monitor) }
     });
-    let channel = target.connect_with_connector_lazy(connect);
-    Ok(Arc::new(Member { name: name.to_owned(), channel, health, failed_at: Mutex::new(None) }))
+    let new_channel = move |window_bytes: u32| {
+        let target = target.clone().initial_connection_window_size(window_bytes);
+        target.connect_with_connector_lazy(connect.clone())
+    };
+    Ok(Arc::new(Member {
+        name: name.to_owned(),
+        channel: new_channel(config.unread_max_bytes),
+        stream_channels: Mutex::default(),
+        new_channel: Box::new(new_channel),
+        activity,
+        login: PendingLogin::default(),
+        health: Health::new(config.dial_timeout),
+        failed_at: Mutex::new(None),
+    }))
 }
 
 #[cfg(test)]

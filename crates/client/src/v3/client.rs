@@ -2,6 +2,8 @@
 //!
 //! Source:     etcd's v3 API.
 
+mod task;
+
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,6 +25,7 @@ use super::failover::Failover;
 use super::health;
 use super::login::Login;
 use super::outage::{Outage, Reporter};
+pub(super) use task::Task;
 
 /// Whether a request may be sent again if a member may already have carried it out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -290,20 +293,22 @@ impl Client {
         self.signed(member, |_| false, send).await
     }
 
-    /// Sends a request to one member, once.
-    pub(super) fn exchange<'a>(
-        &'a self,
-        member: &'a Member,
+    /// Sends a request to one member, once. The response is read even if the caller stops polling,
+    /// so that it does not occupy the window that all calls share.
+    pub(super) fn exchange(
+        &self,
+        member: &Member,
         method: Method,
         request: Request<Bytes>,
-    ) -> BoxFuture<'a, Result<Answer, Status>> {
-        Box::pin(async move {
-            let (bytes, max) = (request.get_ref().len(), self.shared.config.request_max_bytes);
+    ) -> Task<Result<Answer, Status>> {
+        let (bytes, max) = (request.get_ref().len(), self.shared.config.request_max_bytes);
+        let ready = self.ready(&member.channel);
+        Task::spawn(async move {
             if bytes > max {
                 let text = format!("trying to send message larger than max ({bytes} vs. {max})");
                 return Err(Status::resource_exhausted(text));
             }
-            let mut grpc = self.ready(member).await?;
+            let mut grpc = ready.await?;
             let (Method::Unary(path) | Method::Chunked(path)) = method;
             let path = PathAndQuery::from_static(path);
             if let Method::Unary(_) = method {
@@ -318,14 +323,19 @@ impl Client {
         })
     }
 
-    /// Returns the connection to a member as soon as it can take a request.
-    pub(super) async fn ready(&self, member: &Member) -> Result<Grpc<Channel>, Status> {
+    /// Returns a connection as soon as it can take a request.
+    pub(super) fn ready(
+        &self,
+        channel: &Channel,
+    ) -> impl Future<Output = Result<Grpc<Channel>, Status>> + use<> {
         let config = &self.shared.config;
-        let mut grpc = Grpc::new(member.channel.clone())
+        let mut grpc = Grpc::new(channel.clone())
             .max_encoding_message_size(config.request_max_bytes)
             .max_decoding_message_size(self.response_max_bytes);
-        grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
-        Ok(grpc)
+        async move {
+            grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
+            Ok(grpc)
+        }
     }
 
     /// The members in the order in which a stream should try them.

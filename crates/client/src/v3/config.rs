@@ -37,12 +37,12 @@ pub struct Config {
     /// Keepalive time: how long a connection may receive nothing before the client pings the server. Minimum 10
     /// seconds.
     pub keep_alive_time: Duration,
-    /// How long the server may take to answer a ping before the connection is closed.
+    /// How long a connection may be silent after a ping before it is closed.
     pub keep_alive_timeout: Duration,
     /// Whether a connection without calls is pinged, too.
     pub pings_while_idle: bool,
-    /// The connection's flow-control window: a member stops sending once this many bytes are unread
-    /// across all streams.
+    /// The flow-control window that all calls to one member share. Each watch, snapshot and search
+    /// has its own window of this size, but at most 1 MiB.
     pub unread_max_bytes: u32,
     /// Maximum size of a request, in bytes.
     pub request_max_bytes: usize,

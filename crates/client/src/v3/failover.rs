@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 
 use super::balance::Member;
@@ -114,9 +114,9 @@ impl Failover<'_> {
             sleep(RECHECK_INTERVAL).await;
             let mut others = client.members().all().to_vec();
             others.retain(|other| !Arc::ptr_eq(other, member));
-            let check = timeout(health::RESPONSE_TIMEOUT, member.check());
+            let check = member.activity.unless_silent(health::RESPONSE_TIMEOUT, member.check());
             if !others.is_empty()
-                && !matches!(check.await, Ok(Ok(Fitness::Working)))
+                && !matches!(check.await, Some(Ok(Fitness::Working)))
                 && matches!(health::choose(&others).await, Ok((Fitness::Working, _)))
                 && !self.is_sent.is_some_and(|it| it.load(Ordering::Relaxed))
             {

@@ -13,7 +13,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use http::uri::PathAndQuery;
 use proto::raw::Raw;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
@@ -27,7 +27,7 @@ const VALID_TIME: Duration = Duration::from_secs(1);
 const HEAD_START: Duration = Duration::from_millis(300);
 /// How long to wait for the remaining checks after the first one has returned.
 const GRACE_TIME: Duration = Duration::from_secs(1);
-/// Timeout for a check's response, in addition to the connection timeout.
+/// How long a member may be silent during a check, in addition to the connection timeout.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The encoded response of a Go member that is being defragmented.
 const NOT_SERVING: &[u8] = &[8, 2];
@@ -79,9 +79,11 @@ impl Member {
         }
         let start = || {
             let state = Arc::clone(&self.health.state);
-            let response = timeout(self.health.timeout, send_check(self.channel.clone()));
+            let (activity, limit) = (self.activity.clone(), self.health.timeout);
+            let check = send_check(self.channel.clone());
             let task = tokio::spawn(async move {
-                let result = response.await.unwrap_or_else(|_| Err(silent()));
+                let result =
+                    activity.unless_silent(limit, check).await.unwrap_or_else(|| Err(silent()));
                 let passed_at = matches!(result, Ok(Fitness::Working)).then(Instant::now);
                 *lock(&state) = State { passed_at, running: None };
                 result

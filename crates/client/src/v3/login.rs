@@ -7,13 +7,16 @@
 
 use std::future::Future;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use proto::raw;
+use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Request, Status};
 
 use super::balance::Member;
-use super::client::{Client, Method};
+use super::client::{Answer, Client, Method};
 use super::config::User;
 use super::error::Error;
 use super::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
@@ -24,11 +27,48 @@ use super::health::{self, Fitness};
 /// role changes before it is used.
 const RENEWALS_MAX: usize = 2;
 
+/// A login outlives its callers, so it needs a timeout of its own.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the result of a login is kept if all its callers were cancelled.
+const UNCLAIMED_TIME: Duration = Duration::from_secs(1);
+
+/// When a login ended, and its token, which is `None` if auth is disabled.
+type Outcome = (Instant, Result<Option<String>, Error>);
+
+/// The login at one member whose result no caller has seen yet. Concurrent calls share it.
+#[derive(Default)]
+pub(super) struct PendingLogin(Mutex<Option<watch::Receiver<Option<Outcome>>>>);
+
+impl PendingLogin {
+    /// Waits for the pending login. If there is none, spawns the one that `start` returns.
+    async fn join<F>(&self, start: impl FnOnce() -> F) -> Result<Option<String>, Error>
+    where
+        F: Future<Output = Result<Option<String>, Error>> + Send + 'static,
+    {
+        let pending = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // A token is kept in `Login`. Whoever comes here without one has had it refused.
+        let is_stale =
+            |(at, result): &Outcome| matches!(result, Ok(Some(_))) || at.elapsed() > UNCLAIMED_TIME;
+        pending().take_if(|login| login.borrow().as_ref().is_some_and(is_stale));
+        let spawn = || {
+            let (sender, receiver) = watch::channel(None);
+            let login = tokio::time::timeout(LOGIN_TIMEOUT, start());
+            tokio::spawn(async move {
+                let result = login.await.unwrap_or_else(|_| Err(health::silent()));
+                sender.send_replace(Some((Instant::now(), result)));
+            });
+            receiver
+        };
+        let mut login = pending().get_or_insert_with(spawn).clone();
+        let outcome = login.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
+        pending().take_if(|pending| pending.same_channel(&login));
+        outcome.ok_or_else(health::silent)?.1
+    }
+}
+
 /// The auth token that the clones of a client share.
 pub(super) struct Login {
     token: Mutex<Option<String>>,
-    /// Lock that is held while a new token is requested, so that concurrent calls request only one.
-    renewal: tokio::sync::Mutex<()>,
 }
 
 impl Login {
@@ -37,7 +77,7 @@ impl Login {
             Some(User::Token(token)) => Some(token.clone()),
             Some(User::Password { .. }) | None => None,
         };
-        Self { token: Mutex::new(token), renewal: tokio::sync::Mutex::default() }
+        Self { token: Mutex::new(token) }
     }
 
     fn known(&self) -> Option<String> {
@@ -56,7 +96,8 @@ impl Login {
 }
 
 impl Client {
-    /// Requests an auth token for the user immediately, instead of before the first request.
+    /// Requests an auth token for the user immediately, instead of before the first request. If
+    /// this future is dropped, the login continues, and the next call joins it.
     ///
     /// # Errors
     /// Fails if the cluster refuses the user, or if no member responds.
@@ -114,23 +155,34 @@ impl Client {
         if let Some(token) = login.known() {
             return Ok(Some(token));
         }
-        let _one_at_a_time = login.renewal.lock().await;
-        if let Some(token) = login.known() {
-            return Ok(Some(token));
-        }
-        let request = AuthenticateRequest { name: name.clone(), password: password.clone() };
-        let method = Method::Unary("/etcdserverpb.Auth/Authenticate");
-        let request = || Request::new(raw::encode(&request));
-        let mut answer = self.exchange(member, method, request()).await;
+        let start = || {
+            let request = AuthenticateRequest { name: name.clone(), password: password.clone() };
+            let request = raw::encode(&request);
+            let send = move |client: &Self, member: &Member| {
+                let method = Method::Unary("/etcdserverpb.Auth/Authenticate");
+                client.exchange(member, method, Request::new(request.clone()))
+            };
+            self.clone().finish_login(send(self, member), send)
+        };
+        member.login.join(start).await
+    }
+
+    /// Keeps the token in the response. If a learner has responded, asks a voting member instead.
+    async fn finish_login<F: Future<Output = Result<Answer, Status>>>(
+        self,
+        response: F,
+        send: impl Fn(&Self, &Member) -> F,
+    ) -> Result<Option<String>, Error> {
+        let mut answer = response.await;
         let others = self.original_members().all();
         if answer.as_ref().is_err_and(|status| Error::from(status.clone()).is_from_learner())
             && let Ok((Fitness::Working, voter)) = health::choose(others).await
         {
-            answer = self.exchange(&others[voter], method, request()).await;
+            answer = send(&self, &others[voter]).await;
         }
         match answer.and_then(|answer| answer.decode::<AuthenticateResponse>()) {
             Ok(answer) => {
-                login.keep(answer.token.clone());
+                self.login().keep(answer.token.clone());
                 Ok(Some(answer.token))
             }
             // If auth is disabled, requests of a user need no token.

@@ -10,6 +10,7 @@ use http::uri::PathAndQuery;
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
+use tonic::transport::Channel;
 use tonic::{Extensions, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
@@ -47,6 +48,8 @@ pub(super) struct Stream<Q, A> {
     requests: Option<mpsc::Sender<Q>>,
     first: Option<A>,
     responses: Streaming<A>,
+    /// Counts this stream towards its connection's limit.
+    _channel: Arc<Channel>,
 }
 
 impl<Q, A> Stream<Q, A> {
@@ -70,7 +73,8 @@ pub(super) fn ended() -> Error {
 }
 
 impl Client {
-    /// Opens a stream at the first member that responds. Returns that member, too.
+    /// Opens a stream at the first member that responds. Returns that member, too. The stream may
+    /// stay unread for any time.
     pub(super) async fn open<Q, A>(
         &self,
         opening: &Opening<Q, A>,
@@ -84,12 +88,15 @@ impl Client {
             if opening.has_more_requests { Duration::ZERO } else { self.dial_timeout() };
         let mut failover = Failover::for_time(retry_time);
         let attempts = failover.run(self, |member| {
-            Box::pin(async move { self.open_at(&member, opening).await.map(|it| (member, it)) })
+            Box::pin(async move {
+                let stream = self.open_on(&member, member.stream_channel(), opening).await?;
+                Ok((member, stream))
+            })
         });
         attempts.await
     }
 
-    /// Opens a stream at one member.
+    /// Opens a stream on one member's connection for calls. Its responses must not pile up.
     pub(super) async fn open_at<Q, A>(
         &self,
         member: &Member,
@@ -99,14 +106,28 @@ impl Client {
         Q: prost::Message + Clone + 'static,
         A: prost::Message + Default + 'static,
     {
+        self.open_on(member, Arc::new(member.channel.clone()), opening).await
+    }
+
+    async fn open_on<Q, A>(
+        &self,
+        member: &Member,
+        channel: Arc<Channel>,
+        opening: &Opening<Q, A>,
+    ) -> Result<Stream<Q, A>, Error>
+    where
+        Q: prost::Message + Clone + 'static,
+        A: prost::Message + Default + 'static,
+    {
         let is_refusal =
             |stream: &Stream<Q, A>| stream.first.as_ref().is_some_and(opening.is_refusal);
-        self.signed(member, is_refusal, |metadata| self.open_with(member, opening, metadata)).await
+        self.signed(member, is_refusal, |metadata| self.open_with(&channel, opening, metadata))
+            .await
     }
 
     async fn open_with<Q, A>(
         &self,
-        member: &Member,
+        channel: &Arc<Channel>,
         opening: &Opening<Q, A>,
         mut metadata: MetadataMap,
     ) -> Result<Stream<Q, A>, Error>
@@ -124,11 +145,11 @@ impl Client {
         let _ = requests.try_send(opening.request.clone());
         let requests = opening.has_more_requests.then_some(requests);
         let request = Request::from_parts(metadata, Extensions::new(), ReceiverStream::new(queue));
-        let mut grpc = self.ready(member).await?;
+        let mut grpc = self.ready(channel).await?;
         let (path, codec) =
             (PathAndQuery::from_static(opening.path), ProstCodec::<Q, A>::default());
         let mut responses = grpc.streaming(request, path, codec).await?.into_inner();
         let first = responses.message().await?;
-        Ok(Stream { requests, first, responses })
+        Ok(Stream { requests, first, responses, _channel: Arc::clone(channel) })
     }
 }

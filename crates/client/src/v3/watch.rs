@@ -11,7 +11,7 @@ use prost::Message as _;
 use tonic::Status;
 
 use super::balance::Member;
-use super::client::Client;
+use super::client::{Client, Task};
 use super::error::{Error, NO_LEADER, TOKEN_TEXTS};
 use super::etcdserverpb::watch_request::RequestUnion;
 use super::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest};
@@ -24,12 +24,16 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Once the buffered fragments reach this size, their complete revisions are returned early.
 const FRAGMENTS_MAX_BYTES: usize = 8 << 20;
 
+type Open = (Arc<Member>, Stream<WatchRequest, WatchResponse>);
+
 /// A watch of one range of keys.
 pub struct Watcher {
     client: Client,
     /// The request with which the watch continues on another member.
     request: WatchCreateRequest,
-    stream: Option<(Arc<Member>, Stream<WatchRequest, WatchResponse>)>,
+    stream: Option<Open>,
+    /// Opens the next stream, also while no call of [`Watcher::next`] is waiting.
+    opening: Option<Task<Result<Open, Error>>>,
     /// The events received so far from a fragmented response.
     received: Vec<Event>,
     received_bytes: usize,
@@ -41,12 +45,21 @@ impl Client {
     #[must_use]
     pub fn watch(&self, request: WatchCreateRequest) -> Watcher {
         let (client, received, outage) = (self.clone(), Vec::new(), Outage::default());
-        Watcher { client, request, stream: None, received, received_bytes: 0, outage }
+        Watcher {
+            client,
+            request,
+            stream: None,
+            opening: None,
+            received,
+            received_bytes: 0,
+            outage,
+        }
     }
 }
 
 impl Watcher {
     /// Returns the next response. `created` is set on the first one, and again after each failover.
+    /// Dropping this future loses no response, and does not interrupt a reconnect.
     ///
     /// # Errors
     /// Fails if the watch cannot continue on any member, for example because the user has no permission. After a
@@ -77,7 +90,7 @@ impl Watcher {
                 member.set_healthy(false);
             }
             self.outage.record(&self.client, &error);
-            tokio::time::sleep(PAUSE).await;
+            self.start_opening(Some(PAUSE));
         }
     }
 
@@ -146,23 +159,38 @@ impl Watcher {
 
     /// Returns the next message. Opens a stream first if there is none.
     async fn receive(&mut self) -> Result<WatchResponse, Error> {
-        let (_, stream) = match &mut self.stream {
-            Some(open) => open,
-            None => {
-                let create = RequestUnion::CreateRequest(self.request.clone());
-                let opening = Opening {
-                    path: "/etcdserverpb.Watch/Watch",
-                    request: WatchRequest { request_union: Some(create) },
-                    // With this header, a member that loses its leader cancels the watch. Otherwise
-                    // the watch would just receive no more events.
-                    metadata: vec![("hasleader", "true".to_owned())],
-                    has_more_requests: true,
-                    is_refusal: may_ask_for_token,
-                };
-                self.stream.insert(self.client.open(&opening).await?)
+        loop {
+            if let Some((_, stream)) = &mut self.stream {
+                return stream.next().await?.ok_or_else(ended);
             }
+            let Some(opening) = &mut self.opening else {
+                self.start_opening(None);
+                continue;
+            };
+            let opened = opening.await;
+            self.opening = None;
+            self.stream = Some(opened?);
+        }
+    }
+
+    fn start_opening(&mut self, backoff: Option<Duration>) {
+        let create = RequestUnion::CreateRequest(self.request.clone());
+        let opening = Opening {
+            path: "/etcdserverpb.Watch/Watch",
+            request: WatchRequest { request_union: Some(create) },
+            // With this header, a member that loses its leader cancels the watch. Otherwise the
+            // watch would just receive no more events.
+            metadata: vec![("hasleader", "true".to_owned())],
+            has_more_requests: true,
+            is_refusal: may_ask_for_token,
         };
-        stream.next().await?.ok_or_else(ended)
+        let client = self.client.clone();
+        self.opening = Some(Task::spawn(async move {
+            if let Some(backoff) = backoff {
+                tokio::time::sleep(backoff).await;
+            }
+            client.open(&opening).await
+        }));
     }
 }
 

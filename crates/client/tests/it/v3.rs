@@ -1,6 +1,10 @@
 //! Tests the v3 client with members that fail in different ways.
 
+mod cancellation;
+mod link;
 mod member;
+mod slow_links;
+mod unread;
 
 use std::time::{Duration, Instant};
 
@@ -229,6 +233,13 @@ fn changes(revisions: &[i64]) -> Vec<u8> {
     let header = ResponseHeader { revision: 9, ..ResponseHeader::default() };
     let events = revisions.iter().map(event).collect();
     WatchResponse { header: Some(header), events, ..WatchResponse::default() }.encode_to_vec()
+}
+
+/// Encodes a message of any type that has only an unknown field of this size.
+fn padding(bytes: usize) -> Vec<u8> {
+    let mut message = Vec::new();
+    prost::encoding::bytes::encode(1000, &bytes::Bytes::from(vec![0; bytes]), &mut message);
+    message
 }
 
 fn created() -> Vec<u8> {

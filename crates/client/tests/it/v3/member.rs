@@ -88,6 +88,7 @@ impl Member {
             let mut connections = tokio::task::JoinSet::new();
             loop {
                 let (stream, _) = listener.accept().await.expect("a connection");
+                stream.set_nodelay(true).expect("a TCP socket");
                 connections.spawn(serve(stream, Arc::clone(&answer), Arc::clone(&kept)));
             }
         });
@@ -97,6 +98,11 @@ impl Member {
     /// All requests received so far.
     pub(crate) fn calls(&self) -> Vec<Call> {
         self.calls.lock().expect("no holder panics").clone()
+    }
+
+    /// The requests of one method received so far.
+    pub(crate) fn calls_of(&self, method: &str) -> Vec<Call> {
+        self.calls().into_iter().filter(|call| call.method == method).collect()
     }
 
     /// The methods of all requests received so far.

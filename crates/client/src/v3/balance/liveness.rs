@@ -1,0 +1,198 @@
+//! Tells a slow member from a dead one, by whether bytes move.
+//!
+//! The response to a health check or a ping waits behind all data that was sent before it. So their
+//! timeouts count silence, not the time since the request.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use crate::connect::PREFACE;
+
+const FRAME_HEADER_BYTES: usize = 9;
+/// The type and flags of an HTTP/2 ping, and of its response.
+const PING: [u8; 2] = [6, 0];
+const PING_ACK: [u8; 2] = [6, 1];
+
+/// When bytes last moved on any connection to one member.
+#[derive(Clone)]
+pub(in crate::v3) struct Activity(Arc<Mutex<Instant>>);
+
+impl Activity {
+    pub(super) fn new() -> Self {
+        Self(Arc::new(Mutex::new(Instant::now())))
+    }
+
+    /// Returns the result of `work`; `None` if the member is silent for `limit` meanwhile.
+    pub(in crate::v3) async fn unless_silent<T>(
+        &self,
+        limit: Duration,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
+        let mut work = std::pin::pin!(work);
+        let mut remaining = limit;
+        loop {
+            if let Ok(result) = tokio::time::timeout(remaining, &mut work).await {
+                return Some(result);
+            }
+            let silence = self.0.lock().unwrap_or_else(PoisonError::into_inner).elapsed();
+            remaining = limit.checked_sub(silence)?;
+        }
+    }
+}
+
+/// The keepalive settings of [`crate::v3::Config`].
+#[derive(Clone, Copy)]
+pub(super) struct Pings {
+    pub(super) interval: Duration,
+    pub(super) timeout: Duration,
+}
+
+/// An HTTP/2 connection that records its activity, and fails if a ping is followed by silence. This
+/// replaces hyper's ping timeout, which accepts nothing but the ping's response.
+pub(super) struct Monitored<S> {
+    io: S,
+    activity: Activity,
+    pings: Pings,
+    sent: Frames,
+    received: Frames,
+    /// Set while a ping awaits its response.
+    ping_deadline: Option<Instant>,
+    /// Set while the socket is full, when no ping can be sent.
+    write_deadline: Option<Instant>,
+    timer: Pin<Box<Sleep>>,
+}
+
+impl<S> Monitored<S> {
+    pub(super) fn new(io: S, activity: Activity, pings: Pings) -> Self {
+        Self {
+            io,
+            activity,
+            pings,
+            sent: Frames { skip_bytes: PREFACE.len(), ..Frames::default() },
+            received: Frames::default(),
+            ping_deadline: None,
+            write_deadline: None,
+            timer: Box::pin(sleep_until(Instant::now())),
+        }
+    }
+
+    fn record_activity(&mut self) {
+        let (now, Pings { interval, timeout }) = (Instant::now(), self.pings);
+        *self.activity.0.lock().unwrap_or_else(PoisonError::into_inner) = now;
+        self.ping_deadline = self.ping_deadline.map(|_| now + timeout);
+        self.write_deadline = self.write_deadline.map(|_| now + interval + timeout);
+    }
+
+    /// Fails after a deadline, and otherwise has the task woken at it.
+    fn check_deadlines(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        let Some(deadline) = self.ping_deadline.or(self.write_deadline) else { return Ok(()) };
+        if self.timer.deadline() != deadline {
+            self.timer.as_mut().reset(deadline);
+        }
+        match self.timer.as_mut().poll(context) {
+            Poll::Ready(()) => Err(io::Error::new(io::ErrorKind::TimedOut, "keepalive timed out")),
+            Poll::Pending => Ok(()),
+        }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Monitored<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        let read = Pin::new(&mut self.io).poll_read(context, buffer);
+        if let bytes @ [_, ..] = &buffer.filled()[before..] {
+            self.record_activity();
+            if self.received.scan(bytes, PING_ACK) {
+                self.ping_deadline = None;
+            }
+        } else {
+            self.check_deadlines(context)?;
+        }
+        read
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Monitored<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let Pings { interval, timeout } = self.pings;
+        let written = Pin::new(&mut self.io).poll_write(context, bytes)?;
+        if let Poll::Ready(count) = written {
+            // A full socket gets room only when the other end acknowledges data.
+            if self.write_deadline.take().is_some() {
+                self.record_activity();
+            }
+            if self.sent.scan(&bytes[..count], PING) {
+                self.ping_deadline = Some(Instant::now() + timeout);
+            }
+        } else {
+            self.write_deadline.get_or_insert_with(|| Instant::now() + interval + timeout);
+        }
+        self.check_deadlines(context)?;
+        written.map(Ok)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_shutdown(context)
+    }
+}
+
+/// The position in one direction's HTTP/2 frames.
+#[derive(Default)]
+struct Frames {
+    /// The distance to the next header.
+    skip_bytes: usize,
+    header: Vec<u8>,
+}
+
+impl Frames {
+    /// Consumes the next bytes. Returns whether they complete a header with this type and flags.
+    fn scan(&mut self, mut bytes: &[u8], wanted: [u8; 2]) -> bool {
+        let mut is_found = false;
+        while let Some([byte, rest @ ..]) = bytes.get(self.skip_bytes..) {
+            bytes = rest;
+            self.skip_bytes = 0;
+            self.header.push(*byte);
+            if self.header.len() == FRAME_HEADER_BYTES {
+                is_found |= self.header[3..5] == wanted;
+                let length = self.header.drain(..).take(3);
+                self.skip_bytes = length.fold(0, |sum, byte| sum << 8 | usize::from(byte));
+            }
+        }
+        self.skip_bytes -= bytes.len();
+        is_found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ping_is_found_in_chunks_of_any_size_but_not_in_data() {
+        let ping = [&[0, 0, 8, 6, 0, 0, 0, 0, 0][..], &[0; 8]].concat();
+        let data = [&[0, 1, 16, 0, 0, 0, 0, 0, 1][..], &ping.repeat(16)].concat();
+        let bytes = [&data[..], &ping, &data].concat();
+        for size in 1..=bytes.len() {
+            let mut frames = Frames::default();
+            assert_eq!(bytes.chunks(size).filter(|it| frames.scan(it, PING)).count(), 1);
+        }
+    }
+}

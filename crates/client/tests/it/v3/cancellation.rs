@@ -1,0 +1,82 @@
+//! Futures that are dropped and created again, or left unpolled.
+
+use client::futures_util::{FutureExt as _, StreamExt as _};
+
+use super::link::Link;
+use super::*;
+
+/// Polls a new future once every few milliseconds, which is the least that a `select!` loop does.
+async fn impatiently<T>(mut future: impl AsyncFnMut() -> T) -> T {
+    let began = Instant::now();
+    loop {
+        if let Some(output) = future().now_or_never() {
+            return output;
+        }
+        assert!(began.elapsed() < TIMEOUT, "no progress");
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+}
+
+fn user_of(url: &str) -> Client {
+    let user = Some(User::Password { name: "u".to_owned(), password: "p".to_owned() });
+    Client::new(Config { user, ..Config::new(vec![url.to_owned()]) }).expect("a client")
+}
+
+/// Ends each watch after one event.
+fn flapping(call: &Call) -> Reply {
+    match call.method.as_str() {
+        "Authenticate" => Reply::message(&AuthenticateResponse::default()),
+        "Watch" => Reply::Send(vec![created(), changes(&[start_revision(call).max(5)])]),
+        "Snapshot" => Reply::Send(vec![padding(20_000); 3]),
+        _ => works(call),
+    }
+}
+
+#[tokio::test]
+async fn a_watcher_logs_in_connects_and_reconnects() {
+    let link = Link::to(Member::start(flapping).await);
+    let mut watcher = user_of(&link.url).watch(WatchCreateRequest::default());
+    for revision in 5..8 {
+        assert_eq!(impatiently(async || next_revisions(&mut watcher).await).await, [revision]);
+    }
+    assert_eq!(link.member.calls_of("Watch").len(), 3);
+}
+
+#[tokio::test]
+async fn streams_lose_nothing() {
+    let link = Link::to(Member::start(flapping).await);
+    let client = user_of(&link.url);
+    let mut events = client.events(WatchCreateRequest::default());
+    for revision in 5..8 {
+        let event = impatiently(async || events.next().await).await.unwrap().unwrap();
+        assert_eq!(event.kv.unwrap().mod_revision, revision);
+    }
+    let mut snapshot = client.snapshot().await.unwrap();
+    for has_more in [true, true, true, false] {
+        assert_eq!(impatiently(async || snapshot.next().await).await.unwrap().is_some(), has_more);
+    }
+}
+
+#[tokio::test]
+async fn a_login_is_sent_once_whatever_its_result() {
+    let cases = [
+        (flapping as fn(&Call) -> Reply, true),
+        (|_| Reply::Refuse(Code::Unimplemented, "no users"), true),
+        (|_| Reply::Refuse(Code::InvalidArgument, "wrong password"), false),
+    ];
+    for (reply, is_ok) in cases {
+        let link = Link::to(Member::start(reply).await);
+        let client = user_of(&link.url);
+        assert_eq!(impatiently(async || client.authenticate().await).await.is_ok(), is_ok);
+        assert_eq!(link.member.methods(), ["Authenticate"]);
+    }
+}
+
+#[tokio::test]
+async fn a_stream_that_is_left_during_its_login_blocks_no_call() {
+    let member = Member::start(flapping).await;
+    let client = user_of(&member.url).with_time_limit(Some(TIMEOUT));
+    let mut pages = client.pages(RangeRequest::default());
+    assert!(pages.next().now_or_never().is_none());
+    client.get("k").await.unwrap();
+}
