@@ -67,7 +67,6 @@ impl Member {
     /// Returns a connection on which one more stream may stay unread without delaying anything else.
     pub(super) fn stream_channel(&self) -> Arc<Channel> {
         let mut channels = self.stream_channels.lock().unwrap_or_else(PoisonError::into_inner);
-        let streams = |channel: &Arc<Channel>| Arc::strong_count(channel) - 1;
         let free = channels.iter().find(|it| streams(it) < CONNECTION_STREAMS_MAX).cloned();
         channels.retain(|channel| streams(channel) > 0);
         free.unwrap_or_else(|| {
@@ -77,10 +76,20 @@ impl Member {
         })
     }
 
+    /// The number of open watches, snapshots and searches.
+    pub(super) fn stream_count(&self) -> usize {
+        let channels = self.stream_channels.lock().unwrap_or_else(PoisonError::into_inner);
+        channels.iter().map(streams).sum()
+    }
+
     fn is_resting(&self) -> bool {
         let failed_at = *self.failed_at.lock().unwrap_or_else(PoisonError::into_inner);
         failed_at.is_some_and(|at| at.elapsed() < FAILURE_BACKOFF)
     }
+}
+
+fn streams(channel: &Arc<Channel>) -> usize {
+    Arc::strong_count(channel) - 1
 }
 
 /// All members that the client can ask.

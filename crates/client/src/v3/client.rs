@@ -118,6 +118,11 @@ impl Client {
         Self { reporter: Some(Arc::new(report)), ..self.clone() }
     }
 
+    /// Returns a client for a stream's own reads. They wait through an outage, which the stream reports.
+    pub(super) fn for_background(&self) -> Self {
+        Self { time_limit: None, reporter: None, ..self.clone() }
+    }
+
     pub(super) fn with_metadata(&self, name: &'static str, value: String) -> Self {
         Self { metadata: Some((name, value.into())), ..self.clone() }
     }

@@ -20,6 +20,9 @@ pub(super) const NO_LEADER: &str = "etcdserver: no leader";
 
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
+/// The reason with which the client itself cancels a watch.
+pub(super) const HISTORY_CHANGED: &str = "etcdclient: the cluster's history has changed";
+
 /// Fragments of the errors that members, Go's gRPC library and tonic return for oversized messages.
 const SIZE_TEXTS: [&str; 5] = [
     "etcdserver: request is too large",
@@ -125,6 +128,21 @@ impl Error {
     #[must_use]
     pub fn is_compacted(&self) -> bool {
         self.is_text(COMPACTED)
+    }
+
+    /// Whether a watch has found that the cluster was restored or replaced. Revisions and keys that
+    /// were read earlier are no longer valid.
+    #[must_use]
+    pub fn is_history_changed(&self) -> bool {
+        self.is_text(HISTORY_CHANGED)
+    }
+
+    /// Whether the listing of a mirror should start over. A member that shuts down aborts
+    /// requests with various codes, and a restore can remove the revision that is being read.
+    pub(super) fn is_passing_for_read(&self) -> bool {
+        self.is_passing_for_stream()
+            || matches!(self.code(), Some(Code::Cancelled | Code::DeadlineExceeded | Code::Unknown))
+            || self.is_text("etcdserver: mvcc: required revision is a future revision")
     }
 
     /// Whether a learner rejected the request, which then had no effect. The code depends on the

@@ -3,20 +3,34 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
+use futures_util::future::OptionFuture;
+use prost::Message as _;
 use tokio::sync::watch;
+use tokio::time::sleep_until;
 use tonic::Status;
 
-use super::etcdserverpb::WatchCreateRequest;
+use super::client::Task;
+use super::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use super::mvccpb::KeyValue;
 use super::mvccpb::event::EventType;
-use super::{Client, Error, error, op};
+use super::watch::continuity::put_after;
+use super::{Client, Error, Event, Watcher, error, op};
 
 /// The interval before the keys are listed again.
 const RELOAD_BACKOFF: Duration = Duration::from_millis(100);
+/// The shortest interval between two comparisons with the cluster.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
+/// A comparison makes a member scan the prefix, so this many bytes add a second to the interval.
+const COMPARE_BYTES_PER_SECOND: u64 = 256 << 10;
+/// After this many comparisons have shown changes that do not arrive, the keys are listed again.
+const BEHIND_MAX: u32 = 6;
+/// Only a listing shows a history that differs before the watcher's last events, so one follows
+/// each reconnect. This many bytes delay it by a second, which limits the traffic of a large mirror.
+const RELOAD_BYTES_PER_SECOND: u64 = 64 << 10;
 
 /// The keys under a prefix at one revision. It never shows a part of a transaction.
 #[derive(Clone, Debug, Default)]
@@ -31,9 +45,13 @@ pub struct MirrorState {
 type Published = Result<Arc<MirrorState>, Error>;
 
 /// Follows a prefix in the background until its last clone is dropped. While the cluster is
-/// unreachable, it keeps the last state. If it has missed compacted events, it lists the keys again.
+/// unreachable, it keeps the last state. If it has missed compacted events, or the cluster was
+/// restored, it lists the keys again. After a restore, its revision may decrease.
 #[derive(Clone)]
-pub struct Mirror(watch::Receiver<Published>);
+pub struct Mirror {
+    states: watch::Receiver<Published>,
+    confirmed_at: watch::Receiver<Instant>,
+}
 
 impl Client {
     /// Lists the keys with this prefix, and keeps that copy current. It must fit into memory.
@@ -42,26 +60,35 @@ impl Client {
     /// Fails if the keys cannot be read.
     pub async fn mirror(&self, prefix: impl AsRef<[u8]>) -> Result<Mirror, Error> {
         let prefix = op::owned(prefix);
-        let state = load(self, &prefix).await?;
-        let (client, revision) = (self.with_time_limit(None), state.revision);
-        let (sender, receiver) = watch::channel(Ok(Arc::new(state)));
+        let (confirmations, confirmed_at) = watch::channel(Instant::now());
+        let (sender, states) = watch::channel(Ok(Arc::new(load(self, &prefix).await?)));
+        let follower =
+            Follower { client: self.with_time_limit(None), prefix, sender, confirmations };
         tokio::spawn(async move {
             tokio::select! {
-                Err(error) = maintain(&client, &prefix, revision, &sender) => drop(sender.send(Err(error))),
-                () = sender.closed() => {}
+                Err(error) = follower.maintain() => drop(follower.sender.send(Err(error))),
+                () = follower.sender.closed() => {}
             }
         });
-        Ok(Mirror(receiver))
+        Ok(Mirror { states, confirmed_at })
     }
 }
 
 impl Mirror {
+    /// When the mirror was last known to be current: [`Mirror::state`] contains every change made
+    /// before this time. It advances every 5 s, plus 4 s per MiB of keys and values, and stands
+    /// still without a quorum or while events are overdue.
+    #[must_use]
+    pub fn confirmed_at(&self) -> Instant {
+        *self.confirmed_at.borrow()
+    }
+
     /// Returns the latest state. Holding it across the next change forces a copy of the map.
     ///
     /// # Errors
     /// The error that has ended the mirror, such as a revoked permission.
     pub fn state(&self) -> Result<Arc<MirrorState>, Error> {
-        self.0.borrow().clone()
+        self.states.borrow().clone()
     }
 
     /// Waits for a state that meets a condition, beginning with the latest one. States that follow
@@ -73,7 +100,7 @@ impl Mirror {
         &self,
         mut condition: impl FnMut(&MirrorState) -> bool,
     ) -> Result<Arc<MirrorState>, Error> {
-        let mut states = self.0.clone();
+        let mut states = self.states.clone();
         let found = states.wait_for(|state| state.as_deref().map_or(true, &mut condition)).await;
         found.map_err(|_| Status::aborted("the mirror's runtime has shut down"))?.clone()
     }
@@ -94,44 +121,135 @@ async fn load(client: &Client, prefix: &[u8]) -> Result<MirrorState, Error> {
     }
 }
 
-async fn maintain(
-    client: &Client,
-    prefix: &[u8],
-    mut revision: i64,
-    sender: &watch::Sender<Published>,
-) -> Result<Infallible, Error> {
-    loop {
-        let Err(mut error) = follow(client, op::watch_prefix(prefix, revision + 1), sender).await;
-        let state = loop {
-            if !error.is_compacted() && !error.is_passing_for_stream() {
-                return Err(error);
-            }
-            tokio::time::sleep(RELOAD_BACKOFF).await;
-            match load(client, prefix).await {
-                Ok(state) => break state,
-                Err(next) => error = next,
-            }
-        };
-        revision = state.revision;
-        drop(sender.send(Ok(Arc::new(state))));
-    }
+/// The background half of a [`Mirror`].
+struct Follower {
+    client: Client,
+    prefix: Bytes,
+    sender: watch::Sender<Published>,
+    confirmations: watch::Sender<Instant>,
 }
 
-async fn follow(
-    client: &Client,
-    request: WatchCreateRequest,
-    sender: &watch::Sender<Published>,
-) -> Result<Infallible, Error> {
-    let mut watcher = client.watch(WatchCreateRequest { progress_notify: true, ..request });
-    loop {
-        let response = watcher.next().await?;
-        error::check_cancelled(&response)?;
-        if response.events.is_empty() {
-            continue;
+/// The result of a comparison with the cluster.
+enum Comparison {
+    /// At `revision`, the mirror has all changes made before `time`.
+    CurrentAt {
+        revision: i64,
+        time: Instant,
+    },
+    Diverged,
+}
+
+impl Follower {
+    async fn maintain(&self) -> Result<Infallible, Error> {
+        loop {
+            self.follow().await?;
+            let (began, state) = loop {
+                tokio::time::sleep(RELOAD_BACKOFF).await;
+                let began = Instant::now();
+                match load(&self.client, &self.prefix).await {
+                    Err(error) if error.is_passing_for_read() => {}
+                    state => break (began, state?),
+                }
+            };
+            drop(self.sender.send(Ok(Arc::new(state))));
+            self.confirmations.send_replace(began);
         }
-        sender.send_modify(|published| {
+    }
+
+    /// Applies events until the keys have to be listed again.
+    async fn follow(&self) -> Result<(), Error> {
+        let mut watcher = self.watch()?;
+        let mut compare_at = self.due(COMPARE_BYTES_PER_SECOND)? + COMPARE_INTERVAL;
+        let (mut comparing, mut target, mut reload_at) = (None, None, None::<Instant>);
+        let (mut was_created, mut times_behind) = (false, 0);
+        while times_behind < BEHIND_MAX && reload_at.is_none_or(|at| at > Instant::now()) {
+            let is_comparing = comparing.is_some();
+            tokio::select! {
+                response = watcher.next() => {
+                    let response = response?;
+                    if response.compact_revision > 0 || response.is_history_changed() {
+                        break;
+                    }
+                    error::check_cancelled(&response)?;
+                    if response.created && std::mem::replace(&mut was_created, true) {
+                        reload_at.get_or_insert(self.due(RELOAD_BYTES_PER_SECOND)?);
+                    }
+                    if !response.events.is_empty() {
+                        self.apply(response.events);
+                        times_behind = 0;
+                    }
+                }
+                () = sleep_until(compare_at.into()), if !is_comparing => {
+                    comparing = Some(self.compare(&watcher)?);
+                }
+                Some(comparison) = OptionFuture::from(comparing.as_mut()) => {
+                    comparing = None;
+                    compare_at = self.due(COMPARE_BYTES_PER_SECOND)? + COMPARE_INTERVAL;
+                    match comparison {
+                        Ok(Comparison::CurrentAt { revision, time }) => {
+                            target = Some((revision, time));
+                            times_behind += 1;
+                        }
+                        Ok(Comparison::Diverged) => break,
+                        // The mirror stays unconfirmed until the next comparison.
+                        Err(_) => {}
+                    }
+                }
+                Some(()) = OptionFuture::from(reload_at.map(|at| sleep_until(at.into()))) => break,
+            }
+            let reached = self.state()?.revision;
+            if let Some((_, time)) = target.take_if(|(revision, _)| *revision <= reached) {
+                self.confirmations.send_replace(time);
+                times_behind = 0;
+            }
+        }
+        Ok(())
+    }
+
+    fn watch(&self) -> Result<Watcher, Error> {
+        let state = self.state()?;
+        let request =
+            WatchCreateRequest { progress_notify: true, ..op::watch_prefix(&self.prefix, 0) };
+        let newest = state.keys.values().max_by_key(|pair| pair.mod_revision);
+        Ok(self.client.watch(request).after_listing(state.revision, newest))
+    }
+
+    /// Uses reads, because a progress notification may come from a member without a quorum.
+    fn compare(&self, watcher: &Watcher) -> Result<Task<Result<Comparison, Error>>, Error> {
+        let (revision, keys) = self.state().map(|state| (state.revision, state.keys.len()))?;
+        let (client, range) = (self.client.for_background(), op::get_prefix(&self.prefix));
+        let (history, time) = (watcher.check(), Instant::now());
+        Ok(Task::spawn(async move {
+            let present = client.range(put_after(revision, range.clone())).await?;
+            if history.run().await?.is_some() {
+                return Ok(Comparison::Diverged);
+            }
+            if present.kvs.is_empty() && usize::try_from(present.count) == Ok(keys) {
+                return Ok(Comparison::CurrentAt { revision, time });
+            }
+            let past = client.range(RangeRequest { revision, count_only: true, ..range }).await;
+            if past.is_ok_and(|past| usize::try_from(past.count) != Ok(keys)) {
+                return Ok(Comparison::Diverged);
+            }
+            let revision = present.header.map_or(i64::MAX, |header| header.revision);
+            Ok(Comparison::CurrentAt { revision, time })
+        }))
+    }
+
+    /// The time after which reading all keys once more keeps to this average rate.
+    fn due(&self, bytes_per_second: u64) -> Result<Instant, Error> {
+        let bytes: u64 = self.state()?.keys.values().map(|pair| pair.encoded_len() as u64).sum();
+        Ok(Instant::now() + Duration::from_secs(bytes / bytes_per_second))
+    }
+
+    fn state(&self) -> Published {
+        self.sender.borrow().clone()
+    }
+
+    fn apply(&self, events: Vec<Event>) {
+        self.sender.send_modify(|published| {
             let Ok(state) = published.as_mut().map(Arc::make_mut) else { return };
-            for event in response.events {
+            for event in events {
                 let (kind, pair) = (event.r#type(), event.kv.unwrap_or_default());
                 state.revision = pair.mod_revision;
                 match kind {

@@ -89,7 +89,8 @@ impl Client {
     /// Returns each event of a watch once and in order, also across failures of members.
     ///
     /// The stream ends only with an error: [`Error::is_compacted`] if events are no longer
-    /// available, or the reason why the cluster has cancelled the watch.
+    /// available, [`Error::is_history_changed`] after a restore, or the reason why the cluster
+    /// has cancelled the watch.
     pub fn events(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<Event, Error>> {
         let events = self.watch(request).into_stream().and_then(async |response| {
             error::check_cancelled(&response)?;

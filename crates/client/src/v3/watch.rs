@@ -3,67 +3,125 @@
 //! Invariants: every event is returned exactly once, in the order of revisions, even if members fail.
 //! Source:     etcd's v3 API.
 
+pub(super) mod continuity;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{BoxStream, try_unfold};
 use prost::Message as _;
+use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use super::balance::Member;
 use super::client::{Client, Task};
-use super::error::{Error, NO_LEADER, TOKEN_TEXTS};
+use super::error::{Error, HISTORY_CHANGED, NO_LEADER, TOKEN_TEXTS};
 use super::etcdserverpb::watch_request::RequestUnion;
-use super::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest};
+use super::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchProgressRequest, WatchRequest};
 use super::messages::{Event, WatchResponse};
+use super::mvccpb::KeyValue;
 use super::outage::Outage;
 use super::stream::{Opening, Stream, ended};
+use continuity::{Check, Seen};
 
 /// Backoff before the members are tried again after all of them have failed.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Once the buffered fragments reach this size, their complete revisions are returned early.
 const FRAGMENTS_MAX_BYTES: usize = 8 << 20;
 
+/// How often the history is checked while a stream is open. A proxy keeps the stream open even if
+/// the cluster behind it is replaced.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Each stream to the member lengthens that interval by this much, which limits the rate of checks.
+const CHECK_SPACING: Duration = Duration::from_millis(100);
+
 type Open = (Arc<Member>, Stream<WatchRequest, WatchResponse>);
 
+enum Opened {
+    Stream(Box<Open>),
+    /// The cluster has another history, which has reached this revision.
+    OtherHistory(i64),
+}
+
 /// A watch of one range of keys.
+///
+/// After each reconnect, and about every 10 s, it checks that the cluster still has its ID, has
+/// reached the revisions seen so far, and contains the last events. If not, it returns a response
+/// for which [`WatchResponse::is_history_changed`] holds. A history that differs only before those
+/// events goes unnoticed.
 pub struct Watcher {
     client: Client,
     /// The request with which the watch continues on another member.
     request: WatchCreateRequest,
     stream: Option<Open>,
     /// Opens the next stream, also while no call of [`Watcher::next`] is waiting.
-    opening: Option<Task<Result<Open, Error>>>,
+    opening: Option<Task<Result<Opened, Error>>>,
     /// The events received so far from a fragmented response.
     received: Vec<Event>,
     received_bytes: usize,
     outage: Outage,
+    seen: Seen,
+    /// The longest silence since the last check, and what was seen before it. If the cluster was
+    /// replaced during it, later events already belong to the new history.
+    silence: Option<(Duration, Seen)>,
+    received_at: Instant,
+    checked_at: Instant,
+    checking: Option<Task<Result<Option<i64>, Error>>>,
+}
+
+impl WatchResponse {
+    /// Whether the [`Watcher`] has found that the cluster was restored or replaced. The response
+    /// has `canceled` set, and the cluster's new revision in its header. Read the keys again.
+    #[must_use]
+    pub fn is_history_changed(&self) -> bool {
+        is_canceled_with(self, HISTORY_CHANGED)
+    }
 }
 
 impl Client {
     /// Prepares a watch. No request is sent before the first call of [`Watcher::next`].
     #[must_use]
     pub fn watch(&self, request: WatchCreateRequest) -> Watcher {
-        let (client, received, outage) = (self.clone(), Vec::new(), Outage::default());
         Watcher {
-            client,
+            client: self.clone(),
             request,
             stream: None,
             opening: None,
-            received,
+            received: Vec::new(),
             received_bytes: 0,
-            outage,
+            outage: Outage::default(),
+            seen: Seen::default(),
+            silence: None,
+            received_at: Instant::now(),
+            checked_at: Instant::now(),
+            checking: None,
         }
     }
 }
 
 impl Watcher {
+    /// Makes a new watcher start after a revision at which the caller has read the keys. If the
+    /// cluster is no longer that far, its history counts as changed.
+    #[must_use]
+    pub fn after(mut self, revision: i64) -> Self {
+        self.request.start_revision = revision.saturating_add(1);
+        self.seen.revision = revision;
+        self
+    }
+
+    /// Like [`Self::after`], with the newest pair of that read as further evidence.
+    pub(super) fn after_listing(mut self, revision: i64, newest: Option<&KeyValue>) -> Self {
+        newest.into_iter().for_each(|pair| self.seen.record_put(pair));
+        self.after(revision)
+    }
+
     /// Returns the next response. `created` is set on the first one, and again after each failover.
     /// Dropping this future loses no response, and does not interrupt a reconnect.
     ///
     /// # Errors
     /// Fails if the watch cannot continue on any member, for example because the user has no permission. After a
-    /// response with `canceled`, there are no more responses.
+    /// response with `canceled`, there are no more responses, unless the history has changed:
+    /// the next call then continues in the new history.
     pub async fn next(&mut self) -> Result<WatchResponse, Error> {
         loop {
             let was_open = self.stream.is_some();
@@ -144,6 +202,14 @@ impl Watcher {
     /// Updates the start revision with which another member would have to continue.
     fn remember(&mut self, response: &WatchResponse) {
         self.outage = Outage::default();
+        if response.canceled {
+            return;
+        }
+        let silence = std::mem::replace(&mut self.received_at, Instant::now()).elapsed();
+        if self.seen.revision > 0 && self.silence.as_ref().is_none_or(|it| it.0 < silence) {
+            self.silence = Some((silence, self.seen.clone()));
+        }
+        self.seen.record(&self.request, response);
         let revision = response.header.as_ref().map_or(0, |header| header.revision);
         let seen = response.events.iter().filter_map(|event| Some(event.kv.as_ref()?.mod_revision));
         if let Some(last) = seen.max() {
@@ -160,16 +226,73 @@ impl Watcher {
     /// Returns the next message. Opens a stream first if there is none.
     async fn receive(&mut self) -> Result<WatchResponse, Error> {
         loop {
-            if let Some((_, stream)) = &mut self.stream {
-                return stream.next().await?.ok_or_else(ended);
-            }
-            let Some(opening) = &mut self.opening else {
+            if let Some((member, stream)) = &mut self.stream {
+                let streams = u32::try_from(member.stream_count()).unwrap_or(u32::MAX);
+                let due = self.checked_at + CHECK_INTERVAL + CHECK_SPACING * streams;
+                let check = async {
+                    let Some(checking) = &mut self.checking else {
+                        sleep_until(due).await;
+                        return None;
+                    };
+                    Some(checking.await)
+                };
+                let result = tokio::select! {
+                    biased;
+                    result = check => result,
+                    response = stream.next() => return response?.ok_or_else(ended),
+                };
+                self.checked_at = Instant::now();
+                match result {
+                    None => self.start_check(),
+                    Some(Ok(Some(revision))) => return Ok(self.start_over(revision)),
+                    Some(Ok(None) | Err(_)) => self.checking = None,
+                }
+            } else if let Some(opening) = &mut self.opening {
+                let opened = opening.await;
+                self.opening = None;
+                match opened? {
+                    Opened::Stream(open) => self.stream = Some(*open),
+                    Opened::OtherHistory(revision) => return Ok(self.start_over(revision)),
+                }
+                self.checked_at = Instant::now();
+                self.checking = None;
+            } else {
                 self.start_opening(None);
-                continue;
-            };
-            let opened = opening.await;
-            self.opening = None;
-            self.stream = Some(opened?);
+            }
+        }
+    }
+
+    /// Prepares a check of what has been seen so far.
+    pub(super) fn check(&self) -> Check {
+        let earlier = self.silence.iter().map(|(_, seen)| seen);
+        Check {
+            client: self.client.for_background(),
+            request: self.request.clone(),
+            seen: earlier.chain([&self.seen]).cloned().collect(),
+            reads_range: false,
+        }
+    }
+
+    fn start_check(&mut self) {
+        let check = self.check();
+        self.silence = None;
+        self.checking = Some(Task::spawn(async move { check.run().await }));
+    }
+
+    /// Moves to a new history that has reached `revision`. Returns the response that says so.
+    fn start_over(&mut self, revision: i64) -> WatchResponse {
+        let mut request = self.request.clone();
+        // A future start revision that the caller has chosen stays.
+        if request.start_revision <= self.seen.revision + 1 {
+            request.start_revision = request.start_revision.min(revision + 1);
+        }
+        *self = self.client.watch(request);
+        self.seen.revision = revision;
+        WatchResponse {
+            header: Some(ResponseHeader { revision, ..ResponseHeader::default() }),
+            canceled: true,
+            cancel_reason: HISTORY_CHANGED.to_owned(),
+            ..WatchResponse::default()
         }
     }
 
@@ -185,11 +308,19 @@ impl Watcher {
             is_refusal: may_ask_for_token,
         };
         let client = self.client.clone();
+        let check = Check { reads_range: true, ..self.check() };
         self.opening = Some(Task::spawn(async move {
             if let Some(backoff) = backoff {
                 tokio::time::sleep(backoff).await;
             }
-            client.open(&opening).await
+            // The stream comes first, so that a restore after the check breaks it.
+            let open = client.open(&opening).await?;
+            match check.run_at_opening().await {
+                Ok(Some(revision)) => Ok(Opened::OtherHistory(revision)),
+                Err(error) if error.is_passing_for_stream() => Err(error),
+                // An endpoint that refuses reads may still serve the watch.
+                Ok(None) | Err(_) => Ok(Opened::Stream(Box::new(open))),
+            }
         }));
     }
 }

@@ -1,6 +1,7 @@
 //! Tests the v3 client with members that fail in different ways.
 
 mod cancellation;
+mod continuity;
 mod link;
 mod member;
 mod slow_links;
@@ -248,6 +249,11 @@ fn created() -> Vec<u8> {
         .encode_to_vec()
 }
 
+/// Starts a member that gives this reply to each watch.
+async fn watched(reply: fn() -> Reply) -> Member {
+    Member::start(move |call| if call.method == "Watch" { reply() } else { works(call) }).await
+}
+
 async fn next_revisions(watcher: &mut Watcher) -> Vec<i64> {
     loop {
         let response = watcher.next().await.expect("a response");
@@ -267,15 +273,16 @@ fn start_revision(call: &Call) -> i64 {
 
 #[tokio::test]
 async fn a_watch_goes_on_where_it_was() {
-    let first = Member::start(|_| Reply::SendAndHold(vec![created(), changes(&[5, 6])])).await;
-    let second = Member::start(|_| Reply::SendAndHold(vec![created(), changes(&[7])])).await;
+    let first = watched(|| Reply::SendAndHold(vec![created(), changes(&[5, 6])])).await;
+    let second = watched(|| Reply::SendAndHold(vec![created(), changes(&[7])])).await;
     let client = client(&[&first.url, &second.url]);
     let mut watcher = client.watch(WatchCreateRequest::default());
     assert_eq!(next_revisions(&mut watcher).await, [5, 6]);
     let begun = first.calls();
     drop(first);
     assert_eq!(next_revisions(&mut watcher).await, [7]);
-    let starts = begun.iter().chain(&second.calls()).map(start_revision).collect::<Vec<_>>();
+    let starts =
+        begun.iter().chain(&second.calls_of("Watch")).map(start_revision).collect::<Vec<_>>();
     assert_eq!(starts, [0, 7]);
 }
 
@@ -283,21 +290,21 @@ async fn a_watch_goes_on_where_it_was() {
 /// event yet.
 #[tokio::test]
 async fn a_watch_without_changes_goes_on_behind_its_beginning() {
-    let first = Member::start(|_| Reply::SendAndHold(vec![created()])).await;
-    let second = Member::start(|_| Reply::SendAndHold(vec![created(), changes(&[5])])).await;
+    let first = watched(|| Reply::SendAndHold(vec![created()])).await;
+    let second = watched(|| Reply::SendAndHold(vec![created(), changes(&[5])])).await;
     let client = client(&[&first.url, &second.url]);
     let mut watcher = client.watch(WatchCreateRequest::default());
     assert!(watcher.next().await.unwrap().created);
     drop(first);
     assert_eq!(next_revisions(&mut watcher).await, [5]);
-    assert_eq!(second.calls().iter().map(start_revision).collect::<Vec<_>>(), [5]);
+    assert_eq!(second.calls_of("Watch").iter().map(start_revision).collect::<Vec<_>>(), [5]);
 }
 
 /// If that member is hung, each attempt to use it blocks until a ping times out.
 #[tokio::test]
 async fn the_member_whose_watch_broke_is_asked_last() {
-    let first = Member::start(|_| Reply::Send(vec![created()])).await;
-    let second = Member::start(|_| Reply::SendAndHold(vec![created(), changes(&[5])])).await;
+    let first = watched(|| Reply::Send(vec![created()])).await;
+    let second = watched(|| Reply::SendAndHold(vec![created(), changes(&[5])])).await;
     let client = client(&[&first.url, &second.url]);
     for _ in 0..3 {
         assert_eq!(next_revisions(&mut client.watch(WatchCreateRequest::default())).await, [5]);

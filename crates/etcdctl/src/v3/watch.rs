@@ -66,7 +66,7 @@ fn run(call: &Call) -> Result<(), Stop> {
 async fn follow(mut watcher: Watcher, format: Format, command: &[OsString]) -> Result<(), Stop> {
     loop {
         let response = watcher.next().await.map_err(failed)?;
-        let is_last = response.canceled;
+        let is_last = response.canceled && !response.is_history_changed();
         tell(response, format, command).await?;
         if is_last {
             return Ok(());
@@ -77,6 +77,10 @@ async fn follow(mut watcher: Watcher, format: Format, command: &[OsString]) -> R
 /// Prints a response, and runs the command for each event in it.
 async fn tell(response: WatchResponse, format: Format, command: &[OsString]) -> Result<(), Stop> {
     if response.created && !response.canceled && response.events.is_empty() {
+        return Ok(());
+    }
+    if response.is_history_changed() {
+        note("the cluster's history has changed, as after a restore; changes may have been missed");
         return Ok(());
     }
     if response.canceled {

@@ -13,7 +13,8 @@ pub struct Changes {
     client: Client,
     request: WatchCreateRequest,
     watcher: Watcher,
-    is_created: bool,
+    /// Whether the next stream is the first after the caller's read. Any other needs a new read.
+    is_first: bool,
 }
 
 impl Changes {
@@ -24,12 +25,11 @@ impl Changes {
         let request = WatchCreateRequest {
             key: key.into(),
             range_end: range_end.into(),
-            start_revision: revision + 1,
             fragment: true,
             ..WatchCreateRequest::default()
         };
-        let watcher = client.watch(request.clone());
-        Self { client: client.clone(), request, watcher, is_created: false }
+        let watcher = client.watch(request.clone()).after(revision);
+        Self { client: client.clone(), request, watcher, is_first: true }
     }
 
     /// Waits until the keys may have changed since the last read, retrying through outages. Returns
@@ -47,18 +47,13 @@ impl Changes {
                 }
                 response => response?,
             };
-            if response.canceled && response.compact_revision == 0 {
+            if response.canceled {
                 self.restart();
-                return Err(tonic::Status::failed_precondition(response.cancel_reason).into());
-            }
-            let revision = response.header.as_ref().map_or(0, |header| header.revision);
-            // A cluster that was restored while we were disconnected reuses revisions.
-            let is_resumed = self.is_created || revision + 1 < self.request.start_revision;
-            if response.canceled || (response.created && is_resumed) {
-                self.restart();
+                if response.compact_revision == 0 && !response.is_history_changed() {
+                    return Err(tonic::Status::failed_precondition(response.cancel_reason).into());
+                }
             } else if response.created {
-                self.is_created = true;
-                if self.request.start_revision == 0 {
+                if !std::mem::take(&mut self.is_first) {
                     return Ok(None);
                 }
             } else if let Some(last) = response.events.last().and_then(|event| event.kv.as_ref()) {
@@ -69,8 +64,7 @@ impl Changes {
 
     /// Watches from the current revision. The caller is told to read again once that watch exists.
     fn restart(&mut self) {
-        self.request.start_revision = 0;
         self.watcher = self.client.watch(self.request.clone());
-        self.is_created = false;
+        self.is_first = false;
     }
 }

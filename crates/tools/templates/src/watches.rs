@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::v3::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use client::v3::etcdserverpb::WatchCreateRequest;
 use client::v3::mvccpb::event::EventType;
 use client::{Error, Watch};
 use tokio::sync::mpsc::Sender;
@@ -128,34 +128,29 @@ impl Reporter {
         }
     }
 
-    /// Follows a range until its revision goes backwards, or until the cluster refuses the watch.
+    /// Follows a range until the history changes, or until the cluster refuses the watch.
     /// After a reconnect it replays the missed events, because [`Grace`] needs the puts among them.
     async fn follow_v3(&self, span: &Subtree, (key, end): (String, String)) -> Result<(), String> {
-        let watch_from = |start_revision| {
+        let watch = || {
             self.store.v3.watch(WatchCreateRequest {
                 key: key.clone().into(),
                 range_end: end.clone().into(),
-                start_revision,
                 fragment: true,
                 ..WatchCreateRequest::default()
             })
         };
-        let mut watcher = watch_from(0);
-        let mut newest = 0;
+        let mut watcher = watch();
         loop {
             let response = watcher.next().await.map_err(|error| error.to_string())?;
-            let revision = response.header.as_ref().map_or(0, |header| header.revision);
-            if response.canceled && response.compact_revision == 0 {
-                return Err(response.cancel_reason);
-            }
-            // A restored cluster reuses revisions, which the resumed watch would skip.
-            if response.created && newest > 0 && !self.has_reached(newest, &key).await {
+            if response.is_history_changed() {
                 self.grace.iter().for_each(|grace| grace.forget_writes());
                 return Ok(());
             }
-            newest = newest.max(revision).max(response.compact_revision);
+            if response.canceled && response.compact_revision == 0 {
+                return Err(response.cancel_reason);
+            }
             if response.canceled {
-                watcher = watch_from(response.compact_revision);
+                watcher = watch().after(response.compact_revision - 1);
             } else if response.created {
                 self.report(News::Began(span.key.clone())).await;
             }
@@ -167,18 +162,6 @@ impl Reporter {
             let keys = pairs.map(|pair| String::from_utf8_lossy(&pair.key).into_owned());
             self.report(News::Changed(keys.collect())).await;
         }
-    }
-
-    /// Whether a read of `key` confirms this revision. A watch's own header cannot: it may come from
-    /// a lagging member, and Go's gRPC proxy repeats the requested revision in it.
-    async fn has_reached(&self, revision: i64, key: &str) -> bool {
-        let request = RangeRequest {
-            key: key.to_owned().into(),
-            count_only: true,
-            ..RangeRequest::default()
-        };
-        let header = self.store.v3.range(request).await.ok().and_then(|response| response.header);
-        header.is_some_and(|header| header.revision >= revision)
     }
 
     async fn watch_v2(self, span: Subtree) {

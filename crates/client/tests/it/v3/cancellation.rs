@@ -80,3 +80,23 @@ async fn a_stream_that_is_left_during_its_login_blocks_no_call() {
     assert!(pages.next().now_or_never().is_none());
     client.get("k").await.unwrap();
 }
+
+#[tokio::test]
+async fn a_mirror_reloads() {
+    let revision = std::sync::atomic::AtomicI64::new(1);
+    let member = Member::start(move |call| {
+        if call.method == "Watch" {
+            return Reply::message(&WatchResponse {
+                canceled: true,
+                compact_revision: 9,
+                ..Default::default()
+            });
+        }
+        let revision = revision.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        let header = Some(ResponseHeader { revision, ..Default::default() });
+        Reply::message(&RangeResponse { header, ..Default::default() })
+    });
+    let link = Link::to(member.await);
+    let mirror = client(&[&link.url]).mirror("").await.unwrap();
+    impatiently(async || mirror.wait_for(|state| state.revision > 1).await).await.unwrap();
+}

@@ -79,7 +79,7 @@ async fn follow(
             }
         };
         is_created = true;
-        let is_last = response.canceled;
+        let is_last = response.canceled && !response.is_history_changed();
         tell(response, format, command).await?;
         if is_last {
             return Ok(());

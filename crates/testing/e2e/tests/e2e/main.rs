@@ -6,7 +6,9 @@
 
 mod auth;
 mod browse;
+mod busy_consumers;
 mod calls;
+mod changed_history;
 mod checklist_v2;
 mod checklist_v3;
 mod compatibility;
