@@ -3,6 +3,7 @@
 
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -92,6 +93,9 @@ fn renewals_continue_at_the_leader_on_go() {
 }
 
 fn check(program: Program, auth: Auth, roles: &[Role]) {
+    // Each cluster keeps three threads busy, so several at once would starve other tests.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock();
     let cluster = calls::start("leases-long-entries", &[program; 3], &SETTINGS);
     let leader = cluster.wait_leader(TIMEOUT);
     let mut writer = Caller::new(cluster.member(leader).client());
