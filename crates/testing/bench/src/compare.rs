@@ -34,6 +34,7 @@ mod history;
 mod kubernetes;
 mod latencies;
 mod loads;
+mod lost_leases;
 mod machine;
 mod meter;
 mod metrics;
@@ -163,6 +164,8 @@ enum Stage {
     Delete,
     /// Many leases that expire together.
     Expiry,
+    /// Many leases that are renewed through leader changes.
+    LostLeases,
     /// Writes after the leader was killed. This is repeated several times.
     Failover,
     /// DNS throughput, or the time until a put appears in DNS answers.
@@ -196,6 +199,7 @@ impl Stage {
             Self::List(clients) => format!("list of all keys by {clients}"),
             Self::Delete => "delete of many keys".to_owned(),
             Self::Expiry => "expiry of leases".to_owned(),
+            Self::LostLeases => "leases through leader changes".to_owned(),
             Self::Failover => "failover".to_owned(),
             Self::Dns(_) => "DNS".to_owned(),
             Self::Templates => "templates".to_owned(),
@@ -228,6 +232,7 @@ impl Stage {
             Self::List(clients) => done(bursts::list(run, *clients)),
             Self::Delete => done(bursts::delete(run)),
             Self::Expiry => done(bursts::expiry(run)),
+            Self::LostLeases => done(lost_leases::measure(run)),
             Self::Failover => done(failover::measure(run)),
             Self::Dns(work) => done(dns::measure(run, *work)),
             Self::Templates => done(templates::measure(run)),
@@ -286,6 +291,7 @@ fn add(stages: &mut Vec<Stage>, work: Work) {
         Work::List(clients) => Stage::List(clients),
         Work::Delete => Stage::Delete,
         Work::Expiry => Stage::Expiry,
+        Work::LostLeases => Stage::LostLeases,
         Work::Failover => Stage::Failover,
         Work::DnsAnswers | Work::DnsDelay => Stage::Dns(work),
         Work::TemplateDelay => Stage::Templates,

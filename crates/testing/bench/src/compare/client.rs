@@ -5,10 +5,11 @@
 //!             it breaks.
 //! Never:      makes the requests whose CPU time is compared.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{StreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use http_body_util::{BodyExt as _, Full};
 use prost::Message as _;
 use proto::etcdserverpb::kv_client::KvClient;
@@ -19,9 +20,11 @@ use proto::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     CompactionRequest, DefragmentRequest, DeleteRangeRequest, LeaseGrantRequest,
-    LeaseKeepAliveRequest, PutRequest, RangeRequest, RequestOp, SnapshotRequest, StatusRequest,
-    StatusResponse, TxnRequest, WatchCreateRequest, WatchRequest, WatchResponse,
+    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, MoveLeaderRequest,
+    PutRequest, RangeRequest, RequestOp, SnapshotRequest, StatusRequest, StatusResponse,
+    TxnRequest, WatchCreateRequest, WatchRequest, WatchResponse,
 };
+use tokio::sync::mpsc::UnboundedReceiver;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
 use tower::ServiceExt as _;
@@ -127,6 +130,26 @@ impl Client {
         Ok(response.ok_or_else(|| Status::unavailable("the stream ended without a response"))?.ttl)
     }
 
+    /// Renews each lease that arrives in `ids` on one stream, which opens when it is first polled.
+    pub(super) fn keep_alive(
+        &self,
+        mut ids: UnboundedReceiver<i64>,
+    ) -> impl Stream<Item = Result<LeaseKeepAliveResponse, Status>> {
+        let ids = stream::poll_fn(move |context| ids.poll_recv(context));
+        let requests = ids.map(|id| LeaseKeepAliveRequest { id });
+        let mut leases = LeaseClient::new(self.channel.clone());
+        let opened = stream::once(async move { leases.lease_keep_alive(requests).await });
+        opened.map_ok(tonic::Response::into_inner).try_flatten()
+    }
+
+    /// Returns the IDs of all leases that the member has.
+    pub(super) async fn leases(&self) -> Result<BTreeSet<i64>, Status> {
+        let mut leases =
+            LeaseClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
+        let listed = within(TIMEOUT, leases.lease_leases(LeaseLeasesRequest {})).await?;
+        Ok(listed.into_inner().leases.iter().map(|lease| lease.id).collect())
+    }
+
     /// Returns the number of keys that [`Client::put_leased`] has put and that still exist.
     pub(super) async fn count_leased(&self) -> Result<i64, Status> {
         let (key, range_end) = ("leased/".into(), "leased0".into());
@@ -187,6 +210,13 @@ impl Client {
             size += piece.blob.len();
         }
         Ok(size)
+    }
+
+    /// Hands this member's leadership over to another member.
+    pub(super) async fn move_leader(&self, target_id: u64) -> Result<(), Status> {
+        within(TIMEOUT, self.maintenance().move_leader(MoveLeaderRequest { target_id }))
+            .await
+            .map(drop)
     }
 
     /// Returns the response to a status request.

@@ -49,6 +49,8 @@ pub(super) enum Figure {
     StartS,
     /// Time from the last deadline of many leases until all are revoked, in s.
     LateS,
+    /// Number of leases that expired although they were renewed.
+    LostLeases,
     /// Time from the kill of the leader to the first acknowledged write, or the longest time
     /// between two confirmed lease renewals, in ms.
     GapMs,
@@ -104,6 +106,7 @@ impl Figure {
             Self::Syncs => "fsync/write",
             Self::StartS => "start s",
             Self::LateS => "late s",
+            Self::LostLeases => "leases lost",
             Self::GapMs => "gap ms",
             Self::GapAllMs => "gap all ms",
             Self::OldOverFresh => "old/fresh",
@@ -122,6 +125,7 @@ impl Figure {
     /// Formats a value with about three significant digits.
     pub(super) fn show(self, value: f64) -> String {
         let decimals = match value.abs() {
+            _ if self == Self::LostLeases => 0,
             size if size >= 1000.0 => 0,
             size if size >= 100.0 => 1,
             size if size >= 1.0 => 2,

@@ -15,8 +15,8 @@ usage: cargo xtask bench [OPTION]...     (builds the programs in release mode)
 
 Starts etch and each baseline with the same flags and with fsync, runs the same loads on them in
 turn, prints a table of medians and ratios, and writes compare.json. The generator and the servers
-have a CPU core each, but in the groups real, kubernetes, events, stale and renewals the servers may
-use all cores. Exits with an error if a request failed.
+have a CPU core each, but in the groups real, kubernetes, events, stale, renewals and leases the
+servers may use all cores. Exits with an error if a request failed.
 
   --baseline PATH    a Go etcd server to compare with, such as /usr/bin/etcd. May be repeated;
                      the better one counts. Without it, only etch is measured. With another etch
@@ -29,8 +29,7 @@ use all cores. Exits with an error if a request failed.
   --coredns PATH     CoreDNS, which answers DNS for the baselines (default: $CLIENTS_COREDNS)
   --only NAME,...    rows or groups of rows: real, kubernetes, transactions, upkeep, bars (these
                      are the default), events, stale, renewals (needs strace), floods (needs unshare), scale,
-                     loads, services, v2,
-                     discovery, features, all
+                     leases, loads, services, v2, discovery, features, all
   --members 1|3      members per cluster (default: depends on the row); rows with many keys
                      always use one
   --rounds N         rounds per load (default 3)
@@ -41,7 +40,8 @@ use all cores. Exits with an error if a request failed.
   --warm-up SECONDS  time before the measurement (default 1, quick 0.5)
   --idle SECONDS     idle time before memory is read (default 60, quick 10)
   --keys N           keys in the rows with many keys (default 1000000, quick 100000); below
-                     1000, also the number of services and templates; below 200, of updated keys
+                     1000, also the number of services and templates; below 200, of updated keys;
+                     the row lost-leases has a tenth as many leases
   --kills N          leaders killed per server (default 10, quick 3)
   --out DIR          directory for the results (default target/bench/<time>)
   --list             print the rows and exit";
@@ -242,6 +242,11 @@ impl Scale {
     /// Returns the number of services in DNS, and of templates beside the one that changes.
     pub(super) fn services(&self) -> u16 {
         u16::try_from(self.keys).map_or(SERVICES, |keys| keys.min(SERVICES))
+    }
+
+    /// Returns the number of leases that are renewed through leader changes.
+    pub(super) fn leases(&self) -> u64 {
+        self.keys.div_ceil(10)
     }
 
     /// Returns the number of keys that the loads at a low rate update.

@@ -23,7 +23,7 @@ use super::verdict::Bar;
 pub(super) struct Row {
     /// The name of the row for the option `--only`.
     pub(super) name: &'static str,
-    /// The description; `{keys}` and `{services}` are replaced by their numbers.
+    /// The description; `{keys}`, `{leases}` and `{services}` are replaced by their numbers.
     pub(super) title: &'static str,
     /// The figure that is compared.
     pub(super) measure: Figure,
@@ -70,6 +70,8 @@ pub(super) enum Work {
     Delete,
     /// Many leases that expire together.
     Expiry,
+    /// Many leases that are renewed through leader changes.
+    LostLeases,
     /// Writes after the leader was killed.
     Failover,
     /// DNS queries, as fast as they are answered.
@@ -349,6 +351,16 @@ static LOADS: &[Row] = &[
     plain("keepalive", "lease keepalive, 100 x 10", load("keepalive", 100, 10)),
 ];
 
+/// Rows for leases that are renewed in time.
+static LEASES: &[Row] = &[Row {
+    name: "lost-leases",
+    title: "{leases} leases of 30 s on ten streams, five leader changes: leases lost",
+    measure: Figure::LostLeases,
+    bar: Some(Bar::Own(0.0)),
+    goal: "0",
+    work: Work::LostLeases,
+}];
+
 /// Rows for auth, locks and the JSON gateway.
 static SERVICES: &[Row] = &[
     auth("put-auth", "put with auth against one without, CPU of our own", "put"),
@@ -470,6 +482,7 @@ static GROUPS: &[(&str, &[Row])] = &[
     ("events", followers::EVENTS),
     ("stale", followers::STALE),
     ("renewals", followers::RENEWALS),
+    ("leases", LEASES),
     ("floods", floods::FLOODS),
     ("scale", floods::SCALE),
     ("loads", LOADS),
@@ -512,8 +525,8 @@ pub(super) fn select(names: &[String]) -> Result<Vec<&'static Row>> {
 
 impl Row {
     /// Returns the row for a comparison with another etch: ours may be at most 5 % worse. The rows
-    /// for DNS (where CoreDNS answers for every baseline), feature costs, replay and stale reads
-    /// keep their own requirements.
+    /// for DNS (where CoreDNS answers for every baseline), feature costs, replay, lost leases and
+    /// stale reads keep their own requirements.
     pub(super) fn against_etch(&self) -> Self {
         let stays = matches!(
             self.work,
@@ -521,6 +534,7 @@ impl Row {
                 | Work::DnsDelay
                 | Work::Cost(..)
                 | Work::Replay
+                | Work::LostLeases
                 | Work::Followers(FollowerLoad::StaleReads)
         );
         if stays { self.clone() } else { Self { bar: Some(Bar::Ratio(1.05)), goal: "", ..*self } }
@@ -530,6 +544,7 @@ impl Row {
     pub(super) fn title(&self, scale: &Scale) -> String {
         self.title
             .replace("{keys}", &thousands(scale.keys))
+            .replace("{leases}", &thousands(scale.leases()))
             .replace("{services}", &thousands(scale.services().into()))
             .replace("{idle}", &scale.idle_s.to_string())
     }
