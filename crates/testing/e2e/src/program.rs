@@ -32,6 +32,8 @@ pub enum Program {
     GoEtcd37,
     /// Go's client 3.7: the file `etcdctl-3.7` in `CLIENTS_DIR`.
     GoEtcdctl37,
+    /// The binary of `clients/go/contender`: the file `contender` in `CLIENTS_DIR`.
+    GoContender,
     /// Python with the client libraries python-etcd and etcd3. Its path is in `CLIENTS_PYTHON`.
     ClientsPython,
     /// Node.js. Its path is in `CLIENTS_NODE`. The client library node-etcd must be in the
@@ -62,6 +64,7 @@ impl Program {
             Self::GoEtcd36 => named("CLIENTS_DIR").join("member-3.6"),
             Self::GoEtcd37 => named("CLIENTS_DIR").join("member-3.7"),
             Self::GoEtcdctl37 => named("CLIENTS_DIR").join("etcdctl-3.7"),
+            Self::GoContender => named("CLIENTS_DIR").join("contender"),
             Self::ClientsPython => named("CLIENTS_PYTHON"),
             Self::ClientsNode => named("CLIENTS_NODE"),
             Self::ClientsRust => named("CLIENTS_RUST_BIN"),

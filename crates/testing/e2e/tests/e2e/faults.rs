@@ -14,6 +14,7 @@ mod fault;
 mod first_start;
 mod leases;
 pub(crate) mod load;
+mod locks;
 mod lost_host;
 pub(crate) mod member;
 pub(crate) mod namespace;
@@ -47,12 +48,10 @@ type Stats = BTreeMap<String, usize>;
 
 #[test]
 fn histories_under_faults_pass_the_checks_of_the_simulation() {
-    let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970");
-    let first_seed = setting("ETCH_FAULTS_SEED").unwrap_or(now.as_secs());
     let seconds = setting("ETCH_FAULTS_SECONDS").unwrap_or(0);
     let mut kills_left = setting("ETCH_FAULTS_KILLS");
     let (began, mut total) = (Instant::now(), Stats::new());
-    for seed in first_seed.. {
+    for seed in first_seed().. {
         println!("round with ETCH_FAULTS_SEED={seed} after {:.1?}", began.elapsed());
         let mut random = StdRng::seed_from_u64(seed);
         let faults = match &mut kills_left {
@@ -98,6 +97,11 @@ fn take_kills(left: &mut u64, random: &mut StdRng) -> Vec<Fault> {
     let count = ROUND_KILLS_MAX.min(*left);
     *left -= count;
     (0..count).filter_map(|_| Fault::KILLS.choose(random).copied()).collect()
+}
+
+fn first_seed() -> u64 {
+    let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970");
+    setting("ETCH_FAULTS_SEED").unwrap_or(now.as_secs())
 }
 
 /// Returns the number in an environment variable.

@@ -50,11 +50,21 @@ impl Member {
 
     /// Like [`Member::spawn`], with other settings.
     pub(crate) fn spawn_with(number: usize, storage: Storage, settings: &[(&str, &str)]) -> Self {
+        Self::spawn_program(Program::Ours, number, storage, settings)
+    }
+
+    /// Like [`Member::spawn_with`], with any server.
+    pub(super) fn spawn_program(
+        program: Program,
+        number: usize,
+        storage: Storage,
+        settings: &[(&str, &str)],
+    ) -> Self {
         let (directory, namespace) = (TempDir::new("faults"), network::connect(number));
         let disk = directory.join("disk");
         let peers: Vec<String> =
             (0..MEMBERS).map(|peer| format!("m{peer}={}", peer_url(network::host(peer)))).collect();
-        let spec = Etcd::builder(Program::Ours)
+        let spec = Etcd::builder(program)
             .member(&format!("m{number}"), network::host(number), &disk)
             .log_file(directory.join("log"))
             .set("initial-cluster", peers.join(","))

@@ -1,8 +1,10 @@
 //! A network namespace for each member. The namespace of the round routes between them, and has
-//! the clients, which therefore reach both sides of a partition.
+//! the clients, which therefore reach both sides of a partition. A client that must be cut off
+//! gets a namespace too, with a number after those of the members.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use super::MEMBERS;
 use super::namespace::{Namespace, run};
 
 /// Returns the address of a member. It exists only inside of the namespaces of a round.
@@ -33,15 +35,17 @@ pub(super) fn connect(member: usize) -> Namespace {
 }
 
 /// Which packets a partition drops.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Direction {
     Both,
     Outgoing,
     Incoming,
 }
 
-/// Rules that cut a member off from the others.
-pub(crate) struct Partition;
+/// Rules that cut a member off from the other members, or a client from all of them.
+pub(crate) struct Partition {
+    table: String,
+}
 
 impl Partition {
     pub(crate) fn begin(member: usize, direction: Direction) -> Self {
@@ -53,22 +57,27 @@ impl Partition {
             Direction::Outgoing => vec![format!("ip saddr {host} {DATA}")],
             Direction::Incoming => vec![format!("ip daddr {host} {DATA}")],
         };
-        nft("add table ip faults; add counter ip faults dropped");
-        nft("add chain ip faults partition { type filter hook forward priority 0; }");
-        for packets in packets {
-            nft(&format!("add rule ip faults partition {packets} counter name dropped drop"));
+        let table = format!("ip faults{member}");
+        nft(&format!("add table {table}; add counter {table} dropped"));
+        nft(&format!("add chain {table} partition {{ type filter hook forward priority 0; }}"));
+        if member < MEMBERS {
+            let accept = |port| format!("add rule {table} partition tcp {port} 2379 accept");
+            nft(&["sport", "dport"].map(accept).join("; "));
         }
-        Self
+        for packets in packets {
+            nft(&format!("add rule {table} partition {packets} counter name dropped drop"));
+        }
+        Self { table }
     }
 
     pub(super) fn dropped_packets(&self) -> usize {
-        let counter = nft("list counter ip faults dropped");
+        let counter = nft(&format!("list counter {} dropped", self.table));
         let count = counter.split_whitespace().skip_while(|word| *word != "packets").nth(1);
         count.and_then(|count| count.parse().ok()).expect("a number of packets")
     }
 
     pub(crate) fn heal(self) {
-        nft("delete table ip faults");
+        nft(&format!("delete table {}", self.table));
     }
 }
 
