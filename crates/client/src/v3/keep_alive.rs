@@ -36,7 +36,7 @@ const UNCLAIMED_MAX: Duration = Duration::from_millis(250);
 /// etcd's limit. A longer TTL in a response could overflow the clock.
 const TTL_MAX_SECONDS: i64 = 9_000_000_000;
 
-type Connection = (Arc<Member>, Stream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>);
+type Renewals = Stream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
 /// Renews a lease. It uses the same stream as long as the member responds promptly.
 pub struct KeepAlive {
@@ -45,7 +45,7 @@ pub struct KeepAlive {
     confirmed: Option<Confirmed>,
     /// Whether [`KeepAlive::run`] has reported the lease as alive, and so must report its deadline.
     is_running: bool,
-    idle: Option<Connection>,
+    idle: Option<(Arc<Member>, Renewals)>,
     /// The renewals in flight, oldest first. All were sent after the confirmed one.
     attempts: VecDeque<Attempt>,
     untried: VecDeque<Arc<Member>>,
@@ -76,7 +76,7 @@ struct Attempt {
 }
 
 struct Reply {
-    connection: Connection,
+    stream: Renewals,
     response: LeaseKeepAliveResponse,
     received: Instant,
 }
@@ -187,7 +187,7 @@ impl KeepAlive {
             };
             match finished {
                 None => self.send()?,
-                Some((attempt, Ok(reply))) => return Ok(self.confirm(attempt.sent, reply)),
+                Some((attempt, Ok(reply))) => return Ok(self.confirm(attempt, reply)),
                 Some((attempt, Err(error))) => self.retry_after(&attempt, error)?,
             }
         }
@@ -230,12 +230,13 @@ impl KeepAlive {
         Ok(())
     }
 
-    fn confirm(&mut self, sent: Instant, reply: Reply) -> Renewal {
-        let Reply { connection, response, received } = reply;
+    fn confirm(&mut self, attempt: Attempt, reply: Reply) -> Renewal {
+        let Attempt { member, sent, .. } = attempt;
+        let Reply { stream, response, received } = reply;
         let overtaken = self.attempts.partition_point(|other| other.sent <= sent);
         self.attempts.drain(..overtaken).for_each(|other| other.member.set_healthy(false));
-        connection.0.set_healthy(true);
-        self.idle = Some(connection);
+        member.set_healthy(true);
+        self.idle = Some((member, stream));
         self.untried.clear();
         self.outage = Outage::default();
         let confirmed = *self.confirmed.insert(Confirmed::new(sent, response.ttl));
@@ -284,21 +285,19 @@ impl Confirmed {
 async fn exchange(
     client: Client,
     member: Arc<Member>,
-    stream: Option<Stream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>>,
+    stream: Option<Renewals>,
     request: LeaseKeepAliveRequest,
 ) -> Result<Reply, Error> {
     let opening = Opening::new("/etcdserverpb.Lease/LeaseKeepAlive", request);
     let opening = Opening { has_more_requests: true, ..opening };
-    let mut connection = match stream {
+    let mut stream = match stream {
         Some(stream) => {
             // A failed send is ignored: reading the response reports why the stream ended.
             stream.send(request);
-            (member, stream)
+            stream
         }
-        // All calls wait for the same login, so it must not be left hanging at a dead member.
-        None if client.has_password() => client.open(&opening).await?,
-        None => (Arc::clone(&member), client.open_at(&member, &opening).await?),
+        None => client.open_at(&member, &opening).await?,
     };
-    let response = connection.1.next().await?.ok_or_else(ended)?;
-    Ok(Reply { connection, response, received: Instant::now() })
+    let response = stream.next().await?.ok_or_else(ended)?;
+    Ok(Reply { stream, response, received: Instant::now() })
 }

@@ -62,6 +62,13 @@ const ROWS: &[Row] = &rows![
     acquire_during_release,
 ];
 
+/// What these types keep across a cancellation must not cost them an auto trait.
+const _: () = {
+    const fn is_shareable<T: Send + Sync + Unpin>() {}
+    is_shareable::<(client::Watcher, client::v3::KeepAlive, client::v3::LockGuard)>();
+    is_shareable::<(Session, Lock, Election)>();
+};
+
 struct Case<'a> {
     site: &'a Site,
     name: &'static str,

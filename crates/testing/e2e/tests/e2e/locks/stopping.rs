@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use client::v3::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use e2e::{Exit, Process, Program, Shell, eventually, until};
-use nix::sys::signal::Signal;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 use super::link::{Link, NEVER, Site, TIMEOUT, with_site};
 
@@ -26,8 +27,9 @@ fn is_alive(etcdctl: &Process, label: &str) -> bool {
     let id = eventually(label, TIMEOUT, || {
         etcdctl.log().lines().find_map(|line| Some(line.strip_prefix(label)?.trim().to_owned()))
     });
+    let exists = kill(Pid::from_raw(id.parse().expect("a process ID")), None).is_ok();
     let stat = std::fs::read_to_string(format!("/proc/{id}/stat"));
-    stat.is_ok_and(|stat| !stat.contains(") Z"))
+    exists && stat.map_or(platform::IS_PORTABLE, |stat| !stat.contains(") Z"))
 }
 
 fn assert_no_overlap(fault: impl Fn(&Link, &mut Process)) {
