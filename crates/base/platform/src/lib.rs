@@ -22,7 +22,9 @@ mod tests;
 pub use linux::*;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
 pub use portable::*;
-pub use posix::{cpu_time, is_any_pending, is_ignored, is_in_group, reap_child};
+pub use posix::{
+    cpu_time, is_any_pending, is_ignored, is_in_group, reap_child, report_id_before_exec,
+};
 
 /// Whether this build uses [`portable`]. Tests of Linux-only features check it.
 pub const IS_PORTABLE: bool = cfg!(any(not(target_os = "linux"), feature = "portable"));

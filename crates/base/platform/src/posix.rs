@@ -2,7 +2,10 @@
 
 #![expect(unsafe_code, reason = "see the module's header")]
 
+use std::io::{PipeWriter, Write as _};
 use std::mem::MaybeUninit;
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
 use std::ptr;
 use std::time::Duration;
 
@@ -56,6 +59,19 @@ pub(crate) fn physical_memory() -> Option<u64> {
     // SAFETY: the call takes no pointer and changes nothing.
     let read = |name| u64::try_from(unsafe { libc::sysconf(name) }).ok();
     read(libc::_SC_PHYS_PAGES)?.checked_mul(read(libc::_SC_PAGESIZE)?)
+}
+
+/// Makes the child write its process ID and a newline to `pipe` before it executes the command.
+pub fn report_id_before_exec(command: &mut Command, mut pipe: PipeWriter) {
+    let report = move || {
+        let mut line = [0; 16];
+        let mut rest = &mut line[..];
+        writeln!(rest, "{}", std::process::id())?;
+        let unused = rest.len();
+        pipe.write_all(&line[..line.len() - unused])
+    };
+    // SAFETY: the closure neither allocates nor locks, and `getpid` and `write` are async-signal-safe.
+    unsafe { command.pre_exec(report) };
 }
 
 /// Reaps one exited child, if there is one, and returns its ID and raw wait status. The `nix`

@@ -1,7 +1,7 @@
 //! Stops a child if this process is killed, or is paused at the child's deadline.
 
-use std::io::{self, PipeWriter, Write as _};
-use std::process::Stdio;
+use std::io::{self, PipeReader, PipeWriter, Write as _};
+use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use nix::sys::signal::Signal;
@@ -9,7 +9,8 @@ use nix::unistd::Pid;
 
 use crate::process::{Process, Scope, shell};
 
-/// It reads one line: the ID to kill, and optionally the seconds until the deadline.
+/// It reads two lines: the seconds until the deadline, if any, and the ID to kill, which is negative
+/// for a process group.
 const SCRIPT: &str = include_str!("guard.sh");
 
 /// A shell that sends SIGTERM to a child, and SIGKILL after ten seconds, when this is dropped or
@@ -17,22 +18,59 @@ const SCRIPT: &str = include_str!("guard.sh");
 pub(crate) struct Guard {
     shell: Box<Process>,
     input: PipeWriter,
+    /// Keeps a write from raising SIGPIPE if the shell has died. The child then runs unguarded.
+    _reader: PipeReader,
 }
 
 impl Guard {
+    /// Starts a child and its guard. The child gets SIGKILL at `deadline`.
+    pub(crate) fn spawn(
+        mut command: Command,
+        scope: Scope,
+        deadline: Option<Instant>,
+    ) -> io::Result<(Process, Option<Self>)> {
+        let mut guard = Self::start(deadline);
+        if let Some(guard) = &mut guard {
+            if scope == Scope::Group {
+                guard.input.write_all(b"-")?;
+            }
+            // This process could be killed or paused before it learns the ID.
+            platform::report_id_before_exec(&mut command, guard.input.try_clone()?);
+        }
+        match Process::spawn(command, scope) {
+            Ok(process) => Ok((process, guard)),
+            Err(error) => {
+                guard.into_iter().for_each(Self::dismiss);
+                Err(error)
+            }
+        }
+    }
+
+    /// Guards a running process.
+    pub(crate) fn attach(id: Pid, deadline: Instant) -> Option<Self> {
+        let mut guard = Self::start(Some(deadline))?;
+        writeln!(guard.input, "{id}").ok().map(|()| guard)
+    }
+
     /// Starts the shell. If there is none, says so on standard error.
-    pub(crate) fn start() -> Option<Self> {
+    fn start(deadline: Option<Instant>) -> Option<Self> {
         // PID 1 needs no guard: the kernel kills all other processes when it exits. Its image may
         // also lack a shell.
         if std::process::id() == 1 {
             return None;
         }
-        let started = io::pipe().and_then(|(reader, input)| {
+        let started = io::pipe().and_then(|(reader, mut input)| {
             // A variable keeps the script out of process listings.
             let mut command = shell(r#"eval "$ETCDCTL_GUARD""#);
             command.env("ETCDCTL_GUARD", SCRIPT);
-            command.stdin(reader).stdout(Stdio::null()).stderr(Stdio::null());
-            Ok(Self { shell: Box::new(Process::spawn(command, Scope::Group)?), input })
+            command.stdin(reader.try_clone()?).stdout(Stdio::null()).stderr(Stdio::null());
+            let shell = Box::new(Process::spawn(command, Scope::Group)?);
+            if let Some(deadline) = deadline {
+                let left = deadline.saturating_duration_since(Instant::now());
+                write!(input, "{:.3}", left.as_secs_f64())?;
+            }
+            writeln!(input)?;
+            Ok(Self { shell, input, _reader: reader })
         });
         let warn = |error: &io::Error| {
             cli::note(&format!(
@@ -40,14 +78,6 @@ impl Guard {
             ))
         };
         started.inspect_err(warn).ok()
-    }
-
-    /// Guards a process, or for a negative ID a process group. It gets SIGKILL at `deadline`.
-    pub(crate) fn watch(&mut self, target: Pid, deadline: Option<Instant>) {
-        let left = deadline.map(|time| time.saturating_duration_since(Instant::now()));
-        let seconds = left.map(|left| format!("{:.3}", left.as_secs_f64())).unwrap_or_default();
-        // If the guard has died, the child runs unguarded.
-        let _ = self.input.write_all(format!("{target} {seconds}\n").as_bytes());
     }
 
     pub(crate) fn id(&self) -> Pid {

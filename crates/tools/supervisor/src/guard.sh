@@ -1,5 +1,5 @@
 trap '' HUP INT QUIT TERM
-read -r id seconds || exit
+read -r seconds && read -r id || exit
 ids=$id
 # /proc may be missing, or belong to another PID namespace.
 read -r self rest < /proc/self/stat

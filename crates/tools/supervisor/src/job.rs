@@ -31,9 +31,7 @@ impl Job {
     /// The command cannot be executed.
     pub fn spawn(command: Command, deadline: Instant) -> io::Result<Self> {
         let unrelated = platform::children(Pid::this()).unwrap_or_default();
-        let mut guard = Guard::start();
-        let process = Process::spawn(command, Scope::Process)?;
-        guard.iter_mut().for_each(|guard| guard.watch(process.id(), Some(deadline)));
+        let (process, guard) = Guard::spawn(command, Scope::Process, Some(deadline))?;
         Ok(Self { process, guard, unrelated })
     }
 
@@ -47,8 +45,7 @@ impl Job {
     pub fn set_deadline(&mut self, deadline: Instant) {
         let Some(previous) = self.guard.take() else { return };
         if !self.process.is_gone() {
-            self.guard = Guard::start();
-            self.guard.iter_mut().for_each(|guard| guard.watch(self.process.id(), Some(deadline)));
+            self.guard = Guard::attach(self.process.id(), deadline);
         }
         previous.dismiss();
     }

@@ -72,10 +72,7 @@ impl Process {
         if io::stdin().is_terminal() {
             command.stdin(Stdio::null());
         }
-        // Start the guard first, to minimise the time in which the child is unguarded.
-        let mut guard = Guard::start();
-        let mut process = Self::spawn(command, scope)?;
-        guard.iter_mut().for_each(|guard| guard.watch(process.stop_target(), None));
+        let (mut process, guard) = Guard::spawn(command, scope, None)?;
         process.guard = guard;
         Ok(process)
     }

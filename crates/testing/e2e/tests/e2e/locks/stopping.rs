@@ -75,6 +75,20 @@ fn a_command_stops_in_time_after_etcdctl_is_killed() {
 }
 
 #[test]
+fn a_command_is_guarded_from_its_first_instruction() {
+    with_site(async |site| {
+        let link = site.link().await;
+        let shell = shell(site, &link);
+        for name in 0..10 {
+            let script = "echo worker $$; kill -KILL $PPID; exec sleep 60";
+            let holder = shell.start(&format!("etcdctl lock {name} -- sh -c '{script}'"));
+            eventually("the stop", TIMEOUT, || (!is_alive(&holder, "worker")).then_some(()));
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn a_revocation_stops_the_command_but_no_other_child() {
     with_site(async |site| {
         let link = site.link().await;
