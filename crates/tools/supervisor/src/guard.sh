@@ -1,3 +1,5 @@
+# Lists of IDs are split into words on purpose.
+# shellcheck shell=sh disable=SC2046,SC2086,SC2034
 trap '' HUP INT QUIT TERM
 read -r seconds && read -r id || exit
 ids=$id
