@@ -22,7 +22,7 @@ use super::messages::{Event, WatchResponse};
 use super::mvccpb::KeyValue;
 use super::outage::Outage;
 use super::stream::{Opening, Stream, ended};
-use continuity::{Check, Seen};
+use continuity::{Check, Sample, Seen};
 
 /// Backoff before the members are tried again after all of them have failed.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -32,13 +32,16 @@ const FRAGMENTS_MAX_BYTES: usize = 8 << 20;
 /// How often the history is checked while a stream is open. A proxy keeps the stream open even if
 /// the cluster behind it is replaced.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Each stream to the member lengthens that interval by this much, which limits the rate of checks.
+/// The first check samples the range if no put has arrived. A shorter watch costs no read.
+const FIRST_CHECK_DELAY: Duration = Duration::from_secs(1);
+/// Each stream to the member lengthens both times by this much, which limits the rate of checks.
 const CHECK_SPACING: Duration = Duration::from_millis(100);
 
 type Open = (Arc<Member>, Stream<WatchRequest, WatchResponse>);
 
-enum Opened {
-    Stream(Box<Open>),
+/// The result of work that includes a check.
+enum Checked<T> {
+    SameHistory(T),
     /// The cluster has another history, which has reached this revision.
     OtherHistory(i64),
 }
@@ -46,16 +49,16 @@ enum Opened {
 /// A watch of one range of keys.
 ///
 /// After each reconnect, and about every 10 s, it checks that the cluster still has its ID, has
-/// reached the revisions seen so far, and contains the last events. If not, it returns a response
-/// for which [`WatchResponse::is_history_changed`] holds. A history that differs only before those
-/// events goes unnoticed.
+/// reached the revisions seen so far, and contains the last events, or else a sample of the range.
+/// If not, it returns a response for which [`WatchResponse::is_history_changed`] holds. A history
+/// that differs only elsewhere goes unnoticed.
 pub struct Watcher {
     client: Client,
     /// The request with which the watch continues on another member.
     request: WatchCreateRequest,
     stream: Option<Open>,
     /// Opens the next stream, also while no call of [`Watcher::next`] is waiting.
-    opening: Option<Task<Result<Opened, Error>>>,
+    opening: Option<Task<Result<Checked<Open>, Error>>>,
     /// The events received so far from a fragmented response.
     received: Vec<Event>,
     received_bytes: usize,
@@ -65,8 +68,8 @@ pub struct Watcher {
     /// replaced during it, later events already belong to the new history.
     silence: Option<(Duration, Seen)>,
     received_at: Instant,
-    checked_at: Instant,
-    checking: Option<Task<Result<Option<i64>, Error>>>,
+    check_at: Instant,
+    checking: Option<Task<Result<Checked<Option<Sample>>, Error>>>,
 }
 
 impl WatchResponse {
@@ -93,7 +96,7 @@ impl Client {
             seen: Seen::default(),
             silence: None,
             received_at: Instant::now(),
-            checked_at: Instant::now(),
+            check_at: Instant::now(),
             checking: None,
         }
     }
@@ -228,7 +231,7 @@ impl Watcher {
         loop {
             if let Some((member, stream)) = &mut self.stream {
                 let streams = u32::try_from(member.stream_count()).unwrap_or(u32::MAX);
-                let due = self.checked_at + CHECK_INTERVAL + CHECK_SPACING * streams;
+                let due = self.check_at + CHECK_SPACING * streams;
                 let check = async {
                     let Some(checking) = &mut self.checking else {
                         sleep_until(due).await;
@@ -241,20 +244,26 @@ impl Watcher {
                     result = check => result,
                     response = stream.next() => return response?.ok_or_else(ended),
                 };
-                self.checked_at = Instant::now();
+                self.check_at = Instant::now() + CHECK_INTERVAL;
+                self.checking = None;
                 match result {
                     None => self.start_check(),
-                    Some(Ok(Some(revision))) => return Ok(self.start_over(revision)),
-                    Some(Ok(None) | Err(_)) => self.checking = None,
+                    Some(Ok(Checked::OtherHistory(revision))) => {
+                        return Ok(self.start_over(revision));
+                    }
+                    Some(Ok(Checked::SameHistory(sample))) if self.seen.needs_sample() => {
+                        self.seen.sample = sample
+                    }
+                    Some(Ok(Checked::SameHistory(_)) | Err(_)) => {}
                 }
             } else if let Some(opening) = &mut self.opening {
                 let opened = opening.await;
                 self.opening = None;
                 match opened? {
-                    Opened::Stream(open) => self.stream = Some(*open),
-                    Opened::OtherHistory(revision) => return Ok(self.start_over(revision)),
+                    Checked::SameHistory(open) => self.stream = Some(open),
+                    Checked::OtherHistory(revision) => return Ok(self.start_over(revision)),
                 }
-                self.checked_at = Instant::now();
+                self.check_at = Instant::now() + FIRST_CHECK_DELAY;
                 self.checking = None;
             } else {
                 self.start_opening(None);
@@ -276,7 +285,11 @@ impl Watcher {
     fn start_check(&mut self) {
         let check = self.check();
         self.silence = None;
-        self.checking = Some(Task::spawn(async move { check.run().await }));
+        let needs_sample = self.seen.needs_sample();
+        self.checking = Some(Task::spawn(async move {
+            let sample = if needs_sample { check.take_sample().await } else { None };
+            Ok(check.run().await?.map_or(Checked::SameHistory(sample), Checked::OtherHistory))
+        }));
     }
 
     /// Moves to a new history that has reached `revision`. Returns the response that says so.
@@ -316,10 +329,10 @@ impl Watcher {
             // The stream comes first, so that a restore after the check breaks it.
             let open = client.open(&opening).await?;
             match check.run_at_opening().await {
-                Ok(Some(revision)) => Ok(Opened::OtherHistory(revision)),
+                Ok(Some(revision)) => Ok(Checked::OtherHistory(revision)),
                 Err(error) if error.is_passing_for_stream() => Err(error),
                 // An endpoint that refuses reads may still serve the watch.
-                Ok(None) | Err(_) => Ok(Opened::Stream(Box::new(open))),
+                Ok(None) | Err(_) => Ok(Checked::SameHistory(open)),
             }
         }));
     }

@@ -20,6 +20,8 @@ use crate::v3::{Client, Error, RangeResponse, WatchResponse, op};
 const VALUE_MAX_BYTES: usize = 4096;
 /// A larger range is not searched for missed puts, because Go's server loads all of it for that.
 const SEARCH_KEYS_MAX: i64 = 10_000;
+/// How many keys a [`Sample`] covers.
+const SAMPLE_KEYS: i64 = 100;
 
 /// What a watcher knows of the history.
 #[derive(Clone, Default)]
@@ -33,6 +35,24 @@ pub(super) struct Seen {
     last_deletion: Option<(Bytes, i64)>,
     /// The range was the same at all revisions from the first of these to the second.
     quiet: Option<(i64, i64)>,
+    /// Stands in for `last_put` until there is one.
+    pub(super) sample: Option<Sample>,
+}
+
+/// The number of keys in the range at one revision, and the revisions of the first ones.
+#[derive(Clone, PartialEq)]
+pub(super) struct Sample {
+    revision: i64,
+    count: i64,
+    digest: u64,
+}
+
+impl Sample {
+    fn of(revision: i64, response: &RangeResponse) -> Self {
+        let mut hasher = DefaultHasher::new();
+        response.kvs.iter().for_each(|pair| (&pair.key, digest(pair, true)).hash(&mut hasher));
+        Self { revision, count: response.count, digest: hasher.finish() }
+    }
 }
 
 #[derive(Clone)]
@@ -97,9 +117,14 @@ impl Seen {
         self.quiet.take_if(|_| !request.filters.is_empty());
     }
 
+    pub(super) fn needs_sample(&self) -> bool {
+        self.revision > 0 && self.last_put.is_none() && self.sample.is_none()
+    }
+
     pub(super) fn record_put(&mut self, pair: &KeyValue) {
         let is_large = pair.value.len() > VALUE_MAX_BYTES;
         self.last_deletion = None;
+        self.sample = None;
         self.last_put = Some(Put {
             key: op::owned(&pair.key),
             revision: pair.mod_revision,
@@ -141,6 +166,7 @@ impl Check {
                 || ![0, header.cluster_id].contains(&seen.cluster_id)
                 || self.lacks_put(seen, &present).await?
                 || self.lacks_deletion(seen).await?
+                || self.lacks_sample(seen, header.revision).await?
                 || (self.reads_range && self.has_unseen_change(seen).await?);
             if has_changed {
                 return Ok(Some(header.revision));
@@ -157,6 +183,21 @@ impl Check {
         let is_compacted =
             start <= revision && self.read_at(start, self.count_key()).await?.is_none();
         Ok((!is_compacted).then_some(revision))
+    }
+
+    pub(super) async fn take_sample(&self) -> Option<Sample> {
+        let response = self.client.range(self.first_keys()).await.ok()?;
+        Some(Sample::of(response.header?.revision, &response))
+    }
+
+    async fn lacks_sample(&self, seen: &Seen, present: i64) -> Result<bool, Error> {
+        let is_affordable = |sample: &&Sample| self.reads_range || sample.count <= SAMPLE_KEYS;
+        let Some(sample) = seen.sample.as_ref().filter(is_affordable) else { return Ok(false) };
+        if present < sample.revision {
+            return Ok(true);
+        }
+        let past = self.read_at(sample.revision, self.first_keys()).await?;
+        Ok(past.is_some_and(|past| Sample::of(sample.revision, &past) != *sample))
     }
 
     async fn lacks_put(&self, seen: &Seen, present: &RangeResponse) -> Result<bool, Error> {
@@ -190,7 +231,7 @@ impl Check {
     /// Whether the range changed at revisions that a progress notification has passed over.
     async fn has_unseen_change(&self, seen: &Seen) -> Result<bool, Error> {
         let Some((since, until)) = seen.quiet.filter(|it| it.0 < it.1) else { return Ok(false) };
-        let count = RangeRequest { range_end: self.request.range_end.clone(), ..self.count_key() };
+        let count = self.count_range();
         let Some(end) = self.read_at(until, count.clone()).await? else { return Ok(false) };
         if self.read_at(since, count.clone()).await?.is_some_and(|it| it.count != end.count) {
             return Ok(true);
@@ -200,6 +241,23 @@ impl Check {
                 .read_at(until, put_after(since, count))
                 .await?
                 .is_some_and(|it| !it.kvs.is_empty()))
+    }
+
+    fn first_keys(&self) -> RangeRequest {
+        RangeRequest {
+            limit: SAMPLE_KEYS,
+            keys_only: true,
+            count_only: false,
+            ..self.count_range()
+        }
+    }
+
+    fn count_range(&self) -> RangeRequest {
+        let mut request = self.count_key();
+        if !self.request.range_end.is_empty() {
+            request.range_end = self.request.range_end.clone();
+        }
+        request
     }
 
     /// For a watch, an empty key means the smallest one.

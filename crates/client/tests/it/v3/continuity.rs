@@ -57,3 +57,22 @@ async fn a_mirror_whose_events_are_overdue_is_not_confirmed() {
         .unwrap();
     assert_eq!(mirror.confirmed_at(), listed_at);
 }
+
+#[tokio::test]
+async fn a_watcher_without_events_notices_other_keys_at_the_same_revision() {
+    let is_restored = AtomicBool::new(false);
+    let member = Member::start(move |call| {
+        if call.method == "Watch" {
+            return Reply::SendAndHold(vec![created()]);
+        }
+        let has_keys = !call.read::<RangeRequest>().count_only;
+        let mod_revision = if is_restored.fetch_or(has_keys, Relaxed) { 2 } else { 3 };
+        let kvs = vec![KeyValue { mod_revision, ..Default::default() }];
+        Reply::message(&RangeResponse { header: header(0, 4), kvs, count: 1, ..Default::default() })
+    })
+    .await;
+    let mut watcher = client(&[&member.url]).watch(client::v3::op::watch("k", 0));
+    assert!(watcher.next().await.unwrap().created);
+    let response = tokio::time::timeout(2 * TIMEOUT, watcher.next()).await.unwrap();
+    assert!(response.unwrap().is_history_changed());
+}

@@ -181,26 +181,31 @@ async fn a_mirror_shows_each_new_history() {
     }
 }
 
-async fn a_quiet_mirror_is_confirmed_without_a_listing(program: Program) {
-    let site = Site::start(program);
+async fn quiet_followers_are_confirmed(program: Program) {
+    let mut site = Site::start(program);
     site.run("put m/a 1; put m/b 1; put m/c 1");
     let mirror = site.client().mirror("m/").await.expect("a mirror");
     site.run("del m/c");
     site.wait_until_shown(&mirror).await;
     site.run("put x 1; put x 2; compaction 7");
+    let mut watcher = site.client().watch(op::watch_prefix("m/", 0));
+    in_time(watcher.next()).await.expect("created");
     let since = Instant::now();
     while mirror.confirmed_at() < since {
         assert!(since.elapsed() < TIMEOUT);
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        assert!(tokio::time::timeout(Duration::from_millis(20), watcher.next()).await.is_err());
     }
     assert_eq!(mirror.state().expect("a state").revision, 5);
+    // Meanwhile, the watcher has sampled its range.
+    site.restart("del m/a");
+    assert!(reaches(&mut watcher, 8).await);
 }
 
 #[tokio::test]
 async fn confirmations() {
-    tokio::join!(a_quiet_mirror_is_confirmed_without_a_listing(Program::Ours), async {
+    tokio::join!(quiet_followers_are_confirmed(Program::Ours), async {
         if cfg!(feature = "real") {
-            a_quiet_mirror_is_confirmed_without_a_listing(Program::GoEtcd37).await;
+            quiet_followers_are_confirmed(Program::GoEtcd37).await;
         }
     });
 }
