@@ -47,7 +47,7 @@ impl Machine {
         }
         let over_quota = self.is_over_quota(cost);
         let leases = &self.leases;
-        let outcome = self.kv.put(request, &|id: LeaseId| leases.exists(id), history)?;
+        let outcome = self.kv.put(request, &|id: LeaseId| leases.read().exists(id), history)?;
         Ok(outcome.and_then(|outcome| {
             let reply = self.add_results(outcome, applied)?;
             within_quota(over_quota, Response::Put(reply), applied)
@@ -79,7 +79,7 @@ impl Machine {
         }
         let over_quota = self.is_over_quota(cost);
         let leases = &self.leases;
-        let outcome = self.kv.txn(request, &|id: LeaseId| leases.exists(id), history)?;
+        let outcome = self.kv.txn(request, &|id: LeaseId| leases.read().exists(id), history)?;
         Ok(outcome.and_then(|outcome| {
             let reply = self.add_results(outcome, applied)?;
             within_quota(over_quota, Response::Txn(reply), applied)
@@ -106,10 +106,11 @@ impl Machine {
     ) -> Result<R, EtcdError> {
         let Outcome { reply, ops, events, attach, is_reply_too_large } = outcome;
         for (key, old, new) in attach {
-            self.leases.detach(old, &key);
+            let mut leases = self.leases.write();
+            leases.detach(old, &key);
             // Only the bytes of the key are copied. A slice would keep the whole key-value pair in
             // memory as long as the lease exists.
-            self.leases.attach(new, Bytes::copy_from_slice(&key));
+            leases.attach(new, Bytes::copy_from_slice(&key));
         }
         append(&mut applied.ops, ops);
         append(&mut applied.events, events);

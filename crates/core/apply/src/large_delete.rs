@@ -52,7 +52,7 @@ impl Machine {
         let prev_kvs = outcome.reply.prev_kvs.take();
         let mut applied = Applied { revision: first.main, ..Applied::default() };
         let result = self.add_results(outcome, &mut applied);
-        self.leases.hide(self.kv.ranges_being_deleted());
+        self.leases.write().hide(self.kv.ranges_being_deleted());
         if let Some(Reply::V3(reply)) = self.held.as_mut().and_then(|held| held.reply.as_mut()) {
             match (result, reply) {
                 (Err(error), reply) => *reply = Err(error),
@@ -70,7 +70,7 @@ impl Machine {
     /// Called after an entry has started an incremental delete.
     #[cold]
     pub(crate) fn delete_began(&mut self, applied: &mut Applied) {
-        self.leases.hide(self.kv.ranges_being_deleted());
+        self.leases.write().hide(self.kv.ranges_being_deleted());
         if self.kv.owes_prev_kvs() && matches!(applied.reply, Some(Reply::V3(Ok(_)))) {
             let Applied { index, term, request_id, .. } = *applied;
             let (reply, revision) = (applied.reply.take(), self.kv.current_revision());
@@ -88,7 +88,9 @@ impl Machine {
             Request::Put(put) => self.kv.is_being_deleted(&put.key),
             Request::DeleteRange(delete) => is_large(self.count(delete)),
             Request::Txn(txn) => self.count_in_txn(txn).is_none_or(is_large),
-            Request::LeaseRevoke(revoke) => is_large(self.leases.attached(LeaseId(revoke.id))),
+            Request::LeaseRevoke(revoke) => {
+                is_large(self.leases.read().attached(LeaseId(revoke.id)))
+            }
             Request::Compaction(_) => true,
             Request::Range(_)
             | Request::LeaseGrant(_)

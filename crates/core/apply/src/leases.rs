@@ -31,7 +31,8 @@ impl Machine {
         self.alarms.check_write(lease_cost)?;
         let over_quota = self.is_over_quota(lease_cost());
         let id = LeaseId(request.id);
-        let ttl = self.leases.grant(id, request.ttl, self.settings.lease_ttl_min_seconds())?;
+        let ttl =
+            self.leases.write().grant(id, request.ttl, self.settings.lease_ttl_min_seconds())?;
         applied.ops.push(row(id, ttl, 0));
         applied.local.push(Local::LeaseGranted { id, ttl_seconds: ttl });
         within_quota(over_quota, Response::LeaseGrant { id, ttl }, applied)
@@ -43,7 +44,7 @@ impl Machine {
         applied: &mut Applied,
     ) -> V3Result {
         self.alarms.check_corrupt()?;
-        let keys = self.leases.revoke(LeaseId(request.id))?;
+        let keys = self.leases.write().revoke(LeaseId(request.id))?;
         let outcome = self.kv.delete_keys(keys);
         applied.revoked_keys = self.add_results(outcome, applied)?.deleted.cast_unsigned();
         applied.ops.push(Op::delete(Bucket::Lease, lease_key(request.id)));
@@ -64,11 +65,11 @@ impl Machine {
             self.cluster.version().is_some_and(|version| version >= CHECKPOINT_PERSISTED_FROM);
         for checkpoint in &request.checkpoints {
             let (id, remaining) = (LeaseId(checkpoint.id), checkpoint.remaining_ttl);
-            if self.leases.checkpoint(id, remaining) {
+            if self.leases.write().checkpoint(id, remaining) {
                 applied.local.push(Local::LeaseCheckpointed { id, remaining_seconds: remaining });
             }
             let is_written = is_persisted || remaining == 0;
-            if let Some(lease) = self.leases.get(id).filter(|_| is_written) {
+            if let Some(lease) = self.leases.read().get(id).filter(|_| is_written) {
                 applied.ops.push(row(id, lease.ttl_seconds, remaining));
             }
         }

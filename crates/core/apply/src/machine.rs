@@ -9,6 +9,8 @@
 //! Invariants: [`Machine::check_invariants`] checks them.
 //! Source:     internals/peer-protocol.md.
 
+use std::sync::RwLockReadGuard;
+
 use auth::{Authorizer, Identity};
 use mvcc::History;
 use proto::entry::{EntryPayload, decode_payload};
@@ -36,7 +38,7 @@ pub(crate) struct Position {
 pub struct Machine {
     pub(crate) settings: Settings,
     pub(crate) kv: mvcc::Store,
-    pub(crate) leases: lease::Table,
+    pub(crate) leases: lease::SharedTable,
     pub(crate) auth: auth::Store,
     pub(crate) alarms: Alarms,
     pub(crate) cluster: Cluster,
@@ -153,9 +155,14 @@ impl Machine {
     }
 
     /// Returns the leases.
+    pub fn leases(&self) -> RwLockReadGuard<'_, lease::Table> {
+        self.leases.read()
+    }
+
+    /// Returns a handle through which the leases can be read while an entry is applied.
     #[must_use]
-    pub fn leases(&self) -> &lease::Table {
-        &self.leases
+    pub fn shared_leases(&self) -> lease::SharedTable {
+        self.leases.clone()
     }
 
     /// Returns the users and roles of the v3 API.
@@ -272,7 +279,7 @@ impl Machine {
     /// If a condition is violated. Only tests and the simulation call this method.
     pub fn check_invariants(&self) {
         self.kv.check_invariants();
-        self.leases.check_invariants();
+        self.leases().check_invariants();
         self.v2.check_invariants();
         self.v2_events.check_invariants(&self.v2);
         self.cluster.members().check_invariants();

@@ -82,7 +82,7 @@ impl Machine {
             authors: authors::Log::restore(&rows, revision.cast_unsigned(), v2_index, ops)?,
             held: None,
             kv,
-            leases,
+            leases: lease::SharedTable::new(leases),
             auth,
             alarms: restore_alarms(source)?,
             cluster,

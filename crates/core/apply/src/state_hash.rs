@@ -43,10 +43,11 @@ impl Machine {
         hasher.number(self.consistent.index.0);
         hasher.number(self.consistent.term.0);
         hasher.number(u64::from(self.kv.digest()));
-        for (id, lease) in self.leases.iter() {
+        let leases = self.leases();
+        for (id, lease) in leases.iter() {
             hasher.number(id.0.cast_unsigned());
             hasher.number(lease.ttl_seconds.cast_unsigned());
-            self.leases.keys(id).for_each(|key| hasher.field(key));
+            leases.keys(id).for_each(|key| hasher.field(key));
         }
         hasher.number(self.auth.revision());
         hasher.number(u64::from(self.auth.is_enabled()));

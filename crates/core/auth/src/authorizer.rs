@@ -23,7 +23,7 @@ pub struct Identity<'a> {
 /// `PermissionDenied`.
 pub struct Authorizer<'a> {
     store: &'a Store,
-    leases: &'a lease::Table,
+    leases: &'a lease::SharedTable,
     identity: Identity<'a>,
     account: Option<&'a Account>,
 }
@@ -34,8 +34,13 @@ type Verdict = Result<(), EtcdError>;
 impl<'a> Authorizer<'a> {
     /// Creates the authorizer for one user.
     #[must_use]
-    pub fn new(store: &'a Store, leases: &'a lease::Table, identity: Identity<'a>) -> Self {
-        Self { store, leases, identity, account: store.users.get(identity.name.as_bytes()) }
+    pub fn new(store: &'a Store, leases: &'a lease::SharedTable, identity: Identity<'a>) -> Self {
+        Self {
+            store,
+            leases,
+            identity,
+            account: store.users.get(identity.name.as_bytes()).map(AsRef::as_ref),
+        }
     }
 
     /// Requires that the client has identified itself. As in etcd, the name in a certificate
@@ -98,15 +103,16 @@ impl<'a> Authorizer<'a> {
 
     /// Requires the permission to write all keys of a lease.
     pub fn write_lease(&self, id: LeaseId) -> Verdict {
-        if !self.leases.exists(id) {
+        if id == LeaseId(0) || self.root().is_ok() {
             return Ok(());
         }
-        self.root().or_else(|_| self.leases.keys(id).try_for_each(|key| self.write(key, &[])))
+        self.leases.read().keys(id).try_for_each(|key| self.write(key, &[]))
     }
 
     /// Requires the permission to read the keys of all leases.
     pub fn read_leases(&self) -> Verdict {
-        let mut keys = self.leases.ids().flat_map(|id| self.leases.keys(id));
+        let leases = self.leases.read();
+        let mut keys = leases.ids().flat_map(|id| leases.keys(id));
         self.root().or_else(|_| keys.try_for_each(|key| self.read(key, &[])))
     }
 

@@ -101,7 +101,7 @@ impl Store {
     fn delete_user(&mut self, name: &str) -> Rows {
         self.protect_root(&[name])?;
         let account = self.users.remove(name.as_bytes()).ok_or(EtcdError::UserNotFound)?;
-        Ok(vec![Op::delete(Bucket::AuthUsers, account.user.name)])
+        Ok(vec![Op::delete(Bucket::AuthUsers, account.user.name.clone())])
     }
 
     fn grant_role(&mut self, name: &str, role: &str) -> Rows {
@@ -135,7 +135,7 @@ impl Store {
     fn delete_role(&mut self, name: &str) -> Rows {
         self.protect_root(&[name])?;
         let role = self.roles.remove(name.as_bytes()).ok_or(EtcdError::RoleNotFound)?;
-        let mut rows = vec![Op::delete(Bucket::AuthRoles, role.name)];
+        let mut rows = vec![Op::delete(Bucket::AuthRoles, role.name.clone())];
         for mut user in self.holders(name.as_bytes()) {
             user.roles.retain(|held| held != name);
             rows.push(self.put_user(user));

@@ -1,6 +1,7 @@
 //! The users and roles, and their rows in the database.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -18,13 +19,13 @@ pub const BUCKETS: [Bucket; 3] = [Bucket::Auth, Bucket::AuthRoles, Bucket::AuthU
 const ENABLED_KEY: &[u8] = b"authEnabled";
 const REVISION_KEY: &[u8] = b"authRevision";
 
-/// Users, roles, and whether auth is enabled.
+/// Users, roles, and whether auth is enabled. Clones share their users and roles.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Store {
     pub(crate) is_enabled: bool,
     pub(crate) revision: u64,
-    pub(crate) users: BTreeMap<Bytes, Account>,
-    pub(crate) roles: BTreeMap<Bytes, Role>,
+    pub(crate) users: BTreeMap<Bytes, Arc<Account>>,
+    pub(crate) roles: BTreeMap<Bytes, Arc<Role>>,
 }
 
 /// A user, with the merged permissions of the user's roles.
@@ -84,7 +85,7 @@ impl Store {
 
     /// All roles, ordered by name.
     pub fn roles(&self) -> impl Iterator<Item = &Role> {
-        self.roles.values()
+        self.roles.values().map(Arc::as_ref)
     }
 
     /// Returns a user.
@@ -124,7 +125,7 @@ impl Store {
     }
 
     pub(crate) fn role(&self, name: &str) -> Result<&Role, EtcdError> {
-        self.roles.get(name.as_bytes()).ok_or(EtcdError::RoleNotFound)
+        self.roles.get(name.as_bytes()).map(Arc::as_ref).ok_or(EtcdError::RoleNotFound)
     }
 
     pub(crate) fn holders(&self, role: &[u8]) -> Vec<User> {
@@ -140,13 +141,13 @@ impl Store {
             KeySet::of(permissions.clone().filter(|granted| types.contains(&granted.perm_type)))
         });
         let row = Op::put(Bucket::AuthUsers, user.name.clone(), user.encode_to_vec());
-        self.users.insert(user.name.clone(), Account { user, readable, writable });
+        self.users.insert(user.name.clone(), Arc::new(Account { user, readable, writable }));
         row
     }
 
     pub(crate) fn put_role(&mut self, role: Role) -> Op {
         let row = Op::put(Bucket::AuthRoles, role.name.clone(), role.encode_to_vec());
-        self.roles.insert(role.name.clone(), role);
+        self.roles.insert(role.name.clone(), Arc::new(role));
         // The rows of these users stay the same; only their merged permissions change.
         for user in self.holders(&row.key) {
             self.put_user(user);

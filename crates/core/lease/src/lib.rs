@@ -12,9 +12,11 @@
 mod checkpoints;
 mod deadlines;
 mod revokes;
+mod shared_table;
 mod table;
 
 pub use checkpoints::Checkpoints;
 pub use deadlines::{Deadlines, Election, RETRY_MS, Renewal};
 pub use revokes::{CHECK_INTERVAL_MS, IN_FLIGHT_MAX, Revokes};
+pub use shared_table::SharedTable;
 pub use table::{Lease, TTL_MAX_SECONDS, Table};

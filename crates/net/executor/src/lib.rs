@@ -135,6 +135,12 @@ pub fn spawn_with(priority: Priority, future: impl Future<Output = ()> + Send + 
     }
 }
 
+/// Whether the calling thread runs the tasks of an executor.
+#[must_use]
+pub fn is_worker_thread() -> bool {
+    Pool::current().is_some()
+}
+
 /// Lets other tasks run before the caller continues.
 pub async fn yield_now() {
     let mut has_yielded = false;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use auth::Authorizer;
+use auth::{Authorizer, Identity};
 use bytes::Bytes;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
@@ -104,8 +104,12 @@ impl access::Context for Parties<'_> {
         Ok(name.map(|name| User { name: name.as_str().into(), revision }))
     }
 
-    fn with_machine(self, look: impl FnOnce(&apply::Machine) -> Verdict) -> Verdict {
-        self.0.handle.with_machine(look)
+    fn with_authorizer(
+        self,
+        identity: Identity<'_>,
+        check: impl FnOnce(&Authorizer<'_>) -> Verdict,
+    ) -> Verdict {
+        self.0.handle.with_authorizer(identity, check)
     }
 
     fn has_leader(self) -> bool {

@@ -26,7 +26,7 @@ impl Api {
         };
         let revision = login::verify_password(&call, &name, &password).await?.revision;
         let identity = Identity { name: &name, revision };
-        Ok(self.handle.with_machine(|machine| machine.authorizer(identity).root())?)
+        Ok(self.handle.with_authorizer(identity, |may| may.root())?)
     }
 }
 

@@ -38,12 +38,17 @@ pub trait V2Store: Sync {
     ///
     /// # Errors
     /// The error for a v2 client.
-    fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error>;
+    fn v2_get(
+        &self,
+        path: &str,
+        recursive: bool,
+        sorted: bool,
+    ) -> impl Future<Output = Result<Event, V2Error>> + Send;
 }
 
 impl V2Store for Handle {
-    fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
-        Self::v2_get(self, path, recursive, sorted)
+    async fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
+        Self::v2_get(self, path, recursive, sorted).await
     }
 }
 
@@ -51,8 +56,8 @@ impl V2Store for Handle {
 ///
 /// # Errors
 /// The store has refused the read.
-pub fn file(store: &impl V2Store, path: &str) -> Result<Option<File>, LookupError> {
-    let Some(node) = node(store, path)? else { return Ok(None) };
+pub async fn file(store: &impl V2Store, path: &str) -> Result<Option<File>, LookupError> {
+    let Some(node) = node(store, path).await? else { return Ok(None) };
     Ok(node.value.map(|content| File { content, modified_index: node.modified_index }))
 }
 
@@ -60,21 +65,30 @@ pub fn file(store: &impl V2Store, path: &str) -> Result<Option<File>, LookupErro
 ///
 /// # Errors
 /// See [`LookupError`].
-pub fn user(store: &impl V2Store, name: &str) -> Result<Option<User>, LookupError> {
+pub async fn user(store: &impl V2Store, name: &str) -> Result<Option<User>, LookupError> {
     let Some(path) = entry(USERS, name) else { return Ok(None) };
-    Ok(file(store, &path)?.map(|file| User::parse(&file.content)).transpose()?)
+    Ok(file(store, &path).await?.map(|file| User::parse(&file.content)).transpose()?)
 }
 
 /// Reads a role, or returns `None` if it does not exist.
 ///
 /// # Errors
 /// See [`LookupError`].
-pub fn role(store: &impl V2Store, name: &str) -> Result<Option<Role>, LookupError> {
+pub async fn role(store: &impl V2Store, name: &str) -> Result<Option<Role>, LookupError> {
     if name == ROOT {
         return Ok(Some(Role::root()));
     }
     let Some(path) = entry(ROLES, name) else { return Ok(None) };
-    Ok(file(store, &path)?.map(|file| Role::parse(&file.content)).transpose()?)
+    Ok(file(store, &path).await?.map(|file| Role::parse(&file.content)).transpose()?)
+}
+
+/// Reads roles, leaving out those that do not exist or cannot be read.
+pub async fn roles(store: &impl V2Store, names: Vec<&str>) -> Vec<Role> {
+    let mut roles = Vec::new();
+    for name in names {
+        roles.extend(role(store, name).await.ok().flatten());
+    }
+    roles
 }
 
 /// Returns the contents of all files in a directory, in byte order of their names. Names that begin
@@ -82,8 +96,8 @@ pub fn role(store: &impl V2Store, name: &str) -> Result<Option<Role>, LookupErro
 ///
 /// # Errors
 /// The store has refused the read.
-pub fn contents(store: &impl V2Store, directory: &str) -> Result<Vec<Arc<str>>, LookupError> {
-    let nodes = node(store, directory)?.and_then(|it| it.nodes).unwrap_or_default();
+pub async fn contents(store: &impl V2Store, directory: &str) -> Result<Vec<Arc<str>>, LookupError> {
+    let nodes = node(store, directory).await?.and_then(|it| it.nodes).unwrap_or_default();
     Ok(nodes.into_iter().filter_map(|node| node.value).collect())
 }
 
@@ -98,30 +112,34 @@ pub async fn by_password(
     name: &str,
     password: Vec<u8>,
 ) -> Result<Option<User>, Busy> {
-    let user = user(store, name).ok().flatten();
+    let user = user(store, name).await.ok().flatten();
     let hash = user.as_ref().map(|user| user.hash.clone());
     let is_right = passwords.check(client, name, hash, password).await?;
     Ok(user.filter(|_| is_right))
 }
 
 /// Returns the first user that one of the names in a client's certificate chain belongs to.
-#[must_use]
-pub fn by_certificate(store: &impl V2Store, names: &[String]) -> Option<User> {
-    names.iter().find_map(|name| user(store, name).ok().flatten())
+pub async fn by_certificate(store: &impl V2Store, names: &[String]) -> Option<User> {
+    for name in names {
+        if let Ok(Some(user)) = user(store, name).await {
+            return Some(user);
+        }
+    }
+    None
 }
 
 /// Returns the user identified by the caller's password or certificate.
 pub(crate) async fn identify(call: &Call) -> Result<Option<User>, EtcdError> {
     let Some((name, password)) = call.caller.name_and_password() else {
         let names = call.caller.certificate_names.as_deref().unwrap_or_default();
-        return Ok(by_certificate(call.handle(), names));
+        return Ok(by_certificate(call.handle(), names).await);
     };
     let client = call.caller.address.map(|address| address.ip());
     Ok(by_password(call.handle(), &call.api.passwords, client, &name, password).await?)
 }
 
-fn node(store: &impl V2Store, path: &str) -> Result<Option<NodeView>, LookupError> {
-    match store.v2_get(path, false, true) {
+async fn node(store: &impl V2Store, path: &str) -> Result<Option<NodeView>, LookupError> {
+    match store.v2_get(path, false, true).await {
         Ok(event) => Ok(Some(event.node)),
         Err(error) if error.code == V2Code::KeyNotFound => Ok(None),
         Err(error) => Err(LookupError::Store(error)),

@@ -83,7 +83,7 @@ impl Feed {
             let mut next = Some(start.clone());
             while let Some(from) = next {
                 let keep = |latest: &mvcc::Latest| chunk.push(latest.clone());
-                next = state.read().machine.store().scan_latest(
+                next = state.blocking_read().machine.store().scan_latest(
                     &from,
                     end.as_deref(),
                     CHUNK_KEYS,

@@ -100,12 +100,12 @@ impl Shared {
         let stopwatch = || Stopwatch::start(Arc::clone(&clock));
         let published = state.read();
         let machine = &published.machine;
-        let logins = Logins::new(machine.auth(), options.policies.token_ttl, stopwatch());
+        let logins = Logins::new(machine, options.policies.token_ttl, stopwatch());
         let watch = WatchHub::new(machine.store().current_revision(), tuning);
         let quota = Quota::new(local, options.quota_bytes);
         quota.measure(machine, state.sizes());
         let leasing = Leasing::new(raft.subscribe(), stopwatch());
-        leasing.restored(machine.leases());
+        leasing.restored(&machine.leases());
         let releases = Releases::restore(state.view().as_ref(), machine.membership());
         let summary = Arc::new(Summary::of(machine));
         drop(published);

@@ -6,13 +6,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use apply::Machine;
+use auth::{Authorizer, Identity};
 use consensus::Input;
 use executor::Executor;
 use member::message::{CaptureFor, Message, ToDuties};
 use member::shared::stats::Stats;
 use member::v2_watch::{Slot, V2Watch};
 use member::{Feed, Host as _, Leadership, Options, Shared, WatchStats, WatchStream, requests};
-use membership::{ClusterVersion, Member, Release};
+use membership::{ClusterVersion, Member, Membership, Release};
 use peers::{BoxFuture, CallPool, SnapshotBody, Transport};
 use proto::etch::{TopRequest, TopResponse};
 use shares::{Client, Shares};
@@ -191,8 +192,32 @@ impl Handle {
 
     /// Calls `look` with the replicated state while holding the read lock, so `look` must return
     /// quickly.
-    pub fn with_machine<R>(&self, look: impl FnOnce(&Machine) -> R) -> R {
-        look(&self.inner.shared.state.read().machine)
+    pub async fn with_machine<R>(&self, look: impl FnOnce(&Machine) -> R) -> R {
+        look(&self.inner.shared.state.read_async().await.machine)
+    }
+
+    /// Like [`Handle::with_machine`], for a thread that may block.
+    ///
+    /// # Panics
+    /// On a thread of the executor.
+    pub fn with_machine_blocking<R>(&self, look: impl FnOnce(&Machine) -> R) -> R {
+        look(&self.inner.shared.state.blocking_read().machine)
+    }
+
+    /// Calls `check` with a user's permissions, without waiting for an entry that is being applied.
+    pub fn with_authorizer<R>(
+        &self,
+        identity: Identity<'_>,
+        check: impl FnOnce(&Authorizer<'_>) -> R,
+    ) -> R {
+        self.inner.shared.logins.with_authorizer(identity, check)
+    }
+
+    /// Returns the members and the cluster version, without waiting for an entry that is being
+    /// applied.
+    #[must_use]
+    pub fn membership(&self) -> Arc<Membership> {
+        self.inner.shared.summary.membership()
     }
 
     /// Returns the revision of the key-value store, without waiting for an entry that is being applied.
@@ -217,12 +242,11 @@ impl Handle {
     }
 
     /// Returns the status of this member.
-    #[must_use]
-    pub fn status(&self) -> Status {
+    pub async fn status(&self) -> Status {
         let shared = &self.inner.shared;
+        let published = shared.state.read_async().await;
         let raft = shared.raft.view();
         let sizes = shared.state.sizes();
-        let published = shared.state.read();
         let machine = &published.machine;
         let local = machine.membership().members.get(&shared.local);
         Status {
@@ -288,10 +312,9 @@ impl Handle {
     /// from. One that is down counts with the release that it ran.
     #[must_use]
     pub fn peer_releases(&self) -> Vec<Option<Release>> {
-        self.with_machine(|machine| {
-            let peers = machine.membership().members.keys().filter(|id| **id != self.local());
-            peers.map(|id| self.inner.shared.releases.of(*id)).collect()
-        })
+        let membership = self.membership();
+        let peers = membership.members.keys().filter(|id| **id != self.local());
+        peers.map(|id| self.inner.shared.releases.of(*id)).collect()
     }
 
     /// Returns a member that cannot apply v2 writes, and its release.
@@ -301,10 +324,9 @@ impl Handle {
         if !releases.any_limited() {
             return None;
         }
-        self.with_machine(|machine| {
-            let (member, release) = releases.without_v2(machine.membership())?;
-            Some((member.clone(), release))
-        })
+        let membership = self.membership();
+        let (member, release) = releases.without_v2(&membership)?;
+        Some((member.clone(), release))
     }
 
     /// Returns the version that this member reports to peers and clients.

@@ -130,7 +130,7 @@ impl PeerApi for NodeApi {
                 "/leases" => leases::renew(handle, &request.body).await,
                 "/leases/internal" => leases::time_to_live(handle, &request.body).await,
                 "/downgrade/enabled" => cluster::downgrade_enabled(handle).await,
-                status::PATH => hello::json_reply(&status::own(handle)),
+                status::PATH => hello::json_reply(&status::own(handle).await),
                 top::PATH => top::respond(handle, &request.body).await,
                 hello::HELLO_PATH => {
                     let responder = self.responder.get()?;

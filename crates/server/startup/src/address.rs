@@ -34,7 +34,7 @@ pub(crate) async fn announce_if_changed(handle: Handle, config: Config) {
 }
 
 async fn announce(handle: &Handle, urls: &[String]) -> Result<(), String> {
-    let own = handle.with_machine(|it| it.membership().members.get(&handle.local()).cloned());
+    let own = handle.membership().members.get(&handle.local()).cloned();
     let Some(old) = own.map(|own| own.peer_urls).filter(|old| old != urls) else { return Ok(()) };
     // A copy of a directory must not take the place of the original.
     let answer = handle.transport().client().get_members(&old, PAUSE).await;

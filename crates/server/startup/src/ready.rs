@@ -20,7 +20,7 @@ const LAST_LINE_PAUSE: Duration = Duration::from_millis(20);
 /// otherwise leave a gap between the first client writes.
 pub(crate) async fn wait_for_cluster_version(handle: &Handle) {
     let deadline = tokio::time::Instant::now() + VERSION_TIMEOUT;
-    let is_missing = || handle.with_machine(|machine| machine.cluster_version().is_none());
+    let is_missing = || handle.membership().version.is_none();
     while is_missing() && tokio::time::Instant::now() < deadline {
         tokio::time::sleep(VERSION_INTERVAL).await;
     }

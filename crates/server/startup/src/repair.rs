@@ -58,7 +58,7 @@ pub(crate) async fn wanted(handle: &Handle) {
     let mut has_warned = false;
     loop {
         let local = handle.local();
-        let urls = handle.with_machine(|it| peer_urls(it.membership().members.values(), local));
+        let urls = peer_urls(handle.membership().members.values(), local);
         if ask(&handle.transport().client(), &urls, local, handle.cluster_id()).await.have_quorum()
         {
             return;

@@ -34,9 +34,9 @@ impl V2Default {
     /// Decides whether the v2 API is served: as `--enable-v2` says, if it is set. Otherwise v2 is
     /// on if this implementation created the data directory, or if the directory holds v2 keys.
     /// Call this only after the log has been replayed.
-    fn decide(self, handle: &Handle) -> bool {
-        let has_keys = || handle.with_machine(|machine| machine.v2().has_children("/1"));
-        self.flag.unwrap_or_else(|| !self.found.is_adopted() || has_keys())
+    async fn decide(self, handle: &Handle) -> bool {
+        let has_keys = handle.with_machine(|machine| machine.v2().has_children("/1")).await;
+        self.flag.unwrap_or(!self.found.is_adopted() || has_keys)
     }
 }
 
@@ -79,7 +79,7 @@ impl Serving<'_> {
         if let Some(dns) = dns {
             dns.answer_from(handle);
         }
-        let v2_enabled = self.v2_default.decide(handle);
+        let v2_enabled = self.v2_default.decide(handle).await;
         ports.into_iter().try_for_each(|port| open(port, v2_enabled))?;
         if config.console.is_enabled {
             tokio::spawn(self.router.sampler());
@@ -148,7 +148,7 @@ pub(crate) fn router_of(
 async fn become_ready(config: &Config, handle: &Handle) -> bool {
     handle.published().await;
     ready::wait_for_cluster_version(handle).await;
-    let (status, threshold) = (handle.status(), config.storage.defragment_from_bytes);
+    let (status, threshold) = (handle.status().await, config.storage.defragment_from_bytes);
     let free = status.db_size.saturating_sub(status.db_size_in_use);
     if free < threshold {
         tracing::info!(free, threshold, "Skipping defragmentation");

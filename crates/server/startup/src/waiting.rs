@@ -31,8 +31,7 @@ pub(crate) async fn log_until_leader(handle: Handle, initial: Vec<Member>) {
 }
 
 fn log_missing(handle: &Handle, initial: &[Member]) {
-    let known: Vec<Member> =
-        handle.with_machine(|machine| machine.membership().members.values().cloned().collect());
+    let known: Vec<Member> = handle.membership().members.values().cloned().collect();
     // A newly created member knows the other members only after it has applied the first entries of
     // the log.
     let members = if known.len() < initial.len() { initial } else { &known };

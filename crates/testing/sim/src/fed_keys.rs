@@ -50,7 +50,7 @@ impl FedKeys {
             Change::Delete(key) => drop(self.copy.remove(key)),
         });
         let mut stored = BTreeMap::new();
-        self.shared.state.read().machine.store().scan_latest(
+        self.shared.state.blocking_read().machine.store().scan_latest(
             KEYS.0,
             Some(KEYS.1),
             usize::MAX,

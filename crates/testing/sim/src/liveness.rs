@@ -241,8 +241,9 @@ fn changes_of(running: &crate::process::Process) -> Result<Vec<Change>, HistoryF
         &*running.service.shared.state,
         ChangesRequest { is_prefix: true, ..ChangesRequest::default() },
     );
-    let mut selection = Selection::new(&request, state.read().machine.store().current_revision());
-    while selection.step(state.read().machine.store(), &|_| true) {}
+    let mut selection =
+        Selection::new(&request, state.blocking_read().machine.store().current_revision());
+    while selection.step(state.blocking_read().machine.store(), &|_| true) {}
     Ok(selection.finish(state, &state.stamps())?.changes)
 }
 

@@ -185,7 +185,7 @@ impl Process {
     }
 
     pub(crate) fn state(&self) -> RwLockReadGuard<'_, Published> {
-        self.service.shared.state.read()
+        self.service.shared.state.blocking_read()
     }
 
     pub(crate) fn driver(&self) -> &Driver {

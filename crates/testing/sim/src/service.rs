@@ -113,14 +113,18 @@ impl Service {
     }
 
     fn range(&self, request: &RangeRequest) -> Result<(Vec<Pair>, i64), Failed> {
-        let (state, view) = (self.shared.state.read(), &self.shared.state.view());
+        let (state, view) = (self.shared.state.blocking_read(), &self.shared.state.view());
         let (store, overlay) = (state.machine.store(), &state.overlay);
         let found = store.range(request, &OverlayHistory { overlay, view }).map_err(fault)??;
         Ok((found.kvs, store.current_revision().0))
     }
 
     fn v2_read(&self, key: u8) -> Answer {
-        match self.shared.state.read().machine.v2().get(&requests::v2_path(key), false, false) {
+        match self.shared.state.blocking_read().machine.v2().get(
+            &requests::v2_path(key),
+            false,
+            false,
+        ) {
             Ok(event) => Answer::V2Read { index: event.index, value: text_of(&event.node) },
             Err(error) => Answer::V2Read { index: error.index, value: None },
         }

@@ -156,7 +156,7 @@ fn adopting_a_go_database_gives_what_its_log_gives() {
             assert_eq!(peer.machine.membership(), expected.machine.membership());
             assert_eq!(peer.machine.v2(), expected.machine.v2());
             assert_eq!(peer.machine.store().digest(), expected.machine.store().digest());
-            assert_eq!(peer.machine.leases(), expected.machine.leases());
+            assert_eq!(*peer.machine.leases(), *expected.machine.leases());
             for bucket in [Bucket::V2, Bucket::Members, Bucket::MembersRemoved, Bucket::Key] {
                 assert!(peer.rows.bucket(bucket).eq(expected.rows.bucket(bucket)), "{bucket:?}");
             }

@@ -53,8 +53,7 @@ pub(crate) async fn list(
     if request.linearizable {
         handle.linearize().await?;
     }
-    let members =
-        handle.with_machine(|machine| machine.membership().members.values().map(message).collect());
+    let members = handle.membership().members.values().map(message).collect();
     Ok(pb::MemberListResponse { header: Some(call.header(Revision::ZERO)), members })
 }
 

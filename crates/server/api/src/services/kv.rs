@@ -67,9 +67,9 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
     }
     call.authorize(|may| may.txn(&request)).await?;
     call.handle().check_txn_space(&request).await?;
-    let bytes = listed_bytes(call, &request);
-    if bytes > limits::RESPONSE_SMALL_BYTES {
-        Box::pin(reserve_list(call, bytes)).await?;
+    let has_lists = listed_bytes(&request, &|_| 1) > 0;
+    if has_lists {
+        Box::pin(reserve_lists(call, &request)).await?;
     }
     let done = call.propose(|entry| entry.txn = Some(request)).await?;
     match (call.header_of(&done), done.response) {
@@ -79,21 +79,27 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
 }
 
 /// Estimates the size of the lists that a transaction returns.
-fn listed_bytes(call: &Call, txn: &pb::TxnRequest) -> usize {
+fn listed_bytes(txn: &pb::TxnRequest, estimate: &impl Fn(&pb::RangeRequest) -> usize) -> usize {
     let of = |op: &pb::RequestOp| match &op.request {
         Some(Request::RequestRange(range))
             if !range.range_end.is_empty() && range.limit != 1 && !range.count_only =>
         {
-            call.handle().with_machine(|machine| machine.store().estimate_bytes(range))
+            estimate(range)
         }
-        Some(Request::RequestTxn(txn)) => listed_bytes(call, txn),
+        Some(Request::RequestTxn(txn)) => listed_bytes(txn, estimate),
         _ => 0,
     };
     usize::max(txn.success.iter().map(of).sum(), txn.failure.iter().map(of).sum())
 }
 
 /// A write cannot wait for memory once it is applied, so it reserves an estimate first.
-async fn reserve_list(call: &mut Call, bytes: usize) -> Result<()> {
+async fn reserve_lists(call: &mut Call, txn: &pb::TxnRequest) -> Result<()> {
+    let estimate =
+        |it: &apply::Machine| listed_bytes(txn, &|range| it.store().estimate_bytes(range));
+    let bytes = call.handle().with_machine(estimate).await;
+    if bytes <= limits::RESPONSE_SMALL_BYTES {
+        return Ok(());
+    }
     let memory = call.handle().client().acquire(Resource::ResponseMemory, bytes).await?;
     call.memory = Some(Box::new(memory));
     Ok(())

@@ -91,7 +91,7 @@ pub(crate) async fn list(
     call: &mut Call,
     _: pb::LeaseLeasesRequest,
 ) -> Result<pb::LeaseLeasesResponse> {
-    let (leases, revision) = call.handle().leases();
+    let (leases, revision) = call.handle().leases().await;
     call.authorize(|may| may.read_leases()).await?;
     let leases = leases.into_iter().map(|id| pb::LeaseStatus { id: id.0 }).collect();
     Ok(pb::LeaseLeasesResponse { header: Some(call.header(revision)), leases })

@@ -133,7 +133,7 @@ pub(crate) async fn cluster_top(
 ) -> Result<ClusterTopResponse> {
     parse(request)?;
     let handle = call.handle();
-    let mut members = handle.with_machine(|machine| machine.membership().members.clone());
+    let mut members = handle.membership().members.clone();
     members.retain(|_, member| !member.name.is_empty());
     let tops = join_all(members.values().map(|member| handle.top_of(member, request))).await;
     let members = members.into_values().zip(tops).map(|(member, top)| MemberTop {

@@ -41,7 +41,7 @@ pub(crate) async fn authenticate(
             TokenIssuer::Jwt(issuer) => Arc::clone(issuer).issue(&name, verified.revision).await?,
         };
         // If the password has changed meanwhile, nobody learns this token.
-        if stored_hash(call, &name)?.hash == verified.hash {
+        if stored_hash(call, &name).await?.hash == verified.hash {
             return Ok(pb::AuthenticateResponse { header: Some(call.current_header()), token });
         }
     }
@@ -49,7 +49,7 @@ pub(crate) async fn authenticate(
 
 /// Compares a password with the hash that this member has for the user.
 pub(crate) async fn verify_password(call: &Call, name: &str, password: &[u8]) -> Result<Verified> {
-    let stored = match stored_hash(call, name) {
+    let stored = match stored_hash(call, name).await {
         Err(EtcdError::AuthFailed) => None,
         stored => Some(stored?),
     };
@@ -63,11 +63,13 @@ pub(crate) async fn verify_password(call: &Call, name: &str, password: &[u8]) ->
     Ok(stored.ok_or(EtcdError::AuthFailed)?)
 }
 
-fn stored_hash(call: &Call, name: &str) -> std::result::Result<Verified, EtcdError> {
-    call.handle().with_machine(|machine| {
-        let store = machine.auth();
-        Ok(Verified { hash: store.password_hash(name)?, revision: store.revision() })
-    })
+async fn stored_hash(call: &Call, name: &str) -> std::result::Result<Verified, EtcdError> {
+    call.handle()
+        .with_machine(|machine| {
+            let store = machine.auth();
+            Ok(Verified { hash: store.password_hash(name)?, revision: store.revision() })
+        })
+        .await
 }
 
 /// Makes a new token known to all members through the log.

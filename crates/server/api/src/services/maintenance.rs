@@ -15,7 +15,7 @@ use crate::reply;
 pub(crate) async fn alarm(call: &mut Call, request: pb::AlarmRequest) -> Result<pb::AlarmResponse> {
     if request.action == i32::from(AlarmAction::Get) {
         call.handle().linearize().await?;
-        let mut alarms = call.handle().with_machine(Machine::alarms);
+        let mut alarms = call.handle().with_machine(Machine::alarms).await;
         alarms.retain(|alarm| [pb::AlarmType::None.into(), alarm.alarm].contains(&request.alarm));
         return Ok(pb::AlarmResponse { header: Some(call.current_header()), alarms });
     }
@@ -29,13 +29,14 @@ pub(crate) async fn alarm(call: &mut Call, request: pb::AlarmRequest) -> Result<
 
 pub(crate) async fn status(call: &mut Call, _: pb::StatusRequest) -> Result<pb::StatusResponse> {
     let handle = call.handle();
-    let (seen, options) = (handle.status(), handle.options());
+    let (seen, options) = (handle.status().await, handle.options());
     let mut errors = Vec::new();
     if seen.leader.is_none() {
         errors.push(EtcdError::NoLeader.text().to_owned());
     }
     errors.extend(seen.alarms.iter().map(alarm_text));
-    let target = handle.with_machine(Machine::downgrade_target).map(|target| target.to_string());
+    let target =
+        handle.with_machine(Machine::downgrade_target).await.map(|target| target.to_string());
     let storage_version =
         seen.cluster_version.filter(|it| !it.has_v2()).unwrap_or(ClusterVersion::V3_5);
     Ok(pb::StatusResponse {
@@ -102,7 +103,8 @@ pub(crate) async fn downgrade(
     call.handle().linearize().await?;
     let (current, running) = call
         .handle()
-        .with_machine(|machine| (machine.cluster_version(), machine.downgrade_target()));
+        .with_machine(|machine| (machine.cluster_version(), machine.downgrade_target()))
+        .await;
     let current = current.ok_or(EtcdError::ClusterVersionUnavailable)?;
     let change = if action == DowngradeAction::Cancel {
         running.map(|_| DowngradeInfoSetRequest::default())

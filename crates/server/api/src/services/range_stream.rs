@@ -40,7 +40,7 @@ pub(crate) async fn open(mut call: Call, request: RangeRequest) -> Result<Stream
         return Ok(chunks.map(move |chunk| message(chunk, Arc::clone(&memory))).boxed());
     }
     kv::prepare_read(&mut call, &request).await?;
-    let range = call.handle().range_stream(&request)?;
+    let range = call.handle().range_stream(&request).await?;
     call.reauthorize(|may| may.read(&request.key, &request.range_end))?;
     let chunks = Chunks { call, range, pairs: FIRST_CHUNK_PAIRS, wanted_bytes };
     Ok(stream::try_unfold(chunks, Chunks::next).boxed())

@@ -41,7 +41,7 @@ pub(crate) async fn open(mut call: Call, request: SearchRequest) -> Result<Strea
     }
     call.reauthorize(|may| may.read(&range.key, &range.range_end))?;
     let matches = Matches {
-        range: call.handle().range_stream(&range)?,
+        range: call.handle().range_stream(&range).await?,
         call,
         text: Finder::new(&text).into_owned(),
         is_keys_only: keys_only,

@@ -163,7 +163,7 @@ pub(crate) async fn roles(
 /// Reads users and roles linearizably. Unlike in etcd, this writes no log entry.
 async fn read<T>(call: &Call, look: impl FnOnce(&auth::Store) -> T) -> Result<T> {
     call.handle().linearize().await?;
-    Ok(call.handle().with_machine(|machine| look(machine.auth())))
+    Ok(call.handle().with_machine(|machine| look(machine.auth())).await)
 }
 
 fn text(name: &[u8]) -> String {

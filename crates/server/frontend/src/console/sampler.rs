@@ -36,7 +36,7 @@ async fn take_samples(api: Arc<Api>, stats: Arc<CallStats>) {
     loop {
         timer.set(before.at + SAMPLE_INTERVAL);
         timer.fired().await;
-        let (now, status) = (Reading::take(handle, &stats), handle.status());
+        let (now, status) = (Reading::take(handle, &stats), handle.status().await);
         let seconds = (now.at - before.at).as_secs_f32();
         let (reads, writes) = (now.reads.since(&before.reads), now.writes.since(&before.writes));
         let log_syncs = now.log_syncs.since(&before.log_syncs);

@@ -16,7 +16,7 @@ pub(crate) async fn health(member: &impl Member, metrics: &Metrics, parts: &Part
     let query = parts.uri.query();
     let excluded = form::values(query, "exclude");
     let serializable = form::values(query, "serializable").first().is_some_and(|v| v == "true");
-    let reason = match alarm_reason(&member.alarms(), &excluded) {
+    let reason = match alarm_reason(&member.alarms().await, &excluded) {
         Some(reason) => Some(reason.to_owned()),
         None if !serializable && member.leader().is_none() => Some("RAFT NO LEADER".to_owned()),
         None => {
@@ -82,7 +82,9 @@ impl Check {
     async fn run(self, member: &impl Member) -> Result<(), String> {
         let corrupt = AlarmType::Corrupt as i32;
         match self {
-            Self::DataCorruption if member.alarms().iter().any(|alarm| alarm.alarm == corrupt) => {
+            Self::DataCorruption
+                if member.alarms().await.iter().any(|alarm| alarm.alarm == corrupt) =>
+            {
                 Err("alarm activated: CORRUPT".to_owned())
             }
             Self::NonLearner if member.is_restricted_learner() => {

@@ -57,9 +57,9 @@ pub(crate) trait Member: V2Store {
     /// This member's statistics about its followers, if it is the leader.
     fn follower_stats(&self) -> Vec<FollowerStats>;
     /// The statistics of the v2 store, and the number of its watchers.
-    fn store_stats(&self) -> (Stats, u64);
+    fn store_stats(&self) -> impl Future<Output = (Stats, u64)> + Send;
     /// The current index of the v2 store.
-    fn v2_index(&self) -> u64;
+    fn v2_index(&self) -> impl Future<Output = u64> + Send;
     /// Whether this member is a learner that rejects most calls.
     fn is_restricted_learner(&self) -> bool;
     /// Why `/readyz` must fail even if reads succeed.
@@ -71,9 +71,13 @@ pub(crate) trait Member: V2Store {
     /// Whether authentication is enabled in the v2 API.
     fn is_v2_auth_on(&self) -> bool;
     /// All raised alarms of the cluster.
-    fn alarms(&self) -> Vec<AlarmMember>;
+    fn alarms(&self) -> impl Future<Output = Vec<AlarmMember>> + Send;
     /// Reads a v2 node, unless the response is large.
-    fn v2_get_small(&self, path: &str, recursive: bool) -> Result<Option<Event>, V2Error>;
+    fn v2_get_small(
+        &self,
+        path: &str,
+        recursive: bool,
+    ) -> impl Future<Output = Result<Option<Event>, V2Error>> + Send;
     /// Reads a v2 node whose response is large, and reserves the memory for that.
     fn v2_get_large(
         &self,
@@ -115,11 +119,11 @@ impl Member for Handle {
     }
 
     fn members(&self) -> Vec<ClusterMember> {
-        self.with_machine(|machine| machine.membership().members.values().cloned().collect())
+        self.membership().members.values().cloned().collect()
     }
 
     fn is_removed(&self, id: NodeId) -> bool {
-        self.with_machine(|machine| machine.membership().removed.contains(&id))
+        self.membership().removed.contains(&id)
     }
 
     async fn add_member(&self, peer_urls: &[String]) -> Result<ClusterMember, EtcdError> {
@@ -138,10 +142,7 @@ impl Member for Handle {
 
     fn own_stats(&self) -> OwnStats {
         let (leadership, transport) = (self.leadership(), self.transport());
-        let name = self.with_machine(|machine| {
-            let local = machine.membership().members.get(&self.local());
-            local.map(|member| member.name.clone())
-        });
+        let name = self.membership().members.get(&self.local()).map(|member| member.name.clone());
         OwnStats {
             name: name.unwrap_or_default(),
             id: self.local(),
@@ -165,13 +166,13 @@ impl Member for Handle {
         stats.collect()
     }
 
-    fn store_stats(&self) -> (Stats, u64) {
+    async fn store_stats(&self) -> (Stats, u64) {
         let watchers = u64::try_from(self.v2_watchers()).unwrap_or(u64::MAX);
-        (self.with_machine(|machine| machine.v2().stats()), watchers)
+        (self.with_machine(|machine| machine.v2().stats()).await, watchers)
     }
 
-    fn v2_index(&self) -> u64 {
-        self.with_machine(|machine| machine.v2().index())
+    async fn v2_index(&self) -> u64 {
+        self.with_machine(|machine| machine.v2().index()).await
     }
 
     fn is_restricted_learner(&self) -> bool {
@@ -183,7 +184,7 @@ impl Member for Handle {
     }
 
     fn cluster_version(&self) -> Option<ClusterVersion> {
-        self.with_machine(apply::Machine::cluster_version)
+        self.membership().version
     }
 
     fn member_without_v2(&self) -> Option<(ClusterMember, Release)> {
@@ -194,12 +195,12 @@ impl Member for Handle {
         Self::is_v2_auth_on(self)
     }
 
-    fn alarms(&self) -> Vec<AlarmMember> {
-        self.with_machine(|machine| machine.alarms().into_iter().collect())
+    async fn alarms(&self) -> Vec<AlarmMember> {
+        self.with_machine(|machine| machine.alarms().into_iter().collect()).await
     }
 
-    fn v2_get_small(&self, path: &str, recursive: bool) -> Result<Option<Event>, V2Error> {
-        Self::v2_get_small(self, path, recursive)
+    async fn v2_get_small(&self, path: &str, recursive: bool) -> Result<Option<Event>, V2Error> {
+        Self::v2_get_small(self, path, recursive).await
     }
 
     async fn v2_get_large(&self, path: String, recursive: bool) -> Result<LargeRead, EtcdError> {

@@ -187,7 +187,7 @@ async fn metrics(handle: &Handle, context: &HttpContext) -> Reply {
     let read = move || (platform::usage(), api::instance_counts(&member).ok());
     let (process, services) = tokio::task::spawn_blocking(read).await.unwrap_or_default();
     let readings =
-        metrics::Readings::collect(handle, &handle.announced_version(), process, services);
+        metrics::Readings::collect(handle, &handle.announced_version(), process, services).await;
     let reply = match context.metrics.text(&readings, handle.stats(), context.call_stats.as_deref())
     {
         Ok(text) => reply::with_type(StatusCode::OK, metrics::CONTENT_TYPE, text),

@@ -127,10 +127,10 @@ where
         (&Method::DELETE, AuthPath::User(name)) => users::delete(member, auth, name).await,
         (&Method::DELETE, AuthPath::Role(name)) => roles::delete(member, auth, name).await,
         (&Method::DELETE, _) => switch::disable(member, auth).await,
-        (_, AuthPath::Users) => users::list(member, parts),
-        (_, AuthPath::User(name)) => users::get(member, parts, name),
-        (_, AuthPath::Roles) => roles::list(member, parts),
-        (_, AuthPath::Role(name)) => roles::get(member, name),
+        (_, AuthPath::Users) => users::list(member, parts).await,
+        (_, AuthPath::User(name)) => users::get(member, parts, name).await,
+        (_, AuthPath::Roles) => roles::list(member, parts).await,
+        (_, AuthPath::Role(name)) => roles::get(member, name).await,
         (_, AuthPath::Enable | AuthPath::TooDeep) => Ok(switch::get(member)),
     };
     let mut reply = outcome.unwrap_or_else(Failure::into_reply);

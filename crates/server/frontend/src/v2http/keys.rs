@@ -190,7 +190,7 @@ async fn execute(
         Operation::Get if request.wait => return Box::pin(watch(member, request)).await,
         Operation::Get | Operation::Head => {}
     }
-    if let Some(event) = member.v2_get_small(&request.path, request.recursive)? {
+    if let Some(event) = member.v2_get_small(&request.path, request.recursive).await? {
         return Ok(Outcome::Event(Box::new(event)));
     }
     let large = member.v2_get_large(std::mem::take(&mut request.path), request.recursive);

@@ -60,7 +60,7 @@ pub(super) fn machines(member: &impl Member, method: &Method) -> Reply {
 }
 
 /// Answers `/v2/leader` with the peer URL of the leader. Only etcd 0.4 has this endpoint.
-pub(super) fn leader_url(member: &impl Member, method: &Method) -> Reply {
+pub(super) async fn leader_url(member: &impl Member, method: &Method) -> Reply {
     if !matches!(*method, Method::GET | Method::HEAD) {
         return reply::not_found();
     }
@@ -68,7 +68,7 @@ pub(super) fn leader_url(member: &impl Member, method: &Method) -> Reply {
         let url = leader.peer_urls.into_iter().next().unwrap_or_default();
         return reply::text(StatusCode::OK, url);
     }
-    keys::error_reply(&V2Error::new(V2Code::LeaderElection, "", member.v2_index()))
+    keys::error_reply(&V2Error::new(V2Code::LeaderElection, "", member.v2_index().await))
 }
 
 fn find_leader(member: &impl Member) -> Option<ClusterMember> {

@@ -154,8 +154,8 @@ where
         Some(Resource::Auth(place)) => {
             Box::pin(auth::answer(member, &context.v2_auth, parts, place, body)).await.into()
         }
-        Some(Resource::Leader) => members::leader_url(member, &parts.method).into(),
-        Some(Resource::Stats(stats)) => stats::answer(member, &parts.method, stats).into(),
+        Some(Resource::Leader) => members::leader_url(member, &parts.method).await.into(),
+        Some(Resource::Stats(stats)) => stats::answer(member, &parts.method, stats).await.into(),
         None => reply::not_found().into(),
     };
     reply.finish(&parts.method)

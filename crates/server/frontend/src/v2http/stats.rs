@@ -69,7 +69,7 @@ pub(crate) struct FollowerStats {
     pub(crate) sent: u64,
 }
 
-pub(super) fn answer(member: &impl Member, method: &Method, stats: Stats) -> Reply {
+pub(super) async fn answer(member: &impl Member, method: &Method, stats: Stats) -> Reply {
     if *method != Method::GET {
         return reply::method_not_allowed(Some("GET"));
     }
@@ -80,7 +80,7 @@ pub(super) fn answer(member: &impl Member, method: &Method, stats: Stats) -> Rep
         }
         Stats::Leader => leader_body(member.local(), &member.follower_stats()),
         Stats::Store => {
-            let (stats, watchers) = member.store_stats();
+            let (stats, watchers) = member.store_stats().await;
             json::stats_body(&stats, watchers)
         }
     };

@@ -10,7 +10,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use apply::Machine;
 use auth::{Authorizer, Identity};
 use planted::Bug;
 use types::{EtcdError, LeaseId, Revision};
@@ -41,11 +40,15 @@ pub trait Context: Copy {
     /// `InvalidAuthToken`.
     fn identify(self, revision: u64) -> Result<Option<User>, EtcdError>;
 
-    /// Reads the replicated state.
+    /// Calls `check` with a user's permissions.
     ///
     /// # Errors
-    /// Errors from `look`.
-    fn with_machine(self, look: impl FnOnce(&Machine) -> Verdict) -> Verdict;
+    /// Errors from `check`.
+    fn with_authorizer(
+        self,
+        identity: Identity<'_>,
+        check: impl FnOnce(&Authorizer<'_>) -> Verdict,
+    ) -> Verdict;
 
     /// Whether the member knows a leader.
     fn has_leader(self) -> bool;
@@ -149,7 +152,7 @@ fn check_as(
     check: impl FnOnce(&Authorizer<'_>) -> Verdict,
 ) -> Verdict {
     let identity = user.map(|user| Identity { name: &user.name, revision: user.revision });
-    context.with_machine(|machine| check(&machine.authorizer(identity.unwrap_or_default())))
+    context.with_authorizer(identity.unwrap_or_default(), check)
 }
 
 /// Permission checks for a lease keep-alive stream. Like a watch, the stream outlives its token,

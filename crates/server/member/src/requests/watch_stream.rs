@@ -31,15 +31,8 @@ impl WatchStream {
     /// has chosen, or 0 to choose a free one. `revision` is the first revision whose events are
     /// sent, or 0 for future events only.
     pub fn create(&self, wanted: i64, spec: WatchSpec, revision: Revision) {
-        let start = {
-            let published = self.shared.state.read();
-            let store = published.machine.store();
-            Start {
-                revision,
-                current: store.current_revision(),
-                compacted: store.compacted_revision(),
-            }
-        };
+        let (current, compacted) = self.shared.summary.revisions();
+        let start = Start { revision, current, compacted };
         let hub = self.hub();
         let mut table = hub.lock_table();
         let created = table.watchers.create(self.id, wanted, spec, start);
@@ -131,7 +124,7 @@ impl WatchStream {
     }
 
     fn current_revision(&self) -> Revision {
-        self.shared.state.read().machine.store().current_revision()
+        self.shared.summary.revision()
     }
 }
 

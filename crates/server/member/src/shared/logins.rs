@@ -1,17 +1,18 @@
 //! What requests need to know about v3 auth without locking the replicated state.
 //!
-//! Owns:       the simple tokens, their clock, and a copy of the auth revision.
-//! Invariants: both change while the replicated state is locked for writing. Tokens are removed
+//! Owns:       the simple tokens, their clock, and copies of the users, roles and auth revision.
+//! Invariants: all change while the replicated state is locked for writing. Tokens are removed
 //!             before the revision changes, so a token that is found after the revision was read is
-//!             valid at that revision.
+//!             valid at that revision. If the revision is the same before and after a permission
+//!             check, the check saw the users and roles of that revision.
 //! Source:     etcd's v3 API.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
-use apply::Local;
-use auth::Tokens;
+use apply::{Local, Machine};
+use auth::{Authorizer, Identity, Tokens};
 use bytes::Bytes;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
@@ -25,12 +26,36 @@ pub struct Logins {
     tokens: Mutex<Tokens>,
     /// The auth revision, or 0 while auth is off.
     revision: AtomicU64,
+    permissions: RwLock<Permissions>,
+}
+
+/// What a permission check reads.
+struct Permissions {
+    store: auth::Store,
+    leases: lease::SharedTable,
+}
+
+impl Permissions {
+    fn of(machine: &Machine) -> Self {
+        Self { store: machine.auth().clone(), leases: machine.shared_leases() }
+    }
 }
 
 impl Logins {
-    pub(crate) fn new(store: &auth::Store, token_ttl: Duration, stopwatch: Stopwatch) -> Self {
+    pub(crate) fn new(machine: &Machine, token_ttl: Duration, stopwatch: Stopwatch) -> Self {
         let tokens = Mutex::new(Tokens::new(millis(token_ttl)));
-        Self { stopwatch, tokens, revision: AtomicU64::new(revision_of(store)) }
+        let revision = AtomicU64::new(revision_of(machine.auth()));
+        Self { stopwatch, tokens, revision, permissions: Permissions::of(machine).into() }
+    }
+
+    /// Calls `check` with a user's permissions. Does not wait for an entry that is being applied.
+    pub fn with_authorizer<R>(
+        &self,
+        identity: Identity<'_>,
+        check: impl FnOnce(&Authorizer<'_>) -> R,
+    ) -> R {
+        let permissions = self.permissions.read().unwrap_or_else(PoisonError::into_inner);
+        check(&Authorizer::new(&permissions.store, &permissions.leases, identity))
     }
 
     /// Returns the auth revision, or `None` while v3 auth is off; takes no lock.
@@ -55,31 +80,38 @@ impl Logins {
     }
 
     /// Records the logins and changes of an applied entry.
-    pub(crate) fn applied(&self, store: &auth::Store, locals: &[Local]) {
+    pub(crate) fn applied(&self, machine: &Machine, locals: &[Local]) {
         for local in locals {
             match local {
                 Local::LoggedIn { user, secret } => {
                     self.lock().add(self.stopwatch.now_ms(), secret, user)
                 }
-                Local::AuthChanged { .. } if !store.is_enabled() => self.reset(store),
+                Local::AuthChanged { .. } if !machine.auth().is_enabled() => self.reset(machine),
                 Local::AuthChanged { logged_out } => {
                     if let Some(user) = logged_out {
                         self.lock().remove_user(user);
                     }
-                    self.revision.store(store.revision(), Ordering::Release);
+                    self.publish(machine);
                 }
                 _ => {}
             }
         }
     }
 
-    /// Forgets all tokens if `store` has a different auth revision. A snapshot does not tell whose
+    /// Forgets all tokens if `machine` has a different auth revision. A snapshot does not tell whose
     /// passwords have changed in between.
-    pub(crate) fn reset(&self, store: &auth::Store) {
-        if self.revision.load(Ordering::Acquire) != revision_of(store) {
+    pub(crate) fn reset(&self, machine: &Machine) {
+        if self.revision.load(Ordering::Acquire) != revision_of(machine.auth()) {
             self.lock().clear();
-            self.revision.store(revision_of(store), Ordering::Release);
         }
+        self.publish(machine);
+    }
+
+    fn publish(&self, machine: &Machine) {
+        let copy = Permissions::of(machine);
+        let mut permissions = self.permissions.write().unwrap_or_else(PoisonError::into_inner);
+        *permissions = copy;
+        self.revision.store(revision_of(machine.auth()), Ordering::Release);
     }
 
     fn lock(&self) -> MutexGuard<'_, Tokens> {

@@ -19,7 +19,7 @@ pub struct Stamps {
 impl State {
     /// Returns the stamps of all that is applied.
     pub fn stamps(&self) -> Stamps {
-        let published = self.read();
+        let published = self.blocking_read();
         let mut overlay = published.overlay.part(Bucket::Authors, &[][..]..&[u8::MAX][..]);
         overlay.extend(published.machine.authors().open_rows());
         Stamps { overlay, view: self.view() }

@@ -3,10 +3,12 @@
 //!
 //! Invariants: each row is in the overlay or in the view. A reader takes the view while or after it
 //!             looks at the overlay, and a commit publishes its view before the overlay drops rows.
+//!             One entry can hold the lock for seconds, so no connection's task blocks its thread
+//!             on it: other crates can only await it, or block outside the executor.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Deref, DerefMut};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError};
 
 use apply::Machine;
 use backend::{Engine, Overlay, Sizes, View};
@@ -64,6 +66,8 @@ pub(crate) enum Urgency {
 /// The replicated state, with copies of the values that requests need without a lock.
 pub struct State {
     published: RwLock<Published>,
+    /// Notified after each writer has released `published`.
+    unlocked: Notify,
     view: RwLock<Arc<dyn View>>,
     total_bytes: AtomicU64,
     in_use_bytes: AtomicU64,
@@ -82,6 +86,7 @@ impl State {
     pub(crate) fn new(local: NodeId, published: Published, engine: &dyn Engine) -> Self {
         let state = Self {
             published: RwLock::new(published),
+            unlocked: Notify::new(),
             view: RwLock::new(engine.view()),
             total_bytes: engine.sizes().total_bytes.into(),
             in_use_bytes: engine.sizes().in_use_bytes.into(),
@@ -98,7 +103,45 @@ impl State {
 
     /// Locks the replicated state for reading. Nothing is applied meanwhile, so be brief.
     #[inline]
-    pub fn read(&self) -> RwLockReadGuard<'_, Published> {
+    pub async fn read_async(&self) -> RwLockReadGuard<'_, Published> {
+        if let Some(published) = self.try_read() {
+            return published;
+        }
+        // Boxed, to keep the future of every request small.
+        Box::pin(self.read_after_writer()).await
+    }
+
+    async fn read_after_writer(&self) -> RwLockReadGuard<'_, Published> {
+        loop {
+            let unlocked = self.unlocked.notified();
+            if let Some(published) = self.try_read() {
+                return published;
+            }
+            unlocked.await;
+        }
+    }
+
+    #[inline]
+    fn try_read(&self) -> Option<RwLockReadGuard<'_, Published>> {
+        match self.published.try_read() {
+            Ok(published) => Some(published),
+            Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
+            Err(TryLockError::WouldBlock) => None,
+        }
+    }
+
+    /// Like [`State::read_async`], for a thread that may block.
+    ///
+    /// # Panics
+    /// On a thread of the executor, even if the lock is free.
+    pub fn blocking_read(&self) -> RwLockReadGuard<'_, Published> {
+        assert!(!executor::is_worker_thread(), "a task must await the state lock");
+        self.read()
+    }
+
+    /// Like [`State::blocking_read`], for the steps, which have reserved threads in the executor.
+    #[inline]
+    pub(crate) fn read(&self) -> RwLockReadGuard<'_, Published> {
         self.published.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -116,7 +159,7 @@ impl State {
     /// Returns all rows, and what `look` finds in the store at the same moment. `None` while an
     /// entry has not written all its rows; try again after [`State::rows_taken`].
     pub fn all_rows<R>(&self, look: impl FnOnce(&mvcc::Store) -> R) -> Option<(AllRows, R)> {
-        let Published { machine, overlay, .. } = &*self.read();
+        let Published { machine, overlay, .. } = &*self.blocking_read();
         let store = Some(machine.store()).filter(|store| store.unfinished_delete().is_none())?;
         let revision = store.current_revision();
         Some((AllRows { overlay: overlay.clone(), view: self.view(), revision }, look(store)))
@@ -149,8 +192,9 @@ impl State {
         self.is_v2_auth_on.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn write(&self) -> RwLockWriteGuard<'_, Published> {
-        self.published.write().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn write(&self) -> WriteGuard<'_> {
+        let published = self.published.write().unwrap_or_else(PoisonError::into_inner);
+        WriteGuard { published, _wake: WakeOnDrop(&self.unlocked) }
     }
 
     pub(crate) fn set_view(&self, view: Arc<dyn View>) {
@@ -200,11 +244,40 @@ impl State {
     }
 }
 
-/// Reads values by revision for callers that hold no lock on the replicated state.
+/// The write lock on the replicated state.
+pub(crate) struct WriteGuard<'a> {
+    published: RwLockWriteGuard<'a, Published>,
+    /// Declared last, so that waiting readers are woken after the lock is released.
+    _wake: WakeOnDrop<'a>,
+}
+
+impl Deref for WriteGuard<'_> {
+    type Target = Published;
+
+    fn deref(&self) -> &Published {
+        &self.published
+    }
+}
+
+impl DerefMut for WriteGuard<'_> {
+    fn deref_mut(&mut self) -> &mut Published {
+        &mut self.published
+    }
+}
+
+struct WakeOnDrop<'a>(&'a Notify);
+
+impl Drop for WakeOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.notify_waiters();
+    }
+}
+
+/// Reads values by revision, for threads that may block and hold no lock on the replicated state.
 impl History for State {
     fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
         let key = revision.to_live();
-        let change = self.read().overlay.get(Bucket::Key, &key).cloned();
+        let change = self.blocking_read().overlay.get(Bucket::Key, &key).cloned();
         match change {
             Some(change) => Ok(change),
             None => self.view().get(Bucket::Key, &key).map_err(|error| fault(&error)),
@@ -217,7 +290,7 @@ impl History for State {
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
     ) -> Result<(), HistoryFault> {
         let (overlay, view) = {
-            let published = self.read();
+            let published = self.blocking_read();
             (published.overlay.clone(), self.view())
         };
         OverlayHistory { overlay: &overlay, view: &view }.scan(from, visit)

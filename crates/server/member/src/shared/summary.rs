@@ -1,4 +1,4 @@
-//! A copy of the few values in the replicated state that raft, the peer streams and lease renewals
+//! A copy of the few values in the replicated state that raft, the peer streams and client streams
 //! need. One entry can keep that state locked for seconds, and they must not wait for it.
 //!
 //! Invariants: the copy is updated before the replicated state is unlocked.
@@ -14,6 +14,7 @@ use types::Revision;
 pub struct Summary {
     membership: RwLock<Arc<Membership>>,
     revision: AtomicI64,
+    compacted: AtomicI64,
     has_v2_data: AtomicBool,
 }
 
@@ -22,6 +23,7 @@ impl Summary {
         Self {
             membership: Arc::new(machine.membership().clone()).into(),
             revision: machine.store().current_revision().0.into(),
+            compacted: machine.store().compacted_revision().0.into(),
             has_v2_data: apply::has_v2_data(machine.v2()).into(),
         }
     }
@@ -36,6 +38,12 @@ impl Summary {
         Revision(self.revision.load(Ordering::Acquire))
     }
 
+    /// Returns the current and the compacted revision. The second is never the higher one.
+    pub(crate) fn revisions(&self) -> (Revision, Revision) {
+        let compacted = Revision(self.compacted.load(Ordering::Acquire));
+        (self.revision(), compacted)
+    }
+
     /// Whether there are v2 keys, users or roles.
     pub(crate) fn has_v2_data(&self) -> bool {
         self.has_v2_data.load(Ordering::Acquire)
@@ -47,6 +55,7 @@ impl Summary {
             *self.membership.write().unwrap_or_else(PoisonError::into_inner) = copy;
         }
         self.revision.store(machine.store().current_revision().0, Ordering::Release);
+        self.compacted.store(machine.store().compacted_revision().0, Ordering::Release);
         self.has_v2_data.store(apply::has_v2_data(machine.v2()), Ordering::Release);
     }
 }

@@ -237,7 +237,7 @@ impl Apply {
                 started = ended;
                 self.warn_if_slow(entry, took);
                 shared.leasing.applied(&applied.local);
-                shared.logins.applied(machine.auth(), &applied.local);
+                shared.logins.applied(machine, &applied.local);
                 shared.stats.applied(&applied, took);
                 host.observe(Observed::Applied(entry, &applied, machine));
                 done.push(applied);

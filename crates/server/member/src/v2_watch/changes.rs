@@ -30,7 +30,7 @@ pub fn list(
 ) -> Result<ChangesResponse, HistoryFault> {
     let limit = usize::try_from(request.limit).ok().filter(|limit| (1..LISTED_MAX).contains(limit));
     let (limit, stamps) = (limit.unwrap_or(LISTED_MAX), shared.state.stamps());
-    let kept = shared.state.read().machine.v2_events().bounds();
+    let kept = shared.state.blocking_read().machine.v2_events().bounds();
     let first = kept.start.max(request.after.max(0).cast_unsigned() + 1);
     let before = request
         .before
@@ -38,7 +38,8 @@ pub fn list(
     let (mut end, mut changes, mut stamps) = (before, Vec::new(), Reader::new(&stamps, Series::V2));
     while first < end && changes.len() < limit && before - end < SEARCHED_MAX {
         let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS).max(first);
-        let rows = EventRows::pin(&shared.state.read().overlay, shared.state.view(), start..end);
+        let rows =
+            EventRows::pin(&shared.state.blocking_read().overlay, shared.state.view(), start..end);
         let (room, mut found) = (limit - changes.len(), VecDeque::new());
         rows.visit(|index, row| {
             if let Some(key) =

@@ -30,7 +30,7 @@ pub struct V2Changes {
 /// The database cannot be read, or has a malformed row.
 pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes, HistoryFault> {
     let (rows, next) = {
-        let published = shared.state.read();
+        let published = shared.state.blocking_read();
         let kept = published.machine.v2_events().bounds();
         let end = before.clamp(kept.start, kept.end.max(kept.start));
         let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS).max(kept.start);

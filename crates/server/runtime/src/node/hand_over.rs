@@ -21,9 +21,8 @@ impl Node {
         if !self.handle.inner().shared.raft.view().is_leader {
             return;
         }
-        let voters: Vec<NodeId> = self.handle.with_machine(|machine| {
-            machine.membership().voters().map(|member| member.id).collect()
-        });
+        let voters: Vec<NodeId> =
+            self.handle.membership().voters().map(|member| member.id).collect();
         let transport = self.handle.transport();
         let connected = voters.into_iter().filter(|id| *id != local);
         let oldest = connected

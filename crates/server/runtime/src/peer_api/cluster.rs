@@ -37,6 +37,6 @@ pub(crate) async fn downgrade_enabled(handle: &Handle) -> PeerReply {
             &format!("failed linearized read: {error}"),
         );
     }
-    let is_enabled = handle.with_machine(apply::Machine::downgrade_target).is_some();
+    let is_enabled = handle.with_machine(apply::Machine::downgrade_target).await.is_some();
     reply(StatusCode::OK, "text/plain", is_enabled.to_string(), &handle.cluster_id().to_string())
 }

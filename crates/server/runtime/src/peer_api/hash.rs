@@ -62,7 +62,7 @@ pub(crate) async fn for_peers(
     handle: &Handle,
     revision: Revision,
 ) -> Result<(HashReply, Revision), EtcdError> {
-    let current = handle.with_machine(|machine| machine.store().current_revision());
+    let current = handle.with_machine(|machine| machine.store().current_revision()).await;
     let wanted = if revision == Revision::ZERO { current } else { revision };
     match handle.inner().shared.compaction_hashes.for_peers(wanted) {
         Some(hash) => Ok((hash, current)),

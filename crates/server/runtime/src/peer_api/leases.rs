@@ -48,7 +48,7 @@ pub(crate) async fn time_to_live(handle: &Handle, body: &Bytes) -> PeerReply {
         return text(StatusCode::BAD_REQUEST, UNREADABLE);
     };
     let found = match handle.wait_applied().await {
-        Ok(()) => handle.time_to_live_here(LeaseId(request.id), request.keys),
+        Ok(()) => handle.time_to_live_here(LeaseId(request.id), request.keys).await,
         Err(error) => Err(error),
     };
     match found {

@@ -94,7 +94,7 @@ impl Handle {
     /// None of its URLs answers within a second.
     pub async fn status_of(&self, member: &Member) -> Result<PeerStatus, Silence> {
         if member.id == self.local() {
-            return Ok(own(self));
+            return Ok(own(self).await);
         }
         let mut first_error = None;
         for url in &member.peer_urls {
@@ -138,8 +138,8 @@ impl Handle {
     }
 }
 
-pub(crate) fn own(handle: &Handle) -> PeerStatus {
-    let status = handle.status();
+pub(crate) async fn own(handle: &Handle) -> PeerStatus {
+    let status = handle.status().await;
     let stats = MemberStats {
         applied: status.applied.0,
         database_bytes: status.db_size,

@@ -32,8 +32,8 @@ impl Handle {
     ) -> Result<ChangesResponse, EtcdError> {
         // A large delete is acknowledged before it has its tombstones.
         let unfinished = || self.with_machine(|machine| machine.store().unfinished_delete());
-        let awaited = unfinished().filter(|_| !request.v2);
-        while awaited.is_some() && unfinished() == awaited {
+        let awaited = unfinished().await.filter(|_| !request.v2);
+        while awaited.is_some() && unfinished().await == awaited {
             tokio::time::sleep(DELETE_POLL).await;
         }
         self.blocking(move |inner, is_wanted| {
@@ -44,8 +44,9 @@ impl Handle {
             let complete = |store: &mvcc::Store| {
                 store.unfinished_delete().map_or(store.current_revision(), |delete| delete - 1)
             };
-            let mut selection = Selection::new(&request, complete(state.read().machine.store()));
-            while selection.step(state.read().machine.store(), &may_read) {
+            let mut selection =
+                Selection::new(&request, complete(state.blocking_read().machine.store()));
+            while selection.step(state.blocking_read().machine.store(), &may_read) {
                 if !is_wanted.load(Ordering::Relaxed) {
                     return Err(EtcdError::Stopped);
                 }
@@ -65,7 +66,9 @@ impl Handle {
         request: EventsRequest,
         is_wanted: impl Fn(Touched<'_>) -> bool + Send + 'static,
     ) -> Result<EventsResponse, EtcdError> {
-        if let Some(response) = self.with_machine(|it| events::answer_from_memory(it, &request)) {
+        if let Some(response) =
+            self.with_machine(|it| events::answer_from_memory(it, &request)).await
+        {
             return Ok(response);
         }
         self.blocking(move |inner, _| {
@@ -95,14 +98,19 @@ impl Handle {
     /// # Errors
     /// As [`Handle::changes`].
     pub async fn moment(&self, request: MomentRequest) -> Result<MomentResponse, EtcdError> {
-        let (series, readable) = self.with_machine(|machine| {
-            let (store, events) = (machine.store(), machine.v2_events().bounds());
-            let number = |revision: Revision| revision.0.max(0).cast_unsigned();
-            if request.v2 {
-                return (Series::V2, (events.start..=machine.v2().index(), 0));
-            }
-            (Series::V3, (number(store.compacted_revision())..=number(store.current_revision()), 1))
-        });
+        let (series, readable) = self
+            .with_machine(|machine| {
+                let (store, events) = (machine.store(), machine.v2_events().bounds());
+                let number = |revision: Revision| revision.0.max(0).cast_unsigned();
+                if request.v2 {
+                    return (Series::V2, (events.start..=machine.v2().index(), 0));
+                }
+                (
+                    Series::V3,
+                    (number(store.compacted_revision())..=number(store.current_revision()), 1),
+                )
+            })
+            .await;
         let unix_ms = request.unix_ms.max(0).cast_unsigned();
         self.blocking(move |inner, _| {
             let stamps = inner.shared.state.stamps();

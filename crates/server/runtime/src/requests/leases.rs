@@ -84,7 +84,7 @@ impl Handle {
             let leader = self.leader_to_ask(deadline).await?;
             if leader == self.local() {
                 self.wait_applied().await?;
-                match self.time_to_live_here(id, with_keys) {
+                match self.time_to_live_here(id, with_keys).await {
                     // The member that was asked no longer leads, or has not applied the first entry
                     // of its term yet.
                     Err(EtcdError::LeaderChanged) => {
@@ -107,11 +107,10 @@ impl Handle {
 
     /// Returns the leases that this member knows, and the current revision of its store. On the
     /// leader, the leases are sorted by expiry time, the earliest first.
-    #[must_use]
-    pub fn leases(&self) -> (Vec<LeaseId>, Revision) {
+    pub async fn leases(&self) -> (Vec<LeaseId>, Revision) {
         let shared = &self.inner().shared;
         let (mut expiries, revision) = {
-            let published = shared.state.read();
+            let published = shared.state.read_async().await;
             let machine = &published.machine;
             let revision = machine.store().current_revision();
             let Some(expiries) = shared.leasing.expiries() else {
@@ -167,20 +166,21 @@ impl Handle {
 
     /// Returns the remaining time of a lease from the deadlines that this member keeps as the
     /// leader.
-    pub(crate) fn time_to_live_here(
+    pub(crate) async fn time_to_live_here(
         &self,
         id: LeaseId,
         with_keys: bool,
     ) -> Result<LeaseTtl, EtcdError> {
         let shared = &self.inner().shared;
-        let published = shared.state.read();
+        let published = shared.state.read_async().await;
         // Until a leader has deadlines, its table may lack a lease that another leader has granted.
         if !shared.leasing.has_deadlines() {
             return Err(EtcdError::LeaderChanged);
         }
-        let lease = published.machine.leases().get(id).ok_or(EtcdError::LeaseNotFound)?;
+        let leases = published.machine.leases();
+        let lease = leases.get(id).ok_or(EtcdError::LeaseNotFound)?;
         let ttl_seconds = shared.leasing.remaining_seconds(id);
-        let keys = published.machine.leases().keys(id).take_while(|_| with_keys).cloned().collect();
+        let keys = leases.keys(id).take_while(|_| with_keys).cloned().collect();
         Ok(LeaseTtl {
             ttl_seconds: ttl_seconds.ok_or(EtcdError::LeaderChanged)?,
             granted_ttl_seconds: lease.ttl_seconds,

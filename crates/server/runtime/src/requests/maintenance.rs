@@ -69,9 +69,11 @@ impl Handle {
         &self,
         revision: Revision,
     ) -> Result<(HashReply, Revision), EtcdError> {
-        let (pending, current) = self.with_machine(|machine| {
-            (machine.store().pending_compaction(), machine.store().current_revision())
-        });
+        let (pending, current) = self
+            .with_machine(|machine| {
+                (machine.store().pending_compaction(), machine.store().current_revision())
+            })
+            .await;
         if pending == Some(revision) {
             let _ = tokio::time::timeout(COMPACTION_TIMEOUT, self.wait_compacted(revision)).await;
         }
@@ -138,7 +140,7 @@ impl Handle {
         if target == former {
             return Ok(());
         }
-        if !self.with_machine(|machine| machine.membership().voters().any(|it| it.id == target)) {
+        if !self.membership().voters().any(|it| it.id == target) {
             return Err(EtcdError::BadLeaderTransferee);
         }
         tracing::info!(local = %shared.local, %target, "leadership transfer starting");

@@ -2,10 +2,9 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use apply::Machine;
 use bytes::Bytes;
-use membership::Member;
 use membership::strict::{Connections, Rule};
+use membership::{Member, Membership};
 use proto::raftpb::ConfChangeType;
 use types::{EtcdError, NodeId};
 
@@ -26,8 +25,8 @@ impl Handle {
         let seconds = i64::try_from(now).unwrap_or(i64::MAX);
         let member = membership::bootstrap::joining_member(peer_urls, is_learner, seconds)
             .ok_or(EtcdError::MemberBadURLs)?;
-        self.check_strictly(|machine, connections| {
-            machine.membership().check_add(is_learner, connections, rule)
+        self.check_strictly(|membership, connections| {
+            membership.check_add(is_learner, connections, rule)
         })?;
         let change_type =
             if is_learner { ConfChangeType::AddLearnerNode } else { ConfChangeType::AddNode };
@@ -41,9 +40,7 @@ impl Handle {
     /// # Errors
     /// Errors from the strict reconfiguration check, the membership rules and the proposal.
     pub async fn remove_member(&self, id: NodeId) -> Result<Vec<Member>, EtcdError> {
-        self.check_strictly(|machine, connections| {
-            machine.membership().check_remove(id, connections)
-        })?;
+        self.check_strictly(|membership, connections| membership.check_remove(id, connections))?;
         self.change_members(ConfChangeType::RemoveNode, id, Bytes::new()).await
     }
 
@@ -56,20 +53,18 @@ impl Handle {
         id: NodeId,
         peer_urls: &[String],
     ) -> Result<Vec<Member>, EtcdError> {
-        let context =
-            self.with_machine(|machine| machine.membership().update_context(id, peer_urls));
+        let context = self.membership().update_context(id, peer_urls);
         self.change_members(ConfChangeType::UpdateNode, id, context).await
     }
 
     fn check_strictly(
         &self,
-        check: impl FnOnce(&Machine, &Connections) -> Result<(), EtcdError>,
+        check: impl FnOnce(&Membership, &Connections) -> Result<(), EtcdError>,
     ) -> Result<(), EtcdError> {
         if !self.options().strict_reconfig_check {
             return Ok(());
         }
-        let connections = self.connections();
-        self.with_machine(|machine| check(machine, &connections))
+        check(&self.membership(), &self.connections())
     }
 
     fn connections(&self) -> Connections {
@@ -79,8 +74,7 @@ impl Handle {
             let since = at.saturating_duration_since(inner.started);
             u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
         };
-        let ids: Vec<NodeId> =
-            self.with_machine(|machine| machine.membership().members.keys().copied().collect());
+        let ids: Vec<NodeId> = self.membership().members.keys().copied().collect();
         let active = ids.into_iter().filter_map(|id| {
             inner.router.transport.active_since(id).map(|since| (id, millis(since)))
         });

@@ -58,7 +58,7 @@ impl Handle {
             }
         }
         self.linearize().await?;
-        Ok(self.with_machine(|machine| machine.membership().members.values().cloned().collect()))
+        Ok(self.membership().members.values().cloned().collect())
     }
 
     /// Promotes a learner if this member leads; fails with `NotLeader` otherwise.
@@ -85,8 +85,7 @@ impl Handle {
         let headers: HeaderMap = token.map(|token| (AUTHORIZATION, token)).into_iter().collect();
         let path = format!("{PATH}{}", id.0);
         let call = Call { method: Method::POST, path, headers, body: Bytes::new() };
-        let member =
-            self.with_machine(|machine| machine.membership().members.get(&leader).cloned());
+        let member = self.membership().members.get(&leader).cloned();
         let mut raft = self.inner().shared.raft.subscribe();
         for url in member.unwrap_or_default().peer_urls {
             let limit = deadline.saturating_duration_since(Instant::now());

@@ -62,8 +62,7 @@ impl Handle {
         if leader != self.local() {
             return is_connected(leader);
         }
-        let members: Vec<NodeId> =
-            self.with_machine(|machine| machine.membership().members.keys().copied().collect());
+        let members: Vec<NodeId> = self.membership().members.keys().copied().collect();
         let others = members.iter().filter(|id| **id != leader && is_connected(**id)).count();
         others + 1 > members.len() / 2
     }

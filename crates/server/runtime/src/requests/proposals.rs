@@ -174,8 +174,8 @@ impl Handle {
     #[cold]
     fn require_all_can_apply(&self, kind: &Kind) -> Result<(), EtcdError> {
         let shared = &self.inner().shared;
-        let published = shared.state.read();
-        let unable = shared.releases.unable(kind, published.machine.membership(), shared.local);
+        let membership = self.membership();
+        let unable = shared.releases.unable(kind, &membership, shared.local);
         let Some(member) = unable else { return Ok(()) };
         let release = shared.releases.of(member.id).map_or("unknown".into(), |it| it.to_string());
         tracing::warn!(

@@ -20,7 +20,7 @@ impl Handle {
         if cost <= 0 || self.inner().shared.quota.is_below(100, cost) {
             return Ok(());
         }
-        if !self.with_machine(|machine| self.inner().shared.quota.has_alarm(machine)) {
+        if !self.with_machine(|machine| self.inner().shared.quota.has_alarm(machine)).await {
             // The write is refused in any case. If raising the alarm fails, the next refused write
             // tries to raise it again.
             let proposal = Box::pin(self.propose(self.inner().shared.quota.alarm_for_write(cost)));
@@ -39,14 +39,14 @@ impl Handle {
         // So such a transaction is kept out of the log.
         let mut ops = txn.success.iter().chain(&txn.failure);
         let is_nested = ops.any(|op| matches!(op.request, Some(Request::RequestTxn(_))));
-        let is_full = || {
-            let alarms = self.with_machine(apply::Machine::alarms);
+        let is_full = || async {
+            let alarms = self.with_machine(apply::Machine::alarms).await;
             alarms.iter().any(|alarm| alarm.alarm() == AlarmType::Nospace)
         };
-        if is_nested && cost > 0 && is_full() {
+        if is_nested && cost > 0 && is_full().await {
             // Another member may have acknowledged that the alarm is disarmed.
             Box::pin(self.linearize()).await?;
-            if is_full() {
+            if is_full().await {
                 return Err(EtcdError::NoSpace);
             }
         }

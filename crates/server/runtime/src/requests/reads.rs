@@ -106,20 +106,20 @@ impl Handle {
         let shared = &self.inner().shared;
         shared.stats.ranges.add(1);
         let threads = {
-            let published = shared.state.read();
+            let published = shared.state.read_async().await;
             let store = published.machine.store();
             let mut cursor = store.cursor(request)?;
             let is_done = cursor.step(store, limits::RANGE_CHUNK_KEYS)? == CursorStep::Done;
             if is_done && !cursor.needs_history() {
                 drop(published);
-                return Ok((self.settle(cursor.into_reply(&*shared.state))?, None));
+                return Ok((self.settle(cursor.into_reply(&NoHistory))?, None));
             }
             threads_for(is_done && cursor.pending() <= SHORT_READ_PAIRS)
         };
         // The range starts again, so that it holds no pairs and delays no compaction while it waits.
         let request = request.clone();
         Box::pin(self.read_within_budget(threads, move |inner, wanted, budget| {
-            let published = inner.shared.state.read();
+            let published = inner.shared.state.blocking_read();
             let mut cursor = published.machine.store().cursor(&request)?;
             let _open = inner.shared.readers.open(cursor.read_revision())?;
             drop(published);
@@ -140,7 +140,7 @@ impl Handle {
         &self,
         request: &TxnRequest,
     ) -> Result<(TxnReply, Option<Grant>), EtcdError> {
-        let (reply, memory) = match self.read_txn_at_once(request)? {
+        let (reply, memory) = match self.read_txn_at_once(request).await? {
             Some(reply) => (reply, None),
             None => {
                 let (threads, request) = (threads_for(reads_single_keys(request)), request.clone());
@@ -155,9 +155,9 @@ impl Handle {
     }
 
     /// Returns `None` if the transaction reads many keys, or values that are not in memory.
-    fn read_txn_at_once(&self, request: &TxnRequest) -> Result<Option<TxnReply>, EtcdError> {
+    async fn read_txn_at_once(&self, request: &TxnRequest) -> Result<Option<TxnReply>, EtcdError> {
         let shared = &self.inner().shared;
-        let published = shared.state.read();
+        let published = shared.state.read_async().await;
         let store = published.machine.store();
         let mut txn = store.read_txn(request);
         if txn.step(store, READ_TXN_STEP_KEYS)? == CursorStep::More || txn.needs_history() {
@@ -180,7 +180,8 @@ impl Handle {
             if let Some(pair) = self.settle(latest.load(state).map(Ok)).ok()? {
                 return Some(pair);
             }
-            latest = state.read().machine.store().latest(latest.without_value().key)?.clone();
+            latest =
+                state.blocking_read().machine.store().latest(latest.without_value().key)?.clone();
         }
         None
     }
@@ -189,8 +190,13 @@ impl Handle {
     ///
     /// # Errors
     /// Errors of the v2 tree.
-    pub fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
-        let found = self.with_machine(|machine| machine.v2().get(path, recursive, sorted));
+    pub async fn v2_get(
+        &self,
+        path: &str,
+        recursive: bool,
+        sorted: bool,
+    ) -> Result<Event, V2Error> {
+        let found = self.with_machine(|machine| machine.v2().get(path, recursive, sorted)).await;
         self.inner().shared.stats.v2.read(recursive, found.is_ok());
         found
     }
@@ -199,10 +205,14 @@ impl Handle {
     ///
     /// # Errors
     /// Errors of the v2 tree.
-    pub fn v2_get_small(&self, path: &str, recursive: bool) -> Result<Option<Event>, V2Error> {
+    pub async fn v2_get_small(
+        &self,
+        path: &str,
+        recursive: bool,
+    ) -> Result<Option<Event>, V2Error> {
         let bytes_max = limits::RESPONSE_SMALL_BYTES;
         let found =
-            self.with_machine(|machine| machine.v2().get_within(path, recursive, bytes_max));
+            self.with_machine(|machine| machine.v2().get_within(path, recursive, bytes_max)).await;
         self.inner().shared.stats.v2.read(recursive, found.is_ok());
         found
     }
@@ -217,7 +227,7 @@ impl Handle {
         recursive: bool,
     ) -> Result<(Result<Event, V2Error>, Option<Grant>), EtcdError> {
         self.read_within_budget(Resource::LongReads, move |inner, _, budget| {
-            let subtree = inner.shared.state.read().machine.v2().subtree(&path, recursive);
+            let subtree = inner.shared.state.blocking_read().machine.v2().subtree(&path, recursive);
             budget.reserve(subtree.as_ref().map_or(0, Subtree::response_bytes))?;
             Ok(subtree.map(Subtree::into_event))
         })
@@ -245,8 +255,8 @@ impl Handle {
     ///
     /// # Errors
     /// The errors of the request itself.
-    pub fn range_stream(&self, request: &RangeRequest) -> Result<RangeStream, EtcdError> {
-        let cursor = self.with_machine(|machine| machine.store().cursor(request))?;
+    pub async fn range_stream(&self, request: &RangeRequest) -> Result<RangeStream, EtcdError> {
+        let cursor = self.with_machine(|machine| machine.store().cursor(request)).await?;
         Ok(RangeStream { handle: self.clone(), cursor: Some(cursor) })
     }
 
@@ -343,7 +353,7 @@ fn step_chunk(
 ) -> Result<CursorStep, EtcdError> {
     loop {
         check_wanted(wanted)?;
-        let published = shared.state.read();
+        let published = shared.state.blocking_read();
         let store = published.machine.store();
         if cursor.read_revision() < store.compacted_revision() {
             return Err(EtcdError::Compacted);
@@ -362,7 +372,7 @@ fn read_txn_in_steps(
     request: &TxnRequest,
 ) -> Result<TxnReply, EtcdError> {
     let shared = &inner.shared;
-    let published = shared.state.read();
+    let published = shared.state.blocking_read();
     let mut txn = published.machine.store().read_txn(request);
     let _open = shared.readers.open(txn.oldest_revision())?;
     drop(published);
@@ -398,7 +408,7 @@ fn step_to_end(
 ) -> Result<(), EtcdError> {
     loop {
         check_wanted(wanted)?;
-        let published = shared.state.read();
+        let published = shared.state.blocking_read();
         if step(published.machine.store(), limits::RANGE_CHUNK_KEYS)? == CursorStep::Done {
             return Ok(());
         }

@@ -2,7 +2,7 @@
 
 use std::task::Poll;
 
-use apply::Machine;
+use auth::{Authorizer, Identity};
 use member::requests::access::{Checks, Context, Delivery, User, Verdict, WatchChecks};
 use member::{WatchItem, WatchStream};
 use mvcc::watch::{Refusal, WatchSpec};
@@ -25,8 +25,12 @@ impl Context for &Service {
         Ok(Some(User { name: USER.into(), revision }))
     }
 
-    fn with_machine(self, look: impl FnOnce(&Machine) -> Verdict) -> Verdict {
-        look(&self.shared.state.read().machine)
+    fn with_authorizer(
+        self,
+        identity: Identity<'_>,
+        check: impl FnOnce(&Authorizer<'_>) -> Verdict,
+    ) -> Verdict {
+        self.shared.logins.with_authorizer(identity, check)
     }
 
     fn has_leader(self) -> bool {

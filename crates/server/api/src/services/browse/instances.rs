@@ -62,8 +62,7 @@ async fn readable(call: &mut Call) -> Result<Vec<Span>> {
     let of = |may: &Authorizer<'_>| {
         Ok(may.key_sets()?.map_or_else(|| vec![Span::below(b"")], |[read, _]| spans(read)))
     };
-    call.handle()
-        .with_machine(|machine| of(&machine.authorizer(Identity { name: &name, revision })))
+    call.handle().with_authorizer(Identity { name: &name, revision }, of)
 }
 
 /// Counts the instances of the services that `etcdctl service` has registered, in this member's

@@ -51,7 +51,7 @@ impl Locked {
 
 impl Source for Locked {
     fn scan(&self, span: &Span, keys_max: usize, visit: impl FnMut(Row<'_>)) -> Option<Vec<u8>> {
-        self.handle.with_machine(|machine| {
+        self.handle.with_machine_blocking(|machine| {
             if self.is_v2 {
                 machine.v2().flat_keys(self.shows_hidden).scan(span, keys_max, visit)
             } else {
@@ -61,7 +61,8 @@ impl Source for Locked {
     }
 
     fn count(&self, span: &Span) -> Option<u64> {
-        (!self.is_v2).then(|| self.handle.with_machine(|machine| machine.store().count(span)))?
+        (!self.is_v2)
+            .then(|| self.handle.with_machine_blocking(|machine| machine.store().count(span)))?
     }
 
     fn load(&self, latest: &Latest) -> Option<Pair> {
@@ -115,7 +116,7 @@ pub(crate) async fn summary(
     request: pb::SummaryRequest,
 ) -> Result<pb::SummaryResponse> {
     scan(call, request.v2, Length::AllKeys, move |view| {
-        let revision = view.source.handle.with_machine(|machine| {
+        let revision = view.source.handle.with_machine_blocking(|machine| {
             if request.v2 {
                 number(machine.v2().index())
             } else {

@@ -30,7 +30,8 @@ pub(crate) async fn leases(
     let mut found = Vec::new();
     let after = (request.after != 0).then_some(LeaseId(request.after));
     visit(call, after, |machine, id, lease| {
-        let keys = || machine.leases().keys(id);
+        let leases = machine.leases();
+        let keys = || leases.keys(id);
         if keys().all(|key| rights.may_read(key)) {
             found.push(pb::LeaseEntry {
                 id: id.0,
@@ -63,7 +64,8 @@ pub(crate) async fn locks(call: &mut Call, request: pb::LocksRequest) -> Result<
     let mut found = Vec::new();
     visit(call, None, |machine, id, _| {
         let suffix = format!("/{:x}", id.0);
-        let contenders = machine.leases().keys(id).filter_map(|key| {
+        let leases = machine.leases();
+        let contenders = leases.keys(id).filter_map(|key| {
             let name = key.strip_suffix(suffix.as_bytes())?;
             let is_wanted = name.starts_with(&request.prefix) && rights.may_read(key);
             let latest = machine.store().latest(key).filter(|_| is_wanted)?;
@@ -109,18 +111,21 @@ async fn visit(
     mut wants_more: impl FnMut(&Machine, LeaseId, &lease::Lease) -> bool,
 ) {
     loop {
-        after = call.handle().with_machine(|machine| {
-            let mut seen = 0;
-            for (id, lease) in machine.leases().after(after) {
-                seen += 1 + machine.leases().attached(id);
-                if !wants_more(machine, id, lease) {
-                    break;
-                } else if seen >= STEP_KEYS {
-                    return Some(id);
+        after = call
+            .handle()
+            .with_machine(|machine| {
+                let mut seen = 0;
+                for (id, lease) in machine.leases().after(after) {
+                    seen += 1 + machine.leases().attached(id);
+                    if !wants_more(machine, id, lease) {
+                        break;
+                    } else if seen >= STEP_KEYS {
+                        return Some(id);
+                    }
                 }
-            }
-            None
-        });
+                None
+            })
+            .await;
         if after.is_none() {
             return;
         }

@@ -27,10 +27,12 @@ pub(crate) async fn members(call: &mut Call, _: pb::MembersRequest) -> Result<pb
 
 /// Asks all members for their state, once.
 async fn survey(handle: &Handle) -> (pb::MembersResponse, BTreeMap<u64, Observation>) {
-    let own = handle.status();
-    let (members, compacted_revision) = handle.with_machine(|machine| {
-        (machine.membership().members.clone(), machine.store().compacted_revision())
-    });
+    let own = handle.status().await;
+    let (members, compacted_revision) = handle
+        .with_machine(|machine| {
+            (machine.membership().members.clone(), machine.store().compacted_revision())
+        })
+        .await;
     let responses = join_all(members.values().map(|member| observe(handle, member))).await;
     let (mut states, mut observed) = (Vec::new(), BTreeMap::new());
     for (member, (state, observation)) in members.values().cloned().zip(responses) {
@@ -92,7 +94,7 @@ pub(crate) async fn make_leader(
     // The target may have been promoted a moment ago.
     catch_up(call).await?;
     let (handle, target) = (call.handle(), NodeId(request.id));
-    let member = handle.with_machine(|machine| machine.membership().members.get(&target).cloned());
+    let member = handle.membership().members.get(&target).cloned();
     let member = member.ok_or(EtcdError::MemberNotFound)?;
     if member.is_learner {
         let text = "etch: a learner cannot lead; promote it first";

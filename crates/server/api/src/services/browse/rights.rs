@@ -8,7 +8,7 @@ use proto::authpb::permission::Type;
 use proto::etch as pb;
 use types::error::GrpcCode;
 use types::{EtcdError, grpc_text};
-use v2auth::{GUEST, KeyAccess, Permissions, Role};
+use v2auth::{GUEST, KeyAccess, Permissions};
 
 use super::{catch_up, number};
 use crate::call::{Call, V2Access};
@@ -97,7 +97,7 @@ impl Rights {
             return Ok(Self { user: name, ..Self::unlimited(true) });
         }
         let names = user.as_ref().map_or(vec![GUEST], |user| user.roles().collect());
-        let roles: Vec<Role> = names.into_iter().filter_map(|name| v2_role(call, name)).collect();
+        let roles = v2_users::roles(call.handle(), names).await;
         let granted = |list: fn(&Permissions) -> &v2auth::List| {
             let patterns = roles.iter().flat_map(|role| list(&role.permissions).iter().flatten());
             let permissions: Vec<Permission> = patterns.map(|it| v2_permission(it)).collect();
@@ -139,9 +139,7 @@ pub(crate) async fn session(call: &mut Call, _: pb::SessionRequest) -> Result<pb
     let v2 = if has_v2 { Some(store_session(call, true).await?) } else { None };
     let handle = call.handle();
     let is_admitted = v3.iter().chain(&v2).any(|store| store.is_admitted);
-    let name = handle.with_machine(|machine| {
-        Some(machine.membership().members.get(&handle.local())?.name.clone())
-    });
+    let name = handle.membership().members.get(&handle.local()).map(|it| it.name.clone());
     Ok(pb::SessionResponse {
         v3,
         v2,
@@ -189,36 +187,43 @@ pub(crate) async fn permitted(
     if !rights.is_root && rights.user != request.user {
         return Err(EtcdError::PermissionDenied.into());
     }
-    let roles = if request.v2 { v2_roles } else { v3_roles };
-    let (reading_roles, writing_roles) =
-        (roles(call, &request, false)?, roles(call, &request, true)?);
+    let (reading_roles, writing_roles) = if request.v2 {
+        (v2_roles(call, &request, false).await?, v2_roles(call, &request, true).await?)
+    } else {
+        (v3_roles(call, &request, false).await?, v3_roles(call, &request, true).await?)
+    };
     Ok(pb::PermittedResponse { reading_roles, writing_roles })
 }
 
 /// Returns the user's roles that permit reading, or writing, the key.
-fn v3_roles(call: &Call, request: &pb::PermittedRequest, writes: bool) -> Result<Vec<String>> {
+async fn v3_roles(
+    call: &Call,
+    request: &pb::PermittedRequest,
+    writes: bool,
+) -> Result<Vec<String>> {
     let other = i32::from(if writes { Type::Read } else { Type::Write });
-    call.handle().with_machine(|machine| {
-        let permits = |role: &&String| {
-            let granted = machine.auth().permissions(role).unwrap_or_default();
-            let granted = KeySet::of(granted.iter().filter(|it| it.perm_type != other));
-            *role == auth::ROOT || granted.covers(&request.key, &[])
-        };
-        Ok(machine.auth().user(&request.user)?.roles.iter().filter(permits).cloned().collect())
-    })
-}
-
-/// A role that cannot be read permits nothing.
-fn v2_role(call: &Call, name: &str) -> Option<Role> {
-    v2_users::role(call.handle(), name).ok().flatten()
+    call.handle()
+        .with_machine(|machine| {
+            let permits = |role: &&String| {
+                let granted = machine.auth().permissions(role).unwrap_or_default();
+                let granted = KeySet::of(granted.iter().filter(|it| it.perm_type != other));
+                *role == auth::ROOT || granted.covers(&request.key, &[])
+            };
+            Ok(machine.auth().user(&request.user)?.roles.iter().filter(permits).cloned().collect())
+        })
+        .await
 }
 
 /// Like [`v3_roles`].
-fn v2_roles(call: &Call, request: &pb::PermittedRequest, writes: bool) -> Result<Vec<String>> {
-    let user = v2_users::user(call.handle(), &request.user);
+async fn v2_roles(
+    call: &Call,
+    request: &pb::PermittedRequest,
+    writes: bool,
+) -> Result<Vec<String>> {
+    let user = v2_users::user(call.handle(), &request.user).await;
     let user = user.ok().flatten().ok_or(EtcdError::UserNotFound)?;
     let key = &String::from_utf8_lossy(&request.key);
     let access = KeyAccess { key, writes, recursive: false };
-    let permits = |name: &&str| v2_role(call, name).is_some_and(|it| it.allows(access));
-    Ok(user.roles().filter(permits).map(str::to_owned).collect())
+    let roles = v2_users::roles(call.handle(), user.roles().collect()).await;
+    Ok(roles.into_iter().filter(|role| role.allows(access)).map(|role| role.name).collect())
 }

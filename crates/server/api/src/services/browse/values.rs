@@ -31,7 +31,7 @@ pub(crate) async fn history(
     let mut response = if request.v2 {
         v2_history(call, &request.key, before).await?
     } else {
-        v3_history(call, &request.key, Revision(before))
+        v3_history(call, &request.key, Revision(before)).await
     };
     if response.changes.len() > CHANGES_MAX {
         response.changes.truncate(CHANGES_MAX);
@@ -41,17 +41,19 @@ pub(crate) async fn history(
     Ok(response)
 }
 
-fn v3_history(call: &Call, key: &[u8], before: Revision) -> pb::HistoryResponse {
-    call.handle().with_machine(|machine| {
-        let compacted = machine.store().compacted_revision();
-        let message = |change: mvcc::KeyChange| pb::KeyChange {
-            revision: change.revision.max(compacted).0,
-            is_delete: change.is_delete,
-            is_compacted: change.revision < compacted,
-        };
-        let changes = machine.store().changes_of(key, before, CHANGES_MAX + 1);
-        pb::HistoryResponse { changes: changes.into_iter().map(message).collect(), next: 0 }
-    })
+async fn v3_history(call: &Call, key: &[u8], before: Revision) -> pb::HistoryResponse {
+    call.handle()
+        .with_machine(|machine| {
+            let compacted = machine.store().compacted_revision();
+            let message = |change: mvcc::KeyChange| pb::KeyChange {
+                revision: change.revision.max(compacted).0,
+                is_delete: change.is_delete,
+                is_compacted: change.revision < compacted,
+            };
+            let changes = machine.store().changes_of(key, before, CHANGES_MAX + 1);
+            pb::HistoryResponse { changes: changes.into_iter().map(message).collect(), next: 0 }
+        })
+        .await
 }
 
 async fn v2_history(call: &Call, key: &[u8], before: i64) -> Result<pb::HistoryResponse> {

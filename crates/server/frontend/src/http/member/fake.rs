@@ -88,7 +88,7 @@ impl FakeMember {
 }
 
 impl V2Store for FakeMember {
-    fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
+    async fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
         self.store.lock().unwrap().get(path, recursive, sorted)
     }
 }
@@ -152,11 +152,11 @@ impl Member for FakeMember {
         Vec::new()
     }
 
-    fn store_stats(&self) -> (Stats, u64) {
+    async fn store_stats(&self) -> (Stats, u64) {
         (self.store.lock().unwrap().stats(), 7)
     }
 
-    fn v2_index(&self) -> u64 {
+    async fn v2_index(&self) -> u64 {
         self.store.lock().unwrap().index()
     }
 
@@ -181,7 +181,7 @@ impl Member for FakeMember {
         files.iter().any(|(_, value)| v2auth::paths::is_enabled(value))
     }
 
-    fn alarms(&self) -> Vec<AlarmMember> {
+    async fn alarms(&self) -> Vec<AlarmMember> {
         self.alarms.clone()
     }
 
@@ -202,8 +202,8 @@ impl Member for FakeMember {
         }
     }
 
-    fn v2_get_small(&self, path: &str, recursive: bool) -> Result<Option<Event>, V2Error> {
-        self.v2_get(path, recursive, false).map(Some)
+    async fn v2_get_small(&self, path: &str, recursive: bool) -> Result<Option<Event>, V2Error> {
+        self.v2_get(path, recursive, false).await.map(Some)
     }
 
     async fn v2_get_large(
@@ -211,7 +211,7 @@ impl Member for FakeMember {
         path: String,
         recursive: bool,
     ) -> Result<super::LargeRead, EtcdError> {
-        Ok((self.v2_get(&path, recursive, false), None))
+        Ok((self.v2_get(&path, recursive, false).await, None))
     }
 
     async fn v2_watch(&self, watch: Watch) -> Result<Result<V2Watch, V2Error>, EtcdError> {

@@ -61,27 +61,29 @@ const PEER_COUNTERS: [PeerCounter; 8] = [
 
 impl Readings {
     /// Reads the state of a running member.
-    pub(crate) fn collect(
+    pub(crate) async fn collect(
         handle: &Handle,
         server_version: &str,
         process: Option<platform::Usage>,
         services: Option<api::InstanceCounts>,
     ) -> Self {
         let transport = handle.transport();
-        let (members, compact_revision, keys, held_bytes) = handle.with_machine(|machine| {
-            let members: Vec<NodeId> = machine.membership().members.keys().copied().collect();
-            let store = machine.store();
-            (members, store.compacted_revision(), store.key_count(), store.held_bytes())
-        });
+        let (members, compact_revision, keys, held_bytes) = handle
+            .with_machine(|machine| {
+                let members: Vec<NodeId> = machine.membership().members.keys().copied().collect();
+                let store = machine.store();
+                (members, store.compacted_revision(), store.key_count(), store.held_bytes())
+            })
+            .await;
         let peers = transport.stats().into_iter().map(|(id, stats)| {
             let is_member = members.contains(&id);
             let is_active = is_member.then(|| transport.active_since(id).is_some());
             Peer { id, is_active, stats }
         });
         Self {
-            status: handle.status(),
+            status: handle.status().await,
             compact_revision,
-            auth_revision: handle.with_machine(|machine| machine.auth().revision()),
+            auth_revision: handle.with_machine(|machine| machine.auth().revision()).await,
             quota_bytes: handle.options().quota_bytes,
             keys,
             value_memory: (held_bytes, handle.options().store.memory_bytes),

@@ -37,10 +37,12 @@ pub(in crate::v2http) async fn check_key(
 ) -> Result<(), V2Error> {
     let refuse = |code, cause: String| Err(V2Error::new(code, cause, 0));
     let allowed = match caller(member, auth, parts).await {
-        Ok(Caller::User(user)) => user.roles().any(|role| allows(member, role, access)),
+        Ok(Caller::User(user)) => allows(member, user.roles().collect(), access).await,
         // A guest may list a whole directory tree if the role of guests allows reading the top
         // directory.
-        Ok(Caller::Guest) => allows(member, GUEST, KeyAccess { recursive: false, ..access }),
+        Ok(Caller::Guest) => {
+            allows(member, vec![GUEST], KeyAccess { recursive: false, ..access }).await
+        }
         Ok(Caller::Nobody) => false,
         Err(Busy) => {
             let text = EtcdError::RequestTooManyRequests.text();
@@ -78,16 +80,22 @@ pub(super) async fn require_root(
     }
 }
 
-fn allows(member: &impl Member, role: &str, access: KeyAccess<'_>) -> bool {
+async fn allows(member: &impl Member, roles: Vec<&str>, access: KeyAccess<'_>) -> bool {
     // A role that does not exist or cannot be read permits nothing.
-    v2_users::role(member, role).ok().flatten().is_some_and(|role| role.allows(access))
+    for name in roles {
+        if v2_users::role(member, name).await.ok().flatten().is_some_and(|role| role.allows(access))
+        {
+            return true;
+        }
+    }
+    false
 }
 
 async fn caller(member: &impl Member, auth: &Auth, parts: &Parts) -> Result<Caller, Busy> {
     let shown = parts.headers.get(header::AUTHORIZATION).map(|value| value.as_bytes());
     let Some(shown) = shown.filter(|shown| !shown.is_empty()) else {
-        let names = parts.extensions.get::<ClientNames>();
-        let user = names.and_then(|names| v2_users::by_certificate(member, &names.0));
+        let Some(names) = parts.extensions.get::<ClientNames>() else { return Ok(Caller::Guest) };
+        let user = v2_users::by_certificate(member, &names.0).await;
         return Ok(user.map_or(Caller::Guest, Caller::User));
     };
     let Some((name, password)) = credentials::parse(shown) else {

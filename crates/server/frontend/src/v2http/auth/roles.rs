@@ -14,9 +14,9 @@ use crate::http::member::Member;
 use crate::http::reply::Reply;
 
 /// Lists all roles, including `root`.
-pub(super) fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure> {
+pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure> {
     let mut roles = vec![Role::root()];
-    for content in v2_users::contents(member, ROLES)? {
+    for content in v2_users::contents(member, ROLES).await? {
         roles.push(Role::parse(&content)?);
     }
     check_query(parts)?;
@@ -29,8 +29,9 @@ pub(super) fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure
 }
 
 /// Returns one role.
-pub(super) fn get(member: &impl Member, name: &str) -> Result<Reply, Failure> {
-    let role = v2_users::role(member, name)?.ok_or_else(|| AuthError::NoRole(name.to_owned()))?;
+pub(super) async fn get(member: &impl Member, name: &str) -> Result<Reply, Failure> {
+    let role =
+        v2_users::role(member, name).await?.ok_or_else(|| AuthError::NoRole(name.to_owned()))?;
     Ok(json_line(StatusCode::OK, role.to_json()))
 }
 

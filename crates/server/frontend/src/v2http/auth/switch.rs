@@ -25,10 +25,10 @@ pub(super) async fn enable(member: &impl Member, auth: &Auth) -> Result<Reply, F
     if member.is_v2_auth_on() {
         return Err(AuthError::AlreadyEnabled.into());
     }
-    if v2_users::user(member, ROOT)?.is_none() {
+    if v2_users::user(member, ROOT).await?.is_none() {
         return Err(AuthError::NoRootUser.into());
     }
-    if v2_users::role(member, GUEST)?.is_none() {
+    if v2_users::role(member, GUEST).await?.is_none() {
         match roles::write(member, auth, &Role::guest()).await {
             // Another client may have created the role for guests in the meantime.
             Ok(_) | Err(Failure::Refused(AuthError::RoleExists(_))) => {}

@@ -14,13 +14,13 @@ use crate::http::member::Member;
 use crate::http::reply::Reply;
 
 /// Lists all users. Roles that a user has but that do not exist are left out.
-pub(super) fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure> {
+pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure> {
     check_query(parts)?;
     let mut users = Vec::new();
-    for content in v2_users::contents(member, USERS)? {
+    for content in v2_users::contents(member, USERS).await? {
         let user = User::parse(&content)?;
-        let roles = user.roles().filter_map(|role| v2_users::role(member, role).ok().flatten());
-        users.push((user.name.clone(), roles.collect::<Vec<_>>()));
+        let roles = v2_users::roles(member, user.roles().collect()).await;
+        users.push((user.name.clone(), roles));
     }
     let mut body = String::new();
     let mut object = gojson::Object::open(&mut body);
@@ -36,12 +36,13 @@ pub(super) fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure
 
 /// Returns one user. If the user has a role that does not exist, this is an error, unlike in the
 /// list of all users.
-pub(super) fn get(member: &impl Member, parts: &Parts, name: &str) -> Result<Reply, Failure> {
-    let user = v2_users::user(member, name)?.ok_or_else(|| AuthError::NoUser(name.to_owned()))?;
+pub(super) async fn get(member: &impl Member, parts: &Parts, name: &str) -> Result<Reply, Failure> {
+    let user =
+        v2_users::user(member, name).await?.ok_or_else(|| AuthError::NoUser(name.to_owned()))?;
     check_query(parts)?;
     let mut roles = Vec::new();
     for role in user.roles() {
-        let found = v2_users::role(member, role)?;
+        let found = v2_users::role(member, role).await?;
         roles.push(found.ok_or_else(|| AuthError::NoRole(role.to_owned()))?);
     }
     let mut body = String::new();

@@ -31,7 +31,7 @@ pub(super) async fn rewrite<T: Send>(
 ) -> Result<T, Failure> {
     for _ in 0..ATTEMPTS_MAX {
         member.linearize().await?;
-        let old = v2_users::file(member, path)?;
+        let old = v2_users::file(member, path).await?;
         let (content, outcome) = decide(old.as_ref().map(|file| &*file.content))?;
         create_directories(member, auth).await?;
         match keys::write(member, conditional(path, content, old.as_ref()), &Author::default())

@@ -24,7 +24,7 @@ pub(super) fn list(
     is_wanted: Filter<'_>,
 ) -> Result<EventsResponse, HistoryFault> {
     let (kept, rows, last) = {
-        let Published { machine, overlay, .. } = &*state.read();
+        let Published { machine, overlay, .. } = &*state.blocking_read();
         let kept = kept(machine);
         if let Some(response) = kept.answer(request.after) {
             return Ok(response);

@@ -28,7 +28,7 @@ pub(super) fn list(
 ) -> Result<EventsResponse, HistoryFault> {
     let from = RevKey::new(Revision(request.after.max(0).saturating_add(1)), 0).to_live();
     let (kept, waiting, view) = {
-        let Published { machine, overlay, .. } = &*state.read();
+        let Published { machine, overlay, .. } = &*state.blocking_read();
         let kept = kept(machine);
         if let Some(response) = kept.answer(request.after) {
             return Ok(response);

@@ -159,6 +159,6 @@ impl Apply {
             grace_ms: millis(shared.options.timing.lease_grace()),
             previous_term_ms: shared.raft.previous_term().map_or(u64::MAX, millis),
         };
-        shared.leasing.promote(term, shared.state.read().machine.leases(), election);
+        shared.leasing.promote(term, &shared.state.read().machine.leases(), election);
     }
 }

@@ -112,7 +112,7 @@ impl LeaseCheckpoints {
             let is_safe = members.all(|id| {
                 *id == shared.local || matches!(shared.releases.of(*id), Some(Release::Etch(_)))
             });
-            self.batch = shared.leasing.begin_checkpoints(published.machine.leases(), is_safe);
+            self.batch = shared.leasing.begin_checkpoints(&published.machine.leases(), is_safe);
         }
         if let Some((term, leases)) = &self.batch {
             let encode = |id| shared.logins.encode_own(id, lease_checkpoints(leases));

@@ -1,0 +1,30 @@
+//! The table of leases behind a lock of its own.
+
+#![expect(clippy::disallowed_types, reason = "there is one writer, so the lock affects no result")]
+
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use crate::table::Table;
+
+/// A handle to a [`Table`]. Permission checks need the keys of a lease, and must not wait for a
+/// log entry that takes seconds. So the table is locked for single changes, never for a whole entry.
+#[derive(Clone, Debug)]
+pub struct SharedTable(Arc<RwLock<Table>>);
+
+impl SharedTable {
+    /// Returns the first handle to `table`.
+    #[must_use]
+    pub fn new(table: Table) -> Self {
+        Self(Arc::new(RwLock::new(table)))
+    }
+
+    /// Locks the table for reading.
+    pub fn read(&self) -> RwLockReadGuard<'_, Table> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the table for one change. Only the state machine may call this.
+    pub fn write(&mut self) -> RwLockWriteGuard<'_, Table> {
+        self.0.write().unwrap_or_else(PoisonError::into_inner)
+    }
+}
