@@ -1,256 +1,163 @@
 //! Chooses the leases whose remaining time the leader writes to the log, so that the next leader
-//! does not reset their TTLs.
+//! does not restart their TTLs.
 //!
+//! Invariants: a lease that was renewed in this term gets no checkpoint. So at most one of its
+//!             renewals per term needs a log entry, and delayed renewals cause no further entries.
 //! Source:     etcd's v3 API; docs/decisions/0010-lease-expiry.md.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use types::LeaseId;
 
 use crate::deadlines::Deadlines;
-use crate::table::{Lease, Table};
+use crate::table::Table;
 
-/// Maximum number of leases that one call of [`Checkpoints::begin`] examines, and so the size of
-/// one log entry.
-const BATCH_LEASES: usize = 1_000;
-/// Maximum number of checkpoints that one renewal clears.
-const CLEARED_LEASES: usize = 64;
-/// The shortest time between two checkpoints of a lease while elections are rare.
-const INTERVAL_MIN_SECONDS: i64 = 10;
-/// The longest time between two checkpoints of a lease. etcd always uses this interval.
+/// Maximum number of leases in one log entry.
+const BATCH_LEASES: usize = 1_024;
+/// Shortest interval between batches that no renewal waits for, in milliseconds.
+const BATCH_INTERVAL_MS: u64 = 200;
+/// The first checkpoint is due after the TTL divided by this. Clients renew after a third.
+const FIRST_DIVISOR: i64 = 2;
+/// Each further checkpoint is due after the TTL divided by this.
+const FURTHER_DIVISOR: i64 = 10;
+/// The shortest time until a lease's next checkpoint.
+const INTERVAL_MIN_SECONDS: i64 = 5;
+/// The longest time until a lease's next checkpoint. etcd always uses this interval.
 const INTERVAL_MAX_SECONDS: i64 = 300;
-/// While elections are frequent, checkpoints lag by at most the term's age divided by this number.
-const TERM_SHARE: u64 = 4;
 
-/// The position of the leader's walk over all leases, and the checkpoints that it is proposing.
+/// The checkpoints of one term of leadership. Times are those of its [`crate::LeaseClock`].
 #[derive(Clone, Debug, Default)]
 pub struct Checkpoints {
-    after: Option<LeaseId>,
-    pending: BTreeSet<LeaseId>,
-    next_due_ms: Option<u64>,
-    /// The leases that have a checkpoint in the table. This is a copy, because renewals cannot wait
-    /// for the table's lock.
+    /// The leases that were not renewed in this term, with the time of their next checkpoint.
+    due_ms: BTreeMap<LeaseId, u64>,
+    /// The same leases by that time, with their TTLs in seconds.
+    agenda: BTreeMap<(u64, LeaseId), i64>,
+    /// The leases that have a checkpoint in the log.
     recorded: BTreeSet<LeaseId>,
     /// The leases that may have a checkpoint on other members only.
     forgotten: BTreeSet<LeaseId>,
+    /// The leases whose renewal waits until their checkpoint is cleared.
+    awaited: BTreeSet<LeaseId>,
+    next_batch_ms: u64,
 }
 
 impl Checkpoints {
-    /// Examines the next leases, and returns the remaining seconds of those that need a checkpoint.
-    /// With `deadlines` of `None`, returns 0 for each lease that has a checkpoint, which clears it.
-    pub fn begin(
+    /// Starts a term at time 0. The `forgotten` leases were read from a database, which may lack
+    /// their checkpoints.
+    #[must_use]
+    pub fn new(table: &Table, forgotten: BTreeSet<LeaseId>) -> Self {
+        let mut checkpoints = Self { forgotten, ..Self::default() };
+        for (id, lease) in table.iter() {
+            if lease.has_checkpoint() {
+                checkpoints.recorded(id);
+                checkpoints.schedule(0, id, lease.ttl_seconds, FURTHER_DIVISOR);
+            } else {
+                checkpoints.granted(0, id, lease.ttl_seconds);
+            }
+        }
+        checkpoints
+    }
+
+    /// Records that a lease was granted.
+    pub fn granted(&mut self, now_ms: u64, id: LeaseId, ttl_seconds: i64) {
+        self.schedule(now_ms, id, ttl_seconds, FIRST_DIVISOR);
+    }
+
+    /// Records that a lease was revoked.
+    pub fn revoked(&mut self, id: LeaseId) {
+        self.unschedule(id);
+        self.cleared(id);
+    }
+
+    /// Records that the log has a checkpoint of a lease.
+    pub fn recorded(&mut self, id: LeaseId) {
+        self.forgotten.remove(&id);
+        self.recorded.insert(id);
+    }
+
+    /// Records a renewal, and returns whether it may be confirmed. Otherwise the next leader might
+    /// use a checkpoint instead of the TTL, and one of the next batches clears that checkpoint.
+    #[must_use]
+    pub fn renewed(&mut self, id: LeaseId) -> bool {
+        self.unschedule(id);
+        let must_clear = self.recorded.contains(&id) || self.forgotten.contains(&id);
+        if must_clear {
+            self.awaited.insert(id);
+        }
+        !must_clear
+    }
+
+    /// Whether a renewal waits for a batch.
+    #[must_use]
+    pub fn is_awaited(&self) -> bool {
+        !self.awaited.is_empty()
+    }
+
+    /// Returns the next log entry: leases with their remaining seconds, where 0 clears a checkpoint.
+    /// Without `deadlines`, all checkpoints are cleared. The previous batch must be committed or
+    /// rejected.
+    pub fn next_batch(
         &mut self,
         now_ms: u64,
-        table: &Table,
         deadlines: Option<&Deadlines>,
     ) -> Vec<(LeaseId, i64)> {
-        let batch: Vec<_> = table.after(self.after).take(BATCH_LEASES).collect();
-        let is_whole = self.after.is_none() && batch.len() < BATCH_LEASES;
-        self.after = batch.get(BATCH_LEASES - 1).map(|(id, _)| *id);
-        let quiet = |(id, lease): &(LeaseId, &Lease)| quiet_ms(now_ms, *id, lease, deadlines?);
-        let quiet_ms = batch.iter().filter_map(quiet).min();
-        let checkpoint = |(id, lease): (LeaseId, &Lease)| match deadlines {
-            Some(deadlines) => {
+        if self.is_awaited() {
+            // The holders of the forgotten leases then need not wait one after another.
+            return clearing(self.awaited.iter().chain(self.forgotten.difference(&self.awaited)));
+        }
+        if now_ms < self.next_batch_ms {
+            return Vec::new();
+        }
+        self.next_batch_ms = now_ms + BATCH_INTERVAL_MS;
+        match deadlines {
+            Some(deadlines) => self.take_due(now_ms, deadlines),
+            None => clearing(self.recorded.iter()),
+        }
+    }
+
+    /// Records that a batch is committed, so that every later leader will apply it.
+    pub fn committed(&mut self, batch: &[(LeaseId, i64)]) {
+        for (id, _) in batch.iter().filter(|(_, remaining)| *remaining == 0) {
+            self.cleared(*id);
+        }
+    }
+
+    fn take_due(&mut self, now_ms: u64, deadlines: &Deadlines) -> Vec<(LeaseId, i64)> {
+        let due = self.agenda.iter().take_while(|((due_ms, _), _)| *due_ms <= now_ms);
+        let due: Vec<_> = due.take(BATCH_LEASES).map(|((_, id), ttl)| (*id, *ttl)).collect();
+        let mut batch = Vec::new();
+        for (id, ttl_seconds) in due {
+            self.schedule(now_ms, id, ttl_seconds, FURTHER_DIVISOR);
+            if let Some(remaining @ 1..) = deadlines.remaining_seconds(now_ms, id) {
+                self.recorded(id);
                 // Rounding up ensures that the next leader does not expire the lease early.
-                let remaining = deadlines.remaining_seconds(now_ms, id)?.saturating_add(1);
-                let term_ms = deadlines.carried_over_ms(now_ms, id);
-                let is_due = seconds_until_due(lease, remaining) <= 0
-                    || term_ms.is_some_and(|term_ms| is_due_early(lease, remaining, term_ms));
-                (remaining > 0 && is_due).then_some((id, remaining))
+                batch.push((id, remaining.saturating_add(1)));
             }
-            None => (lease.remaining_ttl_seconds > 0).then_some((id, 0)),
-        };
-        let due: Vec<_> = batch.into_iter().filter_map(checkpoint).collect();
-        self.pending = due.iter().map(|(id, _)| *id).collect();
-        let wait_ms = if is_whole && due.is_empty() { quiet_ms } else { Some(0) };
-        self.next_due_ms = wait_ms.map(|wait_ms| now_ms + wait_ms);
-        due
+        }
+        batch
     }
 
-    /// Returns the earliest time at which [`Checkpoints::begin`] may find work, or `None` for
-    /// never, assuming that the table and the term do not change. If the leases do not fit into one
-    /// batch, the time is always in the past.
-    #[must_use]
-    pub fn next_due_ms(&self) -> Option<u64> {
-        self.next_due_ms
+    fn schedule(&mut self, now_ms: u64, id: LeaseId, ttl_seconds: i64, divisor: i64) {
+        self.unschedule(id);
+        let seconds = (ttl_seconds / divisor).clamp(INTERVAL_MIN_SECONDS, INTERVAL_MAX_SECONDS);
+        let due_ms = now_ms + seconds.unsigned_abs() * 1_000;
+        self.due_ms.insert(id, due_ms);
+        self.agenda.insert((due_ms, id), ttl_seconds);
     }
 
-    /// Records that the leases were restored from a database without their checkpoints. Other
-    /// members may still have those checkpoints.
-    pub fn restored(&mut self, table: &Table) {
-        self.forgotten = table.ids().collect();
-        let recorded = table.after(None).filter(|(_, lease)| lease.remaining_ttl_seconds > 0);
-        self.recorded = recorded.map(|(id, _)| id).collect();
-    }
-
-    /// Records a change of the table: the new checkpoint of a lease, or 0 if it has none any more.
-    pub fn applied(&mut self, id: LeaseId, remaining_seconds: i64) {
-        if remaining_seconds > 0 {
-            self.recorded.insert(id);
-        } else {
-            self.recorded.remove(&id);
+    fn unschedule(&mut self, id: LeaseId) {
+        if let Some(due_ms) = self.due_ms.remove(&id) {
+            self.agenda.remove(&(due_ms, id));
         }
     }
 
-    /// Returns the leases whose checkpoints must be cleared before a renewal of `id` is
-    /// acknowledged. Other leases are added to the batch, so that renewing them later needs no log
-    /// entry.
-    #[must_use]
-    pub fn to_clear(&self, id: LeaseId) -> Vec<LeaseId> {
-        if self.recorded.contains(&id) {
-            vec![id]
-        } else if self.forgotten.contains(&id) {
-            let batch = self.forgotten.range(id..).take(CLEARED_LEASES);
-            batch.copied().filter(|id| !self.recorded.contains(id)).collect()
-        } else {
-            Vec::new()
-        }
-    }
-
-    /// Records that other members no longer hold an unknown checkpoint for this lease.
-    pub fn cleared(&mut self, id: LeaseId) {
+    fn cleared(&mut self, id: LeaseId) {
+        self.recorded.remove(&id);
         self.forgotten.remove(&id);
-    }
-
-    /// Records that the checkpoints from [`Checkpoints::begin`] are applied.
-    pub fn finish(&mut self) {
-        self.pending.clear();
-    }
-
-    /// Whether a checkpoint of this lease is on its way through the log. A renewal must wait until
-    /// it is applied, because only then can the renewal clear it.
-    #[must_use]
-    pub fn is_pending(&self, id: LeaseId) -> bool {
-        self.pending.contains(&id)
+        self.awaited.remove(&id);
     }
 }
 
-/// Returns the minimum time until a lease needs a checkpoint; `None` if it has no deadline.
-fn quiet_ms(now_ms: u64, id: LeaseId, lease: &Lease, deadlines: &Deadlines) -> Option<u64> {
-    let remaining = deadlines.remaining_seconds(now_ms, id)?.saturating_add(1);
-    if deadlines.carried_over_ms(now_ms, id).is_some() {
-        return Some(0);
-    }
-    // The current second may be nearly over.
-    let seconds = seconds_until_due(lease, remaining).min(INTERVAL_MAX_SECONDS) - 1;
-    Some(u64::try_from(seconds).unwrap_or(0) * 1_000)
-}
-
-/// Clients renew after a third of the TTL. The first checkpoint is due after half of it, so that
-/// these renewals need no log entry.
-fn seconds_until_due(lease: &Lease, remaining: i64) -> i64 {
-    let (stored, interval) = match lease.remaining_ttl_seconds {
-        ..=0 => (lease.ttl_seconds, lease.ttl_seconds / 2),
-        stored => (stored, lease.ttl_seconds / 10),
-    };
-    interval.clamp(INTERVAL_MIN_SECONDS, INTERVAL_MAX_SECONDS) - (stored - remaining)
-}
-
-/// Whether a checkpoint is due while elections are frequent. The first is due one second into the
-/// term; the interval then grows with the term's age.
-fn is_due_early(lease: &Lease, remaining: i64, term_ms: u64) -> bool {
-    let term_seconds = term_ms / 1_000;
-    match lease.remaining_ttl_seconds {
-        ..=0 => term_seconds > 0,
-        stored => u64::try_from(stored - remaining)
-            .is_ok_and(|passed| passed >= (term_seconds / TERM_SHARE).max(1)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Election;
-
-    fn leading(leases: i64, ttl: i64, stored: i64) -> (Table, Deadlines) {
-        let (mut table, mut deadlines) = (Table::new(), Deadlines::new());
-        (1..=leases).for_each(|id| table.restore(LeaseId(id), ttl, stored));
-        deadlines.promote(0, &table, Election { grace_ms: 0, previous_term_ms: u64::MAX });
-        (table, deadlines)
-    }
-
-    #[test]
-    fn checkpoints_are_due_for_leases_that_nobody_renews() {
-        for (ttl, stored, now_ms, expected) in [
-            (5, 0, 4_900, None),
-            (60, 0, 20_000, None),
-            (60, 0, 30_500, Some(30)),
-            (60, 30, 9_500, None),
-            (60, 30, 10_500, Some(20)),
-            (60, 0, 62_000, None),
-            (3_600, 0, 300_500, Some(3_300)),
-        ] {
-            let (table, deadlines) = leading(1, ttl, stored);
-            let mut checkpoints = Checkpoints::default();
-            let due = checkpoints.begin(now_ms, &table, Some(&deadlines));
-            assert_eq!(due.first().map(|(_, left)| *left), expected, "{ttl} {stored} {now_ms}");
-            assert_eq!(checkpoints.is_pending(LeaseId(1)), expected.is_some());
-        }
-    }
-
-    #[test]
-    fn after_a_short_term_checkpoints_follow_the_time_until_a_renewal() {
-        let (mut table, mut deadlines) = leading(2, 3_600, 0);
-        deadlines.promote(0, &table, Election { grace_ms: 2_000, previous_term_ms: 6_000 });
-        deadlines.renew(500, LeaseId(2));
-        let mut written = Vec::new();
-        for now_ms in (100..30_000).step_by(250) {
-            for (id, left) in Checkpoints::default().begin(now_ms, &table, Some(&deadlines)) {
-                assert_eq!(id, LeaseId(1));
-                table.checkpoint(id, left);
-                written.push(3_602 - left);
-            }
-        }
-        assert_eq!(written, [1, 2, 3, 4, 5, 6, 7, 9, 11, 14, 18, 23]);
-    }
-
-    #[test]
-    fn no_checkpoint_is_due_before_the_announced_time() {
-        let (mut table, deadlines) = leading(1, 120, 0);
-        let (mut checkpoints, mut calls) = (Checkpoints::default(), 0);
-        for now_ms in (100..120_000).step_by(250) {
-            let expected = Checkpoints::default().begin(now_ms, &table, Some(&deadlines));
-            let mut found = Vec::new();
-            if calls == 0 || checkpoints.next_due_ms().is_some_and(|due_ms| due_ms <= now_ms) {
-                found = checkpoints.begin(now_ms, &table, Some(&deadlines));
-                calls += 1;
-            }
-            assert_eq!(found, expected, "{now_ms}");
-            for (id, left) in found {
-                table.checkpoint(id, left);
-            }
-        }
-        assert!(calls < 40, "{calls}");
-        checkpoints.begin(0, &Table::new(), Some(&deadlines));
-        assert_eq!(checkpoints.next_due_ms(), None);
-    }
-
-    #[test]
-    fn all_leases_are_cleared_in_batches() {
-        let (table, _) = leading(2_500, 60, 30);
-        let mut checkpoints = Checkpoints::default();
-        for (first, count) in [(1, 1_000), (1_001, 1_000), (2_001, 500), (1, 1_000)] {
-            let due = checkpoints.begin(0, &table, None);
-            assert_eq!((due[0], due.len()), ((LeaseId(first), 0), count));
-        }
-    }
-
-    #[test]
-    fn a_renewal_clears_checkpoints_that_only_other_members_may_know() {
-        let (mut table, mut checkpoints) = (Table::new(), Checkpoints::default());
-        for (id, ttl, remaining) in [(1, 60, 0), (2, 5, 0), (3, 60, 20), (4, 60, 0)] {
-            table.restore(LeaseId(id), ttl, remaining);
-        }
-        assert_eq!(checkpoints.to_clear(LeaseId(1)), []);
-        checkpoints.restored(&table);
-        assert_eq!(checkpoints.to_clear(LeaseId(1)), [1, 2, 4].map(LeaseId));
-        assert_eq!(checkpoints.to_clear(LeaseId(2)), [2, 4].map(LeaseId));
-        assert_eq!(checkpoints.to_clear(LeaseId(3)), [LeaseId(3)]);
-        checkpoints.cleared(LeaseId(1));
-        assert_eq!(checkpoints.to_clear(LeaseId(1)), []);
-        checkpoints.applied(LeaseId(1), 30);
-        assert_eq!(checkpoints.to_clear(LeaseId(1)), [LeaseId(1)]);
-        checkpoints.applied(LeaseId(1), 0);
-        assert_eq!(checkpoints.to_clear(LeaseId(1)), []);
-    }
+fn clearing<'a>(leases: impl Iterator<Item = &'a LeaseId>) -> Vec<(LeaseId, i64)> {
+    leases.take(BATCH_LEASES).map(|id| (*id, 0)).collect()
 }

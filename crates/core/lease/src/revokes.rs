@@ -51,8 +51,7 @@ impl Revokes {
     }
 
     /// Returns the next lease to revoke, unless too many revokes are in progress. Leases that are
-    /// no longer expired are skipped: they may have been revoked and granted again, or got a new
-    /// deadline in a new term.
+    /// no longer expired are skipped: they may have been revoked and granted again.
     pub fn next(&mut self, now_ms: u64, deadlines: &mut Deadlines) -> Option<LeaseId> {
         while self.in_flight.len() < IN_FLIGHT_MAX {
             if self.queued.is_empty() && self.has_more {

@@ -19,6 +19,12 @@ pub struct Lease {
     keys: BTreeSet<Bytes>,
 }
 
+impl Lease {
+    pub(crate) fn has_checkpoint(&self) -> bool {
+        self.remaining_ttl_seconds > 0
+    }
+}
+
 /// All leases by ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Table {

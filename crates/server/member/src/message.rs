@@ -93,6 +93,8 @@ pub enum ToRaft {
     /// Pass this on as [`ToLog::SnapshotRecord`], after the commit index: startup ignores a record
     /// above the commit index in the log.
     SnapshotRecord(Box<WalSnapshot>),
+    /// A renewal waits until the checkpoint of its lease is cleared.
+    ClearCheckpoints,
 }
 
 /// A message to the step that writes the log.

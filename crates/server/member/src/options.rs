@@ -31,7 +31,8 @@ impl Timing {
         self.tick * u32::try_from(self.election_ticks).unwrap_or(u32::MAX)
     }
 
-    /// Returns the time that holders get to renew their leases after an election or a stall.
+    /// Returns the time that a new leader adds to leases. Its predecessor may have been replaced
+    /// early (decision 0025), and renews leases for up to this long until it notices.
     pub(crate) fn lease_grace(&self) -> Duration {
         2 * self.election_timeout()
     }

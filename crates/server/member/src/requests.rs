@@ -4,19 +4,16 @@ pub mod access;
 pub mod events;
 pub mod hello;
 pub mod promotion;
+pub mod renewals;
 pub(crate) mod watch_stream;
 
 use bytes::Bytes;
-use consensus::Input;
-use proto::etcdserverpb::{InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest};
 use tokio::sync::oneshot;
-use types::{EtcdError, LeaseId, NodeId, RequestId, V2Error};
+use types::{EtcdError, NodeId, RequestId, V2Error};
 use v2store::Watch;
 
 use crate::host::Host;
 use crate::message::{ApplyJob, Message};
-use crate::shared::Shared;
-use crate::shared::leasing::Attempt;
 use crate::shared::raft_state::{RaftState, RaftView};
 use crate::v2_watch::{Slot, V2Registered, V2Registration, V2Watch};
 use crate::waiters::{Outcome, Waiters};
@@ -60,54 +57,6 @@ pub fn register(
         waiters.reject(&ids, EtcdError::NoLeader);
     }
     accepted
-}
-
-/// Tries to renew a lease as the leader. It waits for apply only if it must clear a checkpoint,
-/// which it does with `propose`.
-///
-/// # Errors
-/// Errors from `propose`.
-pub async fn renew_lease<F: Future<Output = Result<(), EtcdError>>>(
-    shared: &Shared,
-    host: &dyn Host,
-    id: LeaseId,
-    propose: impl FnOnce(InternalRaftRequest) -> F,
-) -> Result<Attempt, EtcdError> {
-    // If raft was delayed, for example because the process was suspended, the other members
-    // may have elected a new leader.
-    let (detector, tick) = (&shared.raft.stall_detector, shared.options.timing.tick);
-    if let Some(stalls) = detector.unconfirmed_stalls(shared.clock.now(), tick) {
-        let (sender, confirmed) = oneshot::channel();
-        host.send(Input::ReadIndex(shared.waiters.role_check(sender).into_iter().collect()).into());
-        if !(confirmed.await == Ok(Ok(())) && shared.raft.view().is_leader) {
-            return Ok(Attempt::NotLeading);
-        }
-        detector.confirm(stalls);
-    }
-    // Checked first: in the other order, the revocation could be applied in between.
-    let is_revoked = shared.raft.revokes.is_pending(id, shared.state.applied());
-    let mut attempt = shared.leasing.renew(id);
-    if is_revoked && matches!(attempt, Attempt::Renewed(_)) {
-        return Ok(Attempt::Undecided);
-    }
-    // The next leader would use a checkpoint in place of the full time to live.
-    let cleared = shared.leasing.checkpoints_to_clear(id);
-    if matches!(attempt, Attempt::Renewed(_)) && !cleared.is_empty() {
-        propose(lease_checkpoints(&cleared)).await?;
-        shared.leasing.checkpoints_cleared(&cleared);
-        // The lease may have been revoked meanwhile.
-        attempt = shared.leasing.renew(id);
-    }
-    shared.stats.leases_renewed.add(u64::from(matches!(attempt, Attempt::Renewed(_))));
-    Ok(attempt)
-}
-
-/// Returns the request that records the remaining seconds of leases; 0 clears a checkpoint.
-pub(crate) fn lease_checkpoints(leases: &[(LeaseId, i64)]) -> InternalRaftRequest {
-    let checkpoint = |&(LeaseId(id), remaining_ttl)| LeaseCheckpoint { id, remaining_ttl };
-    let checkpoints = leases.iter().map(checkpoint).collect();
-    let lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints });
-    InternalRaftRequest { lease_checkpoint, ..InternalRaftRequest::default() }
 }
 
 /// Registers a watcher of the v2 tree.

@@ -23,7 +23,7 @@ use proto::raftpb::{Message, MessageType};
 use types::NodeId;
 
 use crate::handle::Handle;
-use crate::requests::promotion;
+use crate::requests::{promotion, renewal_batch};
 use crate::threads::queues::Queues;
 use crate::threads::removal::{Removal, Step};
 use timed_sink::TimedSink;
@@ -128,6 +128,7 @@ impl PeerApi for NodeApi {
             let handle = self.handle.get()?;
             Some(match request.parts.uri.path() {
                 "/leases" => leases::renew(handle, &request.body).await,
+                renewal_batch::PATH => leases::renew_batch(handle, &request.body).await,
                 "/leases/internal" => leases::time_to_live(handle, &request.body).await,
                 "/downgrade/enabled" => cluster::downgrade_enabled(handle).await,
                 status::PATH => hello::json_reply(&status::own(handle).await),

@@ -9,5 +9,6 @@ pub(crate) mod proposal_timeout;
 pub(crate) mod proposals;
 pub(crate) mod quota;
 pub(crate) mod reads;
+pub(crate) mod renewal_batch;
 pub(crate) mod response_budget;
 pub(crate) mod trail;

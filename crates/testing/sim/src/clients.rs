@@ -237,6 +237,10 @@ impl World {
         self.clients.learn(&call.request, answer);
         self.clients.answered += 1;
         let name = match (&call.request, answer) {
+            (Request::Renew { lease }, Answer::Failed(_)) => {
+                self.oracles.lease_missing(*lease)?;
+                "renewals of missing leases"
+            }
             (Request::Grant { lease } | Request::Renew { lease }, _) => {
                 self.oracles.leases.renewed(*lease, call.sent_us, self.schedule.now_us())?;
                 "leases granted or renewed"

@@ -45,13 +45,16 @@ pub enum Shape {
     Stalls,
     /// Three members with the default timing. The leader changes at regular intervals.
     Elections,
+    /// Three members with the default timing and slow syncs. Streams renew thousands of leases
+    /// through leader changes, long entries and client pauses.
+    Renewals,
     /// Three or five machines with `--initial-cluster-state=auto`, which lose their volumes.
     Auto,
 }
 
 impl Shape {
     /// All kinds of clusters with their names.
-    pub const ALL: [(&'static str, Self); 12] = [
+    pub const ALL: [(&'static str, Self); 13] = [
         ("any", Self::Any),
         ("single", Self::Single),
         ("three", Self::Three),
@@ -63,11 +66,12 @@ impl Shape {
         ("tight", Self::Tight),
         ("stalls", Self::Stalls),
         ("elections", Self::Elections),
+        ("renewals", Self::Renewals),
         ("auto", Self::Auto),
     ];
 }
 
-/// The only fault of the shapes `Stalls` and `Elections`.
+/// The faults of the shapes `Stalls`, `Elections` and `Renewals`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Repeated {
     /// Time from one fault to the next, in microseconds.
@@ -176,7 +180,12 @@ impl Config {
         let members = match shape {
             Shape::Any | Shape::Tight => [1, 3, 3, 3, 5][rng.random_range(0..5)],
             Shape::Single => 1,
-            Shape::Three | Shape::Changing | Shape::Long | Shape::Stalls | Shape::Elections => 3,
+            Shape::Three
+            | Shape::Changing
+            | Shape::Long
+            | Shape::Stalls
+            | Shape::Elections
+            | Shape::Renewals => 3,
             Shape::Pair => 2,
             Shape::OldDirectory | Shape::Damage | Shape::Auto => {
                 [3, 3, 3, 5][rng.random_range(0..4)]
@@ -189,6 +198,7 @@ impl Config {
             | Shape::Long
             | Shape::Stalls
             | Shape::Elections
+            | Shape::Renewals
             | Shape::Auto => false,
             Shape::Changing | Shape::Pair => true,
         };
@@ -225,6 +235,7 @@ impl Config {
             Shape::Long => config.stretched(),
             Shape::Stalls => config.repeating(rng.random_range(1_200_000..2_800_000), rng),
             Shape::Elections => config.repeating(0, rng),
+            Shape::Renewals => config.repeating(7_000_000, rng).for_many_leases(),
             Shape::Auto => {
                 Self { safety_us: 12_000_000, think_us: 100_000, pause_factor: 3, ..config }
             }
@@ -242,10 +253,21 @@ impl Config {
             network: NetworkConfig { loss: 0, duplicate: 0, late: 0, ..self.network },
             faults: FaultConfig::default(),
             repeated: Some(Repeated {
-                period_us: rng.random_range(3_100_000..7_000_000),
+                period_us: rng.random_range(3_100_000..12_000_000),
                 stall_us,
             }),
             safety_us: 75_000_000,
+            ..self
+        }
+    }
+
+    fn for_many_leases(self) -> Self {
+        Self {
+            sync_us: 20_000,
+            snapshot_count: 2_000,
+            segment_bytes: 1 << 20,
+            tuning: Tuning::default(),
+            scrub_ms: 60_000,
             ..self
         }
     }

@@ -42,6 +42,7 @@ mod lock_clients;
 mod machines;
 mod questions;
 mod quotas;
+mod renewal_streams;
 mod repeated;
 mod restore;
 mod stalls;

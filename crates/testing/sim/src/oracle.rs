@@ -293,6 +293,19 @@ impl Oracles {
         self.committed.last().is_none_or(|(index, term)| log.has(index, term))
     }
 
+    /// Checks a response that reports a lease as missing.
+    pub(crate) fn lease_missing(&self, lease: i64) -> Verdict {
+        if self.leases.is_acknowledged(lease)
+            && self.model().leases_from(lease).next() == Some(lease)
+        {
+            return Err(Violation::new(
+                "lease lives",
+                format!("lease {lease} is reported as missing"),
+            ));
+        }
+        Ok(())
+    }
+
     /// Returns the existing leases with a short TTL that clients know of.
     pub(crate) fn live_leases(&self) -> Vec<i64> {
         self.model()

@@ -30,6 +30,8 @@ const LEASE_TTL: i64 = 100_000;
 pub(crate) const SHORT_LEASES: i64 = 1_000_000_000;
 /// From this ID on, the TTL is just long enough for checkpoints.
 pub(crate) const CHECKPOINTED_LEASES: i64 = 2_000_000_000;
+/// From this ID on, leases are renewed on streams.
+pub(crate) const STREAMED_LEASES: i64 = 3_000_000_000;
 /// The keys of the clients that contend for the lock.
 pub(crate) const LOCK_KEYS: std::ops::Range<u8> = 100..103;
 /// It sorts before the other keys, so that no watcher sees the lock.
@@ -40,7 +42,8 @@ pub(crate) fn lease_ttl(lease: i64) -> i64 {
     match lease {
         ..SHORT_LEASES => LEASE_TTL,
         SHORT_LEASES..CHECKPOINTED_LEASES => 1 + lease % 2,
-        _ => 14,
+        CHECKPOINTED_LEASES..STREAMED_LEASES => 14,
+        STREAMED_LEASES.. => 30,
     }
 }
 

@@ -82,6 +82,8 @@ pub(crate) enum Event {
     RepeatedFault,
     /// The holders of leases act, in a run with a repeated fault.
     Holders,
+    /// The clients with thousands of leases act.
+    RenewalStreams,
     ClockJump,
     TransferLeader,
     /// The fault by which a member loses synced data begins or continues.

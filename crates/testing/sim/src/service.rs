@@ -10,10 +10,10 @@ use apply::{Reply, Source as _};
 use backend::{BoltEngine, Engine as _, View};
 use bytes::Bytes;
 use consensus::Input;
+use lease::Renewal;
 use member::message::{CaptureFor, Message, ToFlush};
-use member::requests::{Proposal, register, renew_lease, watch_v2};
+use member::requests::{Proposal, register, renewals, watch_v2};
 use member::shared::history::{OverlayHistory, ViewSource};
-use member::shared::leasing::Attempt;
 use member::v2_watch::{Slot, V2Watch};
 use member::{Host as _, Shared, WatchItem, WatchStream};
 use mvcc::kv::{KvView, Pair};
@@ -67,7 +67,11 @@ impl Service {
             Request::V2Read { key } => Ok(self.linearize().await.map(|()| self.v2_read(key))?),
             Request::BackupRead { key } => self.backup_read(key).await,
             Request::AwaitLock { key } => self.await_lock(key).await,
-            Request::Renew { lease } => self.renew(LeaseId(lease)).await,
+            Request::Renew { lease } => match self.renew(&[LeaseId(lease)]).await.as_deref() {
+                Some([Renewal::Renewed(_)]) => Ok(Answer::Done),
+                Some([Renewal::NotFound]) => Ok(Answer::Failed(EtcdError::LeaseNotFound)),
+                _ => Err(EtcdError::NotLeader.into()),
+            },
             Request::Defragment => {
                 let (done, finished) = oneshot::channel();
                 self.host.send(Message::Flush(ToFlush::Defragment(done)));
@@ -150,15 +154,8 @@ impl Service {
         result.await.map_err(|_| EtcdError::Stopped)?
     }
 
-    async fn renew(&self, lease: LeaseId) -> Ending {
-        let propose = |request| async move {
-            let id = self.shared.next_id();
-            self.propose(id, self.shared.logins.encode_own(id, request)).await.map(drop)
-        };
-        match renew_lease(&self.shared, self.host.as_ref(), lease, propose).await? {
-            Attempt::Renewed(_) => Ok(Answer::Done),
-            _ => Err(EtcdError::NotLeader.into()),
-        }
+    pub(crate) async fn renew(&self, leases: &[LeaseId]) -> Option<Vec<Renewal>> {
+        renewals::renew(&self.shared, self.host.as_ref(), leases).await
     }
 
     async fn await_lock(&self, key: u8) -> Ending {

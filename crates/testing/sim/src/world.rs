@@ -31,13 +31,14 @@ use crate::members::Member;
 use crate::network::Network;
 use crate::oracle::Oracles;
 use crate::process::{Process, Task};
+use crate::renewal_streams::RenewalStream;
 use crate::repeated::Holders;
 use crate::schedule::{Event, ProcessRun, Schedule};
 use crate::trace::Trace;
 use crate::user_watcher::UserWatcher;
 use crate::v2_watch_clients::V2WatchClients;
 use crate::watch_clients::WatchClients;
-use crate::{Config, Failure, Outcome, Stats, Violation, policies};
+use crate::{Config, Failure, Outcome, Shape, Stats, Violation, policies};
 
 /// Maximum time in microseconds for which a removed member keeps running until another member knows
 /// of the removal (see `runtime::threads::removal`).
@@ -56,6 +57,7 @@ pub(crate) struct World {
     pub(crate) watch_clients: WatchClients,
     pub(crate) lock_clients: LockClients,
     pub(crate) holders: Holders,
+    pub(crate) renewal_streams: Vec<RenewalStream>,
     pub(crate) v2_watch_clients: V2WatchClients,
     pub(crate) user_watcher: Option<UserWatcher>,
     pub(crate) admin: Admin,
@@ -116,12 +118,14 @@ impl World {
             watch_clients: WatchClients::new(config.seed),
             lock_clients: LockClients::default(),
             holders: Holders::new(),
+            renewal_streams: Vec::new(),
             v2_watch_clients: V2WatchClients::new(config.seed),
             user_watcher: None,
             admin: Admin::default(),
             machines: Vec::new(),
             data_loss: DataLoss::new(config.seed),
-            archives: Archives::of(&config).filter(|_| config.shape != crate::Shape::Auto),
+            archives: Archives::of(&config)
+                .filter(|_| !matches!(config.shape, Shape::Auto | Shape::Renewals)),
             settings: None,
             trace: Trace::new(config.verbose),
             faults_last: true,
@@ -173,6 +177,10 @@ impl World {
             self.schedule.after(repeated.period_us, Event::RepeatedFault);
         } else {
             self.schedule.after(50_000, Event::LeaseClient);
+        }
+        if self.config.shape == Shape::Renewals {
+            self.renewal_streams = RenewalStream::pair();
+            self.schedule.after(50_000, Event::RenewalStreams);
         }
         self.schedule.after(1_000, Event::Admin);
         self.schedule.after(1_000, Event::Archive);
@@ -228,6 +236,7 @@ impl World {
             Event::Stall => self.stall_fault(),
             Event::RepeatedFault => self.repeated_fault()?,
             Event::Holders => self.holders_turn()?,
+            Event::RenewalStreams => self.streams_turn()?,
             Event::ClockJump => self.clock_fault(),
         }
         Ok(())

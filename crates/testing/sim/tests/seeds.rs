@@ -143,3 +143,15 @@ fn repeated_elections_neither_keep_an_abandoned_lease_nor_end_one_that_is_held()
     let total = check(Shape::Elections, 0..4);
     assert!(total.get("lease checkpoints") > 50 && total.get("leases expired") > 30, "{total}");
 }
+
+#[test]
+fn streams_keep_thousands_of_leases_through_slow_syncs_and_long_entries() {
+    let total = check(Shape::Renewals, 0..3);
+    for (name, least) in [
+        ("fault: long entry", 3),
+        ("renewals on streams", 30_000),
+        ("turns in which a stream waits", 1_000),
+    ] {
+        assert!(total.get(name) >= least, "too few of \"{name}\":\n{total}");
+    }
+}

@@ -16,6 +16,18 @@ impl Driver {
         LogIndex(self.node.raft.raft_log.committed)
     }
 
+    /// Returns the index of the last entry that was reported as applied.
+    #[must_use]
+    pub fn applied_index(&self) -> LogIndex {
+        self.apply.applied()
+    }
+
+    /// Returns the index of the last entry in the log.
+    #[must_use]
+    pub fn last_index(&self) -> LogIndex {
+        LogIndex(self.node.raft.raft_log.last_index())
+    }
+
     /// Returns the state of the raft group as this member sees it.
     #[must_use]
     pub fn status(&self) -> Status {

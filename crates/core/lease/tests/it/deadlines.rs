@@ -2,19 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use lease::{Deadlines, Election, IN_FLIGHT_MAX, RETRY_MS, Renewal, Revokes, Table};
+use lease::{Deadlines, IN_FLIGHT_MAX, RETRY_MS, Renewal, Revokes, Table};
 use proptest::prelude::*;
 use types::LeaseId;
 
 const EXTEND_MS: u64 = 1_000;
-const ELECTION: Election = Election { grace_ms: EXTEND_MS, previous_term_ms: u64::MAX };
 
-fn id(number: usize) -> LeaseId {
+pub(crate) fn id(number: usize) -> LeaseId {
     LeaseId(i64::try_from(number).expect("a small number"))
 }
 
 /// A table of leases 1, 2, ... with these TTLs and checkpoints, in seconds.
-fn table(leases: &[(i64, i64)]) -> Table {
+pub(crate) fn table(leases: &[(i64, i64)]) -> Table {
     let mut table = Table::new();
     for (number, (ttl, remaining)) in leases.iter().enumerate() {
         table.restore(id(number + 1), *ttl, *remaining);
@@ -22,9 +21,8 @@ fn table(leases: &[(i64, i64)]) -> Table {
     table
 }
 
-fn leading(now_ms: u64, leases: &[(i64, i64)]) -> Deadlines {
-    let mut deadlines = Deadlines::new();
-    deadlines.promote(now_ms, &table(leases), ELECTION);
+fn leading(leases: &[(i64, i64)]) -> Deadlines {
+    let deadlines = Deadlines::new(&table(leases), EXTEND_MS);
     deadlines.check_invariants();
     deadlines
 }
@@ -37,67 +35,46 @@ fn by_expiry(deadlines: &Deadlines) -> Vec<LeaseId> {
 }
 
 #[test]
-fn a_new_leader_grants_the_full_or_checkpointed_ttl_plus_an_extension() {
-    let mut deadlines = leading(10_000, &[(10, 0), (600, 4)]);
-    assert_eq!(deadlines.remaining_seconds(10_000, id(1)), Some(11));
-    assert_eq!(deadlines.remaining_seconds(10_001, id(1)), Some(10));
-    assert_eq!(deadlines.remaining_seconds(10_000, id(2)), Some(5));
-    assert_eq!(by_expiry(&deadlines), [id(2), id(1)]);
-    assert_eq!(deadlines.due(14_999, 9), []);
-    assert_eq!(deadlines.due(15_000, 9), [id(2)]);
-    assert_eq!(deadlines.due(20_999, 9), [id(2)]);
-    assert_eq!(deadlines.due(21_000, 9), [id(1)]);
+fn a_new_leader_adds_the_grace_only_to_a_full_ttl() {
+    let mut deadlines = Deadlines::new(&table(&[(10, 0), (600, 4), (600, 1)]), 2_000);
+    assert_eq!(deadlines.expiries(), [(12_000, id(1)), (4_000, id(2)), (2_000, id(3))]);
+    assert_eq!(deadlines.due(3_999, 9), [id(3)]);
+    assert_eq!(deadlines.due(4_000, 9), [id(2)]);
 }
 
 #[test]
-fn after_a_short_term_only_a_lease_without_a_checkpoint_is_extended() {
-    let mut deadlines = Deadlines::new();
-    let election = Election { previous_term_ms: 12_000, ..ELECTION };
-    deadlines.promote(0, &table(&[(11, 0), (11, 4), (10, 4)]), election);
-    let left = [1, 2, 3].map(|number| deadlines.remaining_seconds(0, id(number)));
-    assert_eq!(left, [12, 4, 5].map(Some), "the term was long enough for the last one");
-}
-
-#[test]
-fn a_stall_postpones_a_lease_once_for_each_renewal() {
-    let mut deadlines = leading(0, &[(2, 0), (2, 0), (2, 0), (60, 0)]);
-    let left = |deadlines: &Deadlines| {
-        deadlines.check_invariants();
-        deadlines.expiries().into_iter().map(|(at_ms, _)| at_ms).collect::<Vec<_>>()
-    };
-    assert_eq!(deadlines.due(3_000, 9).len(), 3);
-    deadlines.postpone(5_000, |lease| lease == id(3));
-    assert_eq!(left(&deadlines), [5_000, 5_000, 3_000, 61_000]);
-    assert_eq!(deadlines.renew(4_000, id(1)), Renewal::Renewed(2));
-    deadlines.postpone(9_000, |lease| lease == id(3));
-    assert_eq!(left(&deadlines), [9_000, 5_000, 3_000, 61_000]);
+fn a_renewal_does_not_take_away_the_grace() {
+    let mut deadlines = leading(&[(10, 0)]);
+    deadlines.granted(0, id(2), 10);
+    for lease in [id(1), id(2)] {
+        deadlines.renew(100, lease);
+    }
+    assert_eq!(deadlines.expiries(), [(11_000, id(1)), (10_100, id(2))]);
 }
 
 #[test]
 fn renewals() {
-    let mut deadlines = leading(0, &[(600, 4)]);
+    let mut deadlines = leading(&[(600, 4)]);
     deadlines.granted(500, id(2), 10);
     for (now_ms, lease, expected) in [
         (500, 2, Renewal::Renewed(10)),
         (10_499, 2, Renewal::Renewed(10)),
         (20_498, 2, Renewal::Renewed(10)),
-        (30_498, 2, Renewal::Expired),
-        (30_498, 3, Renewal::Unknown),
-        (30_498, 1, Renewal::Expired),
+        (30_498, 2, Renewal::Undecided),
+        (30_498, 3, Renewal::NotFound),
+        (30_498, 1, Renewal::Undecided),
     ] {
         assert_eq!(deadlines.renew(now_ms, id(lease)), expected, "{now_ms} {lease}");
     }
     // A renewal grants the full TTL even after a checkpoint.
-    let mut deadlines = leading(0, &[(600, 4)]);
-    assert_eq!(deadlines.renew(4_999, id(1)), Renewal::Renewed(600));
-    assert_eq!(deadlines.remaining_seconds(4_999, id(1)), Some(600));
-    deadlines.demote();
-    assert_eq!(deadlines.renew(5_000, id(1)), Renewal::NotLeading);
+    let mut deadlines = leading(&[(600, 4)]);
+    assert_eq!(deadlines.renew(3_999, id(1)), Renewal::Renewed(600));
+    assert_eq!(deadlines.remaining_seconds(3_999, id(1)), Some(600));
 }
 
 #[test]
 fn an_overdue_lease_has_a_negative_remaining_ttl() {
-    let deadlines = leading(0, &[(2, 0)]);
+    let deadlines = leading(&[(2, 0)]);
     for (now_ms, seconds) in [(2_001, 0), (3_000, 0), (3_999, 0), (4_000, -1), (5_500, -2)] {
         assert_eq!(deadlines.remaining_seconds(now_ms, id(1)), Some(seconds), "{now_ms}");
     }
@@ -105,20 +82,8 @@ fn an_overdue_lease_has_a_negative_remaining_ttl() {
 }
 
 #[test]
-fn only_a_leader_has_due_leases() {
-    let mut deadlines = leading(0, &[(2, 0)]);
-    deadlines.demote();
-    deadlines.granted(0, id(2), 2);
-    assert!(!deadlines.is_leading());
-    assert_eq!(deadlines.due(u64::MAX, 9), []);
-    assert_eq!(deadlines.remaining_seconds(0, id(1)), None);
-    assert_eq!(by_expiry(&deadlines), []);
-    assert!(!deadlines.has_expired(u64::MAX, id(1)));
-}
-
-#[test]
 fn an_expired_lease_is_due_again_until_it_is_revoked() {
-    let mut deadlines = leading(0, &[(2, 0), (2, 0), (3, 0)]);
+    let mut deadlines = leading(&[(2, 0), (2, 0), (3, 0)]);
     assert_eq!(deadlines.due(3_000, 1), [id(1)]);
     assert_eq!(deadlines.due(3_000, 9), [id(2)]);
     assert_eq!(deadlines.due(4_500, 9), [id(3)]);
@@ -130,8 +95,8 @@ fn an_expired_lease_is_due_again_until_it_is_revoked() {
 
 #[test]
 fn extreme_times_do_not_overflow() {
-    let deadlines = leading(u64::MAX - 5, &[(i64::MAX, 0), (i64::MIN, i64::MIN)]);
-    assert_eq!(by_expiry(&deadlines), [id(1), id(2)]);
+    let mut deadlines = leading(&[(i64::MAX, 0), (i64::MIN, i64::MIN)]);
+    deadlines.granted(u64::MAX - 5, id(2), 1);
     assert!(deadlines.has_expired(u64::MAX, id(1)));
     assert_eq!(
         deadlines.remaining_seconds(0, id(2)),
@@ -160,24 +125,25 @@ fn busiest_second(deadlines: &Deadlines, count: usize) -> usize {
 
 #[test]
 fn deadlines_are_spread_from_a_thousand_leases_on() {
-    let few = leading(0, &vec![(60, 0); 999]);
+    let few = leading(&vec![(60, 0); 999]);
     assert_eq!(busiest_second(&few, 999), 999);
-    let same = leading(0, &vec![(60, 0); 3_000]);
+    let same = leading(&vec![(60, 0); 3_000]);
     assert_eq!(busiest_second(&same, 3_000), 750);
     // The first 750 keep their deadlines; the last is delayed by 3,000 / 750 seconds.
     assert_eq!(same.remaining_seconds(0, id(750)), Some(61));
     assert_eq!(same.remaining_seconds(0, id(751)), Some(62));
     assert_eq!(same.remaining_seconds(0, id(3_000)), Some(65));
+    let checkpointed = leading(&vec![(60, 30); 3_000]);
+    assert_eq!(checkpointed.remaining_seconds(0, id(3_000)), Some(30), "not spread twice");
     let far_apart: Vec<(i64, i64)> = (0..3_000).map(|number| (60 + 2 * number, 0)).collect();
-    let far_apart = leading(0, &far_apart);
+    let far_apart = leading(&far_apart);
     assert_eq!(far_apart.remaining_seconds(0, id(3_000)), Some(61 + 2 * 2_999));
 }
 
 #[test]
 fn revokes_follow_each_other_in_bounded_batches() {
     let count = 20_000;
-    let mut deadlines = Deadlines::new();
-    deadlines.promote(0, &Table::new(), ELECTION);
+    let mut deadlines = leading(&[]);
     for number in 1..=count {
         deadlines.granted(0, id(number), 2);
     }
@@ -201,7 +167,7 @@ fn revokes_follow_each_other_in_bounded_batches() {
 
 #[test]
 fn a_revoke_in_progress_is_not_proposed_again() {
-    let mut deadlines = leading(0, &[(2, 0)]);
+    let mut deadlines = leading(&[(2, 0)]);
     let mut revokes = Revokes::new();
     revokes.check(3_000, &mut deadlines);
     assert_eq!(revokes.next(3_000, &mut deadlines), Some(id(1)));
@@ -215,7 +181,7 @@ fn a_revoke_in_progress_is_not_proposed_again() {
 #[test]
 fn a_lease_with_a_new_deadline_is_not_revoked() {
     let leases = [(2, 0), (2, 0), (2, 0)];
-    let mut deadlines = leading(0, &leases);
+    let mut deadlines = leading(&leases);
     let mut revokes = Revokes::new();
     revokes.check(3_000, &mut deadlines);
     deadlines.revoked(id(1));
@@ -223,19 +189,11 @@ fn a_lease_with_a_new_deadline_is_not_revoked() {
     deadlines.granted(3_000, id(2), 60);
     assert_eq!(revokes.next(3_000, &mut deadlines), Some(id(3)));
     assert_eq!(revokes.next(3_000, &mut deadlines), None);
-
-    revokes.finished(id(3));
-    let mut deadlines = leading(0, &leases);
-    revokes.check(3_000, &mut deadlines);
-    deadlines.demote();
-    deadlines.promote(3_000, &table(&leases), ELECTION);
-    assert_eq!(revokes.next(3_000, &mut deadlines), None);
 }
 
 /// A simple model of the deadlines: a list that is searched each time.
 #[derive(Default)]
 struct Naive {
-    is_leading: bool,
     /// For each lease: TTL, deadline, and when it may next be returned as expired.
     leases: BTreeMap<LeaseId, (i64, u64, u64)>,
 }
@@ -248,11 +206,11 @@ impl Naive {
 
     fn renew(&mut self, now_ms: u64, lease: LeaseId) -> Renewal {
         match self.leases.get(&lease).copied() {
-            _ if !self.is_leading => Renewal::NotLeading,
-            None => Renewal::Unknown,
-            Some((_, expires_ms, _)) if expires_ms <= now_ms => Renewal::Expired,
-            Some((ttl, ..)) => {
-                self.grant(now_ms, lease, ttl, 0);
+            None => Renewal::NotFound,
+            Some((_, expires_ms, _)) if expires_ms <= now_ms => Renewal::Undecided,
+            Some((ttl, expires_ms, _)) => {
+                let kept_ms = expires_ms.saturating_sub(now_ms + ttl.unsigned_abs() * 1_000);
+                self.grant(now_ms, lease, ttl, kept_ms);
                 Renewal::Renewed(ttl)
             }
         }
@@ -261,7 +219,7 @@ impl Naive {
     fn due(&mut self, now_ms: u64, max: usize) -> Vec<LeaseId> {
         let mut due: Vec<(u64, LeaseId)> =
             self.leases.iter().map(|(lease, (_, _, look_ms))| (*look_ms, *lease)).collect();
-        due.retain(|(look_ms, _)| self.is_leading && *look_ms <= now_ms);
+        due.retain(|(look_ms, _)| *look_ms <= now_ms);
         due.sort_unstable();
         due.truncate(max);
         for (_, lease) in &due {
@@ -278,16 +236,14 @@ proptest! {
     fn deadlines_match_a_searched_list(
         steps in proptest::collection::vec((0..7_u8, 1..6_usize, 1..5_i64, 0..2_500_u64), 0..80)
     ) {
-        let (mut deadlines, mut naive, mut table) = (Deadlines::new(), Naive::default(), Table::new());
+        let (mut deadlines, mut naive, mut table) = (leading(&[]), Naive::default(), Table::new());
         let mut now_ms = 0;
         for (what, number, ttl, pause_ms) in steps {
             let lease = id(number);
             match what {
                 0 if table.grant(lease, ttl, 0).is_ok() => {
                     deadlines.granted(now_ms, lease, ttl);
-                    if naive.is_leading {
-                        naive.grant(now_ms, lease, ttl, 0);
-                    }
+                    naive.grant(now_ms, lease, ttl, 0);
                 }
                 1 => {
                     let _ = table.revoke(lease);
@@ -297,20 +253,15 @@ proptest! {
                 2 => prop_assert_eq!(deadlines.renew(now_ms, lease), naive.renew(now_ms, lease)),
                 3 => prop_assert_eq!(deadlines.due(now_ms, number), naive.due(now_ms, number)),
                 4 if number == 1 => {
-                    deadlines.promote(now_ms, &table, ELECTION);
-                    naive = Naive { is_leading: true, ..Naive::default() };
+                    deadlines = Deadlines::new(&table, EXTEND_MS);
+                    now_ms = 0;
                     for (lease, stored) in table.iter() {
                         naive.grant(now_ms, lease, stored.ttl_seconds, EXTEND_MS);
                     }
                 }
-                5 if number == 1 => {
-                    deadlines.demote();
-                    naive = Naive::default();
-                }
                 _ => now_ms += pause_ms,
             }
             deadlines.check_invariants();
-            prop_assert_eq!(deadlines.is_leading(), naive.is_leading);
             for lease in (1..6).map(id) {
                 let left = naive.leases.get(&lease).map(|(_, expires_ms, _)| {
                     (i128::from(*expires_ms) - i128::from(now_ms)) / 1_000

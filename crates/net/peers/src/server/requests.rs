@@ -31,7 +31,7 @@ pub(crate) async fn answer(transport: Transport, request: Request<Incoming>) -> 
         "/members/hashkv" | "/downgrade/enabled" | "/etch/status" | "/etch/presence" => {
             extra(&transport, request, &Method::GET, Some("GET")).await
         }
-        "/leases" | "/leases/internal" | "/etch/hello" | "/etch/top" => {
+        "/leases" | "/leases/internal" | "/etch/leases" | "/etch/hello" | "/etch/top" => {
             extra(&transport, request, &Method::POST, None).await
         }
         _ if path.starts_with("/raft/stream/") => raft::stream(&transport, &request),

@@ -1,16 +1,16 @@
 //! The Lease service.
 
+mod renewals;
+
 use apply::Response as Applied;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use proto::etcdserverpb as pb;
 use runtime::LeaseTtl;
-use runtime::access::RenewalChecks;
 use types::{EtcdError, LeaseId};
 
 use crate::call::Call;
 use crate::error::Result;
-use crate::messages::Stream;
 use crate::reply;
+pub(crate) use renewals::keep_alive;
 
 pub(crate) async fn grant(
     call: &mut Call,
@@ -39,33 +39,6 @@ pub(crate) async fn revoke(
     call.authorize(|may| may.write_lease(LeaseId(request.id))).await?;
     let done = call.propose(|entry| entry.lease_revoke = Some(request)).await?;
     Ok(pb::LeaseRevokeResponse { header: Some(call.header_of(&done)) })
-}
-
-/// Answers a stream of renewals. The next request is read only when the transport asks for the next
-/// response, so flow control holds back a client that does not read.
-pub(crate) fn keep_alive(
-    call: Call,
-    requests: Stream<pb::LeaseKeepAliveRequest>,
-) -> Stream<pb::LeaseKeepAliveResponse> {
-    let state = (RenewalChecks::new(call.parties()), call, requests);
-    let responses = stream::try_unfold(state, |(mut checks, call, mut requests)| async {
-        let Some(request) = requests.try_next().await? else { return Ok(None) };
-        checks.authorize(call.parties(), LeaseId(request.id)).await?;
-        Ok(Some((renew(&call, LeaseId(request.id)).await?, (checks, call, requests))))
-    });
-    responses.boxed()
-}
-
-async fn renew(call: &Call, id: LeaseId) -> Result<pb::LeaseKeepAliveResponse> {
-    // The response header is read before the lease is renewed. In the other order, the lease could
-    // be revoked between the two steps, and the client would see it renewed at a revision at which
-    // it no longer exists.
-    let header = Some(call.current_header());
-    let ttl = match call.handle().lease_renew(id).await {
-        Err(EtcdError::LeaseNotFound) => 0,
-        renewed => renewed?,
-    };
-    Ok(pb::LeaseKeepAliveResponse { header, id: id.0, ttl })
 }
 
 pub(crate) async fn time_to_live(

@@ -174,11 +174,11 @@ impl RenewalChecks {
     /// # Errors
     /// Errors from `Context`, or the user may not write the lease's keys.
     pub async fn authorize(&mut self, context: impl Context, lease: LeaseId) -> Verdict {
-        let verdict = self.authorize_locally(context, lease);
-        if verdict.is_ok() || !context.has_leader() {
-            return verdict;
+        if self.authorize_locally(context, lease).is_ok() {
+            return Ok(());
         }
-        // This member may lag behind a login or a grant that another member has acknowledged.
+        // This member may lag behind a login or a grant that another member has acknowledged. A
+        // denial makes clients give up their lease, so it needs a quorum.
         Box::pin(context.linearize()).await?;
         self.authorize_locally(context, lease)
     }

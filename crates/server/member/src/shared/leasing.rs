@@ -1,23 +1,21 @@
-//! The lease deadlines that this member keeps while it is the leader.
+//! The lease deadlines and checkpoints that this member keeps while it is the leader.
 //!
-//! Owns:       `lease::Deadlines`, `lease::Revokes`, their clock, and the renewals that wait until
-//!             an expired lease is revoked.
+//! Owns:       the state of the crate `lease` for one term.
 //! Uses:       the role that raft has published.
 //! Never:      proposes a request; waits.
-//! Invariants: the deadlines belong to one term. Each use first discards them unless this member
-//!             still leads that term, so no caller that knows about a change of the role sees
-//!             outdated deadlines. Grants and revokes are recorded here while the replicated state
-//!             is locked, so a caller that holds the lock on the replicated state sees deadlines
-//!             that match the lease table. That lock is always taken before the lock of this
-//!             module.
-//! Source:     etcd's v3 API.
+//! Invariants: each use first discards that state unless this member still leads its term, so no
+//!             caller that knows about a change of the role sees outdated deadlines. Grants and
+//!             revokes are recorded here while the replicated state is locked, so a caller that
+//!             holds that lock sees deadlines that match the lease table. That lock is always taken
+//!             before the locks of this module.
+//! Source:     docs/decisions/0010-lease-expiry.md.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use apply::Local;
-use lease::{Checkpoints, Deadlines, Election, Renewal, Revokes, Table};
+use lease::{Checkpoints, Deadlines, LeaseClock, Renewal, Revokes, Table};
 use planted::Bug;
 use tokio::sync::watch;
 use types::{LeaseId, Term};
@@ -28,94 +26,94 @@ use crate::shared::raft_state::RaftView;
 /// Longest wait that is returned. A TTL may be longer than the clock can represent.
 const WAIT_MAX: Duration = Duration::from_secs(86_400);
 
-/// The result of an attempt to renew a lease.
-pub enum Attempt {
-    /// The lease was renewed, and now expires after this many seconds.
-    Renewed(i64),
-    /// The lease has expired and is being revoked. The channel closes when the lease is revoked, or
-    /// when this member stops leading.
-    Expired(watch::Receiver<()>),
-    /// The lease does not exist.
-    Unknown,
-    /// This member does not lead, or has not applied the first entry of its term yet.
-    NotLeading,
-    /// A checkpoint or a revocation of the lease is not applied yet; the renewal must be retried.
-    Undecided,
-}
-
 /// The deadlines of all leases, kept while this member leads.
 pub struct Leasing {
     raft: watch::Receiver<RaftView>,
     stopwatch: Stopwatch,
-    state: Mutex<State>,
+    leading: Mutex<Option<Leading>>,
+    /// The leases that were read from a database, which may lack their checkpoints.
+    forgotten: Mutex<BTreeSet<LeaseId>>,
 }
 
-#[derive(Default)]
-struct State {
+struct Leading {
     term: Term,
+    clock: LeaseClock,
     deadlines: Deadlines,
     revokes: Revokes,
     checkpoints: Checkpoints,
-    /// The leases whose revoke was proposed in this term, and may be applied at any time.
-    revoking: BTreeSet<LeaseId>,
-    /// For each expired lease that a client tried to renew: a sender that is dropped to tell the
-    /// waiting renewals that the lease is revoked.
-    waiting: BTreeMap<LeaseId, watch::Sender<()>>,
+    is_log_stalled: bool,
+    reviewed: watch::Sender<()>,
+}
+
+/// The result of [`Leasing::renew`].
+pub(crate) struct Attempt {
+    pub(crate) term: Term,
+    pub(crate) results: Vec<Renewal>,
+    /// Set if a checkpoint must be cleared first. It changes at each [`Leasing::review`].
+    pub(crate) reviewed: Option<watch::Receiver<()>>,
 }
 
 impl Leasing {
     pub(crate) fn new(raft: watch::Receiver<RaftView>, stopwatch: Stopwatch) -> Self {
-        Self { raft, stopwatch, state: Mutex::default() }
+        Self { raft, stopwatch, leading: Mutex::default(), forgotten: Mutex::default() }
     }
 
     /// Called when the first entry of `term` is applied. If this member leads that term, all leases
     /// get their deadlines. Raft may append another empty entry in the same term (in place of a
     /// configuration change that came too early). Applying that entry must not extend all leases
     /// again.
-    pub(crate) fn promote(&self, term: Term, table: &Table, election: Election) {
-        let mut state = self.enter();
-        let has_begun = state.deadlines.is_leading() && state.term == term;
-        if has_begun || !self.leads(term) {
+    pub(crate) fn promote(&self, term: Term, table: &Table, grace: Duration) {
+        if self.has_deadlines() || !self.leads(term) {
             return;
         }
-        state.step_down();
-        state.term = term;
-        let now_ms = if Bug::EarlyRevoke.is_on() { 0 } else { self.stopwatch.now_ms() };
         let table = if Bug::NoRevoke.is_on() { &Table::new() } else { table };
-        state.deadlines.promote(now_ms, table, election);
+        // Built before locking, so that raft does not wait for it.
+        let mut deadlines = Deadlines::new(table, millis(grace));
+        let checkpoints = Checkpoints::new(table, lock(&self.forgotten).clone());
+        if Bug::EarlyRevoke.is_on() {
+            table.ids().for_each(|id| deadlines.granted(0, id, 0));
+        }
+        *lock(&self.leading) = Some(Leading {
+            term,
+            clock: LeaseClock::start(self.stopwatch.now_ms()),
+            deadlines,
+            revokes: Revokes::new(),
+            checkpoints,
+            is_log_stalled: false,
+            reviewed: watch::Sender::default(),
+        });
         tracing::debug!(%term, leases = table.ids().len(), "leases have deadlines");
     }
 
-    /// Keeps every lease from expiring within `grace` from now, unless it has had such an extension
-    /// since its last renewal. This is needed when the member could not receive renewals for a
-    /// while.
-    pub(crate) fn postpone(&self, grace: Duration) {
-        let State { deadlines, revoking, waiting, .. } = &mut *self.enter();
-        waiting.clear();
-        let until_ms = self.stopwatch.now_ms().saturating_add(millis(grace));
-        // A renewal cannot stop a revoke that has already been proposed.
-        deadlines.postpone(until_ms, |id| revoking.contains(&id));
+    /// Records that the table of leases was read from a database.
+    pub(crate) fn restored(&self, table: &Table) {
+        *lock(&self.forgotten) = table.ids().collect();
     }
 
     /// Updates the deadlines after an entry was applied. The caller must hold the lock on the
     /// replicated state.
     pub(crate) fn applied(&self, locals: &[Local]) {
         for local in locals {
-            match local {
+            match *local {
                 Local::LeaseGranted { id, ttl_seconds } => {
-                    let now_ms = self.stopwatch.now_ms();
-                    self.enter().deadlines.granted(now_ms, *id, *ttl_seconds);
+                    self.as_leader(|leading, now_ms| {
+                        leading.deadlines.granted(now_ms, id, ttl_seconds);
+                        leading.checkpoints.granted(now_ms, id, ttl_seconds);
+                    });
                 }
                 Local::LeaseRevoked(id) => {
-                    let mut state = self.enter();
-                    state.deadlines.revoked(*id);
-                    state.checkpoints.applied(*id, 0);
-                    state.checkpoints.cleared(*id);
-                    state.revoking.remove(id);
-                    state.waiting.remove(id);
+                    lock(&self.forgotten).remove(&id);
+                    self.as_leader(|leading, _| {
+                        leading.deadlines.revoked(id);
+                        leading.checkpoints.revoked(id);
+                    });
                 }
                 Local::LeaseCheckpointed { id, remaining_seconds } => {
-                    self.lock().checkpoints.applied(*id, *remaining_seconds);
+                    lock(&self.forgotten).remove(&id);
+                    // A former Go leader may have forwarded this checkpoint.
+                    if remaining_seconds > 0 {
+                        self.as_leader(|leading, _| leading.checkpoints.recorded(id));
+                    }
                 }
                 _ => {}
             }
@@ -124,122 +122,104 @@ impl Leasing {
 
     /// Whether this member leads and has applied the first entry of its term.
     pub fn has_deadlines(&self) -> bool {
-        self.enter().deadlines.is_leading()
+        self.as_leader(|_, _| ()).is_some()
     }
 
-    pub(crate) fn renew(&self, id: LeaseId) -> Attempt {
-        let mut state = self.enter();
-        match state.deadlines.renew(self.stopwatch.now_ms(), id) {
-            // The lease is extended anyway, so that it does not expire during the wait.
-            Renewal::Renewed(_) if state.checkpoints.is_pending(id) => Attempt::Undecided,
-            Renewal::Renewed(ttl_seconds) => Attempt::Renewed(ttl_seconds),
-            Renewal::Expired => {
-                let waiting = state.waiting.entry(id).or_insert_with(|| watch::Sender::new(()));
-                Attempt::Expired(waiting.subscribe())
-            }
-            Renewal::Unknown => Attempt::Unknown,
-            Renewal::NotLeading => Attempt::NotLeading,
-        }
+    /// Extends the leases that have not expired, including those whose result is undecided.
+    pub(crate) fn renew(&self, ids: &[LeaseId]) -> Option<Attempt> {
+        self.as_leader(|leading, now_ms| {
+            let mut reviewed = None;
+            let renew = |id: &LeaseId| match leading.deadlines.renew(now_ms, *id) {
+                Renewal::Renewed(_) if !leading.checkpoints.renewed(*id) => {
+                    reviewed.get_or_insert_with(|| leading.reviewed.subscribe());
+                    Renewal::Undecided
+                }
+                result => result,
+            };
+            let results = ids.iter().map(renew).collect();
+            Attempt { term: leading.term, results, reviewed }
+        })
     }
 
     /// Returns the remaining seconds of a lease; `None` when this member has no deadline for the
     /// lease.
     pub fn remaining_seconds(&self, id: LeaseId) -> Option<i64> {
-        self.enter().deadlines.remaining_seconds(self.stopwatch.now_ms(), id)
+        self.as_leader(|leading, now_ms| leading.deadlines.remaining_seconds(now_ms, id))?
     }
 
     /// Returns all leases with their expiry times; `None` when this member does not lead and so has
     /// no deadlines.
     pub fn expiries(&self) -> Option<Vec<(u64, LeaseId)>> {
-        let state = self.enter();
-        state.deadlines.is_leading().then(|| state.deadlines.expiries())
+        self.as_leader(|leading, _| leading.deadlines.expiries())
     }
 
     /// Finds the leases that have expired, so that `next_revoke` returns them.
     pub(crate) fn check(&self) {
-        let state = &mut *self.enter();
-        state.revokes.check(self.stopwatch.now_ms(), &mut state.deadlines);
+        self.as_leader(|leading, now_ms| leading.revokes.check(now_ms, &mut leading.deadlines));
     }
 
-    /// Returns the time until [`Leasing::check`] can find a lease; `None` if none has a deadline. A
-    /// renewal never shortens it.
+    /// Returns the least time until [`Leasing::check`] can find a lease; `None` if none has a
+    /// deadline.
     pub(crate) fn until_check(&self) -> Option<Duration> {
-        self.enter().deadlines.next_due_ms().map(|due_ms| self.until(due_ms))
+        self.as_leader(|leading, now_ms| {
+            let wait_ms = leading.deadlines.next_due_ms()?.saturating_sub(now_ms);
+            Some(Duration::from_millis(wait_ms).min(WAIT_MAX))
+        })?
     }
 
     /// Returns the next expired lease to revoke, and the only term in which this member may revoke
     /// it.
     pub(crate) fn next_revoke(&self) -> Option<(Term, LeaseId)> {
-        let state = &mut *self.enter();
-        let id = state.revokes.next(self.stopwatch.now_ms(), &mut state.deadlines)?;
-        state.revoking.insert(id);
-        Some((state.term, id))
+        self.as_leader(|leading, now_ms| {
+            Some((leading.term, leading.revokes.next(now_ms, &mut leading.deadlines)?))
+        })?
     }
 
     pub(crate) fn revoke_finished(&self, id: LeaseId) {
-        self.lock().revokes.finished(id);
+        self.as_leader(|leading, _| leading.revokes.finished(id));
     }
 
-    /// Returns the next checkpoints, if any, and the only term in which they may be proposed. If
-    /// `wanted` is false, the returned checkpoints clear the existing ones.
-    pub(crate) fn begin_checkpoints(
-        &self,
-        table: &Table,
-        wanted: bool,
-    ) -> Option<(Term, Vec<(LeaseId, i64)>)> {
-        let State { term, deadlines, checkpoints, .. } = &mut *self.enter();
-        if !deadlines.is_leading() {
-            return None;
-        }
-        let due = checkpoints.begin(self.stopwatch.now_ms(), table, wanted.then_some(deadlines));
-        (!due.is_empty()).then_some((*term, due))
+    /// Records the log's progress, with the checkpoints that were committed since the last call.
+    /// Returns whether there are deadlines, in which case the next call is due within
+    /// [`lease::READ_INTERVAL_MS`].
+    pub(crate) fn review(&self, is_log_stalled: bool, committed: &[(LeaseId, i64)]) -> bool {
+        let has_leases = self.as_leader(|leading, _| {
+            leading.is_log_stalled = is_log_stalled;
+            leading.checkpoints.committed(committed);
+            leading.reviewed.send_replace(());
+            !leading.deadlines.is_empty()
+        });
+        has_leases.unwrap_or(false)
     }
 
-    /// Returns the time until the next checkpoint is due, as of the last
-    /// [`Leasing::begin_checkpoints`] call.
-    pub(crate) fn until_checkpoints(&self) -> Option<Duration> {
-        let state = self.enter();
-        let due_ms = state.checkpoints.next_due_ms().filter(|_| state.deadlines.is_leading());
-        due_ms.map(|due_ms| self.until(due_ms))
+    /// Returns the next checkpoints to propose. Unless they `are_wanted`, it only clears existing
+    /// ones.
+    pub(crate) fn next_checkpoints(&self, are_wanted: bool) -> Vec<(LeaseId, i64)> {
+        let batch = self.as_leader(|leading, now_ms| {
+            leading.checkpoints.next_batch(now_ms, are_wanted.then_some(&leading.deadlines))
+        });
+        batch.unwrap_or_default()
     }
 
-    pub(crate) fn finish_checkpoints(&self) {
-        self.lock().checkpoints.finish();
-    }
-
-    /// Records that the table of leases was read from a database.
-    pub(crate) fn restored(&self, table: &Table) {
-        self.lock().checkpoints.restored(table);
-    }
-
-    /// Returns the checkpoints that must be written before a renewal of `id` is acknowledged.
-    pub(crate) fn checkpoints_to_clear(&self, id: LeaseId) -> Vec<(LeaseId, i64)> {
-        self.lock().checkpoints.to_clear(id).into_iter().map(|id| (id, 0)).collect()
-    }
-
-    pub(crate) fn checkpoints_cleared(&self, leases: &[(LeaseId, i64)]) {
-        let mut state = self.lock();
-        leases.iter().for_each(|(id, _)| state.checkpoints.cleared(*id));
+    /// Discards the deadlines, which wakes the renewals that wait for a review.
+    pub(crate) fn role_changed(&self) {
+        self.as_leader(|_, _| ());
     }
 
     pub(crate) fn check_invariants(&self) {
-        self.lock().deadlines.check_invariants();
+        lock(&self.leading).iter().for_each(|leading| leading.deadlines.check_invariants());
     }
 
-    fn until(&self, time_ms: u64) -> Duration {
-        Duration::from_millis(time_ms.saturating_sub(self.stopwatch.now_ms())).min(WAIT_MAX)
-    }
-
-    fn enter(&self) -> MutexGuard<'_, State> {
-        let mut state = self.lock();
-        if state.deadlines.is_leading() && !self.leads(state.term) {
-            state.step_down();
-        }
-        state
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Calls `act` with the state of the current term and the time of its clock, if this member has
+    /// deadlines.
+    fn as_leader<R>(&self, act: impl FnOnce(&mut Leading, u64) -> R) -> Option<R> {
+        let mut leading = lock(&self.leading);
+        leading.take_if(|leading| !self.leads(leading.term));
+        let leading = leading.as_mut()?;
+        // A client may renew its leases one at a time, so one that waits can hold up any other.
+        let was_stalled = leading.is_log_stalled || leading.checkpoints.is_awaited();
+        leading.clock.advance(self.stopwatch.now_ms(), was_stalled);
+        Some(act(leading, leading.clock.now_ms()))
     }
 
     fn leads(&self, term: Term) -> bool {
@@ -247,12 +227,8 @@ impl Leasing {
     }
 }
 
-impl State {
-    fn step_down(&mut self) {
-        self.deadlines.demote();
-        self.revoking.clear();
-        self.waiting.clear();
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! What the step `Raft` publishes for requests and for the other steps.
 
 pub(crate) mod leadership;
-mod logged_revokes;
+pub(crate) mod logged_leases;
 pub(crate) mod sole_member;
 pub(crate) mod stall_detector;
 
@@ -16,7 +16,7 @@ use types::{LogIndex, NodeId, Term};
 
 use crate::clock::Clock;
 use crate::shared::raft_state::leadership::Leadership;
-use crate::shared::raft_state::logged_revokes::LoggedRevokes;
+use crate::shared::raft_state::logged_leases::LoggedLeases;
 use crate::shared::raft_state::sole_member::SoleMember;
 use crate::shared::raft_state::stall_detector::StallDetector;
 
@@ -46,11 +46,9 @@ pub struct RaftState {
     view: watch::Sender<RaftView>,
     commit: AtomicU64,
     log_bytes: AtomicU64,
-    log_is_slow: AtomicBool,
-    log_was_slow: AtomicBool,
     disk_lagged: AtomicBool,
     details: Mutex<Details>,
-    pub(crate) revokes: LoggedRevokes,
+    pub(crate) leases: LoggedLeases,
     pub(crate) sole_member: SoleMember,
     pub(crate) stall_detector: StallDetector,
 }
@@ -62,7 +60,6 @@ struct Details {
     leader_changes: VecDeque<Instant>,
     leaderless_since: Option<Instant>,
     leadership: Leadership,
-    previous_term: Option<Duration>,
 }
 
 impl RaftState {
@@ -74,17 +71,14 @@ impl RaftState {
             leader_changes: VecDeque::new(),
             leaderless_since: None,
             leadership,
-            previous_term: None,
         };
         Self {
             view: watch::Sender::default(),
             commit: AtomicU64::default(),
             log_bytes: AtomicU64::default(),
-            log_is_slow: AtomicBool::default(),
-            log_was_slow: AtomicBool::default(),
             disk_lagged: AtomicBool::default(),
             details: Mutex::new(details),
-            revokes: LoggedRevokes::default(),
+            leases: LoggedLeases::default(),
             sole_member: SoleMember::default(),
             stall_detector: StallDetector::new(clock.now()),
         }
@@ -142,17 +136,6 @@ impl RaftState {
         self.log_bytes.load(Ordering::Acquire)
     }
 
-    /// Whether a log write has taken longer than an election timeout so far. During such a write
-    /// this member applies nothing, and renewals that must clear a checkpoint hold up their streams.
-    pub(crate) fn log_is_slow(&self) -> bool {
-        self.log_is_slow.load(Ordering::Acquire)
-    }
-
-    /// Returns whether a slow log write has ended since the last call.
-    pub(crate) fn take_log_was_slow(&self) -> bool {
-        self.log_was_slow.swap(false, Ordering::AcqRel)
-    }
-
     /// Returns whether the disk has been too slow to lead with since the last call.
     pub(crate) fn take_disk_lagged(&self) -> bool {
         self.disk_lagged.swap(false, Ordering::AcqRel)
@@ -160,11 +143,6 @@ impl RaftState {
 
     pub(crate) fn set_disk_lagged(&self) {
         self.disk_lagged.store(true, Ordering::Release);
-    }
-
-    /// Returns how long the most recently lost leader had led, as seen by this member.
-    pub(crate) fn previous_term(&self) -> Option<Duration> {
-        self.details().previous_term
     }
 
     /// Publishes a new view, and returns the one before.
@@ -178,17 +156,6 @@ impl RaftState {
 
     pub(crate) fn set_committed(&self, LogIndex(index): LogIndex) {
         self.commit.store(index, Ordering::Release);
-    }
-
-    pub(crate) fn set_log_is_slow(&self, is_slow: bool) {
-        if !is_slow && self.log_is_slow() {
-            self.log_was_slow.store(true, Ordering::Release);
-        }
-        self.log_is_slow.store(is_slow, Ordering::Release);
-    }
-
-    pub(crate) fn leader_lost(&self, after: Duration) {
-        self.details().previous_term = Some(after);
     }
 
     pub(crate) fn set_status(&self, driver: &Driver) {

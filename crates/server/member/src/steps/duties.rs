@@ -37,7 +37,7 @@ use cluster::ClusterDuties;
 use hash_checks::HashChecks;
 use joins::Joins;
 use leader_priority::LeaderPriority;
-use leases::{LeaseCheckpoints, LeaseExpiry};
+use leases::LeaseExpiry;
 use proposer::Proposer;
 pub use publish_member::Attributes;
 use publish_member::PublishMember;
@@ -56,7 +56,6 @@ pub struct Duties {
     admission: Option<Admission>,
     publish: PublishMember,
     expiry: LeaseExpiry,
-    checkpoints: Option<LeaseCheckpoints>,
     cluster: ClusterDuties,
     compaction: Option<AutoCompaction>,
     quota: QuotaAlarm,
@@ -86,7 +85,6 @@ impl Duties {
             admission: Admission::begin(shared, driver),
             publish: PublishMember::new(attributes, now),
             expiry: LeaseExpiry::new(now),
-            checkpoints: policies.checkpoints_leases.then(|| LeaseCheckpoints::new(now)),
             cluster: ClusterDuties::new(settings, now),
             compaction: policies.retention.map(|retention| AutoCompaction::new(retention, now)),
             quota: QuotaAlarm::default(),
@@ -136,7 +134,6 @@ impl Step for Duties {
         let times = [
             self.admission.as_mut().map_or(Ok(None), |it| it.run(shared, asker, host))?,
             self.publish.run(shared, proposer, asker),
-            self.checkpoints.as_mut().and_then(|it| it.run(shared, proposer)),
             self.expiry.run(shared, proposer),
             self.cluster.run(shared, proposer, asker),
             self.compaction.as_mut().and_then(|it| it.run(shared, proposer)),

@@ -49,7 +49,8 @@ macro_rules! type_of {
 
 handles! {
     /// Never `state`: a long entry holds its lock, and heartbeats would wait for that.
-    RaftHandles: local, options, tuning, clock, stats, raft, releases, summary;
+    RaftHandles: local, options, tuning, clock, stats, raft, releases, summary, leasing, logins,
+        ids;
     /// Never `state`: acknowledgements would wait for a long entry.
     LogHandles: clock, stats, raft;
     FetchHandles: options;

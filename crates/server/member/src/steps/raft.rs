@@ -1,5 +1,6 @@
 //! The step that owns the consensus core. It waits neither for the disk nor for apply.
 
+mod lease_keeper;
 mod log_keeper;
 mod release_filter;
 mod slow_disk;
@@ -24,6 +25,7 @@ use crate::receipt::Receipt;
 use crate::shared::raft_state::RaftView;
 use crate::steps::handles::RaftHandles;
 use crate::waiters::RaftEnd;
+use lease_keeper::LeaseKeeper;
 use log_keeper::{LogKeeper, Retention};
 use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};
 use slow_disk::SlowLog;
@@ -49,8 +51,8 @@ pub struct Raft {
     /// When the leader last changed or was lost. Cleared once all proposals made before that have
     /// been answered.
     leader_changed_at: Option<Instant>,
-    /// When the term, the leader or the role last changed.
-    role_since: Instant,
+    /// `None` unless this member leads.
+    lease_keeper: Option<LeaseKeeper>,
     log_keeper: LogKeeper,
     release_filter: ReleaseFilter,
     slow_log: SlowLog,
@@ -74,7 +76,7 @@ impl Step for Raft {
                 Input::Persisted(number)
             }
             ToRaft::Applied { index, .. } => {
-                self.shared.raft.revokes.applied(index);
+                self.shared.raft.leases.applied(index);
                 Input::Applied(index)
             }
             ToRaft::Snapshot(snapshot, view) => {
@@ -86,6 +88,9 @@ impl Step for Raft {
                 self.log_keeper.saved(LogIndex(record.index), self.driver.log_bytes());
                 self.snapshot_record = Some(*record);
                 Input::RecordCommit
+            }
+            ToRaft::ClearCheckpoints => {
+                return self.lease_keeper.iter_mut().for_each(LeaseKeeper::want_batch);
             }
         };
         if let Input::Message(message) = &mut input
@@ -114,6 +119,7 @@ impl Step for Raft {
         }
         self.tick_until(now);
         self.work(host)?;
+        self.keep_leases(now, host)?;
         self.record_commit_if_due(now, host)?;
         if let Some(record) = self.snapshot_record.take() {
             host.send(Message::Log(ToLog::SnapshotRecord(record)));
@@ -163,7 +169,7 @@ impl Raft {
             snapshot_record: None,
             offered: None,
             leader_changed_at: None,
-            role_since: now,
+            lease_keeper: None,
             log_keeper,
             release_filter: ReleaseFilter::default(),
             slow_log: SlowLog::new(shared.options.timing.election_timeout(), now),
@@ -188,6 +194,15 @@ impl Raft {
         self.execute(effects, host)
     }
 
+    fn keep_leases(&mut self, now: Instant, host: &dyn Host) -> Result<(), Fault> {
+        let Some(keeper) = &mut self.lease_keeper else { return Ok(()) };
+        let Some(proposal) = keeper.run(&self.shared, &self.driver, now) else { return Ok(()) };
+        self.driver.step(proposal);
+        self.work(host)?;
+        self.lease_keeper.iter_mut().for_each(|keeper| keeper.appended(self.driver.last_index()));
+        Ok(())
+    }
+
     /// Gives the consensus core the ticks that this step has slept through.
     fn wake(&mut self, now: Instant) {
         self.is_awake = true;
@@ -202,7 +217,8 @@ impl Raft {
         let tick = self.ticker.plan_wake_up(self.driver.quiet_ticks());
         self.shared.raft.stall_detector.excuse_until(tick - self.shared.options.timing.tick);
         let settled = self.leader_changed_at.map(|since| since + 3 * self.election_timeout);
-        settled.map_or(tick, |settled| settled.min(tick))
+        let review = self.lease_keeper.as_ref().and_then(LeaseKeeper::next_run);
+        settled.into_iter().chain(review).fold(tick, Instant::min)
     }
 
     /// Writes a commit index that no other write has included for half a tick. No timer is set for
@@ -228,8 +244,6 @@ impl Raft {
             self.driver.step(Input::Tick);
         }
         self.slow_log.committed(self.driver.committed(), now);
-        let is_slow = self.slow_log.is_slow(now);
-        self.shared.raft.set_log_is_slow(is_slow);
         if self.shared.options.policies.leader_priority > 0 && self.slow_log.may_lag(now) {
             self.shared.raft.set_disk_lagged();
         }
@@ -296,6 +310,7 @@ impl Raft {
                     self.waiters.reads_failed(&requests, EtcdError::RequestTooManyRequests);
                 }
                 Effect::Rejected { requests, reason } => {
+                    self.lease_keeper.iter_mut().for_each(|keeper| keeper.rejected(&requests));
                     self.waiters.reject(&requests, reject_error(reason));
                 }
                 Effect::Role { term, leader, role, lost_leader } => {
@@ -330,19 +345,17 @@ impl Raft {
         self.waiters.write_began(number, (LogIndex(first.index), LogIndex(last.index)));
         self.slow_log.began(number, LogIndex(last.index), self.shared.clock.now());
         if self.shared.raft.view().is_leader {
-            self.shared.raft.revokes.appended(entries);
+            self.shared.raft.leases.appended(entries);
         }
     }
 
     fn role_changed(&mut self, view: RaftView, lost_leader: bool) {
         let (local, RaftView { term, leader, .. }) = (self.shared.local, view);
         let now = self.shared.clock.now();
-        let since = std::mem::replace(&mut self.role_since, now);
-        if lost_leader {
-            self.shared.raft.leader_lost(now - since);
-        }
         let before = self.shared.raft.replace_view(view, now).leader;
-        self.shared.raft.revokes.clear();
+        self.shared.raft.leases.clear();
+        self.shared.leasing.role_changed();
+        self.lease_keeper = view.led_term().map(|term| LeaseKeeper::new(term, now));
         if lost_leader || leader != before {
             self.leader_changed_at = Some(now);
         }

@@ -6,18 +6,20 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use consensus::Input;
+use lease::Renewal;
 use membership::Release;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest};
 use proto::raftpb::{self, Entry, MessageType};
-use types::{EtcdError, LeaseId, NodeId};
+use types::{LeaseId, NodeId};
 
 use super::fixture::lone::{Lone, STEP};
 use super::*;
 use crate::message::{ApplyJob, ToApply, ToRaft};
-use crate::requests::{lease_checkpoints, renew_lease};
-use crate::shared::leasing::Attempt;
+use crate::requests::renewals;
 
 const LEASE: LeaseId = LeaseId(1);
+/// More than half of the lease's TTL.
+const PAST_CHECKPOINT: Duration = Duration::from_secs(40);
 
 fn with_lease() -> Lone {
     let mut lone = Lone::start();
@@ -26,9 +28,17 @@ fn with_lease() -> Lone {
     lone
 }
 
-fn renew(lone: &Lone) -> impl Future<Output = Result<Attempt, EtcdError>> + use<> {
+fn renew(lone: &Lone) -> impl Future<Output = Renewal> + use<> {
     let (shared, host) = (Arc::clone(&lone.steps.shared), Arc::clone(&lone.host));
-    async move { renew_lease(&shared, &*host, LEASE, |_| std::future::pending()).await }
+    async move { renewals::renew(&shared, &*host, &[LEASE]).await.unwrap()[0] }
+}
+
+/// Renews the lease, and asserts that the response needs raft.
+fn renew_through_raft(lone: &mut Lone) -> Poll<Renewal> {
+    let mut renewal = pin!(renew(lone));
+    assert!(poll(renewal.as_mut()).is_pending());
+    lone.pass(5 * STEP);
+    poll(renewal)
 }
 
 fn poll<T>(future: Pin<&mut impl Future<Output = T>>) -> Poll<T> {
@@ -64,7 +74,7 @@ fn a_lease_is_renewed_during_a_long_entry() {
     let lone = with_lease();
     let renewal = renew(&lone);
     let attempt = during_long_entry(&lone.steps.shared, || poll(pin!(renewal)));
-    assert!(matches!(attempt, Poll::Ready(Ok(Attempt::Renewed(60)))));
+    assert!(matches!(attempt, Poll::Ready(Renewal::Renewed(60))));
 }
 
 #[test]
@@ -74,10 +84,7 @@ fn a_renewal_after_a_stall_waits_for_a_quorum_but_not_for_apply() {
     lone.grant(2, 60);
     lone.pass(5 * STEP);
     *lone.host.now.lock().unwrap() += Duration::from_secs(20);
-    let mut renewal = pin!(renew(&lone));
-    assert!(poll(renewal.as_mut()).is_pending());
-    lone.pass(STEP);
-    assert!(matches!(poll(renewal), Poll::Ready(Ok(Attempt::Renewed(60)))));
+    assert_eq!(renew_through_raft(&mut lone), Poll::Ready(Renewal::Renewed(60)));
 }
 
 #[test]
@@ -90,28 +97,87 @@ fn a_renewal_waits_for_a_committed_revocation_of_its_own_lease_only() {
         lone.pass(5 * STEP);
         poll(pin!(renew(&lone)))
     };
-    assert!(matches!(revoke_and_renew(2), Poll::Ready(Ok(Attempt::Renewed(60)))));
-    assert!(matches!(revoke_and_renew(LEASE.0), Poll::Ready(Ok(Attempt::Undecided))));
+    assert!(matches!(revoke_and_renew(2), Poll::Ready(Renewal::Renewed(60))));
+    assert!(matches!(revoke_and_renew(LEASE.0), Poll::Ready(Renewal::Undecided)));
     lone.applies = true;
     lone.pass(STEP);
-    assert!(matches!(poll(pin!(renew(&lone))), Poll::Ready(Ok(Attempt::Unknown))));
+    assert_eq!(renew_through_raft(&mut lone), Poll::Ready(Renewal::NotFound));
 }
 
 /// The trigger of etcd's report 20615.
 #[test]
 fn a_lease_that_is_revoked_while_its_checkpoint_is_cleared_is_not_renewed() {
     let mut lone = with_lease();
-    lone.propose(lease_checkpoints(&[(LEASE, 30)]));
-    lone.pass(5 * STEP);
-    let (shared, host) = (Arc::clone(&lone.steps.shared), Arc::clone(&lone.host));
-    let renewal = renew_lease(&shared, &*host, LEASE, async |clear| {
-        let lease_revoke = Some(LeaseRevokeRequest { id: LEASE.0 });
-        lone.propose(InternalRaftRequest { lease_revoke, ..Default::default() });
-        lone.propose(clear);
+    lone.pass(PAST_CHECKPOINT);
+    let lease_revoke = Some(LeaseRevokeRequest { id: LEASE.0 });
+    lone.propose(InternalRaftRequest { lease_revoke, ..Default::default() });
+    let mut renewal = pin!(renew(&lone));
+    for awaited in ["the checkpoint", "a quorum"] {
+        assert!(poll(renewal.as_mut()).is_pending(), "{awaited}");
         lone.pass(5 * STEP);
-        Ok(())
+    }
+    assert_eq!(poll(renewal), Poll::Ready(Renewal::NotFound));
+}
+
+#[test]
+fn a_checkpoint_is_cleared_without_apply_and_once_per_term() {
+    let mut lone = with_lease();
+    lone.pass(PAST_CHECKPOINT);
+    lone.applies = false;
+    assert_eq!(renew_through_raft(&mut lone), Poll::Ready(Renewal::Renewed(60)));
+    lone.applies = true;
+    lone.pass(PAST_CHECKPOINT);
+    assert_eq!(poll(pin!(renew(&lone))), Poll::Ready(Renewal::Renewed(60)));
+}
+
+#[test]
+fn a_lease_whose_grant_is_not_applied_is_not_reported_as_missing() {
+    let mut lone = Lone::start();
+    lone.applies = false;
+    lone.grant(LEASE.0, 60);
+    lone.pass(5 * STEP);
+    assert_eq!(poll(pin!(renew(&lone))), Poll::Ready(Renewal::Undecided));
+}
+
+#[test]
+fn stalls_do_not_count_against_a_lease() {
+    const STALL: Duration = Duration::from_secs(100);
+    let suspend: fn(&mut Lone) = |lone| *lone.host.now.lock().unwrap() += STALL;
+    let apply_slowly = |lone: &mut Lone| {
+        lone.applies = false;
+        lone.grant(2, 600);
+        lone.pass(STALL);
+        lone.applies = true;
+    };
+    for stall in [suspend, apply_slowly] {
+        let mut lone = with_lease();
+        stall(&mut lone);
+        for (seconds, exists) in [(58, true), (3, false)] {
+            lone.pass(Duration::from_secs(seconds));
+            assert_eq!(lone.steps.shared.state.read().machine.leases().exists(LEASE), exists);
+        }
+    }
+}
+
+#[test]
+fn a_request_awaits_a_long_entry_and_checks_permissions_meanwhile() {
+    let Lone { steps, .. } = with_lease();
+    let shared = Arc::clone(&steps.shared);
+    let mut read = pin!(steps.shared.state.read_async());
+    during_long_entry(&steps.shared, || {
+        assert!(poll(read.as_mut()).is_pending());
+        let identity = auth::Identity::default();
+        assert_eq!(shared.logins.with_authorizer(identity, |may| may.read_leases()), Ok(()));
     });
-    assert!(matches!(poll(pin!(renewal)), Poll::Ready(Ok(Attempt::Unknown))));
+    assert!(poll(read).is_ready());
+}
+
+#[tokio::test]
+#[should_panic(expected = "a task must await the state lock")]
+async fn a_task_cannot_block_on_the_state_lock() {
+    let state = Arc::clone(&Lone::start().steps.shared.state);
+    let executor = executor::Executor::start().unwrap();
+    executor.spawn(executor::Priority::Normal, async move { drop(state.blocking_read()) }).await;
 }
 
 #[test]

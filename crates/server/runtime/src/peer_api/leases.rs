@@ -1,22 +1,25 @@
-//! `/leases` and `/leases/internal` on the peer port: lease requests that other members forward to
-//! the leader.
+//! The lease requests that other members forward to the leader's peer port.
 //!
 //! Source: internals/peer-protocol.md; etcd's `leasehttp`.
+
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
+use lease::Renewal;
 use peers::PeerReply;
 use prost::Message as _;
 use proto::etcdserverpb as pb;
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
+use tokio::time::{Instant, sleep};
 use types::{EtcdError, LeaseId};
 
 use crate::handle::Handle;
 use crate::peer_api::hash::text;
+use crate::requests::renewal_batch;
 
 const UNREADABLE: &str = "error unmarshalling request";
-const APPLY_IS_LATE: &str = "waiting for node to catch up its applied index has timed out";
 /// The error for a lease that does not exist. Other members treat it as final, and pass it on to
 /// their client.
 const NOT_FOUND: &str = "lease not found";
@@ -29,10 +32,37 @@ pub(crate) async fn renew(handle: &Handle, body: &Bytes) -> PeerReply {
     let Ok(request) = pb::LeaseKeepAliveRequest::decode(body.clone()) else {
         return text(StatusCode::BAD_REQUEST, UNREADABLE);
     };
-    match handle.renew_here(LeaseId(request.id), handle.deadline()).await {
-        Ok(Some(ttl)) => {
-            let answer = pb::LeaseKeepAliveResponse { header: None, id: request.id, ttl };
-            protobuf(answer.encode_to_vec())
+    let (began, deadline) = (Instant::now(), handle.deadline());
+    while Instant::now() < deadline {
+        let result = match handle.renew_here(&[LeaseId(request.id)], deadline).await {
+            Ok(Some(results)) => results[0],
+            Ok(None) => return text(StatusCode::BAD_REQUEST, NOT_LEADING),
+            Err(error) => return refusal(error),
+        };
+        match result {
+            Renewal::Renewed(ttl) => {
+                let answer = pb::LeaseKeepAliveResponse { header: None, id: request.id, ttl };
+                return protobuf(answer.encode_to_vec());
+            }
+            Renewal::NotFound => return refusal(EtcdError::LeaseNotFound),
+            Renewal::Undecided => {
+                let waited_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+                sleep(Duration::from_millis(lease::retry_backoff_ms(waited_ms))).await;
+            }
+        }
+    }
+    refusal(EtcdError::Timeout)
+}
+
+/// Makes one attempt to renew a batch of leases for another member.
+pub(crate) async fn renew_batch(handle: &Handle, body: &Bytes) -> PeerReply {
+    let Some(ids) = renewal_batch::decode_request(body) else {
+        return text(StatusCode::BAD_REQUEST, UNREADABLE);
+    };
+    match handle.renew_here(&ids, handle.deadline()).await {
+        Ok(Some(results)) => {
+            let body = renewal_batch::encode_response(&results);
+            PeerReply { status: StatusCode::OK, headers: HeaderMap::new(), body }
         }
         Ok(None) => text(StatusCode::BAD_REQUEST, NOT_LEADING),
         Err(error) => refusal(error),
@@ -47,11 +77,7 @@ pub(crate) async fn time_to_live(handle: &Handle, body: &Bytes) -> PeerReply {
     let Some(request) = request.and_then(|request| request.lease_time_to_live_request) else {
         return text(StatusCode::BAD_REQUEST, UNREADABLE);
     };
-    let found = match handle.wait_applied().await {
-        Ok(()) => handle.time_to_live_here(LeaseId(request.id), request.keys).await,
-        Err(error) => Err(error),
-    };
-    match found {
+    match handle.time_to_live_here(LeaseId(request.id), request.keys).await {
         Ok(found) => {
             let answer = pb::LeaseTimeToLiveResponse {
                 header: Some(pb::ResponseHeader::default()),
@@ -71,7 +97,6 @@ pub(crate) async fn time_to_live(handle: &Handle, body: &Bytes) -> PeerReply {
 fn refusal(error: EtcdError) -> PeerReply {
     match error {
         EtcdError::LeaseNotFound => text(StatusCode::NOT_FOUND, NOT_FOUND),
-        EtcdError::TimeoutWaitAppliedIndex => text(StatusCode::REQUEST_TIMEOUT, APPLY_IS_LATE),
         other => text(StatusCode::BAD_REQUEST, other.text()),
     }
 }

@@ -4,29 +4,30 @@
 //!             log; renewals and queries about the remaining time are forwarded to the leader.
 //! Uses:       `Leasing` for deadlines, `peers::CallPool` to reach the leader.
 //! Never:      decides when a lease expires.
-//! Invariants: a renewal is acknowledged only by a leader whose role is confirmed, and only if no
-//!             revoke of the lease is in progress.
+//! Invariants: a lease is reported as missing or overdue only by a leader that a quorum confirms.
 //! Source:     etcd's v3 API; internals/peer-protocol.md.
 
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{HeaderMap, Method, StatusCode};
-use member::requests;
-use member::shared::leasing::Attempt;
+use lease::Renewal;
+use member::requests::renewals;
+use membership::Release;
 use peers::client::Call;
 use prost::Message as _;
 use proto::etcdserverpb as pb;
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
-use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use types::{EtcdError, LeaseId, NodeId, Revision};
 
 use crate::handle::Handle;
+use crate::requests::renewal_batch;
 
-/// How long a lease request waits until this member has applied the current commit index.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Number of concurrent renewals per stream, if the leader takes no batches. Each needs a connection.
+const SINGLE_RENEWALS_MAX: usize = 16;
 /// Timeout for the request to each of the leader's URLs, if the leader has recently changed its
 /// URLs and may still be listening at a former one.
 const MOVED_TIMEOUT: Duration = Duration::from_secs(1);
@@ -45,24 +46,22 @@ pub struct LeaseTtl {
 }
 
 impl Handle {
-    /// Asks the leader to renew a lease, and returns its time to live in seconds. If the lease has
-    /// just expired, the call waits until it is revoked.
+    /// Asks the leader to renew at most [`lease::RENEWALS_MAX`] leases. Returns the results for the
+    /// first of them; the caller must ask again for the others, and for undecided ones.
     ///
     /// # Errors
-    /// `LeaseNotFound` when the lease does not exist; otherwise the reason why the leader could not
-    /// be asked.
-    pub async fn lease_renew(&self, id: LeaseId) -> Result<i64, EtcdError> {
+    /// The reason why no leader could be asked within the request timeout.
+    pub async fn renew_leases(&self, ids: &[LeaseId]) -> Result<Vec<Renewal>, EtcdError> {
         let deadline = self.deadline();
         loop {
             let leader = self.leader_to_ask(deadline).await?;
-            let renewed = if leader == self.local() {
-                self.renew_here(id, deadline).await?
+            let results = if leader == self.local() {
+                self.renew_here(ids, deadline).await?
             } else {
-                let body = pb::LeaseKeepAliveRequest { id: id.0 }.encode_to_vec().into();
-                self.ask(leader, "/leases", body, deadline, |body| renewed_ttl(id, body)).await?
+                Box::pin(self.forward_renewals(leader, ids, deadline)).await?
             };
-            if let Some(ttl_seconds) = renewed {
-                return Ok(ttl_seconds);
+            if let Some(results) = results {
+                return Ok(results);
             }
             pause(deadline).await?;
         }
@@ -83,7 +82,6 @@ impl Handle {
         loop {
             let leader = self.leader_to_ask(deadline).await?;
             if leader == self.local() {
-                self.wait_applied().await?;
                 match self.time_to_live_here(id, with_keys).await {
                     // The member that was asked no longer leads, or has not applied the first entry
                     // of its term yet.
@@ -124,44 +122,43 @@ impl Handle {
         (expiries.into_iter().map(|(_, id)| id).collect(), revision)
     }
 
-    /// Renews a lease on this member as the leader. Returns `None` if this member cannot be sure
-    /// that it is the leader.
+    /// Renews leases on this member. Returns `None` if it cannot be sure that it is the leader.
     pub(crate) async fn renew_here(
         &self,
-        id: LeaseId,
+        ids: &[LeaseId],
         deadline: Instant,
-    ) -> Result<Option<i64>, EtcdError> {
-        let mut is_applied = false;
-        loop {
-            let propose = |request| {
-                let proposal = Box::pin(self.propose(request));
-                async { proposal.await.map(drop) }
+    ) -> Result<Option<Vec<Renewal>>, EtcdError> {
+        let attempt = renewals::renew(&self.inner().shared, self.inner().router.as_ref(), ids);
+        timeout_at(deadline, attempt).await.map_err(|_| EtcdError::Timeout)
+    }
+
+    /// Returns `None` if the caller must retry.
+    async fn forward_renewals(
+        &self,
+        leader: NodeId,
+        ids: &[LeaseId],
+        deadline: Instant,
+    ) -> Result<Option<Vec<Renewal>>, EtcdError> {
+        if matches!(self.inner().shared.releases.of(leader), Some(Release::Etch(_))) {
+            let body = renewal_batch::encode_request(ids);
+            let read = |body: Bytes| {
+                renewal_batch::decode_response(&body).filter(|it| it.len() == ids.len())
             };
-            let inner = self.inner();
-            let attempt = requests::renew_lease(&inner.shared, inner.router.as_ref(), id, propose);
-            match timeout_at(deadline, attempt).await.map_err(|_| EtcdError::Timeout)?? {
-                Attempt::Renewed(ttl_seconds) => return Ok(Some(ttl_seconds)),
-                Attempt::NotLeading => return Ok(None),
-                Attempt::Undecided => pause(deadline).await?,
-                Attempt::Unknown if is_applied => return Err(EtcdError::LeaseNotFound),
-                // The lease may have been granted by an entry that is committed but not applied
-                // yet.
-                Attempt::Unknown => {
-                    self.wait_applied().await?;
-                    is_applied = true;
-                }
-                Attempt::Expired(mut revoked) => {
-                    let ended = async {
-                        tokio::select! {
-                            _ = revoked.changed() => Ok(()),
-                            _ = self.stopped() => Err(EtcdError::Stopped),
-                        }
-                    };
-                    timeout_at(deadline, ended).await.map_err(|_| EtcdError::Timeout)??;
-                    is_applied = true;
-                }
+            match self.ask(leader, renewal_batch::PATH, body, deadline, read).await {
+                // Here, status 404 means that the leader's version does not have this path.
+                Err(EtcdError::LeaseNotFound) => {}
+                results => return results,
             }
         }
+        let forward = |&id: &LeaseId| async move {
+            let body = pb::LeaseKeepAliveRequest { id: id.0 }.encode_to_vec().into();
+            match self.ask(leader, "/leases", body, deadline, |body| renewed_ttl(id, body)).await {
+                Err(EtcdError::LeaseNotFound) => Ok(Renewal::NotFound),
+                ttl => Ok(ttl?.map_or(Renewal::Undecided, Renewal::Renewed)),
+            }
+        };
+        let results = try_join_all(ids.iter().take(SINGLE_RENEWALS_MAX).map(forward)).await?;
+        Ok(results.iter().any(|it| *it != Renewal::Undecided).then_some(results))
     }
 
     /// Returns the remaining time of a lease from the deadlines that this member keeps as the
@@ -172,6 +169,8 @@ impl Handle {
         with_keys: bool,
     ) -> Result<LeaseTtl, EtcdError> {
         let shared = &self.inner().shared;
+        // A leader that was replaced knows neither the new grants nor the new renewals.
+        self.linearize().await?;
         let published = shared.state.read_async().await;
         // Until a leader has deadlines, its table may lack a lease that another leader has granted.
         if !shared.leasing.has_deadlines() {
@@ -186,18 +185,6 @@ impl Handle {
             granted_ttl_seconds: lease.ttl_seconds,
             keys,
         })
-    }
-
-    /// Waits until this member has applied all entries that are committed when the call starts.
-    pub(crate) async fn wait_applied(&self) -> Result<(), EtcdError> {
-        let shared = &self.inner().shared;
-        let (sender, receiver) = oneshot::channel();
-        shared.waiters.await_applied(shared.raft.committed(), sender);
-        match tokio::time::timeout(APPLY_TIMEOUT, receiver).await {
-            Ok(Ok(result)) => result,
-            Ok(Err(_)) => Err(EtcdError::Stopped),
-            Err(_) => Err(EtcdError::TimeoutWaitAppliedIndex),
-        }
     }
 
     async fn leader_to_ask(&self, deadline: Instant) -> Result<NodeId, EtcdError> {

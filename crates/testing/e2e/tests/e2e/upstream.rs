@@ -204,8 +204,10 @@ fn a_renewal_that_clears_a_checkpoint_after_a_revoke_is_refused() {
     let _revoke = client.open("lease/revoke", r#"{"ID":1}"#);
     eventually("the revoke to be proposed", TIMEOUT, || pending(1));
     let mut renewal = client.open("lease/keepalive", r#"{"ID":1}"#);
-    // A leader that was stalled first confirms its role, and proposes the checkpoint only later.
-    e2e::until(Duration::from_secs(1), || pending(2));
+    // Nothing shows that the renewal has arrived, unless it is wrongly confirmed.
+    let is_confirmed = |body: String| !body.contains("\netcd_debugging_lease_renewed_total 0\n");
+    let confirmed = || is_confirmed(http::get(server, "/metrics").ok()?.body).then_some(());
+    assert_eq!(e2e::until(Duration::from_secs(1), confirmed), None);
     cluster.member_mut(1 - leader).signal(Signal::SIGCONT);
     let response = renewal.next();
     assert_eq!((number(&response["ID"]), number(&response["TTL"])), (1, 0), "{response}");

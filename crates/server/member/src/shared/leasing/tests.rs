@@ -6,7 +6,7 @@ use super::*;
 use crate::clock::SystemClock;
 
 const LEASE: LeaseId = LeaseId(7);
-const ELECTION: Election = Election { grace_ms: 1_000, previous_term_ms: u64::MAX };
+const GRACE: Duration = Duration::from_secs(1);
 
 fn role(term: u64, is_leader: bool) -> RaftView {
     RaftView { term: Term(term), leader: Some(NodeId(1)), is_leader }
@@ -27,9 +27,13 @@ fn elected() -> (Leasing, watch::Sender<RaftView>) {
 /// Returns a member that leads term 5 and has applied the first entry of that term.
 fn leading() -> (Leasing, watch::Sender<RaftView>) {
     let (leasing, raft) = elected();
-    leasing.promote(Term(5), &table(), ELECTION);
-    assert!(matches!(leasing.renew(LEASE), Attempt::Renewed(60)));
+    leasing.promote(Term(5), &table(), GRACE);
+    assert!(matches!(renew(&leasing), Some(Renewal::Renewed(60))));
     (leasing, raft)
+}
+
+fn renew(leasing: &Leasing) -> Option<Renewal> {
+    Some(leasing.renew(&[LEASE])?.results[0])
 }
 
 /// Lets a lease expire immediately.
@@ -40,15 +44,15 @@ fn expire(leasing: &Leasing) {
 #[test]
 fn deadlines_begin_with_the_first_entry_of_the_own_term() {
     let (leasing, raft) = elected();
-    assert!(matches!(leasing.renew(LEASE), Attempt::NotLeading));
-    leasing.promote(Term(4), &table(), ELECTION);
-    assert!(matches!(leasing.renew(LEASE), Attempt::NotLeading), "an entry of an older term");
-    leasing.promote(Term(5), &table(), ELECTION);
-    assert!(matches!(leasing.renew(LEASE), Attempt::Renewed(60)));
+    assert!(renew(&leasing).is_none());
+    leasing.promote(Term(4), &table(), GRACE);
+    assert!(renew(&leasing).is_none(), "an entry of an older term");
+    leasing.promote(Term(5), &table(), GRACE);
+    assert!(matches!(renew(&leasing), Some(Renewal::Renewed(60))));
     raft.send_replace(role(5, false));
-    leasing.promote(Term(5), &table(), ELECTION);
+    leasing.promote(Term(5), &table(), GRACE);
     assert!(
-        matches!(leasing.renew(LEASE), Attempt::NotLeading),
+        renew(&leasing).is_none(),
         "an entry of another \
         leader's term"
     );
@@ -58,13 +62,13 @@ fn deadlines_begin_with_the_first_entry_of_the_own_term() {
 fn a_second_empty_entry_of_a_term_changes_no_deadline() {
     let (leasing, raft) = leading();
     expire(&leasing);
-    assert!(matches!(leasing.renew(LEASE), Attempt::Expired(_)));
-    leasing.promote(Term(5), &table(), ELECTION);
-    assert!(matches!(leasing.renew(LEASE), Attempt::Expired(_)));
+    assert!(matches!(renew(&leasing), Some(Renewal::Undecided)));
+    leasing.promote(Term(5), &table(), GRACE);
+    assert!(matches!(renew(&leasing), Some(Renewal::Undecided)));
     raft.send_replace(role(6, true));
-    leasing.promote(Term(6), &table(), ELECTION);
+    leasing.promote(Term(6), &table(), GRACE);
     assert!(
-        matches!(leasing.renew(LEASE), Attempt::Renewed(60)),
+        matches!(renew(&leasing), Some(Renewal::Renewed(60))),
         "the next term restarts \
         them"
     );
@@ -80,58 +84,11 @@ fn deadlines_end_with_the_leadership() {
         leasing.check();
         raft.send_replace(role);
         assert_eq!(leasing.next_revoke(), None);
-        assert!(matches!(leasing.renew(LEASE), Attempt::NotLeading));
+        assert!(renew(&leasing).is_none());
         assert_eq!(leasing.remaining_seconds(LEASE), None);
         assert_eq!(leasing.expiries(), None);
-        leasing.promote(Term(6), &table(), ELECTION);
+        leasing.promote(Term(6), &table(), GRACE);
         leasing.check();
         assert_eq!(leasing.next_revoke(), None, "queued in an older term");
     }
-}
-
-#[test]
-fn a_slow_disk_extends_only_leases_whose_revoke_is_not_proposed() {
-    for is_proposed in [false, true] {
-        let (leasing, _raft) = leading();
-        expire(&leasing);
-        leasing.check();
-        if is_proposed {
-            assert_eq!(leasing.next_revoke(), Some((Term(5), LEASE)));
-            // The proposal has timed out, but it is in the log.
-            leasing.revoke_finished(LEASE);
-        }
-        leasing.postpone(Duration::from_secs(60));
-        assert_eq!(matches!(leasing.renew(LEASE), Attempt::Expired(_)), is_proposed);
-    }
-}
-
-#[test]
-fn a_renewal_that_waits_for_a_checkpoint_keeps_its_lease() {
-    let (leasing, _raft) = elected();
-    let mut table = Table::new();
-    table.restore(LEASE, 600, 60);
-    leasing.promote(Term(5), &table, ELECTION);
-    assert!(leasing.begin_checkpoints(&table, false).is_some());
-    assert!(matches!(leasing.renew(LEASE), Attempt::Undecided));
-    assert!(leasing.remaining_seconds(LEASE) > Some(61));
-}
-
-#[tokio::test]
-async fn renewals_of_an_expired_lease_wait_for_its_revoke_or_for_the_loss_of_the_role() {
-    let (leasing, _raft) = leading();
-    expire(&leasing);
-    let Attempt::Expired(mut revoked) = leasing.renew(LEASE) else { panic!("not expired") };
-    leasing.check();
-    assert_eq!(leasing.next_revoke(), Some((Term(5), LEASE)));
-    assert!(revoked.has_changed().is_ok_and(|changed| !changed));
-    leasing.applied(&[Local::LeaseRevoked(LEASE)]);
-    assert!(revoked.changed().await.is_err(), "the sender was dropped");
-    assert!(matches!(leasing.renew(LEASE), Attempt::Unknown));
-
-    let (leasing, raft) = leading();
-    expire(&leasing);
-    let Attempt::Expired(mut revoked) = leasing.renew(LEASE) else { panic!("not expired") };
-    raft.send_replace(role(6, false));
-    leasing.check();
-    assert!(revoked.changed().await.is_err());
 }

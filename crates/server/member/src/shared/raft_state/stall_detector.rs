@@ -2,7 +2,7 @@
 //! of its role.
 //!
 //! Owns:       the time of raft's last tick, and how often it was delayed.
-//! Never:      sends requests to other members; `requests::renew_lease` asks them when the raft
+//! Never:      sends requests to other members; `requests::renewals` asks them when the raft
 //!             thread was delayed.
 //! Invariants: after a delay, this member does not trust its role until other members have
 //!             confirmed it.

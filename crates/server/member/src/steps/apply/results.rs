@@ -5,13 +5,11 @@ use std::time::Duration;
 
 use apply::{Applied, Local};
 use consensus::Input;
-use lease::Election;
 use planted::Bug;
 use types::{LogIndex, Term, limits};
 
 use super::Apply;
 use super::commits::concerns_cluster;
-use crate::clock::millis;
 use crate::host::Host;
 use crate::message::{CaptureFor, Message, ToCompact, ToPeers, ToRaft, ToSnapshots};
 use crate::waiters::Outcome;
@@ -153,12 +151,7 @@ impl Apply {
         let shared = &self.shared;
         self.waiters.term_began(term);
         shared.raft.sole_member.term_begun(term);
-        // An earlier leader may have been replaced before the election timeout (decision 0025). It
-        // still renews leases until it notices that, so all leases are extended.
-        let election = Election {
-            grace_ms: millis(shared.options.timing.lease_grace()),
-            previous_term_ms: shared.raft.previous_term().map_or(u64::MAX, millis),
-        };
-        shared.leasing.promote(term, &shared.state.read().machine.leases(), election);
+        let grace = shared.options.timing.lease_grace();
+        shared.leasing.promote(term, &shared.state.read().machine.leases(), grace);
     }
 }

@@ -84,11 +84,6 @@ impl SlowLog {
         }
     }
 
-    /// Whether writes are pending, and none has finished for a timeout.
-    pub(super) fn is_slow(&self, now: Instant) -> bool {
-        self.pending.front().is_some_and(|write| self.waited(write, now) >= self.timeout)
-    }
-
     /// Whether the last write or a pending one took at least half a timeout, and so could count as
     /// lagging on a leader.
     pub(super) fn may_lag(&self, now: Instant) -> bool {

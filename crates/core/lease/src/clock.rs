@@ -1,0 +1,39 @@
+//! The time that counts against leases.
+//!
+//! Source:     docs/decisions/0010-lease-expiry.md.
+
+/// A leader that has leases must advance its [`LeaseClock`] at least this often, in milliseconds.
+pub const READ_INTERVAL_MS: u64 = 250;
+/// A longer gap between two readings means that the process did not run.
+const GAP_MAX_MS: u64 = 2 * READ_INTERVAL_MS;
+
+/// The milliseconds since the start of a term, without the leader's stalls. It never runs faster
+/// than real time, so it can delay an expiry but never cause an early one.
+#[derive(Clone, Copy, Debug)]
+pub struct LeaseClock {
+    real_ms: u64,
+    now_ms: u64,
+}
+
+impl LeaseClock {
+    /// Returns a clock that shows 0 at the monotonic time `real_ms`.
+    #[must_use]
+    pub fn start(real_ms: u64) -> Self {
+        Self { real_ms, now_ms: 0 }
+    }
+
+    /// Adds the time since the last call, unless the leader was stalled or did not run.
+    pub fn advance(&mut self, real_ms: u64, was_stalled: bool) {
+        let gap_ms = real_ms.saturating_sub(self.real_ms);
+        self.real_ms += gap_ms;
+        if !was_stalled && gap_ms <= GAP_MAX_MS {
+            self.now_ms += gap_ms;
+        }
+    }
+
+    /// Returns the time as of the last [`LeaseClock::advance`].
+    #[must_use]
+    pub fn now_ms(&self) -> u64 {
+        self.now_ms
+    }
+}

@@ -1,0 +1,64 @@
+//! Tests of when checkpoints are written and cleared.
+
+use std::collections::BTreeSet;
+
+use lease::{Checkpoints, Deadlines};
+
+use crate::deadlines::{id, table};
+
+#[test]
+fn only_a_lease_that_was_not_renewed_in_this_term_gets_checkpoints() {
+    // The TTL, the inherited checkpoint, and the checkpoints that follow.
+    let cases: [(i64, i64, &[i64]); 5] = [
+        (5, 0, &[]),
+        (8, 0, &[4]),
+        (60, 0, &[31, 25, 19, 13, 7]),
+        (60, 20, &[15, 9, 3]),
+        (3_600, 0, &[3_301, 3_001]),
+    ];
+    for (ttl, stored, expected) in cases {
+        let table = table(&[(ttl, stored), (ttl, 0)]);
+        let deadlines = Deadlines::new(&table, 0);
+        let mut checkpoints = Checkpoints::new(&table, BTreeSet::new());
+        assert!(checkpoints.renewed(id(2)));
+        let times = (0..700_000).step_by(250);
+        let written = times.flat_map(|now_ms| checkpoints.next_batch(now_ms, Some(&deadlines)));
+        let expected: Vec<_> = expected.iter().map(|left| (id(1), *left)).collect();
+        assert_eq!(written.collect::<Vec<_>>(), expected, "{ttl} {stored}");
+    }
+}
+
+#[test]
+fn renewals_share_the_entry_that_clears_their_checkpoints() {
+    let table = table(&[(60, 20), (60, 20), (60, 20), (60, 0), (60, 0)]);
+    let deadlines = Deadlines::new(&table, 0);
+    let mut checkpoints = Checkpoints::new(&table, [3, 4].map(id).into());
+    assert_eq!([1, 2, 5].map(|it| checkpoints.renewed(id(it))), [false, false, true]);
+    let batch = checkpoints.next_batch(0, Some(&deadlines));
+    assert_eq!(batch, [1, 2, 4].map(|it| (id(it), 0)), "a forgotten lease is cleared ahead");
+    assert!(!checkpoints.renewed(id(4)) && checkpoints.is_awaited());
+    checkpoints.committed(&batch);
+    assert!(!checkpoints.is_awaited());
+    assert_eq!([1, 2, 3, 4].map(|it| checkpoints.renewed(id(it))), [true, true, false, true]);
+}
+
+#[test]
+fn an_uncommitted_checkpoint_must_be_cleared_too() {
+    let table = table(&[(60, 0)]);
+    let deadlines = Deadlines::new(&table, 0);
+    let mut checkpoints = Checkpoints::new(&table, BTreeSet::new());
+    let batch = checkpoints.next_batch(30_000, Some(&deadlines));
+    assert!(!checkpoints.renewed(id(1)));
+    checkpoints.committed(&batch);
+    assert_eq!(checkpoints.next_batch(30_000, Some(&deadlines)), [(id(1), 0)]);
+}
+
+#[test]
+fn unwanted_checkpoints_are_cleared_in_paced_batches() {
+    let mut checkpoints = Checkpoints::new(&table(&vec![(60, 30); 2_500]), BTreeSet::new());
+    for (now_ms, count) in [(0, 1_024), (1, 0), (200, 1_024), (400, 452), (600, 0)] {
+        let batch = checkpoints.next_batch(now_ms, None);
+        assert_eq!(batch.len(), count, "{now_ms}");
+        checkpoints.committed(&batch);
+    }
+}

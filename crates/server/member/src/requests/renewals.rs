@@ -1,0 +1,63 @@
+//! Renews leases on the leader.
+//!
+//! Never:      waits for apply, or for the lock on the replicated state.
+//! Invariants: a renewal extends its lease before it waits for anything. A lease is reported as not
+//!             found only after a quorum has confirmed this leader.
+//! Source:     docs/decisions/0010-lease-expiry.md.
+
+use consensus::Input;
+use lease::Renewal;
+use tokio::sync::oneshot;
+use types::{LeaseId, Term};
+
+use crate::host::Host;
+use crate::message::{Message, ToRaft};
+use crate::shared::Shared;
+use crate::shared::leasing::Attempt;
+use crate::shared::raft_state::logged_leases::LeaseChange;
+
+/// Tries to renew leases, and returns a result for each. Returns `None` if this member does not
+/// lead, or has not applied the first entry of its term.
+pub async fn renew(shared: &Shared, host: &dyn Host, ids: &[LeaseId]) -> Option<Vec<Renewal>> {
+    let mut attempt = try_renew(shared, ids)?;
+    if let Some(mut reviewed) = attempt.reviewed.take() {
+        host.send(Message::Raft(ToRaft::ClearCheckpoints));
+        reviewed.changed().await.ok()?;
+        attempt = try_renew(shared, ids)?;
+    }
+    // If raft was delayed, for example because the process was suspended, the other members
+    // may have elected a new leader.
+    let detector = &shared.raft.stall_detector;
+    let stalls = detector.unconfirmed_stalls(shared.clock.now(), shared.options.timing.tick);
+    let needs_quorum = stalls.is_some() || attempt.results.contains(&Renewal::NotFound);
+    if needs_quorum && !is_confirmed(shared, host, attempt.term).await {
+        return None;
+    }
+    stalls.into_iter().for_each(|stalls| detector.confirm(stalls));
+    let renewed = attempt.results.iter().filter(|it| matches!(it, Renewal::Renewed(_)));
+    shared.stats.leases_renewed.add(renewed.count() as u64);
+    Some(attempt.results)
+}
+
+fn try_renew(shared: &Shared, ids: &[LeaseId]) -> Option<Attempt> {
+    // The log is checked first: in the other order, an entry could be applied in between.
+    let applied = shared.state.applied();
+    let is_pending = |change| shared.raft.leases.is_pending(change, applied);
+    let of = |id: &LeaseId| [LeaseChange::Grant(*id), LeaseChange::Revoke(*id)].map(is_pending);
+    let pending: Vec<_> = ids.iter().map(of).collect();
+    let mut attempt = shared.leasing.renew(ids)?;
+    for (result, [is_granted, is_revoked]) in attempt.results.iter_mut().zip(pending) {
+        let may_be_outdated = if *result == Renewal::NotFound { is_granted } else { is_revoked };
+        if may_be_outdated {
+            *result = Renewal::Undecided;
+        }
+    }
+    Some(attempt)
+}
+
+/// Asks a quorum whether this member still leads `term`.
+async fn is_confirmed(shared: &Shared, host: &dyn Host, term: Term) -> bool {
+    let (sender, confirmed) = oneshot::channel();
+    host.send(Input::ReadIndex(shared.waiters.role_check(sender).into_iter().collect()).into());
+    confirmed.await == Ok(Ok(())) && shared.raft.view().led_term() == Some(term)
+}

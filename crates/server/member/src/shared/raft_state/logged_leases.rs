@@ -1,0 +1,69 @@
+//! The lease grants and revocations that are in a leader's log, but may not be applied yet.
+//!
+//! A faster follower applies and acknowledges such an entry before the leader does. The leader must
+//! not contradict it in between.
+//!
+//! Invariants: an entry is recorded before it can be committed. Those of earlier terms are not
+//!             needed, because a leader renews nothing until it has applied them.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use prost::Message as _;
+use proto::entry::delimited_fields;
+use proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
+use proto::raftpb::Entry;
+use types::{LeaseId, LogIndex};
+
+/// Field number of `InternalRaftRequest::lease_grant`.
+const LEASE_GRANT: u32 = 8;
+/// Field number of `InternalRaftRequest::lease_revoke`.
+const LEASE_REVOKE: u32 = 9;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum LeaseChange {
+    Grant(LeaseId),
+    Revoke(LeaseId),
+}
+
+impl LeaseChange {
+    fn of(entry: &Entry) -> Option<Self> {
+        delimited_fields(&entry.data).find_map(|(number, data)| match number {
+            LEASE_GRANT => Some(Self::Grant(LeaseId(LeaseGrantRequest::decode(data).ok()?.id))),
+            LEASE_REVOKE => Some(Self::Revoke(LeaseId(LeaseRevokeRequest::decode(data).ok()?.id))),
+            _ => None,
+        })
+    }
+}
+
+/// The index of the last entry with each change. Raft limits the number of unapplied entries.
+#[derive(Default)]
+pub(crate) struct LoggedLeases(Mutex<BTreeMap<LeaseChange, LogIndex>>);
+
+impl LoggedLeases {
+    pub(crate) fn appended(&self, entries: &[Entry]) {
+        for entry in entries {
+            if let Some(change) = LeaseChange::of(entry) {
+                self.lock().insert(change, LogIndex(entry.index));
+            }
+        }
+    }
+
+    /// Forgets the entries up to `index`.
+    pub(crate) fn applied(&self, index: LogIndex) {
+        self.lock().retain(|_, logged_at| *logged_at > index);
+    }
+
+    pub(crate) fn clear(&self) {
+        self.lock().clear();
+    }
+
+    /// Whether an entry after `applied` makes this change.
+    pub(crate) fn is_pending(&self, change: LeaseChange, applied: LogIndex) -> bool {
+        self.lock().get(&change).is_some_and(|logged_at| *logged_at > applied)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<LeaseChange, LogIndex>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

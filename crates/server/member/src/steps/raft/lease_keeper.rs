@@ -1,0 +1,136 @@
+//! A leader's work on leases that must go on during a long entry, and so cannot be a duty: it keeps
+//! the lease clock running, reports stalls to it, and proposes checkpoints.
+//!
+//! Invariants: at most one batch of checkpoints is uncommitted.
+//! Source:     docs/decisions/0010-lease-expiry.md.
+
+use std::time::{Duration, Instant};
+
+use consensus::{Driver, Input};
+use membership::Release;
+use proto::etcdserverpb::{InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest};
+use types::{LeaseId, LogIndex, RequestId, Term};
+
+use crate::shared::raft_state::logged_leases::LeaseChange;
+use crate::steps::handles::RaftHandles;
+
+/// Longest time between two reviews while there are leases.
+const REVIEW_INTERVAL: Duration = Duration::from_millis(lease::READ_INTERVAL_MS);
+/// The log is stalled when entries wait, and none has been applied for this long.
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Exists for one term of leadership.
+pub(super) struct LeaseKeeper {
+    term: Term,
+    reviewed_at: Instant,
+    may_have_leases: bool,
+    /// Whether a renewal has asked for a batch since the last one was chosen.
+    is_batch_wanted: bool,
+    uncommitted: Option<Batch>,
+    applied: LogIndex,
+    /// Since when the entry after `applied` has been waiting.
+    waiting_since: Option<Instant>,
+}
+
+struct Batch {
+    request: RequestId,
+    checkpoints: Vec<(LeaseId, i64)>,
+    /// The index of the batch or of a later entry, once it is in the log.
+    index: Option<LogIndex>,
+}
+
+impl LeaseKeeper {
+    pub(super) fn new(term: Term, now: Instant) -> Self {
+        Self {
+            term,
+            reviewed_at: now,
+            may_have_leases: true,
+            is_batch_wanted: false,
+            uncommitted: None,
+            applied: LogIndex(0),
+            waiting_since: None,
+        }
+    }
+
+    pub(super) fn want_batch(&mut self) {
+        self.is_batch_wanted = true;
+    }
+
+    /// Returns a proposal if there are checkpoints to write. `driver` must be drained. The caller
+    /// passes the proposal to it, drains it again, and calls [`LeaseKeeper::appended`].
+    pub(super) fn run(
+        &mut self,
+        shared: &RaftHandles,
+        driver: &Driver,
+        now: Instant,
+    ) -> Option<Input> {
+        self.track_progress(driver, now);
+        let is_committed =
+            |batch: &mut Batch| batch.index.is_some_and(|it| it <= driver.committed());
+        let committed = self.uncommitted.take_if(is_committed);
+        // An early review shares the wake-up of a tick.
+        if committed.is_some() || now >= self.reviewed_at + REVIEW_INTERVAL / 2 {
+            let is_stalled = self.waiting_since.is_some_and(|since| now >= since + STALL_TIMEOUT);
+            let committed = committed.map(|batch| batch.checkpoints).unwrap_or_default();
+            self.may_have_leases = shared.leasing.review(is_stalled, &committed);
+            self.reviewed_at = now;
+            self.is_batch_wanted = self.may_have_leases;
+        }
+        if self.uncommitted.is_some() || !std::mem::take(&mut self.is_batch_wanted) {
+            return None;
+        }
+        self.next_batch(shared)
+    }
+
+    /// Records the end of the log after a proposal.
+    pub(super) fn appended(&mut self, last: LogIndex) {
+        self.uncommitted.iter_mut().for_each(|batch| batch.index = Some(last));
+    }
+
+    /// Records proposals that raft has not appended. The next review chooses another batch.
+    pub(super) fn rejected(&mut self, requests: &[RequestId]) {
+        self.uncommitted.take_if(|batch| requests.contains(&batch.request));
+    }
+
+    /// Returns when [`LeaseKeeper::run`] must be called again.
+    pub(super) fn next_run(&self) -> Option<Instant> {
+        self.may_have_leases.then(|| self.reviewed_at + REVIEW_INTERVAL)
+    }
+
+    fn track_progress(&mut self, driver: &Driver, now: Instant) {
+        if self.applied != driver.applied_index() {
+            self.applied = driver.applied_index();
+            self.waiting_since = None;
+            self.may_have_leases = true;
+        }
+        if self.applied < driver.last_index() {
+            self.waiting_since.get_or_insert(now);
+        }
+    }
+
+    fn next_batch(&mut self, shared: &RaftHandles) -> Option<Input> {
+        // A Go leader without checkpoints would renew a lease only up to its last checkpoint.
+        let is_all_etch = shared.summary.membership().members.keys().all(|id| {
+            *id == shared.local || matches!(shared.releases.of(*id), Some(Release::Etch(_)))
+        });
+        let are_wanted = shared.options.policies.checkpoints_leases && is_all_etch;
+        let mut checkpoints = shared.leasing.next_checkpoints(are_wanted);
+        // After its revocation, the ID may belong to a new lease.
+        let is_revoked = |id| shared.raft.leases.is_pending(LeaseChange::Revoke(id), self.applied);
+        checkpoints.retain(|(id, remaining)| *remaining == 0 || !is_revoked(*id));
+        if checkpoints.is_empty() {
+            return None;
+        }
+        let request = shared.ids.next();
+        let data = shared.logins.encode_own(request, entry(&checkpoints));
+        self.uncommitted = Some(Batch { request, checkpoints, index: None });
+        Some(Input::ProposeAsLeader { term: self.term, requests: vec![(request, data)] })
+    }
+}
+
+fn entry(checkpoints: &[(LeaseId, i64)]) -> InternalRaftRequest {
+    let checkpoint = |&(LeaseId(id), remaining_ttl)| LeaseCheckpoint { id, remaining_ttl };
+    let checkpoints = checkpoints.iter().map(checkpoint).collect();
+    let lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints });
+    InternalRaftRequest { lease_checkpoint, ..InternalRaftRequest::default() }
+}
