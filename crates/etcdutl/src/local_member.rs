@@ -134,12 +134,14 @@ impl LocalMember {
 
 impl Target for LocalMember {
     async fn look(&self, keys: &[Bytes]) -> Result<Vec<Option<Present>>, TargetError> {
-        self.handle().with_machine(|machine| {
-            let store = machine.store();
-            // A tool's member keeps all values in memory.
-            let look = |key: &Bytes| Present::stored(store.latest(key)?.whole()?);
-            Ok(keys.iter().map(look).collect())
-        })
+        self.handle()
+            .with_machine(|machine| {
+                let store = machine.store();
+                // A tool's member keeps all values in memory.
+                let look = |key: &Bytes| Present::stored(store.latest(key)?.whole()?);
+                Ok(keys.iter().map(look).collect())
+            })
+            .await
     }
 
     async fn grant(&self, lease: i64, ttl_seconds: i64) -> Result<(), TargetError> {

@@ -172,7 +172,7 @@ impl Member {
         let mut listed = Vec::new();
         store.scan_latest(&range.key, None, usize::MAX, |pair| listed.push(pair.clone()));
         let of_key = (store.latest(&range.key), store.changes_of(&range.key, Revision::MAX, 3));
-        let of_leases = [1, 2].map(|id| leases.keys(LeaseId(id)).collect::<Vec<_>>());
+        let of_leases = [1, 2].map(|id| leases.keys(LeaseId(id)).cloned().collect::<Vec<_>>());
         (store.range(range, &self.peer.rows), store.key_count(), listed, of_key, of_leases)
     }
 }

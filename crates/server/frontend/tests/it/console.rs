@@ -179,13 +179,13 @@ async fn a_read_only_console_adds_nothing_to_the_log() {
     let client = Client::local(&member);
     let request =
         json!({"key": KEY, "TTL": 60, "revision": 1, "action": 1, "alarm": 1, "role": "r"});
-    let before = member.node.handle().status().commit;
+    let before = member.node.handle().status().await.commit;
     let paths = METHODS.iter().flat_map(|method| method.gateway_paths);
     // A watch never ends.
     for path in paths.chain(&["kv/p%75t", "etch/../kv/put"]).filter(|path| **path != "watch") {
         client.call(path, request.clone()).await;
     }
-    assert_eq!(member.node.handle().status().commit, before);
+    assert_eq!(member.node.handle().status().await.commit, before);
 }
 
 #[tokio::test]

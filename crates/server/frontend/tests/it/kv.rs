@@ -100,7 +100,7 @@ async fn read_only_transactions_write_no_entry_and_may_be_serializable() {
     let member = Setup::new().start().await;
     let mut kv = KvClient::new(member.channel().await);
     kv.put(put(1, "a")).await.unwrap();
-    let commit = member.node.handle().status().commit;
+    let commit = member.node.handle().status().await.commit;
     let txn = TxnRequest { success: vec![range_op(all())], ..TxnRequest::default() };
     let reply = kv.txn(txn).await.unwrap().into_inner();
     assert!(reply.succeeded);
@@ -110,7 +110,7 @@ async fn read_only_transactions_write_no_entry_and_may_be_serializable() {
     let inner = range.header.unwrap();
     assert_eq!((inner.revision, inner.cluster_id, inner.raft_term), (2, 0, 0));
     assert_eq!(pairs(range), [(key(1), Bytes::from_static(b"a"), 2)]);
-    assert_eq!(member.node.handle().status().commit, commit);
+    assert_eq!(member.node.handle().status().await.commit, commit);
     member.node.stop().await;
 
     let lonely = Setup::new().start_without_quorum();

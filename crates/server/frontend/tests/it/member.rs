@@ -88,7 +88,7 @@ impl Setup {
         handle.published().await;
         // Wait for the cluster version, as the server does, so that its entry is not applied in the
         // middle of a test.
-        while handle.status().cluster_version.is_none() {
+        while handle.status().await.cluster_version.is_none() {
             tokio::task::yield_now().await;
         }
         let grpc = Grpc::new(api::Api::new(handle.clone(), self.api), &self.grpc);
