@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use tonic::body::Body;
 use tonic::{Code, Request, Response, Status, Streaming};
 
+use crate::dialogue;
 use crate::kv::{self, Kv};
 use crate::namespace::Namespace;
 use crate::registry::Registry;
@@ -20,8 +21,6 @@ use crate::watch::{self, Hub};
 
 /// A forwarded stream is ended if its client reads nothing for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// After this time without a response, a lease renewal goes to a member that passes a health check.
-const DIALOGUE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Forwarded methods that may be retried on another member.
 const READS: &[&str] = &[
@@ -91,14 +90,7 @@ impl Proxy {
             return Ok(watch::serve(Arc::clone(&self.hub), caller, requests));
         }
         if matches!(method, "LeaseKeepAlive" | "ServerReflectionInfo") {
-            let dialogue = Dialogue {
-                upstream: Arc::clone(&self.upstream),
-                caller,
-                path: path.to_owned(),
-                requests,
-                call: None,
-            };
-            return Ok(stream::try_unfold(dialogue, Dialogue::turn).boxed());
+            return Ok(dialogue::serve(Arc::clone(&self.upstream), caller, path, requests));
         }
         let request = receive(&mut requests)
             .await?
@@ -170,30 +162,5 @@ async fn pump(mut call: Call, out: &mpsc::Sender<Result<Bytes, Status>>) -> Resu
         out.send_timeout(Ok(answer), STALL_TIMEOUT)
             .await
             .map_err(|_| Status::unavailable("the client stopped reading"))?;
-    }
-}
-
-/// A stream with one response for each request. It survives a member's failure.
-struct Dialogue {
-    upstream: Arc<Upstream>,
-    caller: Caller,
-    path: String,
-    requests: Streaming<Bytes>,
-    call: Option<Call>,
-}
-
-impl Dialogue {
-    async fn turn(mut self) -> Result<Option<(Bytes, Self)>, Status> {
-        let Some(request) = receive(&mut self.requests).await? else { return Ok(None) };
-        if let Some(call) = &mut self.call
-            && call.requests.send(request.clone()).await.is_ok()
-            && let Ok(Ok(Some(answer))) = tokio::time::timeout(DIALOGUE_TIMEOUT, call.next()).await
-        {
-            return Ok(Some((answer, self)));
-        }
-        let (answer, call) =
-            self.upstream.open(&self.caller, &self.path, Mode::Dialogue, &request).await?;
-        self.call = Some(call);
-        Ok(answer.map(|answer| (answer, self)))
     }
 }

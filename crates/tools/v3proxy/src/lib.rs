@@ -12,6 +12,7 @@
 
 mod cache;
 mod calls;
+mod dialogue;
 mod endpoints;
 mod error;
 mod flags;

@@ -3,7 +3,7 @@
 
 mod cancellation;
 mod deadlines;
-mod link;
+pub(crate) mod link;
 mod stopping;
 mod tokens;
 

@@ -10,24 +10,24 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
-pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 /// The latency of a dead path.
-pub(super) const NEVER: Duration = Duration::from_secs(3600);
+pub(crate) const NEVER: Duration = Duration::from_secs(3600);
 
-pub(super) struct Site {
-    pub(super) cluster: Cluster,
+pub(crate) struct Site {
+    pub(crate) cluster: Cluster,
     /// A client with a direct connection.
-    pub(super) etcd: Client,
+    pub(crate) etcd: Client,
 }
 
 /// A TCP relay. A new latency also applies to the bytes in transit.
-pub(super) struct Link {
-    pub(super) url: String,
+pub(crate) struct Link {
+    pub(crate) url: String,
     requests: watch::Sender<Duration>,
     responses: watch::Sender<Duration>,
 }
 
-pub(super) fn with_site(test: impl AsyncFnOnce(&Site) -> Result<(), Error>) {
+pub(crate) fn with_site(test: impl AsyncFnOnce(&Site) -> Result<(), Error>) {
     let options = [("enable-v2", "true"), ("unsafe-no-fsync", "true")];
     let cluster = crate::calls::start("locks-client", &[Program::Ours], &options);
     tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
@@ -38,7 +38,7 @@ pub(super) fn with_site(test: impl AsyncFnOnce(&Site) -> Result<(), Error>) {
 }
 
 impl Site {
-    pub(super) async fn link(&self) -> Link {
+    pub(crate) async fn link(&self) -> Link {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("listen");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
         let (requests, request_latency) = watch::channel(Duration::ZERO);
@@ -57,13 +57,13 @@ impl Site {
     }
 
     /// Waits until a queue has this many keys.
-    pub(super) async fn queued(&self, name: &str, count: usize) -> Result<(), Error> {
+    pub(crate) async fn queued(&self, name: &str, count: usize) -> Result<(), Error> {
         let queue = self.etcd.mirror(format!("{name}/")).await?;
         queue.wait_for(|state| state.keys.len() == count).await.map(drop)
     }
 
     /// Waits until a queue has had this many changes since the member started.
-    pub(super) async fn changed(&self, name: &str, count: usize) -> Result<(), Error> {
+    pub(crate) async fn changed(&self, name: &str, count: usize) -> Result<(), Error> {
         let mut watcher = self.etcd.watch(op::watch_prefix(format!("{name}/"), 1));
         let mut seen = 0;
         while seen < count {
@@ -74,15 +74,15 @@ impl Site {
 }
 
 impl Link {
-    pub(super) fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> Client {
         Client::new(Config::new(vec![self.url.clone()])).expect("a client")
     }
 
-    pub(super) fn delay_requests(&self, latency: Duration) {
+    pub(crate) fn delay_requests(&self, latency: Duration) {
         self.requests.send_replace(latency);
     }
 
-    pub(super) fn delay_responses(&self, latency: Duration) {
+    pub(crate) fn delay_responses(&self, latency: Duration) {
         self.responses.send_replace(latency);
     }
 }

@@ -1,5 +1,7 @@
 //! Tests the proxy's namespace, its cache, and the isolation between users.
 
+use std::time::{Duration, Instant};
+
 use client::v3::WatchResponse;
 use e2e::v3::{Client, TIMEOUT};
 use e2e::{Api, Cluster, Etcdctl, Program, eventually};
@@ -11,6 +13,8 @@ use tonic::Code;
 
 use super::watches::watch;
 use super::{Proxy, etcdctl, put};
+use crate::leases::client::Holder;
+use crate::locks::link::with_site;
 
 #[test]
 fn a_namespace_hides_all_other_keys() {
@@ -112,4 +116,30 @@ fn users_share_neither_answers_nor_watches() {
     assert_eq!(proxy.metric("watchers_coalescing"), 1);
     let is_healthy = || e2e::http::get(proxy.address, "/proxy/health").unwrap().status == 200;
     eventually("health", TIMEOUT, || is_healthy().then_some(()));
+}
+
+#[test]
+fn renewals_do_not_wait_for_each_other_at_a_distant_member() {
+    const TIME_LIMIT: Duration = Duration::from_secs(20);
+    with_site(async |site| {
+        let link = site.link().await;
+        let proxy = Proxy::start("grpc-proxy", &site.cluster, &["--endpoints", &link.url]);
+        tokio::task::block_in_place(|| {
+            let holder = Holder::new(proxy.address);
+            holder.grant(1, 600).unwrap();
+            link.delay_responses(Duration::from_millis(100));
+            let mut stream = holder.keep_alive(&[]);
+            let began = Instant::now();
+            (0..3_000).for_each(|number| stream.send(number % 2));
+            let mut renewed = 0;
+            for _ in 0..3_000 {
+                let response = stream.answer();
+                assert_eq!(response.ttl, response.id * 600);
+                renewed += response.id;
+                assert!(began.elapsed() < TIME_LIMIT, "only {renewed} leases were renewed in time");
+            }
+            assert_eq!(renewed, 1_500);
+        });
+        Ok(())
+    });
 }
