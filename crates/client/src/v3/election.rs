@@ -39,11 +39,11 @@ impl<'a> Election<'a> {
         self.turn.key()
     }
 
-    /// A fencing token for other systems: a revision at which the leadership was held.
-    /// It increases with each new leader, like `ETCD_LOCK_REV`.
+    /// A fencing token for other systems: the create revision of the leader's key. It increases with
+    /// each new leader, like `ETCD_LOCK_REV` of `etcdctl elect` and `Rev` of Go's `Election`.
     #[must_use]
     pub fn token(&self) -> i64 {
-        self.turn.header.revision
+        self.turn.entry.create_revision
     }
 
     /// A transaction condition that is true only while the leadership is held.

@@ -44,7 +44,7 @@ pub(super) struct QueueEntry {
 /// An entry that has reached the front of its queue: a held lock, or a leadership.
 pub(super) struct Turn {
     pub(super) entry: QueueEntry,
-    /// The header of a response that showed the entry at the front. Its revision is the fencing
+    /// The header of a response that showed the entry at the front. Its revision is a lock's fencing
     /// token, as in Go: it precedes the entry's deletion, and the next holder's cannot.
     pub(super) header: ResponseHeader,
     deleted_at: watch::Sender<Option<Instant>>,

@@ -24,6 +24,7 @@ const FLAGS: &[Flag] = &[
         "with a command: seconds after which a leader that has died is replaced",
     )
     .or("10"),
+    super::lock::KILL_FLAG,
 ];
 
 pub(crate) const COMMAND: Command = Command::new(
@@ -37,7 +38,7 @@ pub(crate) const COMMAND: Command = Command::new(
     "Waits until it is the leader, prints its key and proposal, and leads until interrupted. With\n\
      a command, runs it instead, resigns when it exits, and exits with its exit code. The command\n\
      gets the variables ETCD_LOCK_KEY and ETCD_LOCK_REV. If the lease cannot be renewed, it gets\n\
-     SIGTERM and then SIGKILL before the lease can expire.",
+     SIGTERM before the lease can expire.",
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
@@ -112,8 +113,13 @@ async fn lead(
         return Err(Stop::error(FAILED, EXPIRED));
     }
     if !command.is_empty() {
-        let turn =
-            Tenure { name: "leadership", lease, key: election.key(), revision: election.token() };
+        let turn = Tenure {
+            name: "leadership",
+            lease,
+            key: election.key(),
+            revision: election.token(),
+            kills: session.call.flags.is("kill"),
+        };
         // The caller revokes the lease, which ends the leadership.
         return turn.run(command, election.lost(), ended).await;
     }

@@ -12,13 +12,16 @@ use client::v3::{Error, Lock, Session as Lease};
 use futures_util::FutureExt as _;
 
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
-pub(super) use command::Tenure;
+pub(super) use command::{KILL_FLAG, Tenure};
 
-const FLAGS: &[Flag] = &[Flag::number(
-    &["ttl"],
-    "seconds after which the lock is released if etcdctl cannot renew its lease",
-)
-.or("10")];
+const FLAGS: &[Flag] = &[
+    Flag::number(
+        &["ttl"],
+        "seconds after which the lock is released if etcdctl cannot renew its lease",
+    )
+    .or("10"),
+    KILL_FLAG,
+];
 
 pub(crate) const COMMAND: Command = Command::new(
     "lock",
@@ -30,8 +33,7 @@ pub(crate) const COMMAND: Command = Command::new(
 .with_details(
     "Prints its key when it has the lock, and releases the lock on Ctrl-C. With a command, runs\n\
      it instead and exits with its exit code. The command gets the variables ETCD_LOCK_KEY and\n\
-     ETCD_LOCK_REV. If the lease cannot be renewed, it gets SIGTERM and then SIGKILL before the\n\
-     lease can expire.",
+     ETCD_LOCK_REV. If the lease cannot be renewed, it gets SIGTERM before the lease can expire.",
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
@@ -87,7 +89,13 @@ async fn hold(
         return Err(Stop::error(FAILED, LOST));
     }
     if session.call.arguments.len() > 1 {
-        let turn = Tenure { name: "lock", lease, key: lock.key(), revision: lock.token() };
+        let turn = Tenure {
+            name: "lock",
+            lease,
+            key: lock.key(),
+            revision: lock.token(),
+            kills: session.call.flags.is("kill"),
+        };
         // The caller revokes the lease, which releases the lock.
         return turn.run(&session.call.arguments[1..], lock.lost(), ended).await;
     }

@@ -9,9 +9,18 @@ use nix::unistd::Pid;
 
 use crate::process::{Process, Scope, shell};
 
-/// It reads two lines: the seconds until the deadline, if any, and the ID to kill, which is negative
-/// for a process group.
+/// It reads two lines: the seconds until the deadline and its signal, if any; and the ID to kill, which
+/// is negative for a process group.
 const SCRIPT: &str = include_str!("guard.sh");
+
+/// When a guard stops a child, and how.
+#[derive(Clone, Copy, Debug)]
+pub enum Deadline {
+    /// SIGTERM for the child.
+    Terminate(Instant),
+    /// SIGKILL for the child and its descendants.
+    Kill(Instant),
+}
 
 /// A shell that sends SIGTERM to a child, and SIGKILL after ten seconds, when this is dropped or
 /// this process dies.
@@ -23,11 +32,11 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    /// Starts a child and its guard. The child gets SIGKILL at `deadline`.
+    /// Starts a child and its guard.
     pub(crate) fn spawn(
         mut command: Command,
         scope: Scope,
-        deadline: Option<Instant>,
+        deadline: Option<Deadline>,
     ) -> io::Result<(Process, Option<Self>)> {
         let mut guard = Self::start(deadline);
         if let Some(guard) = &mut guard {
@@ -47,13 +56,13 @@ impl Guard {
     }
 
     /// Guards a running process.
-    pub(crate) fn attach(id: Pid, deadline: Instant) -> Option<Self> {
-        let mut guard = Self::start(Some(deadline))?;
+    pub(crate) fn attach(id: Pid, deadline: Option<Deadline>) -> Option<Self> {
+        let mut guard = Self::start(deadline)?;
         writeln!(guard.input, "{id}").ok().map(|()| guard)
     }
 
     /// Starts the shell. If there is none, says so on standard error.
-    fn start(deadline: Option<Instant>) -> Option<Self> {
+    fn start(deadline: Option<Deadline>) -> Option<Self> {
         // PID 1 needs no guard: the kernel kills all other processes when it exits. Its image may
         // also lack a shell.
         if std::process::id() == 1 {
@@ -66,8 +75,12 @@ impl Guard {
             command.stdin(reader.try_clone()?).stdout(Stdio::null()).stderr(Stdio::null());
             let shell = Box::new(Process::spawn(command, Scope::Group)?);
             if let Some(deadline) = deadline {
-                let left = deadline.saturating_duration_since(Instant::now());
-                write!(input, "{:.3}", left.as_secs_f64())?;
+                let (time, signal) = match deadline {
+                    Deadline::Terminate(time) => (time, "TERM"),
+                    Deadline::Kill(time) => (time, "KILL"),
+                };
+                let left = time.saturating_duration_since(Instant::now());
+                write!(input, "{:.3} {signal}", left.as_secs_f64())?;
             }
             writeln!(input)?;
             Ok(Self { shell, input, _reader: reader })

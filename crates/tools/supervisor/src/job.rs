@@ -1,4 +1,4 @@
-//! A command that must be gone by a deadline, with all processes that it has started.
+//! A command that must be stopped by a deadline, with all processes that it has started.
 //!
 //! It stays in our process group, so that it can use the terminal. Its descendants are therefore
 //! found through their parents, which works only on Linux.
@@ -6,13 +6,12 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::process::Command;
-use std::time::Instant;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getsid};
 use tokio::time::{sleep, timeout};
 
-use crate::guard::Guard;
+use crate::guard::{Deadline, Guard};
 use crate::process::{KILL_TIMEOUT, POLL_INTERVAL, Process, Scope};
 
 /// A child and its descendants. Every later child of this process counts as one of them.
@@ -24,12 +23,12 @@ pub struct Job {
 }
 
 impl Job {
-    /// Starts a command. A guard kills it at `deadline` if this process is paused or dead by then.
-    /// There may be no guard, so the caller must also call [`Job::kill`] in time.
+    /// Starts a command. A guard stops it at `deadline` if this process is paused or dead by then.
+    /// There may be no guard, so the caller must also stop it in time.
     ///
     /// # Errors
     /// The command cannot be executed.
-    pub fn spawn(command: Command, deadline: Instant) -> io::Result<Self> {
+    pub fn spawn(command: Command, deadline: Deadline) -> io::Result<Self> {
         let unrelated = platform::children(Pid::this()).unwrap_or_default();
         let (process, guard) = Guard::spawn(command, Scope::Process, Some(deadline))?;
         Ok(Self { process, guard, unrelated })
@@ -42,7 +41,7 @@ impl Job {
     }
 
     /// Replaces the guard by one with this deadline.
-    pub fn set_deadline(&mut self, deadline: Instant) {
+    pub fn set_deadline(&mut self, deadline: Option<Deadline>) {
         let Some(previous) = self.guard.take() else { return };
         if !self.process.is_gone() {
             self.guard = Guard::attach(self.process.id(), deadline);

@@ -5,22 +5,28 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use cli::{Stop, start_text, status_text};
+use cli::{Flag, Kind, Stop, start_text, status_text};
 use client::v3::Session as Lease;
 use client::v3::etcdserverpb::LeaseTimeToLiveRequest;
 use nix::sys::signal::Signal;
 use signal_hook::consts::SIGTERM;
-use supervisor::Job;
+use supervisor::{Deadline, Job};
 use tokio::time::{sleep_until, timeout_at};
 
 use crate::v3::session::{FAILED, Interrupted};
 
 /// Exit code if a signal ended the command, as in Go's etcdctl.
 const ENDED_BY_SIGNAL: i32 = 255;
-/// The command is killed this long before the lease's deadline, because timers fire late.
+/// The last signal is sent this long before the lease's deadline, because timers fire late.
 const KILL_MARGIN: Duration = Duration::from_millis(50);
-/// The command gets SIGTERM at most this long before it must be gone.
+/// The command gets SIGTERM at most this long before the lease's deadline.
 const GRACE_MAX: Duration = Duration::from_secs(1);
+
+pub(in crate::v3) const KILL_FLAG: Flag = Flag::new(
+    &["kill"],
+    Kind::Switch,
+    "with a command: follow SIGTERM with SIGKILL before a lost lease can expire",
+);
 
 /// A lock that is held, or a leadership.
 pub(in crate::v3) struct Tenure<'a> {
@@ -30,12 +36,14 @@ pub(in crate::v3) struct Tenure<'a> {
     pub(in crate::v3) key: &'a [u8],
     /// The fencing revision, which increases with each new holder.
     pub(in crate::v3) revision: i64,
+    /// `--kill`.
+    pub(in crate::v3) kills: bool,
 }
 
 impl Tenure<'_> {
     /// Runs a command and propagates its exit code. The command gets SIGTERM if etcdctl receives
-    /// SIGTERM, is killed, or is about to lose its lease. It does not outlive the lease's deadline.
-    /// `deleted` completes when the key is gone.
+    /// SIGTERM, is killed, or is about to lose its lease. `deleted` completes when
+    /// the key is gone.
     pub(in crate::v3) async fn run(
         &self,
         words: &[OsString],
@@ -51,7 +59,7 @@ impl Tenure<'_> {
             .env("ETCD_LOCK_KEY", OsStr::from_bytes(self.key))
             .env("ETCD_LOCK_REV", self.revision.to_string());
         let deadline = self.wait_for_time_to_run().await?;
-        let mut job = Job::spawn(command, deadline - KILL_MARGIN)
+        let mut job = Job::spawn(command, self.for_guard(deadline))
             .map_err(|error| Stop::error(FAILED, start_text(&words[0], &error)))?;
         let lost = self.supervise(&mut job, deadline, deleted, ended).await;
         if let Some(deadline) = lost {
@@ -95,7 +103,7 @@ impl Tenure<'_> {
                 () = &mut revoked => return Some(deadline.min(Instant::now() + GRACE_MAX)),
                 () = self.extended(deadline) => {
                     deadline = self.lease.deadline();
-                    job.set_deadline(deadline - KILL_MARGIN);
+                    job.set_deadline(Some(self.for_guard(deadline)));
                 }
                 () = sleep_until(self.terminate_at(deadline).into()) => return Some(deadline),
                 _ = job.process().wait() => return None,
@@ -110,9 +118,12 @@ impl Tenure<'_> {
         }
     }
 
-    /// Sends SIGTERM, and SIGKILL just before `deadline`. A renewal postpones that.
+    /// Sends SIGTERM, and with `--kill` SIGKILL just before `deadline`. A renewal postpones that.
     async fn stop(&self, job: &mut Job, mut deadline: Instant) {
         job.process().signal(Signal::SIGTERM);
+        if !self.kills {
+            return job.set_deadline(None);
+        }
         let mut known = self.lease.deadline();
         let mut has_exited = false;
         loop {
@@ -121,7 +132,7 @@ impl Tenure<'_> {
                 () = self.extended(known) => {
                     known = self.lease.deadline();
                     deadline = known;
-                    job.set_deadline(deadline - KILL_MARGIN);
+                    job.set_deadline(Some(self.for_guard(deadline)));
                 }
                 _ = job.process().wait(), if !has_exited => {
                     has_exited = true;
@@ -152,6 +163,11 @@ impl Tenure<'_> {
         if self.lease.deadline() < known {
             std::future::pending::<()>().await;
         }
+    }
+
+    fn for_guard(&self, deadline: Instant) -> Deadline {
+        let time = deadline - KILL_MARGIN;
+        if self.kills { Deadline::Kill(time) } else { Deadline::Terminate(time) }
     }
 
     /// The grace period is short, because a renewal during it would have saved the command.

@@ -12,9 +12,13 @@ use super::link::{Link, NEVER, Site, TIMEOUT, with_site};
 
 /// It ignores SIGTERM, and prints its process ID.
 const WORKER: &str = "trap '' TERM; echo worker $$; exec sleep 60";
-/// The worker as the command, and as the child of a script that does not forward signals.
-const COMMANDS: [&str; 2] =
-    ["lock one --ttl 3 sh worker", "elect two me --ttl 3 -- sh -c 'sh worker; true'"];
+/// A command that obeys SIGTERM; the worker; and the worker as the child of a script that does not
+/// forward signals.
+const COMMANDS: [&str; 3] = [
+    "lock one --ttl 3 -- sh -c 'echo worker $$; exec sleep 60'",
+    "lock two --kill --ttl 3 sh worker",
+    "elect three me --kill --ttl 3 -- sh -c 'sh worker; true'",
+];
 
 fn shell(site: &Site, link: &Link) -> Shell {
     let shell = Shell::new(site.cluster.directory().join("shell"), Program::OurEtcdctl, &link.url);
@@ -36,12 +40,12 @@ fn assert_no_overlap(fault: impl Fn(&Link, &mut Process)) {
     with_site(async |site| {
         let link = site.link().await;
         let shell = shell(site, &link);
-        let commands = &COMMANDS[..if platform::IS_PORTABLE { 1 } else { 2 }];
+        let commands = &COMMANDS[..if platform::IS_PORTABLE { 2 } else { 3 }];
         let mut holders =
             Vec::from_iter(commands.iter().map(|it| shell.start(&format!("etcdctl {it}"))));
         assert!(holders.iter().all(|holder| is_alive(holder, "worker")));
         holders.iter_mut().for_each(|holder| fault(&link, holder));
-        for (holder, name) in holders.iter().zip(["one", "two"]) {
+        for (holder, name) in holders.iter().zip(["one", "two", "three"]) {
             // A process on a busy machine needs time to die, as the next one does to start.
             let next = format!(
                 "env ETCDCTL_ENDPOINTS={} etcdctl lock {name} true",
@@ -75,6 +79,20 @@ fn a_command_stops_in_time_after_etcdctl_is_killed() {
 }
 
 #[test]
+fn without_the_kill_flag_a_command_may_finish_its_cleanup() {
+    with_site(async |site| {
+        let link = site.link().await;
+        let shell = shell(site, &link);
+        let mut holder = shell.start("etcdctl lock l --ttl 3 sh worker");
+        assert!(is_alive(&holder, "worker"));
+        link.delay_requests(NEVER);
+        site.queued("l", 0).await?;
+        assert!(is_alive(&holder, "worker") && holder.exit().is_none());
+        Ok(())
+    });
+}
+
+#[test]
 fn a_command_is_guarded_from_its_first_instruction() {
     with_site(async |site| {
         let link = site.link().await;
@@ -92,7 +110,8 @@ fn a_command_is_guarded_from_its_first_instruction() {
 fn a_revocation_stops_the_command_but_no_other_child() {
     with_site(async |site| {
         let link = site.link().await;
-        let line = "sh -c 'cat fifo & echo other $!; exec etcdctl lock l --ttl 600 sh worker'";
+        let line =
+            "sh -c 'cat fifo & echo other $!; exec etcdctl lock l --kill --ttl 600 sh worker'";
         let shell = shell(site, &link);
         shell.start("mkfifo fifo").wait(TIMEOUT);
         let mut holder = shell.start(line);
@@ -113,7 +132,7 @@ fn slow_responses_and_a_slow_shutdown_stop_nothing() {
         let shell = shell(site, &link);
         let id = site.etcd.lease_grant(LeaseGrantRequest { ttl: 4, id: 0 }).await?.id;
         let mut renewer = shell.start(&format!("etcdctl lease keep-alive {id:x}"));
-        let mut holder = shell.start("etcdctl lock l --ttl 4 sh worker");
+        let mut holder = shell.start("etcdctl lock l --kill --ttl 4 sh worker");
         assert!(is_alive(&holder, "worker"));
         link.delay_responses(Duration::from_millis(1500));
         holder.signal(Signal::SIGTERM);

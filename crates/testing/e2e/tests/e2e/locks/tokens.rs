@@ -20,22 +20,27 @@ enum Holder {
 
 const HOLDERS: &[Holder] = &[
     Holder::Command(Program::OurEtcdctl, &["lock", "l"]),
-    Holder::Command(Program::OurEtcdctl, &["elect", "l", "me"]),
     // It passes on the revision of `concurrency.Mutex`.
     #[cfg(feature = "real")]
     Holder::Command(Program::GoEtcdctl37, &["lock", "l"]),
     Holder::Service,
     Holder::Guard,
     Holder::Lock,
-    Holder::Election,
 ];
+const LEADERS: &[Holder] =
+    &[Holder::Command(Program::OurEtcdctl, &["elect", "l", "me"]), Holder::Election];
 
 #[test]
 fn tokens_rise_across_all_kinds_of_holders() {
+    assert_rising(HOLDERS);
+    assert_rising(LEADERS);
+}
+
+fn assert_rising(kinds: &[Holder]) {
     with_site(async |site| {
         let first = site.etcd.lock("l", 600).await?;
         let mut tokens = vec![first.token()];
-        let holders: Vec<_> = HOLDERS.iter().chain(HOLDERS.iter().rev()).collect();
+        let holders: Vec<_> = kinds.iter().chain(kinds.iter().rev()).collect();
         let turns = holders.iter().zip(1..).map(async |(holder, position)| {
             site.changed("l", position).await?;
             hold(site, **holder).await
