@@ -9,7 +9,7 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Owns:       one connection per member, and the auth token of the user.
+//! Owns:       the connections to each member, and the auth token of the user.
 //! Uses:       `tonic` for gRPC; the code of the v2 client for endpoints, TLS and proxies.
 //! Never:      prints; interprets the command line.
 //! Invariants: a request that a member may have carried out is sent again only if carrying it out twice has the same

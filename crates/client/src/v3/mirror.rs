@@ -30,7 +30,7 @@ const COMPARE_BYTES_PER_SECOND: u64 = 256 << 10;
 const BEHIND_MAX: u32 = 6;
 /// Only a listing shows a history that differs before the watcher's last events, so one follows
 /// each reconnect. This many bytes delay it by a second, which limits the traffic of a large mirror.
-const RELOAD_BYTES_PER_SECOND: u64 = 64 << 10;
+const RELOAD_BYTES_PER_SECOND: u64 = 1 << 20;
 
 /// The keys under a prefix at one revision. It never shows a part of a transaction.
 #[derive(Clone, Debug, Default)]
@@ -77,7 +77,7 @@ impl Client {
 impl Mirror {
     /// When the mirror was last known to be current: [`Mirror::state`] contains every change made
     /// before this time. It advances every 5 s, plus 4 s per MiB of keys and values, and stands
-    /// still without a quorum or while events are overdue.
+    /// still without a quorum, while events are overdue, and from a reconnect to the next listing.
     #[must_use]
     pub fn confirmed_at(&self) -> Instant {
         *self.confirmed_at.borrow()
@@ -199,7 +199,10 @@ impl Follower {
             }
             let reached = self.state()?.revision;
             if let Some((_, time)) = target.take_if(|(revision, _)| *revision <= reached) {
-                self.confirmations.send_replace(time);
+                // Until the listing, the keys may be those of another history.
+                if reload_at.is_none() {
+                    self.confirmations.send_replace(time);
+                }
                 times_behind = 0;
             }
         }
