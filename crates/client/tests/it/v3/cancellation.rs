@@ -8,12 +8,13 @@ use super::*;
 /// Polls a new future once every few milliseconds, which is the least that a `select!` loop does.
 async fn impatiently<T>(mut future: impl AsyncFnMut() -> T) -> T {
     let began = Instant::now();
+    let mut polls = tokio::time::interval(Duration::from_millis(2));
     loop {
         if let Some(output) = future().now_or_never() {
             return output;
         }
         assert!(began.elapsed() < TIMEOUT, "no progress");
-        tokio::time::sleep(Duration::from_millis(2)).await;
+        polls.tick().await;
     }
 }
 

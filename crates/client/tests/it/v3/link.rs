@@ -65,8 +65,10 @@ impl Link {
 
 async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, state: watch::Sender<State>) {
     let mut chunk = [0; CHUNK_BYTES];
+    let mut pace = tokio::time::interval(DELAY);
     while let Ok(bytes @ 1..) = from.read(&mut chunk).await {
-        tokio::time::sleep(DELAY).await;
+        pace.reset();
+        pace.tick().await;
         drop(state.subscribe().wait_for(|state| !state.is_cut).await);
         if to.write_all(&chunk[..bytes]).await.is_err() {
             return;
