@@ -37,6 +37,8 @@ const WINDOW_MAX_BYTES: u32 = u32::MAX >> 1;
 /// Further streams get another connection. This many cannot exhaust the largest window, even though
 /// the HTTP/2 library charges each small frame 256 bytes against half of it.
 const CONNECTION_STREAMS_MAX: usize = 64;
+/// A connection without streams gets no pings, so it is not trusted after this much silence.
+const IDLE_MAX: Duration = Duration::from_secs(2);
 
 /// A member and the connections to it.
 pub struct Member {
@@ -45,9 +47,12 @@ pub struct Member {
     /// The connection for calls, opened lazily.
     pub channel: Channel,
     /// The connections for streams. Each stream holds a reference to its connection.
-    stream_channels: Mutex<Vec<Arc<Channel>>>,
+    stream_channels: Mutex<Vec<(Arc<Channel>, Activity)>>,
+    /// The newest connection for overdue renewals, and when it was created.
+    spare_channel: Mutex<Option<(Instant, Channel)>>,
     /// Creates a lazy connection with this flow-control window.
-    new_channel: Box<dyn Fn(u32) -> Channel + Send + Sync>,
+    new_channel: Box<dyn Fn(u32, Activity) -> Channel + Send + Sync>,
+    /// The activity of `channel`.
     pub(super) activity: Activity,
     pub(super) login: PendingLogin,
     pub(super) health: Health,
@@ -67,19 +72,31 @@ impl Member {
     /// Returns a connection on which one more stream may stay unread without delaying anything else.
     pub(super) fn stream_channel(&self) -> Arc<Channel> {
         let mut channels = self.stream_channels.lock().unwrap_or_else(PoisonError::into_inner);
-        let free = channels.iter().find(|it| streams(it) < CONNECTION_STREAMS_MAX).cloned();
-        channels.retain(|channel| streams(channel) > 0);
-        free.unwrap_or_else(|| {
-            let channel = Arc::new((self.new_channel)(WINDOW_MAX_BYTES));
-            channels.push(Arc::clone(&channel));
-            channel
-        })
+        channels
+            .retain(|(channel, activity)| streams(channel) > 0 || activity.silence() < IDLE_MAX);
+        if let Some((free, _)) = channels.iter().find(|it| streams(&it.0) < CONNECTION_STREAMS_MAX)
+        {
+            return Arc::clone(free);
+        }
+        let activity = Activity::new();
+        let channel = Arc::new((self.new_channel)(WINDOW_MAX_BYTES, activity.clone()));
+        channels.push((Arc::clone(&channel), activity));
+        channel
+    }
+
+    /// Returns a connection that was created after `time`, for a request that is stuck on an older
+    /// one. Callers share it.
+    pub(super) fn channel_newer_than(&self, time: Instant) -> Channel {
+        let mut spare = self.spare_channel.lock().unwrap_or_else(PoisonError::into_inner);
+        spare.take_if(|(created, _)| *created <= time);
+        let create = || (Instant::now(), (self.new_channel)(WINDOW_MAX_BYTES, Activity::new()));
+        spare.get_or_insert_with(create).1.clone()
     }
 
     /// The number of open watches, snapshots and searches.
     pub(super) fn stream_count(&self) -> usize {
         let channels = self.stream_channels.lock().unwrap_or_else(PoisonError::into_inner);
-        channels.iter().map(streams).sum()
+        channels.iter().map(|(channel, _)| streams(channel)).sum()
     }
 
     fn is_resting(&self) -> bool {
@@ -185,20 +202,24 @@ fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Membe
         .keep_alive_while_idle(config.pings_while_idle)
         .user_agent(concat!("etch/", env!("CARGO_PKG_VERSION")))
         .map_err(|_| invalid())?;
-    let activity = Activity::new();
-    let route = (Arc::clone(dialer), uri, activity.clone());
-    let connect = tower::service_fn(move |_: Uri| {
-        let (dialer, uri, activity) = route.clone();
-        let monitor = move |io| TokioIo::new(Monitored::new(TokioIo::new(io), activity, pings));
-        async move { dialer.connect(&uri).await.map(monitor) }
-    });
-    let new_channel = move |window_bytes: u32| {
-        let target = target.clone().initial_connection_window_size(window_bytes);
-        target.connect_with_connector_lazy(connect.clone())
+    let dialer = Arc::clone(dialer);
+    let new_channel = move |window_bytes: u32, activity: Activity| {
+        let route = (Arc::clone(&dialer), uri.clone(), activity);
+        let connect = tower::service_fn(move |_: Uri| {
+            let (dialer, uri, activity) = route.clone();
+            let monitor = move |io| TokioIo::new(Monitored::new(TokioIo::new(io), activity, pings));
+            async move { dialer.connect(&uri).await.map(monitor) }
+        });
+        target
+            .clone()
+            .initial_connection_window_size(window_bytes)
+            .connect_with_connector_lazy(connect)
     };
+    let activity = Activity::new();
     Ok(Arc::new(Member {
         name: name.to_owned(),
-        channel: new_channel(config.unread_max_bytes),
+        channel: new_channel(config.unread_max_bytes, activity.clone()),
+        spare_channel: Mutex::default(),
         stream_channels: Mutex::default(),
         new_channel: Box::new(new_channel),
         activity,

@@ -130,7 +130,8 @@ impl Observer {
             let mut found = self.client.range(oldest(&self.prefix)).await?;
             let start = found.header.unwrap_or_default().revision + 1;
             if let Some(leader) = found.kvs.pop() {
-                let responses = self.client.watch(op::watch(&leader.key, start)).into_stream();
+                let responses =
+                    self.client.watch(op::watch(&leader.key, 0)).after(start - 1).into_stream();
                 let events = responses.map_ok(|response| stream::iter(response.events).map(Ok));
                 self.changes = events.try_flatten().boxed();
                 return Ok(leader);

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, timeout_at};
+use tonic::transport::Channel;
 
 use super::balance::Member;
 use super::client::Client;
@@ -45,6 +46,8 @@ pub struct KeepAlive {
     confirmed: Option<Confirmed>,
     /// Whether [`KeepAlive::run`] has reported the lease as alive, and so must report its deadline.
     is_running: bool,
+    /// When the last call of [`KeepAlive::run`] ended or was cancelled.
+    stopped_at: Instant,
     idle: Option<(Arc<Member>, Renewals)>,
     /// The renewals in flight, oldest first. All were sent after the confirmed one.
     attempts: VecDeque<Attempt>,
@@ -72,6 +75,7 @@ struct Attempt {
     member: Arc<Member>,
     sent: Instant,
     was_open: bool,
+    is_on_spare: bool,
     task: OwnedTask<Result<Reply, Error>>,
 }
 
@@ -79,6 +83,15 @@ struct Reply {
     stream: Renewals,
     response: LeaseKeepAliveResponse,
     received: Instant,
+}
+
+/// Records when a call of [`KeepAlive::run`] stops.
+struct Running<'a>(&'a mut KeepAlive);
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.0.stopped_at = Instant::now();
+    }
 }
 
 impl Client {
@@ -111,12 +124,21 @@ impl KeepAlive {
     }
 
     /// Renews the lease at once, and then after each third of its TTL. Calls `each` with each
-    /// response. After a cancellation, the next call keeps the schedule and the deadline.
+    /// response. After a cancellation, a call within a third of the TTL keeps the schedule
+    /// and the deadline.
     ///
     /// # Errors
     /// [`Error::SessionExpired`] if the lease is gone, or if [`KeepAlive::deadline`] passes after
     /// the first call of `each`. Also the errors of [`KeepAlive::renew`].
-    pub async fn run(
+    pub async fn run(&mut self, each: impl FnMut(&LeaseKeepAliveResponse)) -> Result<(), Error> {
+        // During a break of a whole renewal interval, somebody else may have renewed the lease.
+        self.is_running &=
+            self.confirmed.is_some_and(|last| self.stopped_at.elapsed() < last.ttl / 3);
+        let running = Running(self);
+        running.0.renew_until_expired(each).await
+    }
+
+    async fn renew_until_expired(
         &mut self,
         mut each: impl FnMut(&LeaseKeepAliveResponse),
     ) -> Result<(), Error> {
@@ -151,6 +173,7 @@ impl KeepAlive {
             id,
             confirmed,
             is_running: false,
+            stopped_at: Instant::now(),
             idle: None,
             attempts: VecDeque::new(),
             untried: VecDeque::new(),
@@ -217,11 +240,24 @@ impl KeepAlive {
         if self.attempts.len() == ATTEMPTS_MAX {
             self.attempts.pop_front();
         }
+        // A connection may be dead, in TCP's backoff, or busy with a large response. But a new one
+        // costs round trips, so only every other attempt takes one.
+        let overdue = self.attempts.iter().rfind(|other| Arc::ptr_eq(&other.member, &member));
+        let spare = overdue.filter(|it| !it.is_on_spare && stream.is_none());
+        let spare = spare.map(|overdue| member.channel_newer_than(overdue.sent.into_std()));
+        let is_on_spare = spare.is_some();
+        let channel = spare.unwrap_or_else(|| member.channel.clone());
         let sent = Instant::now();
         let was_open = stream.is_some();
         let request = LeaseKeepAliveRequest { id: self.id };
-        let reply = exchange(self.client.clone(), Arc::clone(&member), stream, request);
-        self.attempts.push_back(Attempt { member, sent, was_open, task: OwnedTask::spawn(reply) });
+        let reply = exchange(self.client.clone(), Arc::clone(&member), channel, stream, request);
+        self.attempts.push_back(Attempt {
+            member,
+            sent,
+            was_open,
+            is_on_spare,
+            task: OwnedTask::spawn(reply),
+        });
         let interval = match self.confirmed.filter(|last| !last.ttl.is_zero()) {
             Some(last) => last.retry_interval(),
             None => RETRY_INTERVAL_MAX.min(self.attempts.iter().map(|_| RETRY_STEP).sum()),
@@ -281,10 +317,11 @@ impl Confirmed {
     }
 }
 
-/// Sends one renewal, on a new stream if there is none.
+/// Sends one renewal, on a new stream of `channel` if there is none.
 async fn exchange(
     client: Client,
     member: Arc<Member>,
+    channel: Channel,
     stream: Option<Renewals>,
     request: LeaseKeepAliveRequest,
 ) -> Result<Reply, Error> {
@@ -296,7 +333,7 @@ async fn exchange(
             stream.send(request);
             stream
         }
-        None => client.open_at(&member, &opening).await?,
+        None => client.open_on(&member, Arc::new(channel), &opening).await?,
     };
     let response = stream.next().await?.ok_or_else(ended)?;
     Ok(Reply { stream, response, received: Instant::now() })

@@ -17,20 +17,18 @@ use super::client::Task;
 use super::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use super::mvccpb::KeyValue;
 use super::mvccpb::event::EventType;
-use super::watch::continuity::put_after;
 use super::{Client, Error, Event, Watcher, error, op};
 
 /// The interval before the keys are listed again.
 const RELOAD_BACKOFF: Duration = Duration::from_millis(100);
 /// The shortest interval between two comparisons with the cluster.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
-/// A comparison makes a member scan the prefix, so this many bytes add a second to the interval.
-const COMPARE_BYTES_PER_SECOND: u64 = 256 << 10;
+/// A comparison reads all keys and values, so this many bytes add a second to the interval.
+const COMPARE_BYTES_PER_SECOND: u64 = 32 << 10;
 /// After this many comparisons have shown changes that do not arrive, the keys are listed again.
 const BEHIND_MAX: u32 = 6;
-/// Only a listing shows a history that differs before the watcher's last events, so one follows
-/// each reconnect. This many bytes delay it by a second, which limits the traffic of a large mirror.
-const RELOAD_BYTES_PER_SECOND: u64 = 1 << 20;
+/// A comparison also follows each reconnect. This many bytes delay it by a second.
+const RECONNECT_BYTES_PER_SECOND: u64 = 1 << 20;
 
 /// The keys under a prefix at one revision. It never shows a part of a transaction.
 #[derive(Clone, Debug, Default)]
@@ -76,8 +74,8 @@ impl Client {
 
 impl Mirror {
     /// When the mirror was last known to be current: [`Mirror::state`] contains every change made
-    /// before this time. It advances every 5 s, plus 4 s per MiB of keys and values, and stands
-    /// still without a quorum, while events are overdue, and from a reconnect to the next listing.
+    /// before this time. It advances every 5 s, plus a second per 32 KiB of keys and values, and stands
+    /// still without a quorum or while events are overdue.
     #[must_use]
     pub fn confirmed_at(&self) -> Instant {
         *self.confirmed_at.borrow()
@@ -160,9 +158,9 @@ impl Follower {
     async fn follow(&self) -> Result<(), Error> {
         let mut watcher = self.watch()?;
         let mut compare_at = self.due(COMPARE_BYTES_PER_SECOND)? + COMPARE_INTERVAL;
-        let (mut comparing, mut target, mut reload_at) = (None, None, None::<Instant>);
+        let (mut comparing, mut target) = (None, None);
         let (mut was_created, mut times_behind) = (false, 0);
-        while times_behind < BEHIND_MAX && reload_at.is_none_or(|at| at > Instant::now()) {
+        while times_behind < BEHIND_MAX {
             let is_comparing = comparing.is_some();
             tokio::select! {
                 response = watcher.next() => {
@@ -172,7 +170,8 @@ impl Follower {
                     }
                     error::check_cancelled(&response)?;
                     if response.created && std::mem::replace(&mut was_created, true) {
-                        reload_at.get_or_insert(self.due(RELOAD_BYTES_PER_SECOND)?);
+                        compare_at = compare_at.min(self.due(RECONNECT_BYTES_PER_SECOND)?);
+                        comparing = None;
                     }
                     if !response.events.is_empty() {
                         self.apply(response.events);
@@ -180,7 +179,8 @@ impl Follower {
                     }
                 }
                 () = sleep_until(compare_at.into()), if !is_comparing => {
-                    comparing = Some(self.compare(&watcher)?);
+                    let (client, range) = (self.client.for_background(), op::get_prefix(&self.prefix));
+                    comparing = Some(Task::spawn(compare(client, range, self.state()?)));
                 }
                 Some(comparison) = OptionFuture::from(comparing.as_mut()) => {
                     comparing = None;
@@ -195,14 +195,10 @@ impl Follower {
                         Err(_) => {}
                     }
                 }
-                Some(()) = OptionFuture::from(reload_at.map(|at| sleep_until(at.into()))) => break,
             }
             let reached = self.state()?.revision;
             if let Some((_, time)) = target.take_if(|(revision, _)| *revision <= reached) {
-                // Until the listing, the keys may be those of another history.
-                if reload_at.is_none() {
-                    self.confirmations.send_replace(time);
-                }
+                self.confirmations.send_replace(time);
                 times_behind = 0;
             }
         }
@@ -215,28 +211,6 @@ impl Follower {
             WatchCreateRequest { progress_notify: true, ..op::watch_prefix(&self.prefix, 0) };
         let newest = state.keys.values().max_by_key(|pair| pair.mod_revision);
         Ok(self.client.watch(request).after_listing(state.revision, newest))
-    }
-
-    /// Uses reads, because a progress notification may come from a member without a quorum.
-    fn compare(&self, watcher: &Watcher) -> Result<Task<Result<Comparison, Error>>, Error> {
-        let (revision, keys) = self.state().map(|state| (state.revision, state.keys.len()))?;
-        let (client, range) = (self.client.for_background(), op::get_prefix(&self.prefix));
-        let (history, time) = (watcher.check(), Instant::now());
-        Ok(Task::spawn(async move {
-            let present = client.range(put_after(revision, range.clone())).await?;
-            if history.run().await?.is_some() {
-                return Ok(Comparison::Diverged);
-            }
-            if present.kvs.is_empty() && usize::try_from(present.count) == Ok(keys) {
-                return Ok(Comparison::CurrentAt { revision, time });
-            }
-            let past = client.range(RangeRequest { revision, count_only: true, ..range }).await;
-            if past.is_ok_and(|past| usize::try_from(past.count) != Ok(keys)) {
-                return Ok(Comparison::Diverged);
-            }
-            let revision = present.header.map_or(i64::MAX, |header| header.revision);
-            Ok(Comparison::CurrentAt { revision, time })
-        }))
     }
 
     /// The time after which reading all keys once more keeps to this average rate.
@@ -261,6 +235,37 @@ impl Follower {
                 }
             }
         });
+    }
+}
+
+/// Compares the values too: another history can have the same keys and revisions, and a proxy hides
+/// the reconnect. A progress notification would not do, because it may come without a quorum.
+async fn compare(
+    client: Client,
+    range: RangeRequest,
+    state: Arc<MirrorState>,
+) -> Result<Comparison, Error> {
+    let time = Instant::now();
+    let min_mod_revision = state.revision + 1;
+    let newer = RangeRequest { min_mod_revision, limit: 1, keys_only: true, ..range.clone() };
+    let newer = client.range(newer).await?;
+    let present = newer.header.unwrap_or_default().revision;
+    if present < state.revision {
+        return Ok(Comparison::Diverged);
+    }
+    // The revision of a quiet mirror may be compacted.
+    let is_quiet = newer.kvs.is_empty() && usize::try_from(newer.count) == Ok(state.keys.len());
+    let (read_at, revision) =
+        if is_quiet { (present, state.revision) } else { (state.revision, present) };
+    let mut pages = client.pages(RangeRequest { revision: read_at, ..range });
+    let mut own = state.keys.values();
+    loop {
+        match pages.try_next().await {
+            Ok(Some(page)) if own.by_ref().take(page.kvs.len()).eq(&page.kvs) => {}
+            Ok(None) if own.len() == 0 => return Ok(Comparison::CurrentAt { revision, time }),
+            Err(error) if !error.is_compacted() => return Err(error),
+            Ok(_) | Err(_) => return Ok(Comparison::Diverged),
+        }
     }
 }
 

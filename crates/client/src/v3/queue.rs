@@ -184,13 +184,14 @@ impl Turn {
 }
 
 /// Returns the create revision in the first event of this type, or `None` if the watch is cancelled
-/// before, for example by a compaction.
+/// before, for example by a compaction. The watch must start right after the revision of a read.
 pub(super) async fn wait_for_event(
     client: &Client,
     request: WatchCreateRequest,
     awaited: EventType,
 ) -> Result<Option<i64>, Error> {
-    let mut watcher = client.watch(request);
+    let read_at = request.start_revision - 1;
+    let mut watcher = client.watch(request).after(read_at);
     loop {
         let response = watcher.next().await?;
         let event = response.events.into_iter().find(|event| event.r#type() == awaited);

@@ -96,20 +96,8 @@ impl Client {
         attempts.await
     }
 
-    /// Opens a stream on one member's connection for calls. Its responses must not pile up.
-    pub(super) async fn open_at<Q, A>(
-        &self,
-        member: &Member,
-        opening: &Opening<Q, A>,
-    ) -> Result<Stream<Q, A>, Error>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: prost::Message + Default + 'static,
-    {
-        self.open_on(member, Arc::new(member.channel.clone()), opening).await
-    }
-
-    async fn open_on<Q, A>(
+    /// Opens a stream on one of a member's connections.
+    pub(super) async fn open_on<Q, A>(
         &self,
         member: &Member,
         channel: Arc<Channel>,

@@ -3,7 +3,7 @@
 //! Invariants: every event is returned exactly once, in the order of revisions, even if members fail.
 //! Source:     etcd's v3 API.
 
-pub(super) mod continuity;
+mod continuity;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use super::messages::{Event, WatchResponse};
 use super::mvccpb::KeyValue;
 use super::outage::Outage;
 use super::stream::{Opening, Stream, ended};
-use continuity::{Check, Sample, Seen};
+use continuity::{Check, Seen};
 
 /// Backoff before the members are tried again after all of them have failed.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -32,24 +32,22 @@ const FRAGMENTS_MAX_BYTES: usize = 8 << 20;
 /// How often the history is checked while a stream is open. A proxy keeps the stream open even if
 /// the cluster behind it is replaced.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// The first check samples the range if no put has arrived. A shorter watch costs no read.
-const FIRST_CHECK_DELAY: Duration = Duration::from_secs(1);
-/// Each stream to the member lengthens both times by this much, which limits the rate of checks.
+/// Each stream to the member lengthens that interval by this much, which limits the rate of checks.
 const CHECK_SPACING: Duration = Duration::from_millis(100);
 
 type Open = (Arc<Member>, Stream<WatchRequest, WatchResponse>);
 
-/// The result of work that includes a check.
-enum Checked<T> {
-    SameHistory(T),
+/// The result of opening a stream and checking the history.
+enum Checked {
+    SameHistory(Box<Open>),
     /// The cluster has another history, which has reached this revision.
     OtherHistory(i64),
 }
 
 /// A watch of one range of keys.
 ///
-/// After each reconnect, and about every 10 s, it checks that the cluster still has its ID, has
-/// reached the revisions seen so far, and contains the last events, or else a sample of the range.
+/// After each reconnect, and every 10 s plus 0.1 s per open stream, it checks that the cluster still
+/// has its ID, has reached the revisions seen so far, and contains the last events.
 /// If not, it returns a response for which [`WatchResponse::is_history_changed`] holds. A history
 /// that differs only elsewhere goes unnoticed.
 pub struct Watcher {
@@ -58,7 +56,7 @@ pub struct Watcher {
     request: WatchCreateRequest,
     stream: Option<Open>,
     /// Opens the next stream, also while no call of [`Watcher::next`] is waiting.
-    opening: Option<Task<Result<Checked<Open>, Error>>>,
+    opening: Option<Task<Result<Checked, Error>>>,
     /// The events received so far from a fragmented response.
     received: Vec<Event>,
     received_bytes: usize,
@@ -69,7 +67,7 @@ pub struct Watcher {
     silence: Option<(Duration, Seen)>,
     received_at: Instant,
     check_at: Instant,
-    checking: Option<Task<Result<Checked<Option<Sample>>, Error>>>,
+    checking: Option<Task<Result<Option<i64>, Error>>>,
 }
 
 impl WatchResponse {
@@ -248,22 +246,17 @@ impl Watcher {
                 self.checking = None;
                 match result {
                     None => self.start_check(),
-                    Some(Ok(Checked::OtherHistory(revision))) => {
-                        return Ok(self.start_over(revision));
-                    }
-                    Some(Ok(Checked::SameHistory(sample))) if self.seen.needs_sample() => {
-                        self.seen.sample = sample
-                    }
-                    Some(Ok(Checked::SameHistory(_)) | Err(_)) => {}
+                    Some(Ok(Some(revision))) => return Ok(self.start_over(revision)),
+                    Some(Ok(None) | Err(_)) => {}
                 }
             } else if let Some(opening) = &mut self.opening {
                 let opened = opening.await;
                 self.opening = None;
                 match opened? {
-                    Checked::SameHistory(open) => self.stream = Some(open),
+                    Checked::SameHistory(open) => self.stream = Some(*open),
                     Checked::OtherHistory(revision) => return Ok(self.start_over(revision)),
                 }
-                self.check_at = Instant::now() + FIRST_CHECK_DELAY;
+                self.check_at = Instant::now() + CHECK_INTERVAL;
                 self.checking = None;
             } else {
                 self.start_opening(None);
@@ -272,24 +265,19 @@ impl Watcher {
     }
 
     /// Prepares a check of what has been seen so far.
-    pub(super) fn check(&self) -> Check {
+    fn check(&self) -> Check {
         let earlier = self.silence.iter().map(|(_, seen)| seen);
         Check {
             client: self.client.for_background(),
             request: self.request.clone(),
             seen: earlier.chain([&self.seen]).cloned().collect(),
-            reads_range: false,
         }
     }
 
     fn start_check(&mut self) {
         let check = self.check();
         self.silence = None;
-        let needs_sample = self.seen.needs_sample();
-        self.checking = Some(Task::spawn(async move {
-            let sample = if needs_sample { check.take_sample().await } else { None };
-            Ok(check.run().await?.map_or(Checked::SameHistory(sample), Checked::OtherHistory))
-        }));
+        self.checking = Some(Task::spawn(async move { check.run().await }));
     }
 
     /// Moves to a new history that has reached `revision`. Returns the response that says so.
@@ -321,7 +309,7 @@ impl Watcher {
             is_refusal: may_ask_for_token,
         };
         let client = self.client.clone();
-        let check = Check { reads_range: true, ..self.check() };
+        let check = self.check();
         self.opening = Some(Task::spawn(async move {
             if let Some(backoff) = backoff {
                 tokio::time::sleep(backoff).await;
@@ -332,7 +320,7 @@ impl Watcher {
                 Ok(Some(revision)) => Ok(Checked::OtherHistory(revision)),
                 Err(error) if error.is_passing_for_stream() => Err(error),
                 // An endpoint that refuses reads may still serve the watch.
-                Ok(None) | Err(_) => Ok(Checked::SameHistory(open)),
+                Ok(None) | Err(_) => Ok(Checked::SameHistory(Box::new(open))),
             }
         }));
     }

@@ -148,16 +148,18 @@ impl Mirror {
     }
 
     async fn run(&self) -> Result<(), Stop> {
-        let start_revision = if self.revision > 0 { self.revision } else { self.copy().await? + 1 };
         let (key, range_end) = self.range();
         let request = WatchCreateRequest {
             key: key.into(),
             range_end: range_end.into(),
-            start_revision,
+            start_revision: self.revision,
             fragment: true,
             ..WatchCreateRequest::default()
         };
         let mut watcher = self.source.watch(request);
+        if self.revision <= 0 {
+            watcher = watcher.after(self.copy().await?);
+        }
         loop {
             let response = watcher.next().await.map_err(failed)?;
             if response.canceled {

@@ -1,6 +1,8 @@
 //! Stops a child if this process is killed, or is paused at the child's deadline.
 
-use std::io::{self, PipeReader, PipeWriter, Write as _};
+use std::io::{self, PipeReader, PipeWriter, Read as _, Write as _};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
@@ -27,6 +29,8 @@ pub enum Deadline {
 pub(crate) struct Guard {
     shell: Box<Process>,
     input: PipeWriter,
+    /// Gets a line when the shell has sent SIGTERM at the deadline.
+    output: UnixStream,
     /// Keeps a write from raising SIGPIPE if the shell has died. The child then runs unguarded.
     _reader: PipeReader,
 }
@@ -72,7 +76,9 @@ impl Guard {
             // A variable keeps the script out of process listings.
             let mut command = shell(r#"eval "$ETCDCTL_GUARD""#);
             command.env("ETCDCTL_GUARD", SCRIPT);
-            command.stdin(reader.try_clone()?).stdout(Stdio::null()).stderr(Stdio::null());
+            let (output, stdout) = UnixStream::pair()?;
+            output.set_nonblocking(true)?;
+            command.stdin(reader.try_clone()?).stdout(OwnedFd::from(stdout)).stderr(Stdio::null());
             let shell = Box::new(Process::spawn(command, Scope::Group)?);
             if let Some(deadline) = deadline {
                 let (time, signal) = match deadline {
@@ -83,7 +89,7 @@ impl Guard {
                 write!(input, "{:.3} {signal}", left.as_secs_f64())?;
             }
             writeln!(input)?;
-            Ok(Self { shell, input, _reader: reader })
+            Ok(Self { shell, input, output, _reader: reader })
         });
         let warn = |error: &io::Error| {
             cli::note(&format!(
@@ -91,6 +97,11 @@ impl Guard {
             ))
         };
         started.inspect_err(warn).ok()
+    }
+
+    /// Returns `true` once after the child got SIGTERM at its deadline.
+    pub(crate) fn take_terminated(&mut self) -> bool {
+        self.output.read_exact(&mut [0]).is_ok()
     }
 
     pub(crate) fn id(&self) -> Pid {

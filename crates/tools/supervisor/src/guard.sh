@@ -25,7 +25,7 @@ finish() { kill -KILL $(tree $ids) 0; }
 trap finish USR1
 case $signal in
     KILL) sleep "$seconds" && kill -USR1 $$ & ;;
-    TERM) sleep "$seconds" && kill -TERM "$id" & ;;
+    TERM) sleep "$seconds" && kill -TERM "$id" && echo & ;;
 esac
 
 # The input ends when the parent dies.

@@ -49,6 +49,13 @@ impl Job {
         previous.dismiss();
     }
 
+    /// Sends SIGTERM to the command, unless the guard has done so.
+    pub fn terminate(&mut self) {
+        if !self.guard.as_mut().is_some_and(Guard::take_terminated) {
+            self.process.signal(Signal::SIGTERM);
+        }
+    }
+
     /// Sends a signal to all processes.
     pub fn signal_all(&self, signal: Signal) {
         for id in self.processes() {

@@ -19,13 +19,17 @@ const FRAME_HEADER_BYTES: usize = 9;
 const PING: [u8; 2] = [6, 0];
 const PING_ACK: [u8; 2] = [6, 1];
 
-/// When bytes last moved on any connection to one member.
+/// When bytes last moved on a connection.
 #[derive(Clone)]
 pub(in crate::v3) struct Activity(Arc<Mutex<Instant>>);
 
 impl Activity {
     pub(super) fn new() -> Self {
         Self(Arc::new(Mutex::new(Instant::now())))
+    }
+
+    pub(super) fn silence(&self) -> Duration {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
     }
 
     /// Returns the result of `work`; `None` if the member is silent for `limit` meanwhile.
@@ -40,8 +44,7 @@ impl Activity {
             if let Ok(result) = tokio::time::timeout(remaining, &mut work).await {
                 return Some(result);
             }
-            let silence = self.0.lock().unwrap_or_else(PoisonError::into_inner).elapsed();
-            remaining = limit.checked_sub(silence)?;
+            remaining = limit.checked_sub(self.silence())?;
         }
     }
 }

@@ -59,20 +59,20 @@ async fn a_mirror_whose_events_are_overdue_is_not_confirmed() {
 }
 
 #[tokio::test]
-async fn a_watcher_without_events_notices_other_keys_at_the_same_revision() {
-    let is_restored = AtomicBool::new(false);
-    let member = Member::start(move |call| {
-        if call.method == "Watch" {
-            return Reply::SendAndHold(vec![created()]);
+async fn a_watcher_of_a_prefix_reads_only_single_keys() {
+    let member = Member::start(|call| match call.method.as_str() {
+        "Watch" => {
+            let progress = WatchResponse { header: header(0, 9), ..Default::default() };
+            Reply::Send(vec![created(), prost::Message::encode_to_vec(&progress)])
         }
-        let has_keys = !call.read::<RangeRequest>().count_only;
-        let mod_revision = if is_restored.fetch_or(has_keys, Relaxed) { 2 } else { 3 };
-        let kvs = vec![KeyValue { mod_revision, ..Default::default() }];
-        Reply::message(&RangeResponse { header: header(0, 4), kvs, count: 1, ..Default::default() })
+        _ => Reply::message(&RangeResponse { header: header(0, 9), ..Default::default() }),
     })
     .await;
-    let mut watcher = client(&[&member.url]).watch(client::v3::op::watch("k", 0));
-    assert!(watcher.next().await.unwrap().created);
-    let response = tokio::time::timeout(2 * TIMEOUT, watcher.next()).await.unwrap();
-    assert!(response.unwrap().is_history_changed());
+    let mut watcher = client(&[&member.url]).watch(client::v3::op::watch_prefix("k", 0));
+    for _ in 0..3 {
+        assert!(!watcher.next().await.unwrap().canceled);
+    }
+    let reads = member.calls().into_iter().filter(|call| call.method == "Range");
+    let ends = Vec::from_iter(reads.map(|call| call.read::<RangeRequest>().range_end));
+    assert!(!ends.is_empty() && ends.iter().all(|end| end == "k\0"), "{ends:?}");
 }

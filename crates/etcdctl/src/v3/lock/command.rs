@@ -120,7 +120,7 @@ impl Tenure<'_> {
 
     /// Sends SIGTERM, and with `--kill` SIGKILL just before `deadline`. A renewal postpones that.
     async fn stop(&self, job: &mut Job, mut deadline: Instant) {
-        job.process().signal(Signal::SIGTERM);
+        job.terminate();
         if !self.kills {
             return job.set_deadline(None);
         }
@@ -129,7 +129,8 @@ impl Tenure<'_> {
         loop {
             tokio::select! {
                 () = sleep_until((deadline - KILL_MARGIN).into()) => return job.kill().await,
-                () = self.extended(known) => {
+                // An earlier deadline is that of a revocation, which no response undoes.
+                () = self.extended(known), if deadline >= known => {
                     known = self.lease.deadline();
                     deadline = known;
                     job.set_deadline(Some(self.for_guard(deadline)));

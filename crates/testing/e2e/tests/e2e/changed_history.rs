@@ -72,15 +72,14 @@ async fn reaches(watcher: &mut Watcher, revision: i64) -> bool {
 }
 
 /// An old history that ends at revision 4, and the one that replaces it.
-const HISTORIES: [(&str, &str); 7] = [
+const HISTORIES: [(&str, &str); 6] = [
     ("put m/a 1; put m/b 1; put m/c 1", ""),
     ("put m/a 1; put m/b 1; put m/c 1", "put m/a 1; put x 1; put x 2"),
     ("put m/a 1; put m/b 1; put m/c 1", "put m/a 1; put m/b 1; put m/c 2"),
     ("put m/a 1; put m/b 1; put m/c 1", "put m/a 1; put x 1; put x 2; put m/c 1; put m/d 1"),
     ("put m/a 1; put m/b 1; del m/a", "put m/a 1; put m/b 1; put x 1; put x 2"),
     // Only a progress notification tells the watcher of revision 4.
-    ("put m/a 1; put m/b 1; put x 1", "put m/a 1; put m/b 1; put m/a 2"),
-    ("put m/a 1; put m/b 1; put x 1", "put m/a 1; put m/b 1; del m/a"),
+    ("put m/a 1; put m/b 1; put x 1", "put m/a 1; put m/b 1"),
 ];
 
 async fn follow_to_the_end(site: &Site, commands: &str) -> Watcher {
@@ -196,7 +195,6 @@ async fn quiet_followers_are_confirmed(program: Program) {
         assert!(tokio::time::timeout(Duration::from_millis(20), watcher.next()).await.is_err());
     }
     assert_eq!(mirror.state().expect("a state").revision, 5);
-    // Meanwhile, the watcher has sampled its range.
     site.restart("del m/a");
     assert!(reaches(&mut watcher, 8).await);
 }
@@ -253,7 +251,10 @@ async fn behind_a_proxy_that_stays(program: Program) {
     site.run("put m/e 1");
     site.wait_until_shown(&mirror).await;
     // Events of a longer history arrive as if nothing had happened.
-    site.start_over("put x 1; put x 2; put m/f 1");
+    site.start_over("put m/g 1; put x 2; put m/f 1");
+    site.wait_until_shown(&mirror).await;
+    // Only an earlier value differs.
+    site.start_over("put m/g 2; put x 2; put m/f 1");
     site.wait_until_shown(&mirror).await;
 }
 

@@ -93,6 +93,29 @@ fn a_short_lease_survives_with_any_one_of_three_endpoints() {
 }
 
 #[test]
+fn a_lease_survives_a_dead_connection_to_its_only_endpoint() {
+    with_site(async |site| {
+        let link = site.link().await;
+        let session = Session::new(&link.client(), TTL_SECONDS).await?;
+        link.forget_connections(1);
+        assert_survives(&session, "dead connection").await;
+        Ok(())
+    });
+}
+
+#[test]
+fn renewals_resume_after_somebody_else_has_kept_the_lease() {
+    with_site(async |site| {
+        let session = Session::new(&site.etcd, TTL_SECONDS).await?;
+        let mut keep_alive = site.etcd.keep_alive(session.lease());
+        assert!(timeout(TTL / 6, keep_alive.run(|_| {})).await.is_err());
+        assert_survives(&session, "the other holder").await;
+        assert!(timeout(TTL / 6, keep_alive.run(|_| {})).await.is_err());
+        Ok(())
+    });
+}
+
+#[test]
 fn a_lease_survives_round_trips_of_most_of_its_ttl() {
     with_site(async |site| {
         let link = site.link().await;

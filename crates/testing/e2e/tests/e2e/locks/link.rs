@@ -23,6 +23,8 @@ pub(crate) struct Site {
 /// A TCP relay. A new latency also applies to the bytes in transit.
 pub(crate) struct Link {
     pub(crate) url: String,
+    /// The number of earliest connections that carry nothing.
+    dead: watch::Sender<usize>,
     requests: watch::Sender<Duration>,
     responses: watch::Sender<Duration>,
 }
@@ -44,16 +46,27 @@ impl Site {
         let (requests, request_latency) = watch::channel(Duration::ZERO);
         let (responses, response_latency) = watch::channel(Duration::ZERO);
         let member = self.cluster.member(0).client();
+        let (dead, dead_count) = watch::channel(0);
         tokio::spawn(async move {
+            let mut number = 0;
             while let Ok((client, _)) = listener.accept().await
                 && let Ok(server) = TcpStream::connect(member).await
             {
                 let [client, server] = [client, server].map(TcpStream::into_split);
-                tokio::spawn(relay(client.0, server.1, request_latency.clone()));
+                number += 1;
+                let mut requests = Box::pin(relay(client.0, server.1, request_latency.clone()));
+                let mut dead_count = dead_count.clone();
+                tokio::spawn(async move {
+                    let is_dead = async { dead_count.wait_for(|it| *it >= number).await.is_ok() };
+                    tokio::select! {
+                        () = &mut requests => {}
+                        true = is_dead => std::future::pending().await,
+                    }
+                });
                 tokio::spawn(relay(server.0, client.1, response_latency.clone()));
             }
         });
-        Link { url, requests, responses }
+        Link { url, dead, requests, responses }
     }
 
     /// Waits until a queue has this many keys.
@@ -76,6 +89,11 @@ impl Site {
 impl Link {
     pub(crate) fn client(&self) -> Client {
         Client::new(Config::new(vec![self.url.clone()])).expect("a client")
+    }
+
+    /// Discards the requests of the first connections, as a NAT does that has forgotten them.
+    pub(crate) fn forget_connections(&self, count: usize) {
+        self.dead.send_replace(count);
     }
 
     pub(crate) fn delay_requests(&self, latency: Duration) {
