@@ -16,6 +16,9 @@ use crate::table::Table;
 const BATCH_LEASES: usize = 1_024;
 /// Shortest interval between batches that no renewal waits for, in milliseconds.
 const BATCH_INTERVAL_MS: u64 = 200;
+/// If a renewal must wait within this many milliseconds of another, more are expected, and further
+/// checkpoints are cleared ahead. They are written again when they are next due.
+const BURST_GAP_MS: u64 = 1_000;
 /// The first checkpoint is due after the TTL divided by this. Clients renew after a third.
 const FIRST_DIVISOR: i64 = 2;
 /// Each further checkpoint is due after the TTL divided by this.
@@ -39,6 +42,7 @@ pub struct Checkpoints {
     /// The leases whose renewal waits until their checkpoint is cleared.
     awaited: BTreeSet<LeaseId>,
     next_batch_ms: u64,
+    burst_until_ms: u64,
 }
 
 impl Checkpoints {
@@ -87,12 +91,6 @@ impl Checkpoints {
         !must_clear
     }
 
-    /// Whether a renewal waits for a batch.
-    #[must_use]
-    pub fn is_awaited(&self) -> bool {
-        !self.awaited.is_empty()
-    }
-
     /// Returns the next log entry: leases with their remaining seconds, where 0 clears a checkpoint.
     /// Without `deadlines`, all checkpoints are cleared. The previous batch must be committed or
     /// rejected.
@@ -101,23 +99,31 @@ impl Checkpoints {
         now_ms: u64,
         deadlines: Option<&Deadlines>,
     ) -> Vec<(LeaseId, i64)> {
-        if self.is_awaited() {
-            // The holders of the forgotten leases then need not wait one after another.
-            return clearing(self.awaited.iter().chain(self.forgotten.difference(&self.awaited)));
+        if !self.awaited.is_empty() {
+            // A client that renews one lease at a time must not wait for a sync for each.
+            let is_burst = now_ms < self.burst_until_ms;
+            let recorded = self.recorded.iter().take_while(|_| is_burst);
+            let others =
+                self.forgotten.iter().chain(recorded).filter(|id| !self.awaited.contains(id));
+            return clearing(self.awaited.iter().chain(others));
         }
         if now_ms < self.next_batch_ms {
             return Vec::new();
         }
         self.next_batch_ms = now_ms + BATCH_INTERVAL_MS;
         match deadlines {
+            _ if !self.forgotten.is_empty() => clearing(self.forgotten.iter()),
             Some(deadlines) => self.take_due(now_ms, deadlines),
             None => clearing(self.recorded.iter()),
         }
     }
 
     /// Records that a batch is committed, so that every later leader will apply it.
-    pub fn committed(&mut self, batch: &[(LeaseId, i64)]) {
+    pub fn committed(&mut self, now_ms: u64, batch: &[(LeaseId, i64)]) {
         for (id, _) in batch.iter().filter(|(_, remaining)| *remaining == 0) {
+            if self.awaited.contains(id) {
+                self.burst_until_ms = now_ms + BURST_GAP_MS;
+            }
             self.cleared(*id);
         }
     }

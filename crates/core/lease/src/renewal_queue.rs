@@ -28,9 +28,17 @@ pub struct RenewalQueue(VecDeque<Queued>);
 #[derive(Debug)]
 struct Queued {
     id: LeaseId,
+    /// The number of responses that the client expects.
+    count: u64,
     arrived_ms: u64,
     /// The TTL and the revision of the response.
     response: Option<(i64, Revision)>,
+}
+
+impl Queued {
+    fn is_overdue(&self, now_ms: u64) -> bool {
+        self.response.is_none() && now_ms >= self.arrived_ms + ORDER_TIMEOUT_MS
+    }
 }
 
 impl RenewalQueue {
@@ -46,7 +54,11 @@ impl RenewalQueue {
     /// If there is no room.
     pub fn push(&mut self, now_ms: u64, id: LeaseId) {
         assert!(self.has_room(), "the renewal queue is full");
-        self.0.push_back(Queued { id, arrived_ms: now_ms, response: None });
+        // Clients repeat an overdue renewal, which must not fill the queue.
+        match self.0.iter_mut().take_while(|it| it.is_overdue(now_ms)).find(|it| it.id == id) {
+            Some(overdue) => overdue.count += 1,
+            None => self.0.push_back(Queued { id, count: 1, arrived_ms: now_ms, response: None }),
+        }
     }
 
     /// Returns the leases for the next attempt.
@@ -70,11 +82,14 @@ impl RenewalQueue {
     /// Removes the next response: a lease, its TTL in seconds (0 if it does not exist), and the
     /// revision for the header.
     pub fn pop(&mut self, now_ms: u64) -> Option<(LeaseId, i64, Revision)> {
-        let is_next =
-            |it: &Queued| it.response.is_some() || now_ms < it.arrived_ms + ORDER_TIMEOUT_MS;
-        let position = self.0.iter().position(is_next)?;
-        let (ttl_seconds, revision) = self.0[position].response?;
-        self.0.remove(position).map(|queued| (queued.id, ttl_seconds, revision))
+        let position = self.0.iter().position(|it| !it.is_overdue(now_ms))?;
+        let Queued { id, response, ref mut count, .. } = self.0[position];
+        let (ttl_seconds, revision) = response?;
+        *count -= 1;
+        if *count == 0 {
+            self.0.remove(position);
+        }
+        Some((id, ttl_seconds, revision))
     }
 
     /// Returns the milliseconds until the next attempt, or `None` if nothing is undecided.

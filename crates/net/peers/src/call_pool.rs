@@ -40,6 +40,12 @@ impl CallPool {
         Self { connector, kept: Mutex::default(), slots }
     }
 
+    /// Creates another pool with the same connector, whose calls do not wait for this one's.
+    #[must_use]
+    pub fn separate(&self) -> Self {
+        Self::new(Arc::clone(&self.connector))
+    }
+
     /// Sends one request to one URL.
     ///
     /// # Errors

@@ -78,6 +78,8 @@ pub(crate) struct Inner {
     pub(crate) pending: AtomicUsize,
     /// Connections for requests that this member forwards to the leader.
     pub(crate) calls: CallPool,
+    /// The same for renewals, which must not queue behind calls that wait for apply.
+    pub(crate) renewal_calls: CallPool,
     shares: Arc<Shares>,
     /// The client to which the work of this member and its peers is charged.
     pub(crate) own_client: Client,
@@ -112,6 +114,7 @@ impl Handle {
             is_starting: AtomicBool::default(),
             router: Arc::clone(router),
             pending: AtomicUsize::new(0),
+            renewal_calls: calls.separate(),
             calls,
             own_client: shares.connect(None),
             shares,

@@ -52,11 +52,6 @@ impl RenewalStream {
         };
         vec![stream(2_000, RENEWALS_MAX), stream(1_000, 1)]
     }
-
-    /// Whether a renewal is waiting at the leader.
-    pub(crate) fn is_waiting(&self) -> bool {
-        self.attempt.is_some()
-    }
 }
 
 impl World {
@@ -119,10 +114,7 @@ impl World {
         }
         match poll_once(&mut attempt) {
             Some(results) => stream.queue.record(&results.unwrap_or_default(), Revision::ZERO),
-            None => {
-                stream.attempt = Some((process, attempt));
-                self.stats.add("turns in which a stream waits", 1);
-            }
+            None => stream.attempt = Some((process, attempt)),
         }
         while let Some((LeaseId(lease), ttl_seconds, _)) = stream.queue.pop(now_us / 1_000) {
             stream.queued -= 1;
@@ -133,6 +125,7 @@ impl World {
             }
             self.stats.add("renewals on streams", 1);
         }
+        self.stats.add("turns in which a stream waits", u64::from(stream.queued > 0));
         self.pass_on_output(process)
     }
 

@@ -13,7 +13,6 @@ use types::{NodeId, Term};
 use crate::clients::Caller;
 use crate::config::Repeated;
 use crate::process::Task;
-use crate::renewal_streams::RenewalStream;
 use crate::requests::{CHECKPOINTED_LEASES, Request, SHORT_LEASES, STREAMED_LEASES};
 use crate::schedule::Event;
 use crate::world::World;
@@ -68,11 +67,10 @@ impl World {
     /// Returns the leader's term if the present counts against leases.
     fn unstalled_term(&mut self, leader: NodeId) -> Option<Term> {
         let now_us = self.schedule.now_us();
-        let is_waiting = self.renewal_streams.iter().any(RenewalStream::is_waiting);
         let running = self.running(self.members[&leader].process())?;
         let is_stalled =
             Task::ALL.iter().any(|task| now_us < running.timing(*task).stalled_until_us);
-        (!is_stalled && !is_waiting).then(|| running.service.shared.raft.view().term)
+        (!is_stalled).then(|| running.service.shared.raft.view().term)
     }
 
     /// Checks that held leases exist and abandoned ones expire in time. Then renews the held leases

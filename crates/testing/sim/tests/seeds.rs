@@ -150,7 +150,7 @@ fn streams_keep_thousands_of_leases_through_slow_syncs_and_long_entries() {
     for (name, least) in [
         ("fault: long entry", 3),
         ("renewals on streams", 30_000),
-        ("turns in which a stream waits", 1_000),
+        ("turns in which a stream waits", 100),
     ] {
         assert!(total.get(name) >= least, "too few of \"{name}\":\n{total}");
     }

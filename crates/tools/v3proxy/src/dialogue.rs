@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::stream::{self, StreamExt as _};
+use futures_util::future::OptionFuture;
+use futures_util::stream::{self, FuturesUnordered, StreamExt as _};
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::time::{Instant, sleep_until};
@@ -16,10 +17,12 @@ use crate::calls::{Answers, receive};
 use crate::upstream::{Call, Caller, Mode, Upstream};
 
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
-/// After this time without any response, the requests go to a member that passes a health check.
+/// After this time without any response, a member that passes a health check is tried too.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of renewals in flight. Further ones stay unread.
 const RENEWALS_MAX: usize = 1_024;
+/// Maximum number of calls that are being opened at once.
+const OPENINGS_MAX: usize = 4;
 
 pub(crate) fn serve(
     upstream: Arc<Upstream>,
@@ -65,40 +68,65 @@ impl Dialogue {
             let request = receive(&mut self.requests).await?;
             self.accept(request);
         }
-        let Some((_, oldest)) = self.pending.front().cloned() else { return Ok(None) };
-        if let Some(mut call) = self.call.take()
-            && let Some(response) = self.exchange(&mut call).await?
-        {
-            self.call = Some(call);
-            return Ok(Some(response));
+        if self.pending.is_empty() {
+            return Ok(None);
         }
-        let (response, call) =
-            self.upstream.open(&self.caller, &self.path, Mode::Dialogue, &oldest).await?;
-        self.call = Some(call);
-        self.sent = 1;
-        Ok(response)
-    }
-
-    /// Forwards requests until a response arrives. Returns `None` if the member fails.
-    async fn exchange(&mut self, call: &mut Call) -> Result<Option<Bytes>, Status> {
-        let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        let sender = call.requests.clone();
+        let mut openings = FuturesUnordered::new();
+        let mut retry_at = Instant::now() + RESPONSE_TIMEOUT;
         loop {
+            if self.call.is_none() && openings.is_empty() {
+                openings.push(self.open_with(0));
+            }
             // Only renewals are known to be small.
             let has_room = self.pending.len() < RENEWALS_MAX
                 && matches!(self.pending.back(), Some((Some(_), _)));
+            let sending = self.call.as_ref().filter(|_| self.sent < self.pending.len());
+            let sending = sending.map(|call| call.requests.clone().reserve_owned());
             tokio::select! {
                 biased;
-                Ok(permit) = sender.reserve(), if self.sent < self.pending.len() => {
+                Some(Ok(permit)) = OptionFuture::from(sending) => {
                     permit.send(self.pending[self.sent].1.clone());
                     self.sent += 1;
                 }
                 request = receive(&mut self.requests), if has_room && !self.is_closed => {
                     self.accept(request?);
                 }
-                response = call.next() => return Ok(response.ok().flatten()),
-                () = sleep_until(deadline) => return Ok(None),
+                Some(response) = OptionFuture::from(self.call.as_mut().map(Call::next)) => {
+                    if let Ok(Some(_)) = response {
+                        return response;
+                    }
+                    self.call = None;
+                }
+                Some(opened) = openings.next() => {
+                    let (position, response, call) = opened?;
+                    self.pending.make_contiguous()[..=position].rotate_right(1);
+                    self.sent = 1;
+                    self.call = Some(call);
+                    return Ok(response);
+                }
+                // The member may work, with the oldest renewal waiting for a revocation. So its call
+                // stays, and the new one begins with another request.
+                () = sleep_until(retry_at), if openings.len() < OPENINGS_MAX => {
+                    retry_at = Instant::now() + RESPONSE_TIMEOUT;
+                    let other = self.pending.iter().rposition(|(id, _)| *id != self.pending[0].0);
+                    if other.is_some() || openings.is_empty() {
+                        openings.push(self.open_with(other.unwrap_or(0)));
+                    }
+                }
             }
+        }
+    }
+
+    /// Opens another call with one pending request. Yields its position and its response.
+    fn open_with(
+        &self,
+        position: usize,
+    ) -> impl Future<Output = Result<(usize, Option<Bytes>, Call), Status>> + use<> {
+        let (upstream, caller) = (Arc::clone(&self.upstream), self.caller.clone());
+        let (path, request) = (self.path.clone(), self.pending[position].1.clone());
+        async move {
+            let (response, call) = upstream.open(&caller, &path, Mode::Dialogue, &request).await?;
+            Ok((position, response, call))
         }
     }
 

@@ -36,10 +36,34 @@ fn renewals_share_the_entry_that_clears_their_checkpoints() {
     assert_eq!([1, 2, 5].map(|it| checkpoints.renewed(id(it))), [false, false, true]);
     let batch = checkpoints.next_batch(0, Some(&deadlines));
     assert_eq!(batch, [1, 2, 4].map(|it| (id(it), 0)), "a forgotten lease is cleared ahead");
-    assert!(!checkpoints.renewed(id(4)) && checkpoints.is_awaited());
-    checkpoints.committed(&batch);
-    assert!(!checkpoints.is_awaited());
+    assert!(!checkpoints.renewed(id(4)));
+    checkpoints.committed(0, &batch);
     assert_eq!([1, 2, 3, 4].map(|it| checkpoints.renewed(id(it))), [true, true, false, true]);
+}
+
+#[test]
+fn a_client_that_waits_for_each_response_needs_few_entries() {
+    let table = table(&vec![(60, 20); 3_000]);
+    let deadlines = Deadlines::new(&table, 0);
+    let mut checkpoints = Checkpoints::new(&table, BTreeSet::new());
+    let mut sizes = Vec::new();
+    for lease in (1..=3_000).rev() {
+        if !checkpoints.renewed(id(lease)) {
+            let batch = checkpoints.next_batch(0, Some(&deadlines));
+            checkpoints.committed(0, &batch);
+            sizes.push(batch.len());
+        }
+    }
+    assert_eq!(sizes, [1, 1_024, 1_024, 951]);
+}
+
+#[test]
+fn forgotten_checkpoints_are_cleared_before_a_renewal_waits() {
+    let table = table(&[(60, 0)]);
+    let mut checkpoints = Checkpoints::new(&table, [id(1)].into());
+    let batch = checkpoints.next_batch(0, Some(&Deadlines::new(&table, 0)));
+    checkpoints.committed(0, &batch);
+    assert!(checkpoints.renewed(id(1)));
 }
 
 #[test]
@@ -49,7 +73,7 @@ fn an_uncommitted_checkpoint_must_be_cleared_too() {
     let mut checkpoints = Checkpoints::new(&table, BTreeSet::new());
     let batch = checkpoints.next_batch(30_000, Some(&deadlines));
     assert!(!checkpoints.renewed(id(1)));
-    checkpoints.committed(&batch);
+    checkpoints.committed(0, &batch);
     assert_eq!(checkpoints.next_batch(30_000, Some(&deadlines)), [(id(1), 0)]);
 }
 
@@ -59,6 +83,6 @@ fn unwanted_checkpoints_are_cleared_in_paced_batches() {
     for (now_ms, count) in [(0, 1_024), (1, 0), (200, 1_024), (400, 452), (600, 0)] {
         let batch = checkpoints.next_batch(now_ms, None);
         assert_eq!(batch.len(), count, "{now_ms}");
-        checkpoints.committed(&batch);
+        checkpoints.committed(0, &batch);
     }
 }

@@ -1,6 +1,6 @@
 //! Renews leases on the leader.
 //!
-//! Never:      waits for apply, or for the lock on the replicated state.
+//! Never:      waits for the log, for apply, or for the lock on the replicated state.
 //! Invariants: a renewal extends its lease before it waits for anything. A lease is reported as not
 //!             found only after a quorum has confirmed this leader.
 //! Source:     docs/decisions/0010-lease-expiry.md.
@@ -19,11 +19,9 @@ use crate::shared::raft_state::logged_leases::LeaseChange;
 /// Tries to renew leases, and returns a result for each. Returns `None` if this member does not
 /// lead, or has not applied the first entry of its term.
 pub async fn renew(shared: &Shared, host: &dyn Host, ids: &[LeaseId]) -> Option<Vec<Renewal>> {
-    let mut attempt = try_renew(shared, ids)?;
-    if let Some(mut reviewed) = attempt.reviewed.take() {
+    let attempt = try_renew(shared, ids)?;
+    if attempt.needs_batch {
         host.send(Message::Raft(ToRaft::ClearCheckpoints));
-        reviewed.changed().await.ok()?;
-        attempt = try_renew(shared, ids)?;
     }
     // If raft was delayed, for example because the process was suspended, the other members
     // may have elected a new leader.

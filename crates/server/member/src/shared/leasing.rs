@@ -42,15 +42,14 @@ struct Leading {
     revokes: Revokes,
     checkpoints: Checkpoints,
     is_log_stalled: bool,
-    reviewed: watch::Sender<()>,
 }
 
 /// The result of [`Leasing::renew`].
 pub(crate) struct Attempt {
     pub(crate) term: Term,
     pub(crate) results: Vec<Renewal>,
-    /// Set if a checkpoint must be cleared first. It changes at each [`Leasing::review`].
-    pub(crate) reviewed: Option<watch::Receiver<()>>,
+    /// Whether a result waits for a batch of checkpoints.
+    pub(crate) needs_batch: bool,
 }
 
 impl Leasing {
@@ -80,7 +79,6 @@ impl Leasing {
             revokes: Revokes::new(),
             checkpoints,
             is_log_stalled: false,
-            reviewed: watch::Sender::default(),
         });
         tracing::debug!(%term, leases = table.ids().len(), "leases have deadlines");
     }
@@ -128,16 +126,16 @@ impl Leasing {
     /// Extends the leases that have not expired, including those whose result is undecided.
     pub(crate) fn renew(&self, ids: &[LeaseId]) -> Option<Attempt> {
         self.as_leader(|leading, now_ms| {
-            let mut reviewed = None;
+            let mut needs_batch = false;
             let renew = |id: &LeaseId| match leading.deadlines.renew(now_ms, *id) {
                 Renewal::Renewed(_) if !leading.checkpoints.renewed(*id) => {
-                    reviewed.get_or_insert_with(|| leading.reviewed.subscribe());
+                    needs_batch = true;
                     Renewal::Undecided
                 }
                 result => result,
             };
             let results = ids.iter().map(renew).collect();
-            Attempt { term: leading.term, results, reviewed }
+            Attempt { term: leading.term, results, needs_batch }
         })
     }
 
@@ -183,10 +181,9 @@ impl Leasing {
     /// Returns whether there are deadlines, in which case the next call is due within
     /// [`lease::READ_INTERVAL_MS`].
     pub(crate) fn review(&self, is_log_stalled: bool, committed: &[(LeaseId, i64)]) -> bool {
-        let has_leases = self.as_leader(|leading, _| {
+        let has_leases = self.as_leader(|leading, now_ms| {
             leading.is_log_stalled = is_log_stalled;
-            leading.checkpoints.committed(committed);
-            leading.reviewed.send_replace(());
+            leading.checkpoints.committed(now_ms, committed);
             !leading.deadlines.is_empty()
         });
         has_leases.unwrap_or(false)
@@ -201,11 +198,6 @@ impl Leasing {
         batch.unwrap_or_default()
     }
 
-    /// Discards the deadlines, which wakes the renewals that wait for a review.
-    pub(crate) fn role_changed(&self) {
-        self.as_leader(|_, _| ());
-    }
-
     pub(crate) fn check_invariants(&self) {
         lock(&self.leading).iter().for_each(|leading| leading.deadlines.check_invariants());
     }
@@ -216,9 +208,7 @@ impl Leasing {
         let mut leading = lock(&self.leading);
         leading.take_if(|leading| !self.leads(leading.term));
         let leading = leading.as_mut()?;
-        // A client may renew its leases one at a time, so one that waits can hold up any other.
-        let was_stalled = leading.is_log_stalled || leading.checkpoints.is_awaited();
-        leading.clock.advance(self.stopwatch.now_ms(), was_stalled);
+        leading.clock.advance(self.stopwatch.now_ms(), leading.is_log_stalled);
         Some(act(leading, leading.clock.now_ms()))
     }
 

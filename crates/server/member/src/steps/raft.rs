@@ -354,7 +354,6 @@ impl Raft {
         let now = self.shared.clock.now();
         let before = self.shared.raft.replace_view(view, now).leader;
         self.shared.raft.leases.clear();
-        self.shared.leasing.role_changed();
         self.lease_keeper = view.led_term().map(|term| LeaseKeeper::new(term, now));
         if lost_leader || leader != before {
             self.leader_changed_at = Some(now);

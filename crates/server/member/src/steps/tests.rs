@@ -111,12 +111,9 @@ fn a_lease_that_is_revoked_while_its_checkpoint_is_cleared_is_not_renewed() {
     lone.pass(PAST_CHECKPOINT);
     let lease_revoke = Some(LeaseRevokeRequest { id: LEASE.0 });
     lone.propose(InternalRaftRequest { lease_revoke, ..Default::default() });
-    let mut renewal = pin!(renew(&lone));
-    for awaited in ["the checkpoint", "a quorum"] {
-        assert!(poll(renewal.as_mut()).is_pending(), "{awaited}");
-        lone.pass(5 * STEP);
-    }
-    assert_eq!(poll(renewal), Poll::Ready(Renewal::NotFound));
+    assert_eq!(poll(pin!(renew(&lone))), Poll::Ready(Renewal::Undecided));
+    lone.pass(5 * STEP);
+    assert_eq!(renew_through_raft(&mut lone), Poll::Ready(Renewal::NotFound));
 }
 
 #[test]
@@ -124,7 +121,9 @@ fn a_checkpoint_is_cleared_without_apply_and_once_per_term() {
     let mut lone = with_lease();
     lone.pass(PAST_CHECKPOINT);
     lone.applies = false;
-    assert_eq!(renew_through_raft(&mut lone), Poll::Ready(Renewal::Renewed(60)));
+    assert_eq!(poll(pin!(renew(&lone))), Poll::Ready(Renewal::Undecided));
+    lone.pass(5 * STEP);
+    assert_eq!(poll(pin!(renew(&lone))), Poll::Ready(Renewal::Renewed(60)));
     lone.applies = true;
     lone.pass(PAST_CHECKPOINT);
     assert_eq!(poll(pin!(renew(&lone))), Poll::Ready(Renewal::Renewed(60)));

@@ -26,6 +26,8 @@ use types::{EtcdError, LeaseId, NodeId, Revision};
 use crate::handle::Handle;
 use crate::requests::renewal_batch;
 
+/// The peer port's path for the remaining time of a lease.
+const TTL_PATH: &str = "/leases/internal";
 /// Number of concurrent renewals per stream, if the leader takes no batches. Each needs a connection.
 const SINGLE_RENEWALS_MAX: usize = 16;
 /// Timeout for the request to each of the leader's URLs, if the leader has recently changed its
@@ -96,7 +98,7 @@ impl Handle {
             let body = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
             let body = body.encode_to_vec().into();
             let read = |body| time_to_live(id, body);
-            if let Some(found) = self.ask(leader, "/leases/internal", body, deadline, read).await? {
+            if let Some(found) = self.ask(leader, TTL_PATH, body, deadline, read).await? {
                 return Ok(found);
             }
             pause(deadline).await?;
@@ -211,6 +213,7 @@ impl Handle {
         // with them. Until then it listens at its former URLs.
         let former = self.transport().former_urls(leader);
         let timeout = if former.is_empty() { Duration::MAX } else { MOVED_TIMEOUT };
+        let pool = if path == TTL_PATH { &self.inner().calls } else { &self.inner().renewal_calls };
         let present = urls.len();
         let mut has_answered = false;
         let mut raft = self.inner().shared.raft.subscribe();
@@ -224,7 +227,7 @@ impl Handle {
             }
             let limit = deadline.saturating_duration_since(Instant::now()).min(timeout);
             let answer = tokio::select! {
-                answer = self.inner().calls.call(&url, &call, limit) => answer,
+                answer = pool.call(&url, &call, limit) => answer,
                 _ = raft.wait_for(|view| view.leader != Some(leader)) => return Ok(None),
                 _ = self.stopped() => return Err(EtcdError::Stopped),
             };

@@ -7,8 +7,8 @@ use crate::steps::fixture::lone::{Lone, STEP};
 fn the_duties_sleep_until_a_lease_ends_and_then_for_ever() {
     let mut lone = Lone::start();
     assert_eq!(lone.next, Next::Idle);
-    lone.grant(1, 8);
-    let runs = lone.pass(Duration::from_millis(7_900));
+    lone.grant(1, 5);
+    let runs = lone.pass(Duration::from_millis(4_900));
     assert!(runs <= 3 && lone.leases() == 1, "{runs}");
     lone.pass(Duration::from_millis(300));
     assert_eq!(lone.leases(), 0);

@@ -143,3 +143,25 @@ fn renewals_do_not_wait_for_each_other_at_a_distant_member() {
         Ok(())
     });
 }
+
+#[test]
+fn a_renewal_that_waits_for_a_revocation_blocks_no_other() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    let [direct, proxied] = [cluster.member(0).client(), proxy.address].map(Holder::new);
+    direct.grant(1, 600).unwrap();
+    direct.grant(2, 4).unwrap();
+    // This alarm makes revocations fail.
+    let alarm = r#"{"action":"ACTIVATE","memberID":1,"alarm":"CORRUPT"}"#;
+    crate::calls::Caller::new(cluster.member(0).client()).ok("maintenance/alarm", alarm);
+    eventually("the expiry", TIMEOUT, || (direct.time_to_live(2).ok()?.ttl < 0).then_some(()));
+    for holder in [direct, proxied] {
+        let mut stream = holder.keep_alive(&[]);
+        for _ in 0..2 {
+            stream.send(2);
+            stream.send(1);
+            let response = stream.answer();
+            assert_eq!((response.id, response.ttl), (1, 600));
+        }
+    }
+}
