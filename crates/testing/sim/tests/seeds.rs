@@ -140,7 +140,7 @@ fn repeated_stalls_neither_keep_an_abandoned_lease_nor_end_one_that_is_held() {
 
 #[test]
 fn repeated_elections_neither_keep_an_abandoned_lease_nor_end_one_that_is_held() {
-    let total = check(Shape::Elections, 0..4);
+    let total = check(Shape::Elections, 0..10);
     assert!(total.get("lease checkpoints") > 50 && total.get("leases expired") > 30, "{total}");
 }
 
