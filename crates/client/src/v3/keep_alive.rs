@@ -44,8 +44,8 @@ pub struct KeepAlive {
     client: Client,
     id: i64,
     confirmed: Option<Confirmed>,
-    /// Whether [`KeepAlive::run`] has reported the lease as alive, and so must report its deadline.
-    is_running: bool,
+    /// Once [`KeepAlive::run`] has reported the lease as alive: when it reports it as expired.
+    give_up_at: Option<Instant>,
     /// When the last call of [`KeepAlive::run`] ended or was cancelled.
     stopped_at: Instant,
     idle: Option<(Arc<Member>, Renewals)>,
@@ -124,16 +124,22 @@ impl KeepAlive {
     }
 
     /// Renews the lease at once, and then after each third of its TTL. Calls `each` with each
-    /// response. After a cancellation, a call within a third of the TTL keeps the schedule
-    /// and the deadline.
+    /// response. After a cancellation, the next call keeps the schedule and the deadline. If that
+    /// passed during a break of over a third of the TTL, somebody else may have renewed the lease,
+    /// and the cluster gets 2 s to say so.
     ///
     /// # Errors
     /// [`Error::SessionExpired`] if the lease is gone, or if [`KeepAlive::deadline`] passes after
     /// the first call of `each`. Also the errors of [`KeepAlive::renew`].
     pub async fn run(&mut self, each: impl FnMut(&LeaseKeepAliveResponse)) -> Result<(), Error> {
-        // During a break of a whole renewal interval, somebody else may have renewed the lease.
-        self.is_running &=
-            self.confirmed.is_some_and(|last| self.stopped_at.elapsed() < last.ttl / 3);
+        let now = Instant::now();
+        if let (Some(last), Some(limit)) = (self.confirmed, &mut self.give_up_at)
+            && (self.stopped_at..=now).contains(&last.deadline())
+            && now >= self.stopped_at + last.ttl / 3
+        {
+            *limit = now + RETRY_INTERVAL_MAX;
+            self.attempts.clear();
+        }
         let running = Running(self);
         running.0.renew_until_expired(each).await
     }
@@ -143,9 +149,9 @@ impl KeepAlive {
         mut each: impl FnMut(&LeaseKeepAliveResponse),
     ) -> Result<(), Error> {
         loop {
-            let renewal = match self.confirmed.filter(|_| self.is_running) {
+            let renewal = match self.give_up_at {
                 None => self.establish().await?,
-                Some(last) => match timeout_at(last.deadline(), self.renew_when_due()).await {
+                Some(limit) => match timeout_at(limit, self.renew_when_due()).await {
                     Ok(renewal) => renewal?,
                     Err(_) => break,
                 },
@@ -153,10 +159,10 @@ impl KeepAlive {
             if renewal.confirmed.deadline() <= Instant::now() {
                 break;
             }
-            self.is_running = true;
+            self.give_up_at = Some(renewal.confirmed.deadline());
             each(&renewal.response);
         }
-        self.is_running = false;
+        self.give_up_at = None;
         Err(Error::SessionExpired)
     }
 
@@ -172,7 +178,7 @@ impl KeepAlive {
             client: client.clone(),
             id,
             confirmed,
-            is_running: false,
+            give_up_at: None,
             stopped_at: Instant::now(),
             idle: None,
             attempts: VecDeque::new(),
@@ -276,6 +282,7 @@ impl KeepAlive {
         self.untried.clear();
         self.outage = Outage::default();
         let confirmed = *self.confirmed.insert(Confirmed::new(sent, response.ttl));
+        self.give_up_at = self.give_up_at.and(Some(confirmed.deadline()));
         self.retry_at = self.retry_at.min(received + confirmed.retry_interval());
         Renewal { response, confirmed, received }
     }

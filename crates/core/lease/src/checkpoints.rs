@@ -16,9 +16,11 @@ use crate::table::Table;
 const BATCH_LEASES: usize = 1_024;
 /// Shortest interval between batches that no renewal waits for, in milliseconds.
 const BATCH_INTERVAL_MS: u64 = 200;
-/// If a renewal must wait within this many milliseconds of another, more are expected, and further
-/// checkpoints are cleared ahead. They are written again when they are next due.
+/// Entries that renewals wait for form a burst if they are less than this many milliseconds apart.
 const BURST_GAP_MS: u64 = 1_000;
+/// From this entry of a burst on, other checkpoints are cleared ahead. They are written again when
+/// they are next due.
+const BURST_ENTRIES_MIN: u32 = 8;
 /// The first checkpoint is due after the TTL divided by this. Clients renew after a third.
 const FIRST_DIVISOR: i64 = 2;
 /// Each further checkpoint is due after the TTL divided by this.
@@ -43,6 +45,8 @@ pub struct Checkpoints {
     awaited: BTreeSet<LeaseId>,
     next_batch_ms: u64,
     burst_until_ms: u64,
+    /// The number of awaited entries that have followed each other within [`BURST_GAP_MS`].
+    burst_entries: u32,
 }
 
 impl Checkpoints {
@@ -101,7 +105,11 @@ impl Checkpoints {
     ) -> Vec<(LeaseId, i64)> {
         if !self.awaited.is_empty() {
             // A client that renews one lease at a time must not wait for a sync for each.
-            let is_burst = now_ms < self.burst_until_ms;
+            if now_ms >= self.burst_until_ms {
+                self.burst_entries = 0;
+            }
+            self.burst_entries = self.burst_entries.saturating_add(1);
+            let is_burst = self.burst_entries >= BURST_ENTRIES_MIN;
             let recorded = self.recorded.iter().take_while(|_| is_burst);
             let others =
                 self.forgotten.iter().chain(recorded).filter(|id| !self.awaited.contains(id));

@@ -3,7 +3,7 @@
 //! Invariants: each attempt includes all undecided renewals. So none waits for another before it
 //!             counts, and the responses for one lease keep their order.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use types::{LeaseId, Revision};
 
@@ -54,11 +54,7 @@ impl RenewalQueue {
     /// If there is no room.
     pub fn push(&mut self, now_ms: u64, id: LeaseId) {
         assert!(self.has_room(), "the renewal queue is full");
-        // Clients repeat an overdue renewal, which must not fill the queue.
-        match self.0.iter_mut().take_while(|it| it.is_overdue(now_ms)).find(|it| it.id == id) {
-            Some(overdue) => overdue.count += 1,
-            None => self.0.push_back(Queued { id, count: 1, arrived_ms: now_ms, response: None }),
-        }
+        self.0.push_back(Queued { id, count: 1, arrived_ms: now_ms, response: None });
     }
 
     /// Returns the leases for the next attempt.
@@ -77,6 +73,23 @@ impl RenewalQueue {
                 Renewal::Undecided => None,
             };
         }
+        if !self.has_room() && results.contains(&Renewal::Undecided) {
+            self.merge_repetitions();
+        }
+    }
+
+    /// Clients repeat an overdue renewal, which must not fill the queue.
+    fn merge_repetitions(&mut self) {
+        let mut counts = BTreeMap::new();
+        for queued in self.0.iter().filter(|it| it.response.is_none()) {
+            *counts.entry(queued.id).or_insert(0) += queued.count;
+        }
+        self.0.retain_mut(|queued| {
+            if queued.response.is_none() {
+                queued.count = counts.remove(&queued.id).unwrap_or(0);
+            }
+            queued.count > 0
+        });
     }
 
     /// Removes the next response: a lease, its TTL in seconds (0 if it does not exist), and the

@@ -123,7 +123,8 @@ impl Proxy {
         mode: Mode,
         request: &Bytes,
     ) -> Result<Answers, Status> {
-        let (first, call) = self.upstream.open(caller, path, mode, request).await?;
+        let (first, call) =
+            self.upstream.open(caller, path, mode, std::slice::from_ref(request)).await?;
         let (out, mut rest) = mpsc::channel(1);
         tokio::spawn(async move {
             if let Err(status) = pump(call, &out).await {

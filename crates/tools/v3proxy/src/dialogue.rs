@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::OptionFuture;
+use futures_util::future::{OptionFuture, TryFutureExt as _};
 use futures_util::stream::{self, FuturesUnordered, StreamExt as _};
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
@@ -19,8 +19,11 @@ use crate::upstream::{Call, Caller, Mode, Upstream};
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 /// After this time without any response, a member that passes a health check is tried too.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum number of renewals in flight. Further ones stay unread.
-const RENEWALS_MAX: usize = 1_024;
+/// From this many pending renewals on, those of the same lease are merged, because clients repeat an
+/// overdue one.
+const ORDERED_MAX: usize = 1_024;
+/// Maximum number of pending renewals after merging. Further ones stay unread.
+const RENEWALS_MAX: usize = 4_096;
 /// Maximum number of calls that are being opened at once.
 const OPENINGS_MAX: usize = 4;
 
@@ -37,7 +40,6 @@ pub(crate) fn serve(
         requests,
         is_closed: false,
         pending: VecDeque::new(),
-        sent: 0,
         call: None,
     };
     let responses = stream::try_unfold(dialogue, |mut dialogue| async {
@@ -55,11 +57,25 @@ struct Dialogue {
     requests: Streaming<Bytes>,
     /// Whether the client has closed its sending side.
     is_closed: bool,
-    /// The requests without a response, each with its lease ID if it is a valid renewal.
-    pending: VecDeque<(Option<i64>, Bytes)>,
-    /// How many of them were sent on `call`.
-    sent: usize,
+    pending: VecDeque<Pending>,
     call: Option<Call>,
+}
+
+/// A request without a response.
+struct Pending {
+    /// Set if it is a valid renewal.
+    lease: Option<i64>,
+    request: Bytes,
+    /// The number of responses that the client expects.
+    count: u64,
+    /// How many of them the current call was asked for.
+    sent: u64,
+}
+
+#[derive(Clone, Copy)]
+enum Order {
+    OldestFirst,
+    NewestFirst,
 }
 
 impl Dialogue {
@@ -75,18 +91,20 @@ impl Dialogue {
         let mut retry_at = Instant::now() + RESPONSE_TIMEOUT;
         loop {
             if self.call.is_none() && openings.is_empty() {
-                openings.push(self.open_with(0));
+                openings.push(self.open(Order::OldestFirst));
             }
             // Only renewals are known to be small.
             let has_room = self.pending.len() < RENEWALS_MAX
-                && matches!(self.pending.back(), Some((Some(_), _)));
-            let sending = self.call.as_ref().filter(|_| self.sent < self.pending.len());
-            let sending = sending.map(|call| call.requests.clone().reserve_owned());
+                && self.pending.back().is_some_and(|it| it.lease.is_some());
+            let unsent = self.pending.iter().position(|it| it.sent < it.count);
+            let sending = self.call.as_ref().zip(unsent).map(|(call, position)| {
+                call.requests.clone().reserve_owned().map_ok(move |permit| (permit, position))
+            });
             tokio::select! {
                 biased;
-                Some(Ok(permit)) = OptionFuture::from(sending) => {
-                    permit.send(self.pending[self.sent].1.clone());
-                    self.sent += 1;
+                Some(Ok((permit, position))) = OptionFuture::from(sending) => {
+                    permit.send(self.pending[position].request.clone());
+                    self.pending[position].sent += 1;
                 }
                 request = receive(&mut self.requests), if has_room && !self.is_closed => {
                     self.accept(request?);
@@ -98,35 +116,42 @@ impl Dialogue {
                     self.call = None;
                 }
                 Some(opened) = openings.next() => {
-                    let (position, response, call) = opened?;
-                    self.pending.make_contiguous()[..=position].rotate_right(1);
-                    self.sent = 1;
+                    let (included, response, call) = opened?;
+                    for (position, pending) in self.pending.iter_mut().enumerate() {
+                        pending.sent = u64::from(position < included);
+                    }
                     self.call = Some(call);
                     return Ok(response);
                 }
                 // The member may work, with the oldest renewal waiting for a revocation. So its call
-                // stays, and the new one begins with another request.
+                // stays. Go's etcd then reads no further renewal, so other orders are tried too.
                 () = sleep_until(retry_at), if openings.len() < OPENINGS_MAX => {
                     retry_at = Instant::now() + RESPONSE_TIMEOUT;
-                    let other = self.pending.iter().rposition(|(id, _)| *id != self.pending[0].0);
-                    if other.is_some() || openings.is_empty() {
-                        openings.push(self.open_with(other.unwrap_or(0)));
+                    if openings.is_empty() {
+                        openings.push(self.open(Order::OldestFirst));
+                    } else if self.pending.iter().any(|it| it.lease != self.pending[0].lease) {
+                        openings.push(self.open(Order::NewestFirst));
                     }
                 }
             }
         }
     }
 
-    /// Opens another call with one pending request. Yields its position and its response.
-    fn open_with(
+    /// Opens another call with each pending request. Yields their number and the first response.
+    fn open(
         &self,
-        position: usize,
+        order: Order,
     ) -> impl Future<Output = Result<(usize, Option<Bytes>, Call), Status>> + use<> {
         let (upstream, caller) = (Arc::clone(&self.upstream), self.caller.clone());
-        let (path, request) = (self.path.clone(), self.pending[position].1.clone());
+        let path = self.path.clone();
+        let requests = self.pending.iter().map(|it| it.request.clone());
+        let requests: Vec<_> = match order {
+            Order::OldestFirst => requests.collect(),
+            Order::NewestFirst => requests.rev().collect(),
+        };
         async move {
-            let (response, call) = upstream.open(&caller, &path, Mode::Dialogue, &request).await?;
-            Ok((position, response, call))
+            let (response, call) = upstream.open(&caller, &path, Mode::Dialogue, &requests).await?;
+            Ok((requests.len(), response, call))
         }
     }
 
@@ -135,22 +160,32 @@ impl Dialogue {
             self.is_closed = true;
             return;
         };
-        self.pending.push_back(match LeaseKeepAliveRequest::decode(request.clone()) {
+        let (lease, request) = match LeaseKeepAliveRequest::decode(request.clone()) {
             // Encoding it again drops unknown fields, and frees the receive buffer.
             Ok(renewal) if self.path == KEEP_ALIVE => {
                 (Some(renewal.id), renewal.encode_to_vec().into())
             }
             _ => (None, request),
-        });
+        };
+        if self.pending.len() >= ORDERED_MAX
+            && let Some(earlier) = self.pending.iter_mut().rfind(|it| it.lease == lease)
+        {
+            earlier.count += 1;
+        } else {
+            self.pending.push_back(Pending { lease, request, count: 1, sent: 0 });
+        }
     }
 
     /// Removes the request of a response. Renewals of different leases can overtake each other.
     fn settle(&mut self, response: &Bytes) {
         let lease = LeaseKeepAliveResponse::decode(response.clone()).ok().map(|it| it.id);
-        let mut sent = self.pending.iter().take(self.sent);
-        if let Some(position) = sent.position(|(id, _)| id.is_none() || *id == lease) {
+        let matches = |it: &Pending| it.sent > 0 && (it.lease.is_none() || it.lease == lease);
+        let Some(position) = self.pending.iter().position(matches) else { return };
+        let pending = &mut self.pending[position];
+        pending.sent -= 1;
+        pending.count -= 1;
+        if pending.count == 0 {
             self.pending.remove(position);
-            self.sent -= 1;
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Calls members on behalf of a client.
 
 use std::net::SocketAddr;
+use std::slice;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -97,7 +98,7 @@ impl Upstream {
         mode: Mode,
         request: &Bytes,
     ) -> Result<Bytes, Status> {
-        let (answer, mut call) = self.open(caller, path, mode, request).await?;
+        let (answer, mut call) = self.open(caller, path, mode, slice::from_ref(request)).await?;
         call.next().await?;
         answer.ok_or_else(|| Status::internal("the member sent no response"))
     }
@@ -108,13 +109,14 @@ impl Upstream {
         caller: &Caller,
         path: &str,
         mode: Mode,
-        request: &Bytes,
+        requests: &[Bytes],
     ) -> Result<(Option<Bytes>, Call), Status> {
         let (began, mut is_repeat) = (Instant::now(), false);
         loop {
             let (mut unsent, mut refused) = (Error::NoEndpoints, None);
             for member in self.client().reachable_first().await {
-                let error = match self.open_at(&member, caller, path, mode, request.clone()).await {
+                let error = match self.open_at(&member, caller, path, mode, requests.to_vec()).await
+                {
                     Ok(opened) => {
                         member.set_healthy(true);
                         return Ok(opened);
@@ -149,7 +151,7 @@ impl Upstream {
         caller: &Caller,
         path: &str,
         mode: Mode,
-        first: Bytes,
+        first: Vec<Bytes>,
     ) -> Result<(Option<Bytes>, Call), Status> {
         let path = path.parse().map_err(|_| Status::unimplemented("malformed method name"))?;
         let (requests, mut rest) = mpsc::channel(1);
@@ -157,7 +159,7 @@ impl Upstream {
             rest.close();
         }
         let rest = stream::poll_fn(move |context| rest.poll_recv(context));
-        let mut request = Request::new(stream::iter([first]).chain(rest));
+        let mut request = Request::new(stream::iter(first).chain(rest));
         *request.metadata_mut() = caller.metadata();
         let mut grpc = tonic::client::Grpc::new(member.channel.clone())
             .max_decoding_message_size(self.answer_max_bytes);

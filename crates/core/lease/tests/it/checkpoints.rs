@@ -54,7 +54,7 @@ fn a_client_that_waits_for_each_response_needs_few_entries() {
             sizes.push(batch.len());
         }
     }
-    assert_eq!(sizes, [1, 1_024, 1_024, 951]);
+    assert_eq!(sizes, [1, 1, 1, 1, 1, 1, 1, 1_024, 1_024, 945]);
 }
 
 #[test]

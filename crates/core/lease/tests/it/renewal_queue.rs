@@ -25,8 +25,10 @@ fn an_undecided_renewal_holds_back_later_responses_for_a_second() {
 #[test]
 fn repetitions_of_an_overdue_renewal_take_no_room() {
     let mut queue = RenewalQueue::default();
-    (0..5_000).for_each(|second| queue.push(second * 1_000, id(1)));
-    assert_eq!(queue.undecided(), [id(1)]);
-    queue.record(&[NotFound], Revision(7));
-    assert_eq!(std::iter::from_fn(|| queue.pop(5_000_000)).count(), 5_000);
+    for number in 0..5_000 {
+        queue.push(0, id(number % 600));
+        queue.record(&[Undecided], Revision(7));
+    }
+    queue.record(&[NotFound; 1_024], Revision(7));
+    assert_eq!(std::iter::from_fn(|| queue.pop(0)).count(), 5_000);
 }

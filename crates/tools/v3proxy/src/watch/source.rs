@@ -50,7 +50,7 @@ impl Source {
         let request =
             encode(&WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) });
         let (first, call) =
-            self.upstream.open(&self.caller, PATH, Mode::Dialogue, &request).await?;
+            self.upstream.open(&self.caller, PATH, Mode::Dialogue, &[request]).await?;
         let created =
             decode(&first.ok_or_else(|| Status::unavailable("the member closed the watch"))?)?;
         self.member_revision = revision(&created);

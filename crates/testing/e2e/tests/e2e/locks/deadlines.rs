@@ -116,6 +116,27 @@ fn renewals_resume_after_somebody_else_has_kept_the_lease() {
 }
 
 #[test]
+fn renewals_with_long_breaks_report_a_loss_without_a_network() {
+    with_site(async |site| {
+        let link = site.link().await;
+        let other = Session::new(&site.etcd, TTL_SECONDS).await?;
+        let mut keep_alive = link.client().keep_alive(other.lease());
+        while keep_alive.deadline().is_none() {
+            assert!(timeout(TTL / 30, keep_alive.run(|_| {})).await.is_err());
+        }
+        link.delay_requests(NEVER);
+        for _ in 0..5 {
+            assert!(timeout(TTL / 2, other.expired()).await.is_err());
+            if let Ok(result) = timeout(TTL / 30, keep_alive.run(|_| {})).await {
+                assert!(matches!(result, Err(Error::SessionExpired)));
+                return Ok(());
+            }
+        }
+        panic!("no loss was reported");
+    });
+}
+
+#[test]
 fn a_lease_survives_round_trips_of_most_of_its_ttl() {
     with_site(async |site| {
         let link = site.link().await;

@@ -14,7 +14,7 @@ use tonic::Code;
 use super::watches::watch;
 use super::{Proxy, etcdctl, put};
 use crate::leases::client::Holder;
-use crate::locks::link::with_site;
+use crate::locks::link::{NEVER, with_site};
 
 #[test]
 fn a_namespace_hides_all_other_keys() {
@@ -157,11 +157,32 @@ fn a_renewal_that_waits_for_a_revocation_blocks_no_other() {
     eventually("the expiry", TIMEOUT, || (direct.time_to_live(2).ok()?.ttl < 0).then_some(()));
     for holder in [direct, proxied] {
         let mut stream = holder.keep_alive(&[]);
-        for _ in 0..2 {
-            stream.send(2);
+        for repetitions in [1, 5_000] {
+            (0..repetitions).for_each(|_| stream.send(2));
             stream.send(1);
             let response = stream.answer();
             assert_eq!((response.id, response.ttl), (1, 600));
         }
     }
+}
+
+#[test]
+fn renewals_keep_their_order_when_a_member_stops_responding() {
+    with_site(async |site| {
+        let links = [site.link().await, site.link().await];
+        let endpoints = format!("{},{}", links[0].url, links[1].url);
+        links[1].delay_requests(NEVER);
+        let proxy = Proxy::start("grpc-proxy", &site.cluster, &["--endpoints", &endpoints]);
+        tokio::task::block_in_place(|| {
+            let holder = Holder::new(proxy.address);
+            let mut stream = holder.keep_alive(&[]);
+            stream.send(1);
+            stream.answer();
+            links[0].delay_requests(NEVER);
+            links[1].delay_requests(Duration::ZERO);
+            (1..=3).for_each(|id| stream.send(id));
+            assert_eq!([(); 3].map(|()| stream.answer().id), [1, 2, 3]);
+        });
+        Ok(())
+    });
 }
