@@ -57,6 +57,7 @@ mod templates;
 mod updates;
 mod upkeep;
 mod verdict;
+pub mod workloads;
 
 use std::path::{Path, PathBuf};
 use std::process::Command as Process;
@@ -113,6 +114,7 @@ fn compare(options: Options) -> Result<()> {
     let (scale, path) = (options.scale.clone(), directory.path().to_owned());
     let mut run = Run::new(scale, contenders.clone(), tools, cores, path)?;
     run.has_floor = options.floor;
+    run.flood_cores = options.flood_cores;
     let machine = machine::Machine::read(directory.path(), &cores);
     let mut report = Report {
         results: Results {

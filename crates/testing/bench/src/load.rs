@@ -22,7 +22,7 @@ mod processes;
 mod schedule;
 mod tally;
 mod unary;
-mod v2;
+pub(crate) mod v2;
 mod watch;
 
 use anyhow::{Context as _, Result};

@@ -14,6 +14,7 @@ const USAGE: &str = "usage: bench <command>
 
   load ...     load servers that run, print a report (bench load --help)
   compare ...  start servers, load them in turn, print a table (bench compare --help)
+  workloads    check that etch serves what Go's etcd serves (bench workloads --help)
   floor ADDR   serve calls without any work, for bench load --load put";
 
 fn main() -> Result<ExitCode> {
@@ -23,6 +24,7 @@ fn main() -> Result<ExitCode> {
         "compare" => bench::compare::run(rest).map(|()| true)?,
         "floor" => bench::floor::run(rest).map(|()| true)?,
         "load" => bench::load::run(rest)?,
+        "workloads" => bench::compare::workloads::run(rest)?,
         // Users do not need these commands: `bench compare` and `bench load` start them.
         "floor-member" => bench::floor::member::run(rest).map(|()| true)?,
         "worker" => bench::load::worker()?,

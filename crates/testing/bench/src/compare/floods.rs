@@ -42,7 +42,8 @@ const TIMEOUT: Duration = Duration::from_secs(9);
 /// # Errors
 /// If a server does not start. Other failures are in the samples.
 pub(super) fn measure(run: &Run, flood: Flood) -> Result<Measured> {
-    let settings = Settings { memory_mib: Some(MEMORY_MIB), ..Settings::default() };
+    let settings =
+        Settings { memory_mib: Some(MEMORY_MIB), cores: run.flood_cores, ..Settings::default() };
     let mut samples = run.no_samples();
     for round in 0..run.scale.rounds {
         for position in run.order(round) {

@@ -32,6 +32,7 @@ servers may use all cores. Exits with an error if a request failed.
                      leases, loads, services, v2, discovery, features, all
   --members 1|3      members per cluster (default: depends on the row); rows with many keys
                      always use one
+  --flood-cores N    GOMAXPROCS of the servers in the group floods (default: not set)
   --rounds N         rounds per load (default 3)
   --quick            100k keys instead of 1M and shorter loads, for quick results
   --window SECONDS   measured time per load (default 5, quick 2)
@@ -60,6 +61,7 @@ const UPDATED_KEYS_STEP: u64 = 5;
 const ROUNDS_MAX: u64 = 99;
 const SECONDS_MAX: f64 = 3600.0;
 const KEYS_MAX: u64 = 20_000_000;
+const CORES_MAX: u64 = 1024;
 const KILLS_MAX: u64 = 99;
 
 /// How much is measured: rounds, keys and times.
@@ -98,6 +100,8 @@ pub(super) struct Options {
     pub(super) kube_apiserver: Option<PathBuf>,
     /// Whether the floor is measured.
     pub(super) floor: bool,
+    /// The `GOMAXPROCS` of the servers in the flood rows.
+    pub(super) flood_cores: Option<u64>,
     /// The servers to compare with.
     pub(super) baselines: Vec<PathBuf>,
     /// The number of members per cluster, for loads on newly started servers. By default, each load
@@ -130,6 +134,7 @@ struct Given {
     coredns: Option<PathBuf>,
     kube_apiserver: Option<PathBuf>,
     floor: bool,
+    flood_cores: Option<u64>,
     baselines: Vec<PathBuf>,
     members: Option<usize>,
     only: Vec<String>,
@@ -190,6 +195,7 @@ impl Given {
                     other => bail!("--members is 1 or 3, not {other}"),
                 });
             }
+            "--flood-cores" => self.flood_cores = Some(count(name, &value()?, CORES_MAX)?),
             "--rounds" => self.rounds = Some(count(name, &value()?, ROUNDS_MAX)?),
             "--keys" => self.keys = Some(count(name, &value()?, KEYS_MAX)?),
             "--kills" => self.kills = Some(count(name, &value()?, KILLS_MAX)?),
@@ -226,6 +232,7 @@ impl Given {
         Ok(Options {
             kube_apiserver: self.kube_apiserver,
             floor: self.floor || !self.baselines.is_empty(),
+            flood_cores: self.flood_cores,
             etch: self.etch,
             etcdctl: self.etcdctl,
             coredns: self.coredns,
@@ -275,7 +282,7 @@ impl Scale {
     }
 }
 
-fn count(name: &str, value: &str, max: u64) -> Result<u64> {
+pub(super) fn count(name: &str, value: &str, max: u64) -> Result<u64> {
     match value.parse::<u64>() {
         Ok(count) if (1..=max).contains(&count) => Ok(count),
         _ => bail!("{name} is a number from 1 to {max}, not {value:?}"),

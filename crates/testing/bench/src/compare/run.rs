@@ -27,6 +27,8 @@ pub(super) struct Run {
     pub(super) tools: Tools,
     /// Whether the floor is measured beside the servers.
     pub(super) has_floor: bool,
+    /// The `GOMAXPROCS` of the servers in the flood rows.
+    pub(super) flood_cores: Option<u64>,
     /// The CPU cores for the servers and the load generator.
     pub(super) cores: Cores,
     /// The runtime for the requests that `bench compare` itself sends.
@@ -81,6 +83,7 @@ impl Run {
             contenders,
             tools,
             has_floor: false,
+            flood_cores: None,
             cores,
             runtime: runtime.context("start a runtime")?,
             generator: std::env::current_exe().context("find this program")?,

@@ -18,7 +18,7 @@ use nix::sys::signal::Signal;
 use super::certificates::Certificates;
 use super::child::Running;
 use super::pin::Affinity;
-use super::relay::Relay;
+use super::relay::{Link, Relay};
 use super::results::Contender;
 
 /// Maximum time for the start of a server with very many keys on a slow machine.
@@ -66,6 +66,8 @@ pub(super) struct Settings {
     pub(super) peer_round_trip: Option<Duration>,
     /// The memory size reported to the server. It is not enforced, so excess use can be measured.
     pub(super) memory_mib: Option<u64>,
+    /// The number of cores reported to the server, as `GOMAXPROCS`.
+    pub(super) cores: Option<u64>,
 }
 
 /// The cluster of one compared server, with all its members.
@@ -132,7 +134,8 @@ impl Cluster {
         let program = contender.path.clone();
         let relay = |&host: &Ipv4Addr| {
             let target = (host, RELAYED_PEER_PORT).into();
-            Some(Relay::start((host, 2380).into(), target, settings.peer_round_trip?))
+            let link = Link { round_trip: settings.peer_round_trip?, ..Link::default() };
+            Some(Relay::start((host, 2380).into(), target, link))
         };
         let _relays =
             hosts.iter().filter_map(relay).collect::<Result<_, _>>().context("start a relay")?;
@@ -164,7 +167,7 @@ impl Cluster {
         flags.extend(archive);
         flags.extend(self.certificates.iter().flat_map(Certificates::flags));
         let arguments = member.arguments.iter().chain(&flags);
-        let command = match self.settings.memory_mib {
+        let mut command = match self.settings.memory_mib {
             None => command(&self.program, arguments)?,
             Some(mib) => {
                 let meminfo = self.directory.join("meminfo");
@@ -176,6 +179,7 @@ impl Cluster {
                 command(Path::new("unshare"), wrapper.iter().chain(arguments))?
             }
         };
+        command.envs(self.settings.cores.map(|cores| ("GOMAXPROCS", cores.to_string())));
         let running = Running::start(&member.label, place, command, &member.log, None)?;
         member.running = Some(running);
         Ok(())

@@ -1,7 +1,7 @@
 //! An HTTP/2 connection for gRPC.
 //!
 //! Invariants: small frames are copied into one buffer and sent in one write. Flow control never
-//!             delays a response.
+//!             delays a response, unless the caller chooses the window.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
@@ -87,6 +87,26 @@ impl Channel {
             .initial_connection_window_size(CONNECTION_WINDOW)
             .max_frame_size(1 << 20)
             .enable_push(false);
+        Self::handshake(&builder, stream, scheme, endpoint).await
+    }
+
+    /// Opens a connection on which an unread stream stalls after `window_bytes`, while the others
+    /// continue. The gRPC libraries behave like this.
+    ///
+    /// # Errors
+    /// Like [`Channel::connect`].
+    pub(crate) async fn with_window(endpoint: &str, window_bytes: u32) -> anyhow::Result<Self> {
+        let mut builder = Builder::new();
+        builder.initial_window_size(window_bytes).initial_connection_window_size(u32::MAX / 2);
+        Self::handshake(&builder, connect(endpoint).await?, "http", endpoint).await
+    }
+
+    async fn handshake(
+        builder: &Builder,
+        stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
+        scheme: &str,
+        endpoint: &str,
+    ) -> anyhow::Result<Self> {
         let (send, connection) = builder
             .handshake(Unvectored(stream))
             .await

@@ -115,7 +115,7 @@ pub(super) fn take_message(buffer: &mut BytesMut) -> Result<Option<Bytes>, Strin
 
 /// The value of a field in an encoded message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Field<'a> {
+pub(crate) enum Field<'a> {
     /// The value of an integer field.
     Number(u64),
     /// The bytes of a string or of an embedded message.
@@ -126,7 +126,7 @@ pub(super) enum Field<'a> {
 ///
 /// # Errors
 /// If the bytes are malformed or contain a type of field that etcd does not use.
-pub(super) fn fields<'a>(
+pub(crate) fn fields<'a>(
     mut message: &'a [u8],
     mut see: impl FnMut(u64, Field<'a>),
 ) -> Result<(), String> {
@@ -164,7 +164,7 @@ pub(super) fn number(message: &[u8], wanted: u64) -> Result<u64, String> {
 ///
 /// # Errors
 /// Like [`fields`].
-pub(super) fn nested(message: &[u8], wanted: u64) -> Result<&[u8], String> {
+pub(crate) fn nested(message: &[u8], wanted: u64) -> Result<&[u8], String> {
     let mut found: &[u8] = &[];
     fields(message, |tag, field| match field {
         Field::Bytes(bytes) if tag == wanted => found = bytes,

@@ -7,8 +7,9 @@ use anyhow::{Context as _, Result, anyhow};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http::{Method, Request, StatusCode};
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use hyper_util::rt::TokioIo;
 use tokio::task::JoinSet;
@@ -28,7 +29,7 @@ const FORM: &str = "application/x-www-form-urlencoded";
 
 /// An HTTP/1.1 connection.
 #[derive(Debug)]
-struct Session {
+pub(crate) struct Session {
     send: SendRequest<Full<Bytes>>,
     host: String,
 }
@@ -37,7 +38,7 @@ struct Session {
 type Answer = (StatusCode, u64, Bytes);
 
 impl Session {
-    async fn connect(endpoint: &str) -> Result<Self> {
+    pub(crate) async fn connect(endpoint: &str) -> Result<Self> {
         let stream = TokioIo::new(channel::connect(endpoint).await?);
         let (send, connection) = hyper::client::conn::http1::handshake(stream).await?;
         // The result of the connection task is ignored, because an error of the connection also
@@ -47,7 +48,21 @@ impl Session {
     }
 
     async fn ask(&mut self, method: Method, path: &str, form: Bytes) -> Result<Answer, Failure> {
-        let lost = |error: hyper::Error| Failure::Connection(format!("http: {error}"));
+        let response = self.begin(method, path, form).await?;
+        let index = response.headers().get("x-etcd-index");
+        let index = index.and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or(0);
+        let status = response.status();
+        let body = response.into_body().collect().await.map_err(lost)?.to_bytes();
+        Ok((status, index, body))
+    }
+
+    /// Sends a request, and returns the response with its body unread.
+    pub(crate) async fn begin(
+        &mut self,
+        method: Method,
+        path: &str,
+        form: Bytes,
+    ) -> Result<Response<Incoming>, Failure> {
         self.send.ready().await.map_err(lost)?;
         let request = Request::builder().method(method).uri(path).header("host", &self.host);
         let request = if form.starts_with(b"value=") {
@@ -57,13 +72,12 @@ impl Session {
         };
         let request = request.body(Full::new(form));
         let request = request.map_err(|error| Failure::Answer(error.to_string()))?;
-        let response = self.send.send_request(request).await.map_err(lost)?;
-        let index = response.headers().get("x-etcd-index");
-        let index = index.and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or(0);
-        let status = response.status();
-        let body = response.into_body().collect().await.map_err(lost)?.to_bytes();
-        Ok((status, index, body))
+        self.send.send_request(request).await.map_err(lost)
     }
+}
+
+fn lost(error: hyper::Error) -> Failure {
+    Failure::Connection(format!("http: {error}"))
 }
 
 /// The data from which the requests of a load are built.
