@@ -8,6 +8,8 @@
 //!             result.
 //! Source:     etcd's v3 API.
 
+mod selection;
+
 use std::cmp::Ordering;
 
 use proto::etcdserverpb::RangeRequest;
@@ -18,6 +20,7 @@ use crate::history::{History, HistoryFault};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair};
 use crate::store::Store;
+use selection::Selection;
 
 /// The reply to a range request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,6 +59,8 @@ pub struct RangeCursor {
     shape: Shape,
     visited: Option<Box<[u8]>>,
     items: Vec<Item>,
+    /// Takes the place of `items` if the limit is applied after a sort.
+    selection: Option<Box<Selection>>,
     /// The number of pairs that [`RangeCursor::drain`] has returned.
     drained: usize,
     count: Count,
@@ -187,6 +192,12 @@ impl Store {
         } else {
             Count::Visited(0)
         };
+        let selection = match (order, limit) {
+            (Order::Sorted { target, descending }, Some(limit)) if !is_cut_first => {
+                Some(Box::new(Selection::new(target, descending, limit)))
+            }
+            _ => None,
+        };
         Ok(RangeCursor {
             range,
             read_revision,
@@ -198,6 +209,7 @@ impl Store {
             shape,
             visited: None,
             items: Vec::new(),
+            selection,
             drained: 0,
             count,
         })
@@ -215,7 +227,8 @@ impl RangeCursor {
     /// Whether [`RangeCursor::into_reply`] must read values from the database.
     #[must_use]
     pub fn needs_history(&self) -> bool {
-        self.items.iter().any(|item| matches!(item.source, Source::Stored(_)))
+        self.items.iter().any(Item::is_stored)
+            || self.selection.as_deref().is_some_and(Selection::needs_history)
     }
 
     /// Visits at most `keys_max` further keys of the index.
@@ -270,11 +283,11 @@ impl RangeCursor {
         Ok((step, visited))
     }
 
-    /// The number of collected pairs that [`RangeCursor::drain`] can still return.
+    /// The number of collected pairs that the cursor can still return.
     #[must_use]
     pub fn pending(&self) -> usize {
         let allowed = self.limit.map_or(usize::MAX, |limit| limit.saturating_sub(self.drained));
-        self.items.len().min(allowed)
+        self.selection.as_deref().map_or(self.items.len(), Selection::len).min(allowed)
     }
 
     /// Runs one step towards a chunk of at most `pairs_max` pairs. The step visits at most
@@ -302,7 +315,7 @@ impl RangeCursor {
     }
 
     /// Returns the next collected pairs, in key order. The chunk ends with the pair that makes it
-    /// `bytes_max` bytes long or longer.
+    /// `bytes_max` bytes long or longer. Only for ranges without a sort.
     ///
     /// # Errors
     ///
@@ -393,7 +406,11 @@ impl RangeCursor {
             Shape::Full | Shape::CountOnly | Shape::KeysByValue => latest.whole().cloned(),
         });
         let source = pair.map_or(Source::Stored(revision), Source::Ready);
-        self.items.push(Item { source, rank: self.order.rank(revision, origin) });
+        let item = Item { source, rank: self.order.rank(revision, origin) };
+        match &mut self.selection {
+            Some(selection) => selection.offer(item),
+            None => self.items.push(item),
+        }
     }
 
     /// Whether further pairs are only counted, not collected. One pair beyond the limit is still
@@ -420,7 +437,9 @@ impl RangeCursor {
             Ok(shape.pair_of(&row)?)
         };
         let mut items = std::mem::take(&mut self.items);
-        if let Order::Sorted { target, descending } = self.order {
+        if let Some(selection) = self.selection {
+            items = selection.finish(read)?;
+        } else if let Order::Sorted { target, descending } = self.order {
             if target == SortTarget::Value {
                 for item in &mut items {
                     if let Source::Stored(at) = item.source {
@@ -564,6 +583,10 @@ fn sort(items: &mut [Item], target: SortTarget, descending: bool) {
 }
 
 impl Item {
+    fn is_stored(&self) -> bool {
+        matches!(self.source, Source::Stored(_))
+    }
+
     fn value(&self) -> &[u8] {
         let Source::Ready(pair) = &self.source else { return &[] };
         KvView::parse(pair).map_or(&[], |view| view.value)

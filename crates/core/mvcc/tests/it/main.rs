@@ -21,6 +21,8 @@ mod range;
 #[cfg(test)]
 mod read_txn;
 #[cfg(test)]
+mod sorting;
+#[cfg(test)]
 mod txn;
 #[cfg(test)]
 mod watch;

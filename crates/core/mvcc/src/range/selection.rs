@@ -1,0 +1,104 @@
+//! Selects the items that a sorted range with a limit can still return, while the range is read.
+
+use std::cmp::Ordering;
+use std::collections::BinaryHeap;
+
+use types::RevKey;
+
+use super::{Item, Pair, SortTarget, Source};
+
+/// The first items in sort order among those offered so far.
+#[derive(Clone, Debug)]
+pub(super) struct Selection {
+    target: SortTarget,
+    descending: bool,
+    limit: usize,
+    offered: usize,
+    /// At most `limit + 1` items; the extra one sets `more`. The last in sort order is on top.
+    kept: BinaryHeap<Candidate>,
+    /// In a sort by value: the position and row of each value that is not in memory. These cannot
+    /// be compared yet, because a step never reads the database.
+    unread: Vec<(usize, RevKey)>,
+}
+
+#[derive(Clone, Debug)]
+struct Candidate {
+    item: Item,
+    /// The position in key order, which breaks ties.
+    position: usize,
+    target: SortTarget,
+    descending: bool,
+}
+
+impl Selection {
+    pub(super) fn new(target: SortTarget, descending: bool, limit: usize) -> Self {
+        Self { target, descending, limit, offered: 0, kept: BinaryHeap::new(), unread: Vec::new() }
+    }
+
+    /// Considers the next item in key order.
+    pub(super) fn offer(&mut self, item: Item) {
+        self.offered += 1;
+        match (self.target, &item.source) {
+            (SortTarget::Value, Source::Stored(at)) => self.unread.push((self.offered, *at)),
+            _ => self.insert(self.offered, item),
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.kept.len() + self.unread.len()
+    }
+
+    pub(super) fn needs_history(&self) -> bool {
+        !self.unread.is_empty() || self.kept.iter().any(|it| it.item.is_stored())
+    }
+
+    /// Compares the unread values one at a time, and returns the selected items in sort order.
+    pub(super) fn finish<E>(
+        mut self,
+        read: impl Fn(RevKey) -> Result<Pair, E>,
+    ) -> Result<Vec<Item>, E> {
+        for (position, at) in std::mem::take(&mut self.unread) {
+            self.insert(position, Item { source: Source::Ready(read(at)?), rank: 0 });
+        }
+        Ok(self.kept.into_sorted_vec().into_iter().map(|it| it.item).collect())
+    }
+
+    fn insert(&mut self, position: usize, item: Item) {
+        let new = Candidate { item, position, target: self.target, descending: self.descending };
+        if self.kept.len() <= self.limit {
+            self.kept.push(new);
+        } else if let Some(mut last) = self.kept.peek_mut()
+            && new < *last
+        {
+            *last = new;
+        }
+    }
+}
+
+impl Ord for Candidate {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let by_key = self.position.cmp(&other.position);
+        let order = match self.target {
+            SortTarget::Key => by_key,
+            SortTarget::Value => self.item.value().cmp(other.item.value()),
+            SortTarget::Version | SortTarget::Create | SortTarget::Mod => {
+                self.item.rank.cmp(&other.item.rank)
+            }
+        };
+        if self.descending { order.reverse() } else { order }.then(by_key)
+    }
+}
+
+impl PartialOrd for Candidate {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Candidate {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Candidate {}
