@@ -4,13 +4,14 @@
 //! feature of that name. The tests of this crate run both.
 //!
 //! Owns:       every use of `/proc`, `/sys` and Linux-only calls in the three binaries, and all of
-//!             their `unsafe` code.
+//!             their `unsafe` code; the number of cores in use.
 //! Uses:       `nix`; `disk` for its types.
 //! Never:      retries a failed write or sync.
 //! Invariants: where `portable` cannot do something, it returns `None` or
 //!             [`std::io::ErrorKind::Unsupported`], and the caller has a fallback.
 //! Source:     docs/decisions/0070-builds-and-platforms.md.
 
+mod cores;
 #[cfg(target_os = "linux")]
 pub mod linux;
 pub mod portable;
@@ -18,6 +19,7 @@ mod posix;
 #[cfg(test)]
 mod tests;
 
+pub use cores::{Cores, choose_cores, cores};
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 pub use linux::*;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]

@@ -68,12 +68,12 @@ impl Drop for Owner {
 }
 
 impl Executor {
-    /// Starts an executor that may use all cores of this process.
+    /// Starts an executor that may use [`platform::cores`] cores.
     ///
     /// # Errors
     /// The system cannot start a thread or open a file descriptor.
     pub fn start() -> io::Result<Self> {
-        Self::with_cores(std::thread::available_parallelism().map_or(1, usize::from))
+        Self::with_cores(platform::cores())
     }
 
     /// Starts an executor that keeps at most `cores` threads busy, but at least one.

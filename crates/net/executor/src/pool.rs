@@ -21,6 +21,11 @@ use crate::{CHECK_INTERVAL, FIRST_CHECK, Priority};
 
 /// A worker that has been parked this long exits, which frees its stack and its heap.
 const PARKED_MAX: Duration = Duration::from_secs(10);
+/// Blocking threads start on demand, and further work queues. Callers limit their reads and
+/// computations to fewer threads per core than this.
+const BLOCKING_THREADS_PER_CORE: usize = 8;
+/// Further blocking threads, for work that mostly waits, such as name resolution.
+const BLOCKING_SPARE_THREADS: usize = 64;
 
 thread_local! {
     /// The pool of this thread, and its number as a worker.
@@ -63,6 +68,7 @@ impl Pool {
     pub(crate) fn start(cores: usize) -> io::Result<Arc<Self>> {
         let watchdog = Alarm::new()?;
         let mut builder = tokio::runtime::Builder::new_current_thread();
+        builder.max_blocking_threads(BLOCKING_SPARE_THREADS + cores * BLOCKING_THREADS_PER_CORE);
         let runtime = Arc::new(builder.enable_all().thread_name("blocking").build()?);
         let scheduler = Scheduler::new(cores);
         let pool = Arc::new(Self {

@@ -71,8 +71,7 @@ impl Passwords {
     /// Creates an empty cache. New hashes get the bcrypt cost `cost`.
     pub(crate) fn new(cost: u32) -> Self {
         // Hashing may use half of the processors, so that the others can serve the cluster.
-        let processor_count =
-            std::thread::available_parallelism().map_or(1, |count| (count.get() / 2).max(1));
+        let processor_count = (platform::cores() / 2).max(1);
         Self {
             cost: cost.clamp(4, 31),
             salt: StdRng::from_os_rng().random(),

@@ -292,6 +292,7 @@ impl Reader<'_> {
         );
         let min_time = self.nanos("grpc-keepalive-min-time")?;
         Ok(Serving {
+            cores: usize::try_from(self.unsigned("cores")?).unwrap_or(usize::MAX),
             origins: self.value("cors", |list| crate::origins::parse(list).ok())?,
             hosts: serving::hosts(self.text("host-whitelist")),
             max_concurrent_streams: serving::concurrent_streams(

@@ -17,6 +17,8 @@ pub struct Serving {
     pub compaction_batch_rows: usize,
     /// `--compaction-sleep-interval`.
     pub compaction_pause: Duration,
+    /// `--cores`; 0 chooses automatically.
+    pub cores: usize,
     /// `--cors`: the allowed origins; `None` allows all.
     pub origins: Option<BTreeSet<String>>,
     /// `--host-whitelist`: the host names accepted in requests without TLS; `None` allows all.

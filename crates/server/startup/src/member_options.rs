@@ -17,7 +17,8 @@ use runtime::{
 use crate::error::StartError;
 use crate::memory;
 
-/// Limit for the threads that restore the state at a start.
+/// Limit for the threads that restore the state at a start. Above it, merging the results costs
+/// more than the threads save.
 const START_THREADS_MAX: usize = 8;
 /// Size of a log segment, as in etcd.
 const SEGMENT_BYTES: u64 = 64_000_000;
@@ -75,7 +76,7 @@ pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
         server_version: config::version::SERVER.to_owned(),
         seed: seed(),
         segment_bytes: SEGMENT_BYTES,
-        start_threads: start_threads(),
+        start_threads: platform::cores().min(START_THREADS_MAX),
     })
 }
 
@@ -119,13 +120,6 @@ pub(crate) fn limits_of(config: &Config) -> Limits {
         ping_timeout: config.serving.keepalive_timeout,
         ..Limits::default()
     }
-}
-
-/// Returns how many threads restore the state at a start: one for each processor, up to a limit
-/// above which merging the results costs more than the threads save.
-fn start_threads() -> usize {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    processors.min(START_THREADS_MAX)
 }
 
 /// Returns a seed that differs between members started at the same moment, so that their election

@@ -66,13 +66,15 @@ pub fn run(
     owner: Option<DataOwner>,
     audit: Option<Arc<dyn Audit>>,
 ) -> Result<Exit, StartError> {
+    let cores = platform::choose_cores(config.serving.cores);
+    tracing::info!(cores = cores.count, source = cores.source, "sized the thread pools");
     descriptors::prepare(&config);
     let is_proxy = proxy_mode::is_wanted(&config, owner);
     // A member serves clients and peers on its executor; this runtime handles only infrequent work.
     let mut builder =
         if is_proxy { Builder::new_multi_thread() } else { Builder::new_current_thread() };
     let runtime = builder
-        .worker_threads(2)
+        .worker_threads(cores.count.min(2))
         .thread_name("background")
         .enable_all()
         .build()

@@ -8,7 +8,7 @@ use std::time::Duration;
 use gonet::{Address, ListenOptions};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::runtime::Runtime;
+use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Semaphore;
 
@@ -21,12 +21,14 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// Idle time after which the system checks that the other machine still exists.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
-/// Runs `work` on all cores, with as many file descriptors as the system allows.
+/// Runs `work` on [`platform::cores`] threads, with as many file descriptors as the system allows.
 pub(crate) fn run(work: impl Future<Output = Result<(), StartError>>) -> Result<(), StartError> {
     if let Err(error) = platform::raise_open_files_limit() {
         tracing::warn!(%error, "failed to raise the open file limit");
     }
-    let runtime = Runtime::new().map_err(StartError::Process)?;
+    let runtime =
+        Builder::new_multi_thread().worker_threads(platform::cores()).enable_all().build();
+    let runtime = runtime.map_err(StartError::Process)?;
     let outcome = runtime.block_on(work);
     // An unresponsive name server must not delay shutdown.
     runtime.shutdown_background();

@@ -369,6 +369,14 @@ pub(super) static LISTED: &[Flag] = &[
         and that has no v2 keys.",
     ),
     shown(
+        "cores",
+        Kind::Unsigned,
+        "0",
+        Group::Member,
+        "Number of CPU cores for which thread pools are sized, up to 1024. 0 takes GOMAXPROCS or \
+        else the visible cores, and lowers a number above 2 to one per 64 MiB of memory.",
+    ),
+    shown(
         "value-memory-bytes",
         Kind::Unsigned,
         "0",
