@@ -77,12 +77,11 @@ pub const SNAP_LIGHT_BYTES: u64 = 1024 * 1024;
 /// `--snapshot-count` intervals since the previous file.
 pub const SNAP_DELAY_MAX: u64 = 10;
 /// Maximum number of database snapshots being sent to clients at the same time; further requests
-/// are refused with `etcdserver: too many requests`. The limit exists because the database cannot
-/// reuse old pages while a snapshot reads them.
-pub const SNAPSHOT_STREAMS_MAX: usize = 8;
+/// are refused with `etcdserver: too many requests`. Each reads 128 KiB ahead.
+pub const SNAPSHOT_STREAMS_MAX: usize = 256;
 /// Seconds for which a client may read nothing while it receives a database snapshot. After that,
-/// the stream ends without the checksum.
-pub const SNAPSHOT_STALL_SECONDS: u64 = 60;
+/// the stream ends without the checksum, so that the database can reuse its old pages.
+pub const SNAPSHOT_STALL_SECONDS: u64 = 3600;
 /// Maximum number of keys that a long range request reads before it releases the lock on the state.
 pub const RANGE_CHUNK_KEYS: usize = 1000;
 /// Maximum number of bytes that one request may read from the database for its reply. Above it, the

@@ -4,16 +4,20 @@
 //! Never:      writes a key, or needs a quorum for anything but a login.
 //! Source:     docs/guides/doctor.md.
 
+mod held_back;
 mod metrics;
 mod probe;
 mod survey;
 mod verdict;
+
+use std::time::Instant;
 
 use cli::{Call, Command, Stop};
 use diagnosis::Severity;
 
 use super::advice;
 use super::session::{self, Session};
+use held_back::HeldBack;
 pub(crate) use survey::{Depth, examine};
 use verdict::Verdict;
 
@@ -58,18 +62,19 @@ async fn report(call: &Call) -> Result<Option<Severity>, Stop> {
     }
     let session = Session::open(session::with_environment(call)?).await?;
     let client = &session.client;
-    let cluster = match examine(client, Depth::Thorough).await {
-        Ok(cluster) => cluster,
+    let began = Instant::now();
+    let (cluster, members) = match survey::survey(client, Depth::Thorough).await {
+        Ok(surveyed) => surveyed,
         Err(error) => {
             let Some(cluster) = survey::leaderless(client).await else {
                 let stop = session::failed(error);
                 let hints = advice::explain(client, client.dial_timeout(), stop.text()).await;
                 return Err(stop.with_hints(hints));
             };
-            cluster
+            (cluster, Vec::new())
         }
     };
-    let verdict = Verdict::new(cluster);
+    let verdict = Verdict::new(cluster, HeldBack::collect(&members, began.elapsed()).await);
     session.show(&verdict)?;
     Ok(verdict.severity())
 }

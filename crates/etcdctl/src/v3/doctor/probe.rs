@@ -41,12 +41,7 @@ pub(super) struct Reading {
 }
 
 impl Probe {
-    /// Prefers the user's endpoint to the advertised URLs, which may not be reachable from here.
-    pub(super) fn new(client: &Client, member: &MemberState, endpoint: Option<&str>) -> Self {
-        let client = match endpoint {
-            Some(endpoint) => Ok(client.only(endpoint)),
-            None => client.with_members(member.client_urls.clone()),
-        };
+    pub(super) fn new(client: Result<Client, Error>) -> Self {
         Self { client, first_syncs: None }
     }
 

@@ -31,6 +31,14 @@ pub(crate) enum Depth {
 /// # Errors
 /// The login fails, or no endpoint lists the members.
 pub(crate) async fn examine(client: &Client, depth: Depth) -> Result<MembersResponse, Error> {
+    Ok(survey(client, depth).await?.0)
+}
+
+/// Like [`examine`], but also returns a client for each etch member that has responded.
+pub(super) async fn survey(
+    client: &Client,
+    depth: Depth,
+) -> Result<(MembersResponse, Vec<Client>), Error> {
     client.authenticate().await?;
     let client = &client.with_time_limit(Some(client.dial_timeout()));
     let has_timed_out = times_out(client, depth).await;
@@ -63,12 +71,13 @@ pub(crate) async fn examine(client: &Client, depth: Depth) -> Result<MembersResp
     });
     let best = views.iter().max_by_key(|(_, view)| view.quorum.map(|it| it.active));
     let mut cluster = best.ok_or(failure)?.1.clone();
+    // The user's endpoint goes before the advertised URLs, which may not be reachable from here.
+    let reach = |member: &MemberState| match views.iter().find(|(_, it)| it.local == member.id) {
+        Some((endpoint, _)) => Ok(client.only(endpoint)),
+        None => client.with_members(member.client_urls.clone()),
+    };
     if diagnosis::is_partial(&cluster) {
-        let probes = cluster.members.iter().map(|member| {
-            let own = views.iter().find(|(_, view)| view.local == member.id);
-            Probe::new(client, member, own.map(|(endpoint, _)| endpoint.as_str()))
-        });
-        let probes = probes.collect();
+        let probes = cluster.members.iter().map(reach).map(Probe::new).collect();
         let measuring_time = if depth == Depth::Thorough { MEASURING_TIME } else { Duration::ZERO };
         let outside = examine_from_outside(cluster.clone(), probes, measuring_time).await;
         cluster = diagnosis::best_view(cluster, outside);
@@ -80,7 +89,9 @@ pub(crate) async fn examine(client: &Client, depth: Depth) -> Result<MembersResp
     if may_be_stalled && times_out(client, depth).await {
         diagnosis::add_stall(&mut cluster);
     }
-    Ok(cluster)
+    let members = cluster.members.iter().filter(|it| it.has_figures && !it.is_go);
+    let members = members.flat_map(reach).collect();
+    Ok((cluster, members))
 }
 
 /// Whether a request that needs a quorum gets no response from any endpoint. Revoking lease 0

@@ -4,19 +4,23 @@ use client::proto::etch::{Finding, MemberState, MembersResponse, Quorum};
 use diagnosis::{Severity, name_of};
 use serde_json::{Value, json};
 
+use super::held_back::HeldBack;
 use crate::v3::show::Show;
 
-pub(super) struct Verdict(MembersResponse);
+pub(super) struct Verdict {
+    cluster: MembersResponse,
+    held_back: Vec<HeldBack>,
+}
 
 impl Verdict {
-    pub(super) fn new(mut cluster: MembersResponse) -> Self {
+    pub(super) fn new(mut cluster: MembersResponse, held_back: Vec<HeldBack>) -> Self {
         cluster.members.sort_by_key(name_of);
-        Self(cluster)
+        Self { cluster, held_back }
     }
 
     /// Returns the worst severity; `None` for a healthy cluster.
     pub(super) fn severity(&self) -> Option<Severity> {
-        self.0.findings.iter().map(Severity::of).min()
+        self.cluster.findings.iter().map(Severity::of).min()
     }
 
     fn status(&self) -> &'static str {
@@ -25,7 +29,7 @@ impl Verdict {
 
     fn role(&self, member: &MemberState) -> &'static str {
         match member.is_learner {
-            _ if member.id == self.0.leader => "leader",
+            _ if member.id == self.cluster.leader => "leader",
             true => "learner",
             false => "voter",
         }
@@ -33,7 +37,7 @@ impl Verdict {
 
     fn summary(&self) -> String {
         let status = self.status();
-        let Some(Quorum { voters, active, may_fail, .. }) = self.0.quorum else {
+        let Some(Quorum { voters, active, may_fail, .. }) = self.cluster.quorum else {
             return format!("{status}: the members cannot be listed");
         };
         let tolerance = match may_fail {
@@ -44,7 +48,7 @@ impl Verdict {
     }
 
     fn finding_json(&self, finding: &Finding) -> Value {
-        let name = |id: &u64| self.0.members.iter().find(|it| it.id == *id).map(name_of);
+        let name = |id: &u64| self.cluster.members.iter().find(|it| it.id == *id).map(name_of);
         json!({
             "kind": finding.kind,
             "severity": finding.severity,
@@ -59,20 +63,21 @@ impl Verdict {
 impl Show for Verdict {
     fn simple(&self, _: bool) -> Vec<u8> {
         let mut lines = vec![self.summary()];
-        let names = self.0.members.iter().map(|it| name_of(it).chars().count());
+        let names = self.cluster.members.iter().map(|it| name_of(it).chars().count());
         let width = names.max().unwrap_or_default().min(64);
-        for member in &self.0.members {
+        for member in &self.cluster.members {
             let MemberState { id, participation, version, .. } = member;
             let (name, role) = (name_of(member), self.role(member));
             lines.push(format!(
                 "  {name:width$}  {id:16x}  {role:7}  {participation:11}  {version}"
             ));
         }
-        for Finding { kind, severity, cause, detail, remedy, .. } in &self.0.findings {
+        for Finding { kind, severity, cause, detail, remedy, .. } in &self.cluster.findings {
             lines.extend([String::new(), format!("{severity} [{kind}]: {cause}")]);
             lines.extend((!detail.is_empty()).then(|| format!("  detail: {detail}")));
             lines.push(format!("  remedy: {remedy}"));
         }
+        lines.extend(self.held_back.iter().flat_map(HeldBack::lines));
         lines
             .iter()
             .map(|line| cli::escape(line.trim_end().as_bytes()) + "\n")
@@ -81,7 +86,7 @@ impl Show for Verdict {
     }
 
     fn json(&self, _: bool) -> String {
-        let members = self.0.members.iter().map(|member| {
+        let members = self.cluster.members.iter().map(|member| {
             json!({
                 "id": format!("{:x}", member.id),
                 "name": member.name,
@@ -90,14 +95,16 @@ impl Show for Verdict {
                 "version": member.version,
             })
         });
-        let quorum = self.0.quorum.map(|Quorum { voters, active, needed, may_fail }| {
+        let quorum = self.cluster.quorum.map(|Quorum { voters, active, needed, may_fail }| {
             json!({"voters": voters, "active": active, "needed": needed, "may_fail": may_fail})
         });
+        let findings = self.cluster.findings.iter().map(|it| self.finding_json(it));
         let verdict = json!({
             "status": self.status(),
             "quorum": quorum,
             "members": Vec::from_iter(members),
-            "findings": Vec::from_iter(self.0.findings.iter().map(|it| self.finding_json(it))),
+            "findings": Vec::from_iter(findings),
+            "held_back": Vec::from_iter(self.held_back.iter().map(HeldBack::json)),
         });
         verdict.to_string()
     }

@@ -1,10 +1,11 @@
 //! The service `etch.Load`: counts requests by user, address, method and prefix during a `Top`
 //! call.
 //!
-//! Owns:       the tallies of the calls of `Top` that are under way.
-//! Never:      counts while there is none.
+//! Owns:       the tallies of the calls of `Top` that are under way; who was held back lately.
+//! Never:      counts requests while there is none.
 //! Source:     docs/guides/observability.md.
 
+mod recent;
 mod tally;
 
 use std::net::IpAddr;
@@ -30,6 +31,7 @@ use crate::error::{Error, Result};
 use crate::messages::Answer;
 use crate::method::Method;
 use crate::request_keys;
+pub(crate) use recent::RecentlyHeldBack;
 use tally::Tally;
 
 /// Maximum number of concurrent `Top` calls; further ones are refused.
@@ -111,9 +113,14 @@ async fn wait(handle: &Handle, duration: Duration) -> Result<()> {
 }
 
 pub(crate) async fn held_back(call: &mut Call, request: TopRequest) -> Result<HeldBackResponse> {
-    let recording = call.handle().shares().record();
-    wait(call.handle(), parse(request)?.0).await?;
-    let clients = recording.finish().into_iter().map(|(case, count)| HeldBackClient {
+    let counts = if request.duration_ms == 0 {
+        call.api.held_back.counts()
+    } else {
+        let recording = call.handle().shares().record();
+        wait(call.handle(), parse(request)?.0).await?;
+        recording.finish()
+    };
+    let clients = counts.into_iter().map(|(case, count)| HeldBackClient {
         address: case.address,
         user: case.user,
         resource: case.resource.name().to_owned(),

@@ -1,9 +1,8 @@
 //! Streams the database to a client: a copy of the database file in chunks, then the SHA-256 of all
 //! chunks.
 //!
+//! Never:      holds a thread while it waits for a client.
 //! Source:     etcd's v3 API; internals/disk-formats.md.
-
-mod slots;
 
 use std::io;
 use std::pin::Pin;
@@ -16,21 +15,46 @@ use futures_util::Stream;
 use peers::SnapshotBody;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use sha2::{Digest as _, Sha256};
-use tokio::sync::mpsc;
-use tokio::sync::mpsc::error::SendTimeoutError;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use types::error::GrpcCode;
-use types::limits::SNAPSHOT_STALL_SECONDS;
+use types::limits::{SNAPSHOT_STALL_SECONDS, SNAPSHOT_STREAMS_MAX};
 use types::{EtcdError, with_causes};
 
 use crate::call::Call;
 use crate::error::Error;
-use slots::SnapshotSlot;
-pub(crate) use slots::SnapshotSlots;
 
 /// Size of a snapshot chunk, as in etcd.
 const CHUNK_BYTES: usize = 32 * 1024;
 /// Number of snapshot chunks that are read from the database before the client asks for them.
 const CHUNKS_AHEAD: usize = 4;
+/// After this many chunks, a download lets the others use its thread.
+const CHUNKS_PER_TURN: usize = 32;
+
+/// Limits the downloads of a member, and the threads that read for them.
+pub(crate) struct SnapshotSlots {
+    downloads: Arc<Semaphore>,
+    threads: Arc<Semaphore>,
+}
+
+impl SnapshotSlots {
+    pub(crate) fn new() -> Self {
+        Self {
+            downloads: Arc::new(Semaphore::new(SNAPSHOT_STREAMS_MAX)),
+            threads: Arc::new(Semaphore::new(platform::cores())),
+        }
+    }
+
+    fn take(&self) -> Result<SnapshotSlot, EtcdError> {
+        let permit = Arc::clone(&self.downloads).try_acquire_owned();
+        let permit = permit.map_err(|_| EtcdError::RequestTooManyRequests)?;
+        Ok(SnapshotSlot { _permit: permit, threads: Arc::clone(&self.threads) })
+    }
+}
+
+struct SnapshotSlot {
+    _permit: OwnedSemaphorePermit,
+    threads: Arc<Semaphore>,
+}
 
 /// The error that ended a snapshot stream too early, or `None` once the checksum has been sent.
 type Failure = Arc<Mutex<Option<Error>>>;
@@ -55,26 +79,21 @@ impl Stream for SnapshotChunks {
 
 /// Starts to stream the current state of the database.
 pub(crate) async fn open(mut call: Call, _: SnapshotRequest) -> Result<SnapshotChunks, Error> {
-    let slot = call.api.snapshots.take().await?;
+    let slot = call.api.snapshots.take()?;
     let image = call.handle().database_image().await?;
     call.reauthorize(|may| may.root())?;
-    Ok(stream(image, slot, Duration::from_secs(SNAPSHOT_STALL_SECONDS)))
+    Ok(stream(image, slot))
 }
 
-/// Sends a snapshot from a blocking thread, until it is complete or the client stops reading.
-fn stream(
-    image: Box<dyn SnapshotBody>,
-    slot: SnapshotSlot,
-    stall_timeout: Duration,
-) -> SnapshotChunks {
+/// Sends a snapshot from a task, until it is complete or the client stops reading.
+fn stream(image: Box<dyn SnapshotBody>, slot: SnapshotSlot) -> SnapshotChunks {
     let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
-    // This error is the result if the thread ends without setting another one.
+    // This error is the result if the task ends without setting another one.
     let failure =
         Arc::new(Mutex::new(Some(Error::new(GrpcCode::Internal, "the snapshot is incomplete"))));
     let outcome = Arc::clone(&failure);
-    tokio::task::spawn_blocking(move || {
-        let mut client = Client { chunks: sender, slot, stall_timeout };
-        let sent = client.send(image.as_ref());
+    executor::spawn(async move {
+        let sent = send(Reader { image, offset: 0, digest: Sha256::new() }, &sender, slot).await;
         if let Err(error) = &sent {
             tracing::warn!(error = with_causes(error), "failed to send a snapshot to a client");
         }
@@ -91,70 +110,71 @@ enum SendError {
     Gone,
     #[error("the client read nothing for {0:?}")]
     Stalled(Duration),
-    #[error("the client was too slow while other clients waited")]
-    GaveWay,
     #[error("read the database")]
     Read(#[from] io::Error),
 }
 
 impl From<SendError> for Error {
     fn from(error: SendError) -> Self {
-        match error {
-            SendError::GaveWay => EtcdError::RequestTooManyRequests.into(),
-            error => Self::new(GrpcCode::Internal, with_causes(&error)),
-        }
+        Self::new(GrpcCode::Internal, with_causes(&error))
     }
 }
 
-/// A client that receives a snapshot.
-struct Client {
-    chunks: mpsc::Sender<SnapshotResponse>,
+async fn send(
+    mut reader: Reader,
+    chunks: &mpsc::Sender<SnapshotResponse>,
     slot: SnapshotSlot,
-    /// How long the client may read nothing. After this time the stream ends, and the database may
-    /// reuse the old pages that the snapshot needs.
-    stall_timeout: Duration,
+) -> Result<(), SendError> {
+    let timeout = Duration::from_secs(SNAPSHOT_STALL_SECONDS);
+    loop {
+        let room = tokio::time::timeout(timeout, chunks.reserve()).await;
+        drop(room.map_err(|_| SendError::Stalled(timeout))?.map_err(|_| SendError::Gone)?);
+        let _turn = slot.threads.acquire().await;
+        let chunks = chunks.clone();
+        let filled = tokio::task::spawn_blocking(move || reader.fill(&chunks)).await;
+        let Some(rest) = filled.map_err(io::Error::from)?? else { return Ok(()) };
+        reader = rest;
+    }
 }
 
-impl Client {
-    /// Sends the snapshot and its checksum.
-    fn send(&mut self, image: &dyn SnapshotBody) -> Result<(), SendError> {
-        let (mut digest, mut sent) = (Sha256::new(), 0);
-        while sent < image.len() {
+/// The unsent part of a snapshot.
+struct Reader {
+    image: Box<dyn SnapshotBody>,
+    offset: u64,
+    digest: Sha256,
+}
+
+impl Reader {
+    /// Sends chunks while there is room, for one turn. Returns `None` after the checksum.
+    fn fill(mut self, chunks: &mpsc::Sender<SnapshotResponse>) -> io::Result<Option<Self>> {
+        // etcd sends no response header here, and before release 3.6 no version either.
+        let chunk = |blob, remaining_bytes| SnapshotResponse {
+            remaining_bytes,
+            blob,
+            ..SnapshotResponse::default()
+        };
+        for room in std::iter::from_fn(|| chunks.try_reserve().ok()).take(CHUNKS_PER_TURN) {
+            if self.offset == self.image.len() {
+                room.send(chunk(Bytes::copy_from_slice(&self.digest.finalize()), 0));
+                return Ok(None);
+            }
             let mut blob = vec![0; CHUNK_BYTES];
-            let size = image.read_at(sent, &mut blob)?;
+            let size = self.image.read_at(self.offset, &mut blob)?;
             if size == 0 {
-                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+                return Err(io::ErrorKind::UnexpectedEof.into());
             }
             blob.truncate(size);
-            digest.update(&blob);
-            sent += size as u64;
-            self.hand_over(blob.into(), image.len() - sent)?;
+            self.digest.update(&blob);
+            self.offset += size as u64;
+            room.send(chunk(blob.into(), self.image.len() - self.offset));
         }
-        self.hand_over(Bytes::copy_from_slice(&digest.finalize()), 0)
-    }
-
-    fn hand_over(&mut self, blob: Bytes, remaining_bytes: u64) -> Result<(), SendError> {
-        let bytes = blob.len();
-        // etcd sends no response header here, and before release 3.6 no version either.
-        let chunk = SnapshotResponse { remaining_bytes, blob, ..SnapshotResponse::default() };
-        tokio::runtime::Handle::current().block_on(async {
-            tokio::select! {
-                sent = self.chunks.send_timeout(chunk, self.stall_timeout) => sent.map_err(|error| match error {
-                    SendTimeoutError::Timeout(_) => SendError::Stalled(self.stall_timeout),
-                    SendTimeoutError::Closed(_) => SendError::Gone,
-                }),
-                () = self.slot.taken_over() => Err(SendError::GaveWay),
-            }
-        })?;
-        self.slot.record_read(bytes);
-        Ok(())
+        Ok(Some(self))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use futures_util::StreamExt as _;
-    use types::limits::SNAPSHOT_STREAMS_MAX;
 
     use super::*;
 
@@ -174,12 +194,8 @@ mod tests {
     }
 
     /// Starts to stream a test snapshot of this many bytes.
-    async fn fetch(
-        slots: &Arc<SnapshotSlots>,
-        bytes: u64,
-        stall_timeout: Duration,
-    ) -> SnapshotChunks {
-        stream(Box::new(Image(bytes)), slots.take().await.unwrap(), stall_timeout)
+    fn fetch(slots: &SnapshotSlots, bytes: u64) -> SnapshotChunks {
+        stream(Box::new(Image(bytes)), slots.take().unwrap())
     }
 
     /// Returns the remaining chunks of a stream, and the error at its end.
@@ -197,7 +213,7 @@ mod tests {
     #[tokio::test]
     async fn the_last_piece_is_the_checksum() {
         let chunk = CHUNK_BYTES as u64;
-        let chunks = fetch(&SnapshotSlots::new(), chunk * 5 + 7, Duration::from_secs(60)).await;
+        let chunks = fetch(&SnapshotSlots::new(), chunk * 5 + 7);
         let (chunks, error) = rest(chunks).await;
         assert!(error.is_none(), "{error:?}");
         let remaining: Vec<u64> = chunks.iter().map(|chunk| chunk.remaining_bytes).collect();
@@ -208,36 +224,28 @@ mod tests {
         assert_eq!(*checksum.blob, *digest.finalize());
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_client_that_does_not_read_gets_an_error() {
-        let chunks =
-            fetch(&SnapshotSlots::new(), CHUNK_BYTES as u64 * 9, Duration::from_millis(20)).await;
-        // The sending thread drops its reference to `failure` when it has stopped.
-        while Arc::strong_count(&chunks.failure) > 1 {
-            tokio::task::yield_now().await;
-        }
+        let chunks = fetch(&SnapshotSlots::new(), CHUNK_BYTES as u64 * 9);
+        tokio::time::sleep(Duration::from_secs(SNAPSHOT_STALL_SECONDS + 1)).await;
         let (chunks, error) = rest(chunks).await;
         assert_eq!(chunks.len(), CHUNKS_AHEAD);
         assert!(error.unwrap().message.starts_with("the client read nothing for"));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_waiting_client_replaces_one_that_does_not_read() {
-        let (slots, timeout) = (SnapshotSlots::new(), Duration::from_secs(600));
-        let mut hanging = Vec::new();
-        for _ in 0..SNAPSHOT_STREAMS_MAX {
-            hanging.push(fetch(&slots, CHUNK_BYTES as u64 * 9, timeout).await);
+    async fn paused_downloads_up_to_the_limit_finish_in_any_order() {
+        let slots = SnapshotSlots::new();
+        let start = |_| fetch(&slots, CHUNK_BYTES as u64 * 5);
+        let mut paused: Vec<_> = (0..SNAPSHOT_STREAMS_MAX).map(start).collect();
+        assert_eq!(slots.take().err(), Some(EtcdError::RequestTooManyRequests));
+        // A client that disconnects frees its slot too.
+        paused.pop();
+        tokio::time::sleep(Duration::from_secs(SNAPSHOT_STALL_SECONDS - 1)).await;
+        for chunks in paused.into_iter().rev() {
+            let (chunks, error) = rest(chunks).await;
+            assert_eq!((chunks.len(), error.is_none()), (6, true));
         }
-        tokio::time::advance(Duration::from_secs(5)).await;
-        let (chunks, error) = rest(fetch(&slots, 7, timeout).await).await;
-        assert_eq!((chunks.len(), error.is_none()), (2, true));
-        let mut ends = Vec::new();
-        for chunks in hanging {
-            ends.push(rest(chunks).await.1.map(|error| error.to_string()));
-        }
-        ends.sort();
-        let gave_way = Some(EtcdError::RequestTooManyRequests.text().to_owned());
-        assert_eq!(ends.iter().filter(|end| end.is_some()).count(), 1);
-        assert_eq!(ends.last(), Some(&gave_way));
+        assert_eq!(slots.downloads.available_permits(), SNAPSHOT_STREAMS_MAX);
     }
 }

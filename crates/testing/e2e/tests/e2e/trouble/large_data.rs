@@ -10,7 +10,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, HashKvRequest, HashKvResponse, LeaseRevokeRequest,
-    PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
+    PutRequest, RangeRequest, RequestOp, SnapshotResponse, TxnRequest, TxnResponse,
 };
 use serde_json::json;
 
@@ -223,5 +223,26 @@ fn puts_go_on_beside_a_large_delete() {
         let at = check_response(way, response, keys);
         assert_eq!(usize::try_from(last.max(at) - first), Ok(puts + 1), "one revision each");
         assert_eq!(api::range(&client, &all("d/")).expect("a list").count, 0);
+    }
+}
+
+#[test]
+fn paused_snapshot_downloads_all_finish() {
+    let place = Place::new("paused-snapshots");
+    let etcd = place.single("m").start();
+    for number in 0..6 {
+        api::put(&Client::new(etcd.client()), format!("{number}"), vec![1; 1 << 20]).expect("put");
+    }
+    let downloads = [(); 12].map(|()| {
+        let client = Client::new(etcd.client());
+        let mut download = client.stream("/etcdserverpb.Maintenance/Snapshot", &[]);
+        download.send(&());
+        download.half_close();
+        download.next::<SnapshotResponse>();
+        download
+    });
+    for mut download in downloads.into_iter().rev() {
+        while download.next::<SnapshotResponse>().remaining_bytes > 0 {}
+        assert_eq!(download.next::<SnapshotResponse>().blob.len(), 32, "the checksum");
     }
 }

@@ -91,6 +91,12 @@ fn leaked_watches_hurt_only_their_owner_who_is_named() {
         });
         let top = top.join().expect("no panic");
         assert!(top.contains("rejected      watch-memory     127."), "{top}");
+        eventually("doctor's note", TIMEOUT, || {
+            assert!(!is_created(&mut leaking));
+            let doctor = crate::doctor::etcdctl(&cluster.endpoints()).run(&["doctor"]);
+            let parts = ["healthy: ", "rejected (watch-memory): 127.", "remedy: Cancel unused"];
+            parts.iter().all(|it| doctor.stdout.contains(it)).then(|| doctor.success())
+        });
     });
 }
 
@@ -139,5 +145,21 @@ fn idle_connections_keep_no_copy_of_a_large_response() {
         let _open: Vec<_> = (0..200).map(get).collect();
         let peak = peak_kib(cluster.member(0));
         assert!(peak < MEMORY_KIB, "{peak} KiB");
+    });
+}
+
+#[test]
+fn thread_pools_are_sized_for_the_memory_unless_the_flag_is_set() {
+    with_little_memory(|| {
+        for (variable, flag, cores) in [("3", "0", 3), ("64", "0", 4), ("3", "9", 9)] {
+            let place = super::Place::new("cores");
+            let etcd =
+                place.single("m").env("GOMAXPROCS", variable).env("ETCD_CORES", flag).start();
+            etcd.wait_log("ready to serve client requests", TIMEOUT);
+            let log = etcd.log();
+            let line =
+                log.lines().find(|it| it.contains("sized the thread pools")).expect("a line");
+            assert_eq!(crate::calls::parse(line)["cores"], cores);
+        }
     });
 }
