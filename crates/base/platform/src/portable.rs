@@ -76,6 +76,18 @@ pub fn memory_limit() -> Option<u64> {
     crate::posix::physical_memory()
 }
 
+/// Returns `None`: POSIX has no call for the current memory of a process.
+#[must_use]
+pub fn resident_bytes() -> Option<usize> {
+    None
+}
+
+/// Returns `None`: POSIX has no call for the send queue of a socket.
+#[must_use]
+pub fn unsent_bytes(_socket: std::os::fd::RawFd) -> Option<u64> {
+    None
+}
+
 /// Says how to find the process that listens on `address`.
 #[must_use]
 pub fn port_user(address: std::net::SocketAddr, transport: Transport) -> String {

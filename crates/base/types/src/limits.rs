@@ -102,27 +102,23 @@ pub const RESPONSE_SMALL_BYTES: usize = 32 * 1024;
 /// A large response is encoded in chunks of this many bytes while the client reads it.
 pub const RESPONSE_CHUNK_BYTES: usize = 128 * 1024;
 /// Bytes charged to the watch memory budget for each v3 watch stream or v2 watcher.
-pub const WATCH_STREAM_COST_BYTES: usize = 4096;
+pub const WATCH_STREAM_COST_BYTES: usize = 2048;
 /// Maximum number of responses queued on one watch stream. While the queue is full, watchers with
 /// new events fall behind. They get these events from the stored history after half of the queue
 /// has been sent.
 pub const WATCH_STREAM_RESPONSES: usize = 1024;
 /// Maximum size of the responses queued on one watch stream, in bytes; a single response may be
-/// larger. Above the limit, watchers fall behind as described for [`WATCH_STREAM_RESPONSES`].
-pub const WATCH_STREAM_BYTES: usize = 4 * 1024 * 1024;
-/// Maximum size of the responses queued on all watch streams of a member, in bytes. Above it,
-/// watchers fall behind as described for [`WATCH_STREAM_RESPONSES`].
-pub const WATCH_QUEUED_BYTES: usize = 256 * 1024 * 1024;
+/// larger. Half of the free memory is a limit too. Above them, watchers fall behind as described for
+/// [`WATCH_STREAM_RESPONSES`]. Go queues 128 responses, which a compaction then cannot cancel.
+pub const WATCH_STREAM_BYTES: usize = 128 * 1024 * 1024;
+/// Bytes that a watch stream may queue even if no memory is free.
+pub const WATCH_STREAM_MIN_BYTES: usize = 64 * 1024;
 /// Maximum number of revisions in one response to a watcher that is behind (as in etcd), and of
 /// database rows read for the response. A response never ends in the middle of a revision.
 pub const WATCH_CATCH_UP_REVISIONS: usize = 1000;
 /// Size in bytes of the database rows read for one response to a watcher that is behind. When it is
 /// reached, the response ends.
 pub const WATCH_CATCH_UP_BYTES: usize = 1024 * 1024;
-/// Size in bytes of the database rows read for one response to a watcher that is behind. It
-/// replaces [`WATCH_CATCH_UP_BYTES`] while the queues of all watch streams together are more than
-/// half full.
-pub const WATCH_CATCH_UP_SHORT_BYTES: usize = 64 * 1024;
 /// Maximum number of events checked for watchers that are behind before the lock on the watcher
 /// table is released.
 pub const WATCH_CATCH_UP_EVENTS: usize = 65_536;

@@ -32,6 +32,7 @@ use std::sync::Arc;
 use planted::Bug;
 use types::{KeyRange, Revision, limits};
 
+use crate::kv::KvView;
 use crate::txn::Event;
 use by_key::ByKey;
 use intervals::{End, Intervals};
@@ -347,6 +348,16 @@ impl Watchers {
             has_previous: chunk.has_previous,
         };
         self.serve(&chunk, sink);
+    }
+
+    /// Records that a stream has dropped all its events for a watcher from `first` on, which must
+    /// begin a response. They are delivered again after [`Watchers::unblock`].
+    ///
+    /// # Panics
+    /// If `first` is not an event that a [`Sink`] has received.
+    pub fn rewind(&mut self, key: WatcherKey, first: &Event) {
+        let pair = KvView::parse(&first.kv).expect("events have valid pairs");
+        self.block(key, pair.mod_revision);
     }
 
     /// Records that a stream has room for events again.

@@ -47,10 +47,12 @@ pub struct Limits {
     pub start_timeout: Duration,
     /// Maximum number of concurrent HTTP/2 streams, `--max-concurrent-streams`.
     pub streams: u32,
-    /// Bytes that a client may send on one HTTP/2 stream before the server has read them. A larger
-    /// window speeds up large values on connections with high latency.
+    /// Bytes that a client may send on one HTTP/2 stream before the server has read them. It grows
+    /// with the client's distance.
     pub stream_window_bytes: u32,
-    /// The same for all streams of a connection together.
+    /// Called in the task of the connection: whether that window may now grow to this size.
+    pub may_grow_window: fn(u32) -> bool,
+    /// The window for all streams of a connection together.
     pub connection_window_bytes: u32,
     /// Whether a client that pings too often is disconnected.
     pub limits_pings: bool,
@@ -68,6 +70,7 @@ impl Default for Limits {
             start_timeout: Duration::from_secs(10),
             streams: u32::MAX,
             stream_window_bytes: 128 << 10,
+            may_grow_window: |_| true,
             connection_window_bytes: 64 << 20,
             limits_pings: true,
             ping_min_time: Duration::from_secs(5),

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use types::EtcdError;
 
 use crate::pool::{self, Pool};
 use crate::queue::{Position, Waiter};
-use crate::{Grant, Outcome, RESOURCES, Resource, Shares, lock, stalls};
+use crate::{Demand, Grant, Outcome, RESOURCES, Resource, Shares, lock, stalls};
 
 /// A request counts as delayed once it has waited this long.
 const DELAY_REPORTED: Duration = Duration::from_millis(100);
@@ -38,12 +38,26 @@ pub(crate) struct Connection {
     /// Bytes of large requests.
     pub(crate) received: AtomicU64,
     sent: Arc<AtomicU64>,
+    /// Returns the bytes of `sent` that are still in the kernel.
+    unsent: OnceLock<Box<dyn Fn() -> u64 + Send + Sync>>,
+    window_bytes: AtomicUsize,
 }
 
 impl Client {
     pub(crate) fn new(shares: Arc<Shares>, id: u64, address: Option<SocketAddr>) -> Self {
-        let (user, held, disconnect, received, sent) = Default::default();
-        Self(Arc::new(Connection { shares, id, address, user, held, disconnect, received, sent }))
+        let (user, held, disconnect, received, sent, unsent, window_bytes) = Default::default();
+        Self(Arc::new(Connection {
+            shares,
+            id,
+            address,
+            user,
+            held,
+            disconnect,
+            received,
+            sent,
+            unsent,
+            window_bytes,
+        }))
     }
 
     /// Runs `connection` with this client as [`Client::current`]. Returns early if the client
@@ -70,6 +84,28 @@ impl Client {
         Arc::clone(&self.0.sent)
     }
 
+    /// Sets the function that tells how many written bytes the client has not received. A slow
+    /// reader can empty the kernel's buffer for many seconds before the next write.
+    pub fn track_unsent(&self, unsent: impl Fn() -> u64 + Send + Sync + 'static) {
+        drop(self.0.unsent.set(Box::new(unsent)));
+    }
+
+    /// How much of a request the client can send while that request waits.
+    #[must_use]
+    pub fn window_bytes(&self) -> usize {
+        self.0.window_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Sets [`Client::window_bytes`] and returns true, unless requests wait that were charged with
+    /// the old value.
+    pub fn try_set_window(&self, bytes: usize) -> bool {
+        let is_free = !self.pool(Resource::RequestMemory).queue.has(self);
+        if is_free {
+            self.0.window_bytes.store(bytes, Ordering::Relaxed);
+        }
+        is_free
+    }
+
     /// Names the connection's latest user in reports.
     pub fn set_user(&self, name: &str) {
         name.clone_into(&mut lock(&self.0.user));
@@ -80,77 +116,80 @@ impl Client {
         let _ = CURRENT.try_with(|client| client.set_user(name));
     }
 
-    /// Takes `amount` if that needs no waiting. The amount is capped at the pool's capacity.
+    /// Takes the amount if that needs no waiting.
     #[must_use]
-    pub fn try_acquire(&self, resource: Resource, amount: usize) -> Option<Grant> {
-        self.pool(resource).try_take(self, amount)
+    pub fn try_acquire(&self, resource: Resource, demand: impl Into<Demand>) -> Option<Grant> {
+        self.pool(resource).try_take(self, demand.into())
     }
 
-    /// Takes `amount` or fails at once. For resources that are held so long that waiting is
-    /// pointless.
+    /// Takes `amount` or fails at once. For memory that is allocated next, and held so long that
+    /// waiting is pointless.
     ///
     /// # Errors
     /// `RequestTooManyRequests` if this client has used up its share.
     pub fn acquire_now(&self, resource: Resource, amount: usize) -> Result<Grant, EtcdError> {
-        self.try_acquire(resource, amount).ok_or_else(|| self.reject(resource))
+        let grant = self.try_acquire(resource, amount).inspect(Grant::allocated);
+        grant.ok_or_else(|| self.reject(resource))
     }
 
-    /// Takes `amount` even if the pool is full, for memory that is already in use.
+    /// Takes the amount even if the pool is full, for memory that is already in use.
     #[must_use]
-    pub fn overdraw(&self, resource: Resource, amount: usize) -> Grant {
-        self.pool(resource).overdraw(self, amount)
+    pub fn overdraw(&self, resource: Resource, demand: Demand) -> Grant {
+        self.pool(resource).overdraw(self, demand)
     }
 
-    /// Takes `amount` when it is this client's turn.
+    /// Takes the amount when it is this client's turn.
     ///
     /// # Errors
-    /// `RequestTooManyRequests` after the pool's timeout, or if its queue is full of requests that
-    /// are ahead of this one.
-    pub async fn acquire(&self, resource: Resource, amount: usize) -> Result<Grant, EtcdError> {
-        match self.try_acquire(resource, amount) {
+    /// `RequestTooManyRequests` after the demand's timeout, if the queue is full of requests that
+    /// are ahead of this one, or if the demand cannot fit into the memory limit.
+    pub async fn acquire(
+        &self,
+        resource: Resource,
+        demand: impl Into<Demand>,
+    ) -> Result<Grant, EtcdError> {
+        let demand = demand.into();
+        match self.try_acquire(resource, demand) {
             Some(grant) => Ok(grant),
-            None => Box::pin(self.wait(resource, amount, 0)).await,
+            None => {
+                Box::pin(self.wait(resource, demand)).await.ok_or_else(|| self.reject(resource))
+            }
         }
     }
 
-    /// Like [`Client::acquire`], for a request that keeps `extra_bytes` in memory while it waits.
-    ///
-    /// # Errors
-    /// As [`Client::acquire`].
-    pub async fn wait(
-        &self,
-        resource: Resource,
-        amount: usize,
-        extra_bytes: usize,
-    ) -> Result<Grant, EtcdError> {
-        let limit = self.0.shares.limit(resource);
+    async fn wait(&self, resource: Resource, demand: Demand) -> Option<Grant> {
         let (sender, mut granted) = oneshot::channel();
-        let waiter = Waiter {
-            client: self.clone(),
-            amount: amount.min(limit.capacity),
-            bytes: limit.waiter_bytes + extra_bytes,
-            sender,
-        };
+        let waiter = Waiter { client: self.clone(), demand, sender };
         let position = pool::change(self.pool(resource), |pool| pool.enqueue(waiter));
         let _queued = Queued { client: self, resource, position };
-        let deadline = Instant::now() + limit.timeout;
-        let mut interval = DELAY_REPORTED;
-        loop {
+        if resource.is_memory() {
+            (self.0.shares.reclaim)();
+        }
+        let deadline = Instant::now() + demand.timeout;
+        for check in 0.. {
+            let interval = if check == 0 { DELAY_REPORTED } else { stalls::CHECK_INTERVAL };
             match timeout_at(deadline.min(Instant::now() + interval), &mut granted).await {
-                Ok(Ok(grant)) => return Ok(grant),
-                Err(_) if Instant::now() < deadline => {}
-                Ok(Err(_)) | Err(_) => return Err(self.reject(resource)),
+                Ok(grant) => return grant.ok(),
+                Err(_) if Instant::now() >= deadline => break,
+                Err(_) if check == 0 => self.report(resource, Outcome::Delayed),
+                Err(_) => {}
             }
-            if interval == DELAY_REPORTED {
-                self.report(resource, Outcome::Delayed);
-                interval = stalls::CHECK_INTERVAL;
+            // Nothing announces that the process has shrunk.
+            pool::change(self.pool(resource), |_| {});
+            let grant = granted.try_recv().ok().or_else(|| self.try_acquire(resource, demand));
+            if grant.is_some() {
+                return grant;
             }
-            let stalled = self.pool(resource).stalls.check();
-            for client in stalled {
+            if check >= stalls::STALL_CHECKS && self.pool(resource).is_too_large(demand) {
+                break;
+            }
+            let victims = self.pool(resource).choose_victims();
+            for client in victims {
                 client.report(resource, Outcome::Disconnected);
                 client.0.disconnect.notify_one();
             }
         }
+        None
     }
 
     pub(crate) fn pool(&self, resource: Resource) -> MutexGuard<'_, Pool> {
@@ -161,10 +200,13 @@ impl Client {
         self.0.address.map(|address| address.ip().to_canonical())
     }
 
+    /// A number that changes while the client sends its large requests, or reads anything.
     pub(crate) fn transferred(&self, resource: Resource) -> u64 {
-        let bytes =
-            if resource == Resource::RequestMemory { &self.0.received } else { &self.0.sent };
-        bytes.load(Ordering::Relaxed)
+        if resource == Resource::RequestMemory {
+            return self.0.received.load(Ordering::Relaxed);
+        }
+        let unsent = self.0.unsent.get().map_or(0, |unsent| unsent());
+        self.0.sent.load(Ordering::Relaxed).wrapping_sub(unsent)
     }
 
     pub(crate) fn held(&self, resource: Resource) -> usize {
@@ -180,7 +222,8 @@ impl Client {
         EtcdError::RequestTooManyRequests
     }
 
-    fn report(&self, resource: Resource, outcome: Outcome) {
+    /// Shows in the log and the metric that this client was held back.
+    pub fn report(&self, resource: Resource, outcome: Outcome) {
         lock(&self.0.shares.reports).add(self, resource, outcome);
     }
 }

@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use tokio::sync::oneshot;
 
 use crate::{Client, Resource, pool};
 
@@ -18,6 +19,9 @@ pub struct Grant {
     pub(crate) reserved: usize,
     /// The amount when the transfer began, or 0 without a transfer.
     pub(crate) in_transfer: usize,
+    /// The bytes that are still to be allocated.
+    pub(crate) promised: AtomicUsize,
+    pub(crate) on_drop: Option<oneshot::Sender<()>>,
 }
 
 impl Grant {
@@ -35,6 +39,24 @@ impl Grant {
         assert_eq!((self.client.0.id, self.resource), (other.client.0.id, other.resource));
         self.common += std::mem::take(&mut other.common);
         self.reserved += std::mem::take(&mut other.reserved);
+        *self.promised.get_mut() += std::mem::take(other.promised.get_mut());
+    }
+
+    /// Records that the memory now exists, so that it is not counted twice.
+    pub fn allocated(&self) {
+        let bytes = || self.promised.swap(0, Ordering::Relaxed);
+        if self.promised.load(Ordering::Relaxed) > 0 {
+            pool::change(self.client.pool(self.resource), |pool| {
+                pool.memory.iter().filter(|it| it.is_measured).for_each(|it| it.settle(bytes()));
+            });
+        }
+    }
+
+    /// Returns a future that completes when this grant is dropped.
+    pub fn dropped(&mut self) -> impl Future<Output = ()> + use<> {
+        let (sender, receiver) = oneshot::channel();
+        self.on_drop = Some(sender);
+        async { receiver.await.unwrap_or_default() }
     }
 
     /// Returns up to `amount` to the pool.
@@ -43,8 +65,12 @@ impl Grant {
         let common = (amount - reserved).min(self.common);
         self.reserved -= reserved;
         self.common -= common;
-        let Self { client, resource, .. } = &*self;
-        pool::change(client.pool(*resource), |pool| pool.give_back(client, common, reserved));
+        let unneeded = self.promised.get_mut().saturating_sub(self.common + self.reserved);
+        *self.promised.get_mut() -= unneeded;
+        pool::change(self.client.pool(self.resource), |pool| {
+            pool.memory.iter().for_each(|memory| memory.settle(unneeded));
+            pool.give_back(&self.client, common, reserved);
+        });
     }
 
     /// Starts a transfer. The client's speed now determines how long the grant is held, so a client
@@ -66,6 +92,13 @@ impl Grant {
             let amount = std::mem::take(&mut self.in_transfer);
             self.client.pool(self.resource).stalls.end(&self.client, amount);
         }
+    }
+
+    /// Like [`Grant::attach`], for the final encoding of a response. Calls [`Grant::allocated`].
+    #[must_use]
+    pub fn attach_encoded(self: &Arc<Self>, data: impl Into<Bytes>) -> Bytes {
+        self.allocated();
+        self.attach(data)
     }
 
     /// Wraps `data` so that it keeps this grant alive.

@@ -1,14 +1,16 @@
 //! Divides a member's memory, threads and write capacity among its clients.
 //!
-//! Owns:       one pool per [`Resource`], with its queue; the counts of throttled clients.
+//! Owns:       the [`Memory`] budget; one pool per [`Resource`], with its queue; the counts of
+//!             throttled clients.
 //! Uses:       `tokio` for timers, and to know the connection of the running task.
 //! Never:      knows what a request does.
-//! Invariants: a client that is alone may use a whole pool. A request that fits into the reserve
-//!             never waits. Whatever is granted is released when its [`Grant`] is dropped.
+//! Invariants: nobody waits for memory while it is free. No pool waits for another, because each
+//!             has a guaranteed capacity. A [`Grant`] is released when it is dropped.
 //! Source:     docs/decisions/0071-fair-shares.md.
 
 mod client;
 mod grant;
+mod memory;
 mod pool;
 mod queue;
 mod report;
@@ -21,10 +23,17 @@ use std::time::Duration;
 
 pub use client::Client;
 pub use grant::Grant;
+pub use memory::Memory;
 pub use report::{Counts, HeldBack, Outcome, Recording};
 
 use pool::Pool;
 use report::Reports;
+
+/// The memory of a waiting call, without its request.
+const CALL_BYTES: usize = 8 << 10;
+/// What the transport allocates at once for a large response: a chunk, or one large value as JSON.
+const RESPONSE_BUFFER_BYTES: usize = 2 << 20;
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Something that clients compete for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +42,8 @@ pub enum Resource {
     RequestMemory,
     /// Bytes of large responses, until the client has received them.
     ResponseMemory,
+    /// Bytes of large watch responses, until the client has received them.
+    EventMemory,
     /// Bytes of watchers and their streams.
     WatchMemory,
     /// Bytes of proposals that are not applied yet.
@@ -45,9 +56,10 @@ pub enum Resource {
     Scans,
 }
 
-const RESOURCES: [Resource; 7] = [
+const RESOURCES: [Resource; 8] = [
     Resource::RequestMemory,
     Resource::ResponseMemory,
+    Resource::EventMemory,
     Resource::WatchMemory,
     Resource::Writes,
     Resource::ShortReads,
@@ -62,6 +74,7 @@ impl Resource {
         match self {
             Self::RequestMemory => "request-memory",
             Self::ResponseMemory => "response-memory",
+            Self::EventMemory => "event-memory",
             Self::WatchMemory => "watch-memory",
             Self::Writes => "writes",
             Self::ShortReads => "short-reads",
@@ -69,35 +82,75 @@ impl Resource {
             Self::Scans => "scans",
         }
     }
+
+    fn is_memory(self) -> bool {
+        matches!(
+            self,
+            Self::RequestMemory | Self::ResponseMemory | Self::EventMemory | Self::WatchMemory
+        )
+    }
 }
 
 /// The size of one pool.
 #[derive(Clone, Copy, Debug)]
 pub struct Limit {
-    /// What any client may use, in the unit of the resource. A quarter on top of this is reserved
-    /// for clients that hold little.
+    /// What any client may use, in the unit of the resource; for memory, even if none is free. A
+    /// quarter on top of this is reserved for clients that hold little.
     pub capacity: usize,
     /// Memory limit for all waiting requests. Above it, the requests that would be served last are
     /// rejected.
     pub queue_bytes: usize,
-    /// Memory that each waiting request is assumed to use.
-    pub waiter_bytes: usize,
-    /// How long a request waits before it is rejected.
+}
+
+/// What a request asks of a pool. A number converts to a demand for that amount.
+#[derive(Clone, Copy, Debug)]
+pub struct Demand {
+    /// What the request holds, in the unit of the resource.
+    pub amount: usize,
+    /// The bytes of `amount` that exist already, and so need no free memory.
+    pub existing: usize,
+    /// The memory that the request's data uses while it waits.
+    pub waiting_bytes: usize,
+    /// How long it waits before it is rejected.
     pub timeout: Duration,
+}
+
+impl Demand {
+    /// For a response whose `bytes` are in memory, and are encoded as the client reads them.
+    #[must_use]
+    pub fn to_send(bytes: usize) -> Self {
+        Self { existing: bytes.saturating_sub(RESPONSE_BUFFER_BYTES), ..bytes.into() }
+    }
+}
+
+impl From<usize> for Demand {
+    fn from(amount: usize) -> Self {
+        Self { amount, existing: 0, waiting_bytes: 0, timeout: WAIT_TIMEOUT }
+    }
 }
 
 /// The pools of one member.
 pub struct Shares {
+    memory: Arc<Memory>,
+    reclaim: Box<dyn Fn() + Send + Sync>,
     pools: [Mutex<Pool>; RESOURCES.len()],
     reports: Mutex<Reports>,
     next_client: AtomicU64,
 }
 
 impl Shares {
-    /// Creates unused pools.
-    pub fn new(limit: impl Fn(Resource) -> Limit) -> Arc<Self> {
+    /// Creates unused pools. `reclaim` is called when a request starts to wait for memory, and must
+    /// not block.
+    pub fn new(
+        memory: Memory,
+        limit: impl Fn(Resource) -> Limit,
+        reclaim: impl Fn() + Send + Sync + 'static,
+    ) -> Arc<Self> {
+        let memory = Arc::new(memory);
         Arc::new(Self {
-            pools: RESOURCES.map(|resource| Mutex::new(Pool::new(resource, limit(resource)))),
+            pools: RESOURCES.map(|it| Mutex::new(Pool::new(it, limit(it), &memory))),
+            memory,
+            reclaim: Box::new(reclaim),
             reports: Mutex::default(),
             next_client: AtomicU64::new(0),
         })
@@ -113,6 +166,13 @@ impl Shares {
     #[must_use]
     pub fn limit(&self, resource: Resource) -> Limit {
         self.pool(resource).limit
+    }
+
+    /// Returns the bytes that caches may take: 0 while anybody waits for memory.
+    #[must_use]
+    pub fn free_memory(&self) -> usize {
+        let mut kinds = RESOURCES.into_iter().filter(|it| it.is_memory());
+        if kinds.all(|it| self.pool(it).queue.is_empty()) { self.memory.free_for(0) } else { 0 }
     }
 
     /// Returns the clients throttled since startup, by IP address.

@@ -1,16 +1,18 @@
 //! Decides who gets a part of one resource.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::MutexGuard;
+use std::sync::{Arc, MutexGuard};
 
 use crate::queue::{Position, Queue, Waiter};
 use crate::stalls::Stalls;
-use crate::{Client, Grant, Limit, Resource};
+use crate::{Client, Demand, Grant, Limit, Memory, Resource};
 
 pub(crate) struct Pool {
     resource: Resource,
     pub(crate) limit: Limit,
+    /// Set if the resource is memory.
+    pub(crate) memory: Option<Arc<Memory>>,
     pub(crate) used: usize,
     pub(crate) reserve_free: usize,
     reserved_by_host: BTreeMap<Option<IpAddr>, usize>,
@@ -30,11 +32,8 @@ pub(crate) fn change<R>(mut pool: MutexGuard<'_, Pool>, edit: impl FnOnce(&mut P
 
 fn serve(mut pool: MutexGuard<'_, Pool>) {
     let mut served = Vec::new();
-    while let Some((client, amount)) = pool.queue.first()
-        && let Some(grant) = pool
-            .take_common(&client, amount)
-            .or_else(|| pool.take_reserved(&client, amount))
-            .or_else(|| pool.take_extra(&client, amount))
+    while let Some((client, demand)) = pool.queue.first()
+        && let Some(grant) = pool.take(&client, demand, true)
     {
         served.push((pool.queue.pop_first(), grant));
     }
@@ -46,10 +45,11 @@ fn serve(mut pool: MutexGuard<'_, Pool>) {
 }
 
 impl Pool {
-    pub(crate) fn new(resource: Resource, limit: Limit) -> Self {
+    pub(crate) fn new(resource: Resource, limit: Limit, memory: &Arc<Memory>) -> Self {
         Self {
             resource,
             limit,
+            memory: resource.is_memory().then(|| Arc::clone(memory)),
             used: 0,
             reserve_free: limit.capacity / 4,
             queue: Queue::default(),
@@ -58,14 +58,45 @@ impl Pool {
         }
     }
 
-    pub(crate) fn try_take(&mut self, client: &Client, amount: usize) -> Option<Grant> {
-        let amount = amount.min(self.limit.capacity);
-        let common = if self.queue.is_empty() { self.take_common(client, amount) } else { None };
-        common.or_else(|| self.take_reserved(client, amount))
+    pub(crate) fn try_take(&mut self, client: &Client, demand: Demand) -> Option<Grant> {
+        self.take(client, demand, self.queue.is_empty())
     }
 
-    pub(crate) fn overdraw(&mut self, client: &Client, amount: usize) -> Grant {
-        self.grant(client, amount, 0)
+    pub(crate) fn overdraw(&mut self, client: &Client, demand: Demand) -> Grant {
+        self.grant(client, demand, 0)
+    }
+
+    /// Whether the demand would exceed the memory limit even if this pool were unused.
+    pub(crate) fn is_too_large(&self, demand: Demand) -> bool {
+        let new = self.new_bytes(demand);
+        new > self.limit.capacity
+            && self.memory.as_ref().is_some_and(|it| new > it.unused().saturating_add(self.used))
+    }
+
+    /// Returns the stalled connections that must be closed for the waiting requests.
+    pub(crate) fn choose_victims(&mut self) -> Vec<Client> {
+        let mut stalled = self.stalls.check();
+        if stalled.is_empty() {
+            return Vec::new();
+        }
+        // A client that has stalled gains nothing from more memory.
+        let ids: BTreeSet<u64> = stalled.iter().map(|(client, _)| client.0.id).collect();
+        let waiting = || self.queue.iter().filter(|it| !ids.contains(&it.client.0.id));
+        let Some(first) = waiting().next() else { return Vec::new() };
+        let freed: usize = stalled.iter().map(|(_, amount)| amount).sum();
+        let opens_capacity =
+            self.used >= self.limit.capacity && self.used < self.limit.capacity + freed;
+        if freed < self.new_bytes(first.demand) && !opens_capacity {
+            return Vec::new();
+        }
+        let mut needed: usize = waiting().map(|it| it.demand.amount).sum();
+        stalled.sort_by_key(|(_, amount)| *amount);
+        let largest = std::iter::from_fn(|| {
+            let (client, amount) = stalled.pop().filter(|_| needed > 0)?;
+            needed = needed.saturating_sub(amount);
+            Some(client)
+        });
+        largest.collect()
     }
 
     pub(crate) fn enqueue(&mut self, waiter: Waiter) -> Position {
@@ -83,14 +114,32 @@ impl Pool {
         client.set_held(self.resource, client.held(self.resource) - common - reserved);
     }
 
-    fn take_common(&mut self, client: &Client, amount: usize) -> Option<Grant> {
-        (self.used + amount <= self.limit.capacity).then(|| self.grant(client, amount, 0))
+    fn take(&mut self, client: &Client, demand: Demand, is_next: bool) -> Option<Grant> {
+        let (capacity, new) = (self.limit.capacity, self.new_bytes(demand));
+        // The last request may exceed the capacity, so that no small holder blocks a large one.
+        let has_capacity = is_next && self.used < capacity;
+        let fits = match &self.memory {
+            None => has_capacity,
+            Some(memory) if has_capacity => new <= capacity || new <= memory.unused(),
+            Some(memory) => new < memory.free_for(client.held(self.resource)),
+        };
+        if fits { Some(self.grant(client, demand, 0)) } else { self.take_reserved(client, demand) }
+    }
+
+    /// The bytes that a measurement of the memory does not include yet.
+    fn new_bytes(&self, demand: Demand) -> usize {
+        match &self.memory {
+            None => 0,
+            Some(memory) if memory.is_measured => demand.amount - demand.existing,
+            Some(_) => demand.amount,
+        }
     }
 
     /// Takes from the reserve, if at least as much stays free as the client would then hold. That
     /// always leaves room for a client that needs less than half as much. The connections of one IP
     /// address together must leave a quarter of the reserve free.
-    fn take_reserved(&mut self, client: &Client, amount: usize) -> Option<Grant> {
+    fn take_reserved(&mut self, client: &Client, demand: Demand) -> Option<Grant> {
+        let amount = demand.amount;
         let of_host = self.reserved_by_host.get(&client.host()).copied().unwrap_or(0);
         if client.held(self.resource) + 2 * amount + of_host / 3 > self.reserve_free {
             return None;
@@ -98,24 +147,25 @@ impl Pool {
         if amount > 0 {
             self.reserved_by_host.insert(client.host(), of_host + amount);
         }
-        Some(self.grant(client, 0, amount))
+        Some(self.grant(client, demand, amount))
     }
 
-    /// A client on a slow link may hold the capacity for a minute. Meanwhile, each other client may
-    /// hold one response, up to a total of 1.5 times the capacity.
-    fn take_extra(&mut self, client: &Client, amount: usize) -> Option<Grant> {
-        let is_first = self.resource == Resource::ResponseMemory && client.held(self.resource) == 0;
-        let fits = self.used + amount <= self.limit.capacity + self.limit.capacity / 2;
-        (is_first && fits).then(|| self.grant(client, amount, 0))
-    }
-
-    fn grant(&mut self, client: &Client, common: usize, reserved: usize) -> Grant {
-        let resource = self.resource;
+    fn grant(&mut self, client: &Client, demand: Demand, reserved: usize) -> Grant {
+        let (resource, common) = (self.resource, demand.amount - reserved);
+        let promised = self.new_bytes(demand);
+        self.memory.iter().for_each(|memory| memory.promise(promised));
         self.used += common;
         self.reserve_free -= reserved;
         client.set_held(resource, client.held(resource) + common + reserved);
-        let mut grant =
-            Grant { client: client.clone(), resource, common, reserved, in_transfer: 0 };
+        let mut grant = Grant {
+            client: client.clone(),
+            resource,
+            common,
+            reserved,
+            promised: promised.into(),
+            in_transfer: 0,
+            on_drop: None,
+        };
         if resource == Resource::RequestMemory {
             self.begin_transfer(&mut grant);
         }

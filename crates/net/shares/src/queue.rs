@@ -8,16 +8,14 @@ use std::net::IpAddr;
 
 use tokio::sync::oneshot;
 
-use crate::{Client, Grant};
+use crate::{CALL_BYTES, Client, Demand, Grant};
 
 /// The virtual time at which a request is due, and its arrival sequence number.
 pub(crate) type Position = (u128, u64);
 
 pub(crate) struct Waiter {
     pub(crate) client: Client,
-    pub(crate) amount: usize,
-    /// Memory that the request uses while it waits.
-    pub(crate) bytes: usize,
+    pub(crate) demand: Demand,
     /// Dropping it rejects the request.
     pub(crate) sender: oneshot::Sender<Grant>,
 }
@@ -56,11 +54,11 @@ impl Queue {
         *connections += u128::from(backlog.count == 0);
         // Requests that left without being served must not push their successors back.
         let start = backlog.last_due.clamp(self.now, self.now + backlog.amount * *connections);
-        backlog.last_due = start + waiter.amount as u128 * *connections;
+        backlog.last_due = start + waiter.demand.amount as u128 * *connections;
         backlog.count += 1;
-        backlog.amount += waiter.amount as u128;
+        backlog.amount += waiter.demand.amount as u128;
         self.arrivals += 1;
-        self.bytes += waiter.bytes;
+        self.bytes += CALL_BYTES + waiter.demand.waiting_bytes;
         let position = (backlog.last_due, self.arrivals);
         self.waiters.insert(position, waiter);
         while self.bytes > bytes_max
@@ -71,9 +69,17 @@ impl Queue {
         position
     }
 
-    /// Returns the client and the amount of the next request.
-    pub(crate) fn first(&self) -> Option<(Client, usize)> {
-        self.waiters.values().next().map(|waiter| (waiter.client.clone(), waiter.amount))
+    pub(crate) fn has(&self, client: &Client) -> bool {
+        self.backlogs.contains_key(&client.0.id)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Waiter> {
+        self.waiters.values()
+    }
+
+    /// Returns the client and the demand of the next request.
+    pub(crate) fn first(&self) -> Option<(Client, Demand)> {
+        self.iter().next().map(|waiter| (waiter.client.clone(), waiter.demand))
     }
 
     pub(crate) fn pop_first(&mut self) -> Option<Waiter> {
@@ -85,10 +91,10 @@ impl Queue {
     pub(crate) fn remove(&mut self, position: Position) -> Option<Waiter> {
         let waiter = self.waiters.remove(&position)?;
         let (id, host) = (waiter.client.0.id, waiter.client.host());
-        self.bytes -= waiter.bytes;
+        self.bytes -= CALL_BYTES + waiter.demand.waiting_bytes;
         let backlog = self.backlogs.get_mut(&id).expect("each waiter is counted");
         backlog.count -= 1;
-        backlog.amount -= waiter.amount as u128;
+        backlog.amount -= waiter.demand.amount as u128;
         if backlog.count == 0 {
             self.backlogs.remove(&id);
             if let Some(connections @ 2..) = self.hosts.remove(&host) {

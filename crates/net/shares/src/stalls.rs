@@ -8,10 +8,9 @@ use tokio::time::Instant;
 
 use crate::{Client, Resource};
 
-/// A connection has stalled if it stays too slow for this long. Too slow means that it would need
-/// more than [`TRANSFER_TIME_MAX`] to transfer what it holds.
-pub(crate) const STALL_TIME: Duration = Duration::from_secs(3);
-const TRANSFER_TIME_MAX: Duration = Duration::from_secs(100);
+/// A connection has stalled if this many checks in a row find that it has transferred nothing.
+/// Checks are counted instead of time, because this process may be the one that was paused.
+pub(crate) const STALL_CHECKS: u32 = 12;
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct Stalls {
@@ -25,23 +24,9 @@ pub(crate) struct Stalls {
 struct Transfers {
     client: Client,
     amount: usize,
-    /// When the connection was last found fast enough.
-    fast: Sample,
-    /// The check that first found it stalled. The next one must agree, because this process may
-    /// have been the one that was paused.
-    suspected: Option<Sample>,
-}
-
-#[derive(Clone, Copy)]
-struct Sample {
-    at: Instant,
-    bytes: u64,
-}
-
-impl Sample {
-    fn of(client: &Client, resource: Resource) -> Self {
-        Self { at: Instant::now(), bytes: client.transferred(resource) }
-    }
+    /// [`Client::transferred`] at the last check.
+    transferred: Option<u64>,
+    silent_checks: u32,
 }
 
 impl Stalls {
@@ -50,8 +35,8 @@ impl Stalls {
     }
 
     pub(crate) fn begin(&mut self, client: &Client, amount: usize) {
-        let fast = Sample::of(client, self.resource);
-        let first = || Transfers { client: client.clone(), amount: 0, fast, suspected: None };
+        let first =
+            || Transfers { client: client.clone(), amount: 0, transferred: None, silent_checks: 0 };
         self.transfers.entry(client.0.id).or_insert_with(first).amount += amount;
     }
 
@@ -64,23 +49,21 @@ impl Stalls {
         }
     }
 
-    /// Returns the stalled connections. Each waiting request calls this every [`CHECK_INTERVAL`].
-    pub(crate) fn check(&mut self) -> Vec<Client> {
+    /// Returns the stalled connections with their amounts. Each waiting request calls this every
+    /// [`CHECK_INTERVAL`].
+    pub(crate) fn check(&mut self) -> Vec<(Client, usize)> {
         let (now, mut stalled) = (Instant::now(), Vec::new());
         if now < self.next_check {
             return stalled;
         }
         self.next_check = now + CHECK_INTERVAL;
-        for Transfers { client, amount, fast, suspected } in self.transfers.values_mut() {
-            let (sample, before) = (Sample::of(client, self.resource), suspected.unwrap_or(*fast));
-            let due = *amount as f64 * (sample.at - before.at).div_duration_f64(TRANSFER_TIME_MAX);
-            if (sample.bytes - before.bytes) as f64 >= due {
-                (*fast, *suspected) = (sample, None);
-            } else if suspected.take().is_some() {
-                *fast = sample;
-                stalled.push(client.clone());
-            } else if sample.at - fast.at >= STALL_TIME {
-                *suspected = Some(sample);
+        for Transfers { client, amount, transferred, silent_checks } in self.transfers.values_mut()
+        {
+            let before = transferred.replace(client.transferred(self.resource));
+            *silent_checks =
+                if before == *transferred { silent_checks.saturating_add(1) } else { 0 };
+            if *silent_checks >= STALL_CHECKS {
+                stalled.push((client.clone(), *amount));
             }
         }
         stalled

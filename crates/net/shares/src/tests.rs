@@ -2,6 +2,7 @@
 
 use std::future::pending;
 use std::pin::pin;
+use std::sync::atomic::AtomicUsize;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -9,7 +10,7 @@ use proptest::prelude::*;
 use tokio::time::{Instant, timeout};
 use types::EtcdError;
 
-use super::Resource::{ResponseMemory, Writes};
+use super::Resource::{EventMemory, ResponseMemory, WatchMemory, Writes};
 use super::*;
 
 const CAPACITY: usize = 1024;
@@ -18,13 +19,16 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 type Request = BoxFuture<'static, Result<Grant, EtcdError>>;
 
+const MEMORY: usize = 24 * CAPACITY;
+
+/// Pools of a process without free memory.
 fn shares() -> Arc<Shares> {
-    Shares::new(|_| Limit {
-        capacity: CAPACITY,
-        queue_bytes: WAITERS_MAX,
-        waiter_bytes: 1,
-        timeout: TIMEOUT,
-    })
+    measuring(|| Some(MEMORY * 2 / 3))
+}
+
+fn measuring(resident: impl Fn() -> Option<usize> + Send + Sync + 'static) -> Arc<Shares> {
+    let limit = Limit { capacity: CAPACITY, queue_bytes: WAITERS_MAX * CALL_BYTES };
+    Shares::new(Memory::new(MEMORY, resident), |_| limit, || {})
 }
 
 fn connect(shares: &Arc<Shares>, host: u8) -> Client {
@@ -69,7 +73,7 @@ async fn a_flood_waits_behind_another_connection_or_address() {
     for (connections, other_host) in [(1, 1), (1, 2), (WAITERS_MAX - 1, 2)] {
         let shares = shares();
         let heavy: Vec<_> = (0..connections).map(|_| connect(&shares, 1)).collect();
-        let all = heavy[0].try_acquire(Writes, usize::MAX);
+        let all = heavy[0].try_acquire(Writes, CAPACITY);
         let flood =
             heavy.iter().cycle().take(WAITERS_MAX - 1).map(|it| queued(it, CAPACITY)).collect();
         let other = queued(&connect(&shares, other_host), CAPACITY);
@@ -101,31 +105,67 @@ async fn a_full_queue_rejects_and_names_the_heaviest_client() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_stall_that_delays_a_request_disconnects() {
-    for (bytes_per_tick, is_other, wanted, pause_seconds, expected) in [
-        (0, true, CAPACITY, 0, true),
-        (0, false, CAPACITY, 0, true),
-        (0, true, CAPACITY / 2, 0, false),
-        (1, true, CAPACITY, 0, true),
-        (4, true, CAPACITY, 0, false),
-        (4, true, CAPACITY, 10, false),
+async fn free_memory_serves_any_use_and_the_heaviest_client_stops_first() {
+    let shares = measuring(|| Some(4 * CAPACITY - 1));
+    let take_all = |resource| {
+        let client = connect(&shares, 1);
+        std::iter::from_fn(|| client.try_acquire(resource, CAPACITY)).collect::<Vec<_>>()
+    };
+    for order in [[WatchMemory, WatchMemory, EventMemory], [EventMemory, EventMemory, WatchMemory]]
+    {
+        assert_eq!(order.map(take_all).map(|grants| grants.len()), [9, 2, 1]);
+    }
+    assert_eq!(shares.free_memory(), 12 * CAPACITY + 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn shared_bytes_are_free_only_where_memory_is_measured() {
+    for (resident, expected) in [(Some(0), 100), (Some(MEMORY), 1), (None, 2)] {
+        let client = connect(&measuring(move || resident), 1);
+        let list = Demand { existing: 2 * CAPACITY - 200, ..(2 * CAPACITY).into() };
+        let grants = (0..100).map_while(|_| client.try_acquire(ResponseMemory, list));
+        assert_eq!(Vec::from_iter(grants.inspect(Grant::allocated)).len(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_request_waits_for_the_process_to_shrink_but_not_in_vain() {
+    let resident = Arc::new(AtomicUsize::new(MEMORY));
+    let measured = Arc::clone(&resident);
+    let client = connect(&measuring(move || Some(measured.load(Ordering::Relaxed))), 1);
+    let _small = client.try_acquire(ResponseMemory, 1);
+    let mut large = pin!(client.acquire(ResponseMemory, MEMORY * 3 / 4));
+    assert!(timeout(TIMEOUT / 60, &mut large).await.is_err());
+    resident.store(CAPACITY, Ordering::Relaxed);
+    assert!(timeout(TIMEOUT / 60, large).await.unwrap().is_ok());
+    assert!(timeout(TIMEOUT / 10, client.acquire(ResponseMemory, MEMORY)).await.unwrap().is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_stall_whose_end_helps_another_client_disconnects() {
+    for (case, held, written, drained, is_other, expected) in [
+        ("stalled", CAPACITY, 0, 0, true, true),
+        ("waits for itself", CAPACITY, 0, 0, false, false),
+        ("holds too little", 1, 0, 0, true, false),
+        ("reads a byte", CAPACITY, 1, 0, true, false),
+        ("reads from the kernel", CAPACITY, 0, 1, true, false),
     ] {
         let shares = shares();
-        let slow = connect(&shares, 1);
+        let (slow, unsent) = (connect(&shares, 1), AtomicU64::new(1_000));
+        slow.track_unsent(move || unsent.fetch_sub(drained, Ordering::Relaxed));
         let waiter = if is_other { connect(&shares, 1) } else { slow.clone() };
-        let _grant = slow.overdraw(ResponseMemory, CAPACITY).into_transfer();
-        tokio::spawn(async move { waiter.acquire(ResponseMemory, wanted).await });
-        tokio::time::advance(Duration::from_secs(pause_seconds)).await;
+        let _busy = connect(&shares, 2).overdraw(ResponseMemory, CAPACITY.into());
+        let _grant = slow.overdraw(ResponseMemory, held.into()).into_transfer();
+        tokio::spawn(async move { waiter.acquire(ResponseMemory, CAPACITY).await });
+        tokio::task::yield_now().await;
+        // The server is paused.
+        tokio::time::advance(Duration::from_secs(10)).await;
         let reading = pin!(async {
-            while timeout(Duration::from_millis(200), pending::<()>()).await.is_err() {
-                slow.sent_bytes().fetch_add(bytes_per_tick, Ordering::Relaxed);
+            while timeout(Duration::from_secs(2), pending::<()>()).await.is_err() {
+                slow.sent_bytes().fetch_add(written, Ordering::Relaxed);
             }
         });
-        let is_disconnected = timeout(2 * stalls::STALL_TIME, slow.serve(reading)).await.is_ok();
-        assert_eq!(
-            is_disconnected, expected,
-            "{bytes_per_tick} {is_other} {wanted} {pause_seconds}"
-        );
+        assert_eq!(timeout(TIMEOUT / 2, slow.serve(reading)).await.is_ok(), expected, "{case}");
     }
 }
 
@@ -148,7 +188,7 @@ proptest! {
                 _ => waiting.push(request(&clients[index], 1 << size)),
             }
             waiting.retain_mut(|it| it.now_or_never().map(|it| held.push(it.unwrap())).is_none());
-            prop_assert!(held.iter().map(Grant::amount).sum::<usize>() <= CAPACITY * 5 / 4);
+            prop_assert!(held.iter().map(Grant::amount).sum::<usize>() <= CAPACITY * 9 / 4);
         }
         let pool = shares.pool(Writes);
         prop_assert_eq!((waiting.len(), pool.used, pool.reserve_free), (0, 0, CAPACITY / 4));

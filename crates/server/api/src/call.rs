@@ -10,7 +10,7 @@ use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
 use proto::stamp::{Author, Cause};
 use runtime::access::{self, Checks, User, Verdict};
 use runtime::{Handle, ProposeReply};
-use shares::{Grant, Resource};
+use shares::{Demand, Grant, Resource};
 use types::{EtcdError, Revision};
 
 use crate::dispatch::Api;
@@ -238,9 +238,11 @@ impl Call {
         let client = self.handle().client();
         let memory = match self.memory.take() {
             // A rejection would tell the client that its write had no effect.
-            _ if self.has_proposed => client.overdraw(Resource::ResponseMemory, bytes),
+            _ if self.has_proposed => {
+                client.overdraw(Resource::ResponseMemory, Demand::to_send(bytes))
+            }
             Some(memory) => *memory,
-            None => client.acquire(Resource::ResponseMemory, bytes).await?,
+            None => client.acquire(Resource::ResponseMemory, Demand::to_send(bytes)).await?,
         };
         Ok(memory.into_transfer())
     }

@@ -70,7 +70,7 @@ impl LargeResponse {
     #[must_use]
     pub fn chunk(&self, bytes: Vec<u8>) -> Bytes {
         match &self.memory {
-            Some(memory) => memory.attach(bytes),
+            Some(memory) => memory.attach_encoded(bytes),
             None => bytes.into(),
         }
     }

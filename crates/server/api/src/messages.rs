@@ -133,14 +133,14 @@ impl Batch {
     #[must_use]
     pub fn into_framed(self) -> Bytes {
         match self.memory {
-            Some(memory) => memory.attach(self.framed),
+            Some(memory) => memory.attach_encoded(self.framed),
             None => self.framed.into(),
         }
     }
 
     /// Returns the protobuf encoding of each response.
     pub fn into_messages(self) -> impl Iterator<Item = Bytes> {
-        let mut rest = self.into_framed();
+        let mut rest = Bytes::from(self.framed);
         iter::from_fn(move || {
             let &[_, length @ ..] = rest.first_chunk::<PREFIX_BYTES>()?;
             rest.advance(PREFIX_BYTES);

@@ -1,6 +1,7 @@
 //! Passes each request to its handler: gRPC is recognised by content type, everything else by path.
 
 use std::net::SocketAddr;
+use std::os::fd::RawFd;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -126,6 +127,7 @@ pub struct Router {
     context: Arc<HttpContext>,
     /// The client's address, or `None` for a client on a Unix socket.
     remote: Option<SocketAddr>,
+    socket: Option<RawFd>,
     security: Security,
     scope: Scope,
 }
@@ -194,6 +196,7 @@ impl Router {
             grpc: Arc::new(grpc),
             context: Arc::new(context),
             remote: None,
+            socket: None,
             security: Security::Plain,
             scope: Scope::All,
         }
@@ -211,6 +214,13 @@ impl Router {
     #[must_use]
     pub fn for_client(&self, remote: Option<SocketAddr>) -> Self {
         Self { remote, ..self.clone() }
+    }
+
+    /// Returns this router for a connection on this socket, whose send queue shows whether the client
+    /// reads.
+    #[must_use]
+    pub fn with_socket(self, socket: RawFd) -> Self {
+        Self { socket: Some(socket), ..self }
     }
 
     /// Returns this router for a connection with this security.
@@ -401,11 +411,19 @@ pub async fn serve_connection(
     let shares = router.handle.shares();
     let client = shares.connect(router.remote);
     client.set_user(router.caller().author(None).name);
+    if let Some(socket) = router.socket {
+        client.track_unsent(move || platform::unsent_bytes(socket).unwrap_or(0));
+    }
     // Requests that wait for memory must leave enough of the HTTP/2 flow-control window for the
     // requests being read.
     let requests = shares.limit(Resource::RequestMemory);
     let window = |bytes| u32::try_from(bytes).expect("the queue has less than 1 GiB");
-    limits.stream_window_bytes = window(requests.waiter_bytes);
+    // About a thousand requests of nearby clients can wait.
+    let first_window = (requests.queue_bytes >> 10).clamp(32 << 10, 128 << 10);
+    client.try_set_window(first_window);
+    limits.stream_window_bytes = window(first_window);
+    limits.may_grow_window =
+        |bytes| shares::Client::current().is_some_and(|it| it.try_set_window(bytes as usize));
     limits.connection_window_bytes += window(requests.queue_bytes);
     client.serve(pin!(httpserver::serve_connection(stream, router, limits, slot, stop))).await;
 }

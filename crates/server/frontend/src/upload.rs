@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use shares::{Client, Grant, Resource};
+use shares::{Client, Demand, Grant, Resource};
 use types::{EtcdError, limits};
 
 /// A request is in memory as it was received, and as a log entry.
@@ -42,8 +42,9 @@ impl Upload {
             && bytes > limits::REQUEST_SMALL_BYTES
             && let Some(client) = self.client.clone().or_else(Client::current)
         {
-            let bytes = bytes.saturating_mul(COPIES);
-            let wait = async move { client.acquire(Resource::RequestMemory, bytes).await };
+            let waiting_bytes = bytes.min(client.window_bytes());
+            let demand = Demand { waiting_bytes, ..bytes.saturating_mul(COPIES).into() };
+            let wait = async move { client.acquire(Resource::RequestMemory, demand).await };
             self.state = Some(Box::new(State::Waiting(Box::pin(wait))));
         }
         if let Some(State::Waiting(wait)) = self.state.as_deref_mut() {

@@ -11,6 +11,11 @@ pub trait Host: Send + Sync {
     /// Queues a message without waiting. Each step receives its messages in the order of sending.
     fn send(&self, message: Message);
 
+    /// Returns the bytes that queued watch events may still take. At 0, they are taken back.
+    fn free_memory(&self) -> usize {
+        usize::MAX
+    }
+
     /// Shows the host what a step does, so that the simulation can check it.
     fn observe(&self, _: Observed<'_>) {}
 }

@@ -34,4 +34,4 @@ pub use requests::watch_stream::WatchStream;
 pub use shared::Shared;
 pub use shared::raft_state::leadership::Leadership;
 pub use v2_watch::notice::V2Notice;
-pub use watch::{SharedEvents, WatchCharge, WatchItem, WatchStats};
+pub use watch::{SharedEvents, WatchItem, WatchStats};

@@ -17,18 +17,19 @@ mod queue;
 mod shared_events;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::vec::Drain;
 
 use mvcc::Event;
-use mvcc::watch::Watchers;
+use mvcc::watch::{WatcherKey, Watchers};
 use types::{Revision, limits};
 
+use crate::host::Host;
 use crate::options::tuning::Tuning;
 use queue::Queues;
+pub use queue::WatchItem;
 pub(crate) use queue::{Queue, Taken};
-pub use queue::{WatchCharge, WatchItem};
 pub use shared_events::SharedEvents;
 
 /// Statistics about watch streams and watchers, for metrics.
@@ -72,7 +73,8 @@ pub(crate) struct WatchHub {
     tuning: Tuning,
     streams: AtomicUsize,
     next_stream: AtomicU64,
-    queued_bytes: Arc<AtomicUsize>,
+    /// Whether a queue may hold more than it is guaranteed.
+    has_long_queues: AtomicBool,
     events_sent: AtomicU64,
 }
 
@@ -87,7 +89,7 @@ impl WatchHub {
             tuning,
             streams: AtomicUsize::new(0),
             next_stream: AtomicU64::new(0),
-            queued_bytes: Arc::default(),
+            has_long_queues: AtomicBool::new(false),
             events_sent: AtomicU64::new(0),
         }
     }
@@ -95,7 +97,7 @@ impl WatchHub {
     /// Adds a stream, and returns its ID and its queue.
     pub(crate) fn open(&self) -> (u64, Arc<Queue>) {
         let id = self.next_stream.fetch_add(1, Ordering::Relaxed);
-        let queue = Arc::new(Queue::new(Arc::clone(&self.queued_bytes), &self.tuning));
+        let queue = Arc::new(Queue::new(&self.tuning));
         self.streams.fetch_add(1, Ordering::AcqRel);
         self.lock_table().queues.insert(id, Arc::clone(&queue));
         // The new stream must start after the revisions that were published while there was no
@@ -149,18 +151,33 @@ impl WatchHub {
         }
     }
 
-    pub(crate) fn sink<'a>(&'a self, queues: &'a BTreeMap<u64, Arc<Queue>>) -> Queues<'a> {
-        Queues::new(queues, &self.events_sent)
+    pub(crate) fn sink<'a>(
+        &'a self,
+        queues: &'a BTreeMap<u64, Arc<Queue>>,
+        host: &'a dyn Host,
+    ) -> Queues<'a> {
+        Queues::new(self, queues, host)
     }
 
-    /// Returns the maximum size of a response to a watcher that is behind. Even when the limit for
-    /// all queues is reached, each stream whose client does not read holds one such response. So
-    /// the responses are shorter when the queues are half full.
-    pub(crate) fn chunk_bytes(&self) -> usize {
-        if self.queued_bytes.load(Ordering::Relaxed) > self.tuning.memory.watch_queued_bytes / 2 {
-            limits::WATCH_CATCH_UP_SHORT_BYTES
-        } else {
-            self.tuning.watch_chunk_bytes
+    /// Returns the size up to which a queue may grow now. The longest ones reach it first.
+    fn queue_bytes(&self, host: &dyn Host) -> usize {
+        (host.free_memory() / 2).clamp(self.tuning.watch_min_bytes, limits::WATCH_STREAM_BYTES)
+    }
+
+    /// Returns the maximum size of a response to a watcher that is behind.
+    pub(crate) fn chunk_bytes(&self, host: &dyn Host) -> usize {
+        self.tuning.watch_chunk_bytes.min(self.queue_bytes(host))
+    }
+
+    /// If no memory is free, drops queued events. Their watchers read them from history later.
+    pub(crate) fn reclaim(&self, host: &dyn Host) {
+        if !self.has_long_queues.load(Ordering::Relaxed) || host.free_memory() > 0 {
+            return;
+        }
+        let Table { watchers, queues, .. } = &mut *self.lock_table();
+        self.has_long_queues.store(false, Ordering::Relaxed);
+        for (&stream, queue) in queues.iter() {
+            queue.take_back(|id, first| watchers.rewind(WatcherKey { stream, id }, first));
         }
     }
 

@@ -23,7 +23,6 @@ use types::{ClusterId, EtcdError, LeaseId, LogIndex, NodeId, Revision, Term, V2E
 use v2store::Watch;
 
 use crate::certificates::{Certificate, Lister};
-use crate::pools;
 use crate::sync_readings::SyncReadings;
 use crate::threads::pinned_body::PinnedBody;
 use crate::threads::router::Router;
@@ -80,7 +79,6 @@ pub(crate) struct Inner {
     pub(crate) calls: CallPool,
     /// The same for renewals, which must not queue behind calls that wait for apply.
     pub(crate) renewal_calls: CallPool,
-    shares: Arc<Shares>,
     /// The client to which the work of this member and its peers is charged.
     pub(crate) own_client: Client,
     pub(crate) started: std::time::Instant,
@@ -106,8 +104,6 @@ impl Handle {
         published: watch::Receiver<bool>,
         compacted: watch::Receiver<Revision>,
     ) -> Self {
-        let timeout = router.shared.options.timing.request_timeout();
-        let shares = pools::create(router.shared.memory().total_bytes, timeout);
         let inner = Inner {
             shared: Arc::clone(&router.shared),
             obstacle: watch::Sender::default(),
@@ -116,8 +112,7 @@ impl Handle {
             pending: AtomicUsize::new(0),
             renewal_calls: calls.separate(),
             calls,
-            own_client: shares.connect(None),
-            shares,
+            own_client: router.shares.connect(None),
             started: std::time::Instant::now(),
             started_at: SystemTime::now(),
             certificates: OnceLock::new(),
@@ -152,7 +147,7 @@ impl Handle {
     /// Returns the pools that the clients share.
     #[must_use]
     pub fn shares(&self) -> &Arc<Shares> {
-        &self.inner.shares
+        &self.inner.router.shares
     }
 
     /// Returns the connection that the running task serves, or else the member itself.

@@ -28,7 +28,7 @@ pub use member::shared::stats::{self, Stats};
 pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};
 pub use member::{ArchiveOptions, ArchivePace, Change, Feed};
 pub use member::{CompactionBudget, Leadership, Options, Paths, Policies, Timing, Tuning, boot};
-pub use member::{SharedEvents, WatchCharge, WatchItem, WatchStats, WatchStream};
+pub use member::{SharedEvents, WatchItem, WatchStats, WatchStream};
 pub use membership::Release;
 pub use mvcc::Limits as StoreLimits;
 pub use node::{Node, Start};

@@ -182,6 +182,9 @@ fn connect(
         Arc::new(NodeApi::new(Arc::clone(&shared), Arc::clone(&queues), Arc::clone(&removal)));
     let transport = Transport::start(options, Arc::clone(&api) as _, runtime, &executor);
     let damage_found = Notify::new();
+    // The step `Publish` takes back queued events.
+    let steps = Arc::clone(&queues);
+    let shares = crate::pools::create(shared.memory().total_bytes, move || steps.publish.push(()));
     (
         Arc::new(Router {
             shared,
@@ -192,6 +195,7 @@ fn connect(
             transport,
             questions,
             damage_found,
+            shares,
         }),
         api,
     )

@@ -1,6 +1,7 @@
 //! Accepts client connections, and serves each as a task of the member's executor.
 
 use std::io;
+use std::os::fd::{AsRawFd as _, RawFd};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,8 +68,12 @@ impl Clients {
                 };
                 match accepted {
                     Ok(socket) if open.receiver_count() < limit => {
+                        let descriptor = match &socket {
+                            Socket::Tcp(stream) => stream.as_raw_fd(),
+                            Socket::Unix(stream) => stream.as_raw_fd(),
+                        };
                         let connection = Connection {
-                            front: Edges { router: router.clone(), limits },
+                            front: Edges { router: router.clone(), limits, socket: descriptor },
                             handshake: limits.start_timeout,
                             slot: slots.take(),
                             stopped: stopped.clone(),
@@ -106,6 +111,7 @@ impl Clients {
 struct Edges {
     router: Router,
     limits: Limits,
+    socket: RawFd,
 }
 
 impl Frontend for Edges {
@@ -116,6 +122,7 @@ impl Frontend for Edges {
         stopped: watch::Receiver<bool>,
     ) -> secure::Serving {
         let router = self.router.for_client(client.remote).with_security(client.security);
+        let router = router.with_socket(self.socket);
         Box::pin(serve_connection(stream, router, self.limits, client.slot, stopped))
     }
 }

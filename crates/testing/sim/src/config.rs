@@ -346,6 +346,7 @@ fn tuning(rng: &mut StdRng, shape: Shape) -> Tuning {
         follower_catch_up: Duration::from_millis(rng.random_range(0..300)),
         purge_interval: Duration::from_millis(rng.random_range(300..2_000)),
         watch_responses: 6,
+        watch_min_bytes: if shape == Shape::Tight { 1 } else { 1 << 20 },
         watch_revisions: 8,
         watch_chunk_bytes: [200, 1 << 20][rng.random_range(0..2)],
         caches_v2_events: rng.random_bool(0.3),

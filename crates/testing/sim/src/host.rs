@@ -86,6 +86,11 @@ impl Wake for SimHost {
 }
 
 impl Host for SimHost {
+    /// Memory comes and goes, so that queued events are taken back.
+    fn free_memory(&self) -> usize {
+        if self.now_us.load(Ordering::Relaxed).is_multiple_of(3) { 0 } else { usize::MAX }
+    }
+
     fn send(&self, message: Message) {
         self.record().output.messages.push(message);
     }

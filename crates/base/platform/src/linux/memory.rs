@@ -1,11 +1,27 @@
 //! How much memory the process may use: that of the machine, or less in a container.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
+use std::sync::LazyLock;
+
+use nix::unistd::{SysconfVar, sysconf};
 
 /// Returns the bytes that the process may use, or `None` if no limit can be read.
 #[must_use]
 pub fn memory_limit() -> Option<u64> {
     available(&|path| std::fs::read_to_string(path).ok())
+}
+
+/// Returns the bytes that the process has in RAM, or `None` without `/proc`. Takes microseconds.
+#[must_use]
+pub fn resident_bytes() -> Option<usize> {
+    // The file stays open, because this must also work when no descriptor is left.
+    static STATM: LazyLock<Option<File>> = LazyLock::new(|| File::open("/proc/self/statm").ok());
+    let mut text = [0; 128];
+    let length = STATM.as_ref()?.read_at(&mut text, 0).ok()?;
+    let pages: usize = str::from_utf8(&text[..length]).ok()?.split(' ').nth(1)?.parse().ok()?;
+    pages.checked_mul(sysconf(SysconfVar::PAGE_SIZE).ok()??.try_into().ok()?)
 }
 
 /// Returns the lowest limit among the machine, the process's control group and those above it.

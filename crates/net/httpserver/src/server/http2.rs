@@ -20,6 +20,7 @@ mod body;
 mod call;
 mod keep_alive;
 mod turn;
+mod window;
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -34,10 +35,12 @@ use h2::{Reason, RecvStream};
 use http::Request;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::socket::Socket;
 use super::{Call, Limits};
 use crate::frames::HEAD_BYTES;
 use keep_alive::KeepAlive;
 use turn::{PollRound, TURN_BYTES, TurnSocket};
+use window::Growth;
 
 pub(crate) use body::Received;
 
@@ -49,18 +52,22 @@ const HEADERS_MAX_BYTES: u32 = 16 << 10;
 /// payload, and the server accepts waiting calls after reading at most [`TURN_BYTES`].
 const CANCELLED_MAX: usize = 2 * TURN_BYTES / (2 * HEAD_BYTES + 4);
 
-type Handshake<S> = h2::server::Handshake<TurnSocket<S>, Bytes>;
-type Open<S> = h2::server::Connection<TurnSocket<S>, Bytes>;
+/// What `h2` holds of one response while the socket is busy.
+const SEND_BUFFER_BYTES: usize = 128 << 10;
+
+type Handshake<S> = h2::server::Handshake<TurnSocket<Socket<S>>, Bytes>;
+type Open<S> = h2::server::Connection<TurnSocket<Socket<S>>, Bytes>;
 
 struct Connection<S, F, C> {
     state: State<S>,
     /// A second handle to `h2`'s socket, used to flush it.
-    socket: S,
+    socket: Socket<S>,
     /// Starts a call.
     start: F,
     calls: FuturesUnordered<C>,
     turn: Arc<PollRound>,
     keep_alive: KeepAlive,
+    growth: Option<Growth>,
     is_stopping: bool,
 }
 
@@ -72,12 +79,12 @@ enum State<S> {
 /// Serves a client on `socket`, from which the HTTP/2 preface has not been read yet. The future
 /// completes when the connection closes.
 pub(crate) fn serve<S, C: Call>(
-    socket: S,
+    socket: Socket<S>,
     limits: &Limits,
     route: impl Fn(Request<Received>) -> C + Unpin,
 ) -> impl Serving
 where
-    S: AsyncRead + AsyncWrite + Clone + Unpin,
+    S: AsyncRead + AsyncWrite + Unpin,
 {
     Connection::new(socket, limits, move |request, reply| {
         let (request, unread) = body::receive(request);
@@ -93,17 +100,18 @@ pub(crate) trait Serving: Future<Output = Result<(), h2::Error>> + Unpin {
 
 impl<S, F, C> Connection<S, F, C>
 where
-    S: AsyncRead + AsyncWrite + Clone + Unpin,
+    S: AsyncRead + AsyncWrite + Unpin,
     F: Fn(Request<RecvStream>, SendResponse<Bytes>) -> C,
     C: Future<Output = ()>,
 {
-    fn new(socket: S, limits: &Limits, start: F) -> Self {
+    fn new(socket: Socket<S>, limits: &Limits, start: F) -> Self {
         let turn = Arc::<PollRound>::default();
         let keep_alive = KeepAlive::new(limits.ping_interval, limits.ping_timeout);
         let handshake = h2::server::Builder::new()
             .max_concurrent_streams(limits.streams)
             .initial_window_size(limits.stream_window_bytes)
             .initial_connection_window_size(limits.connection_window_bytes)
+            .max_send_buffer_size(SEND_BUFFER_BYTES)
             .max_header_list_size(HEADERS_MAX_BYTES)
             .max_pending_accept_reset_streams(CANCELLED_MAX)
             // `h2` counts the streams that it resets for the whole life of a connection, which may
@@ -121,6 +129,7 @@ where
             calls: FuturesUnordered::new(),
             turn,
             keep_alive,
+            growth: Some(Growth::new(limits)),
             is_stopping: false,
         }
     }
@@ -141,6 +150,14 @@ where
         }
         if served.is_ready() {
             return served;
+        }
+        if let (State::Open(connection), Some(growth)) = (&mut self.state, &mut self.growth)
+            && let Some(bytes) =
+                growth.decide(self.turn.read_bytes(), self.socket.acknowledged_at())
+            && connection.set_initial_window_size(bytes).is_ok()
+        {
+            self.growth = None;
+            context.waker().wake_by_ref();
         }
         if self.keep_alive.poll_dead(context, self.turn.last_received()).is_pending() {
             return Poll::Pending;
@@ -191,7 +208,7 @@ where
 
 impl<S, F, C> Serving for Connection<S, F, C>
 where
-    S: AsyncRead + AsyncWrite + Clone + Unpin,
+    S: AsyncRead + AsyncWrite + Unpin,
     F: Fn(Request<RecvStream>, SendResponse<Bytes>) -> C + Unpin,
     C: Future<Output = ()>,
 {
@@ -205,7 +222,7 @@ where
 
 impl<S, F, C> Future for Connection<S, F, C>
 where
-    S: AsyncRead + AsyncWrite + Clone + Unpin,
+    S: AsyncRead + AsyncWrite + Unpin,
     F: Fn(Request<RecvStream>, SendResponse<Bytes>) -> C + Unpin,
     C: Future<Output = ()>,
 {
@@ -233,7 +250,6 @@ mod tests {
     use tokio::net::UnixStream;
 
     use super::*;
-    use crate::server::socket::Socket;
     use crate::server::{Answer, PREFACE, ResponseBody};
     use crate::{ConnectionSlot, Input};
 

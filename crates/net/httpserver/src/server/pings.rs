@@ -9,14 +9,14 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use crate::frames::{DATA, Frames, GOAWAY, HEADERS, Head, PING, RST_STREAM};
+use crate::frames::{DATA, Frames, GOAWAY, HEADERS, Head, PING, RST_STREAM, SETTINGS};
 
 /// Number of pings that a client may send too early before it is disconnected.
 const STRIKES_MAX: u32 = 2;
 /// Shortest allowed time between pings from a client that has no open stream.
 const IDLE_MIN_TIME: Duration = Duration::from_secs(2 * 3600);
 
-/// The lowest flag of a frame: `END_STREAM` in DATA and HEADERS frames, `ACK` in PING frames.
+/// The lowest flag of a frame: `END_STREAM` in DATA and HEADERS frames, `ACK` in others.
 const FLAG_ONE: u8 = 1;
 const ENHANCE_YOUR_CALM: u32 = 11;
 const DEBUG_DATA: &[u8] = b"too_many_pings";
@@ -35,6 +35,8 @@ pub struct Pings {
     /// next ping is allowed at any time.
     ping_allowed: bool,
     too_many: bool,
+    /// When the client first acknowledged the settings of the server.
+    pub(crate) acknowledged_at: Option<Instant>,
 }
 
 impl Pings {
@@ -52,6 +54,7 @@ impl Pings {
             strikes: 0,
             ping_allowed: false,
             too_many: false,
+            acknowledged_at: None,
         }
     }
 
@@ -65,6 +68,9 @@ impl Pings {
             }
             RST_STREAM => {
                 self.open.remove(&head.stream);
+            }
+            SETTINGS if head.flags & FLAG_ONE != 0 => {
+                self.acknowledged_at.get_or_insert_with(&now);
             }
             PING if head.flags & FLAG_ONE == 0 => self.check_ping(now()),
             _ => {}

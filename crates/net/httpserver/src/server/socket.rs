@@ -64,6 +64,11 @@ impl<S> Socket<S> {
         Self { inner: Arc::new(Mutex::new(buffered)) }
     }
 
+    /// When an HTTP/2 client first acknowledged the settings of the server.
+    pub(super) fn acknowledged_at(&self) -> Option<Instant> {
+        self.lock().pings.as_ref()?.acknowledged_at
+    }
+
     fn lock(&self) -> MutexGuard<'_, Buffered<S>> {
         lock(&self.inner)
     }

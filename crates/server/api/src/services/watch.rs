@@ -14,19 +14,17 @@ mod events;
 mod memory;
 
 use std::collections::{BTreeSet, VecDeque};
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use futures_util::{Stream, TryStreamExt as _};
+use futures_util::{Stream, TryStreamExt as _, stream};
 use mvcc::watch::{Refusal, WatchSpec};
 use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use runtime::access::{Delivery, WatchChecks};
-use runtime::{WatchCharge, WatchItem, WatchStream};
-use shares::{Client, Resource};
+use runtime::{WatchItem, WatchStream};
+use shares::{Client, Outcome, Resource};
 use tokio::sync::mpsc;
 use types::error::GrpcCode;
 use types::{EtcdError, KeyRange, Revision, limits};
@@ -47,8 +45,8 @@ const BUFFERED_BATCHES: usize = 1;
 /// takes some tenths of a millisecond.
 const REQUESTS_IN_A_ROW: usize = 64;
 
-pub(crate) fn open(call: Call, requests: Requests) -> Replies {
-    let (replies, received) = mpsc::channel(BUFFERED_BATCHES);
+pub(crate) fn open(call: Call, requests: Requests) -> impl Stream<Item = Outgoing> {
+    let (replies, mut received) = mpsc::channel(BUFFERED_BATCHES);
     let progress_interval = call.api.options.watch_progress_notify_interval;
     let session = Session {
         stream: call.handle().watch_stream(),
@@ -62,37 +60,16 @@ pub(crate) fn open(call: Call, requests: Requests) -> Replies {
         memory: WatchMemory::default(),
         call,
     };
+    let client = session.client.clone();
+    session.stream.on_held_back(move || client.report(Resource::EventMemory, Outcome::Delayed));
     // Early priority lets an event share a write with the response to the request that caused it.
     executor::spawn_with(executor::Priority::Early, session.run(requests, progress_interval));
-    Replies { received, charge: None }
+    stream::poll_fn(move |context| received.poll_recv(context))
 }
 
 type Requests = crate::messages::Stream<WatchRequest>;
 
-/// A batch of responses to send, with a value that counts their bytes against the stream's limit
-/// until it is dropped.
-type Outgoing = Result<(Batch, WatchCharge), Error>;
-
-/// The responses of one stream, as the transport reads them. When the transport asks for the next
-/// batch, it has sent the previous one.
-pub(crate) struct Replies {
-    received: mpsc::Receiver<Outgoing>,
-    charge: Option<WatchCharge>,
-}
-
-impl Stream for Replies {
-    type Item = Result<Batch, Error>;
-
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.charge = None;
-        let next = ready!(self.received.poll_recv(context));
-        Poll::Ready(next.map(|outgoing| {
-            let (batch, charge) = outgoing?;
-            self.charge = Some(charge);
-            Ok(batch)
-        }))
-    }
-}
+type Outgoing = Result<Batch, Error>;
 
 /// Why a watch stream ends.
 enum End {
@@ -153,9 +130,9 @@ impl Session {
                     Ok(None) => is_open = false,
                     Err(error) => return End::Failed(error),
                 },
-                (items, charge) = self.stream.next() => {
+                (items, bytes) = self.stream.next() => {
                     in_a_row = 0;
-                    if let Err(end) = self.reply(items, charge).await {
+                    if let Err(end) = self.reply(items, bytes).await {
                         return end;
                     }
                 }
@@ -209,24 +186,30 @@ impl Session {
 
     /// Passes the responses for these items to the connection all at once, so that one frame can
     /// carry them.
-    async fn reply(&mut self, items: Vec<WatchItem>, charge: WatchCharge) -> Result<(), End> {
+    async fn reply(&mut self, items: Vec<WatchItem>, bytes: usize) -> Result<(), End> {
         let began = Instant::now();
         let events: usize = items.iter().map(WatchItem::event_count).sum();
-        let mut memory = None;
-        if charge.bytes() > limits::RESPONSE_SMALL_BYTES {
-            let reserved = self.client.acquire(Resource::ResponseMemory, charge.bytes()).await;
+        let (mut memory, mut sent) = (None, None);
+        if bytes > limits::RESPONSE_SMALL_BYTES {
+            let reserved = self.client.acquire(Resource::EventMemory, bytes).await;
             // On `Unavailable`, clients resume their watchers on a new stream.
             let retry =
                 |error: EtcdError| End::Failed(Error::new(GrpcCode::Unavailable, error.text()));
-            memory = Some(reserved.map_err(retry)?.into_transfer());
+            let mut grant = reserved.map_err(retry)?;
+            sent = Some(grant.dropped());
+            memory = Some(grant.into_transfer());
         }
-        let mut batch = Batch::with_capacity(charge.bytes());
+        let mut batch = Batch::with_capacity(bytes);
         batch.memory = memory;
         for item in items {
             self.memory.follow(&item);
             self.encode_permitted(item, &mut batch).map_err(End::Failed)?;
         }
-        self.replies.send(Ok((batch, charge))).await.map_err(|_| End::Gone)?;
+        self.replies.send(Ok(batch)).await.map_err(|_| End::Gone)?;
+        // Further events stay in the queue, where they are shared and can be taken back.
+        if let Some(sent) = sent {
+            sent.await;
+        }
         let (stats, took) = (self.call.handle().stats(), began.elapsed());
         if events == 0 {
             stats.watch_control_sends.observe(took);

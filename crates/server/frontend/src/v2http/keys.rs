@@ -256,11 +256,12 @@ fn large_reply(member: &impl Member, event: Event, memory: Grant) -> Response<Re
     let (index, bytes, memory) =
         (event.index, json::estimated_bytes(&event.node), memory.into_transfer());
     let chunks = json::Chunks::new(event.node, now_unix_ns(), limits::RESPONSE_CHUNK_BYTES);
-    let chunks =
-        stream::iter(chunks).map(move |chunk| Ok(memory.attach(chunk))).then(async |chunk| {
+    let chunks = stream::iter(chunks).map(move |chunk| Ok(memory.attach_encoded(chunk))).then(
+        async |chunk| {
             tokio::task::yield_now().await;
             chunk
-        });
+        },
+    );
     let mut reply = streamed_reply(member, index, ReplyBody::Chunks(chunks.boxed()));
     reply.extensions_mut().insert(EstimatedBytes(bytes as u64));
     reply

@@ -7,8 +7,6 @@ use types::limits;
 
 /// Lower bound on the assumed memory size, so that the largest requests still fit.
 const MEMORY_MIN_BYTES: u64 = 128 << 20;
-/// Memory beyond this size does not raise any limit.
-const TOTAL_MAX_BYTES: usize = 16 << 30;
 
 /// Limits in bytes. Each is a share of the memory, capped by a constant in `types::limits`. That
 /// constant documents what happens at the limit.
@@ -20,8 +18,6 @@ pub struct MemoryBudget {
     pub raft: ByteLimits,
     /// [`limits::OVERLAY_BYTES_MAX`].
     pub overlay_bytes: usize,
-    /// [`limits::WATCH_QUEUED_BYTES`].
-    pub watch_queued_bytes: usize,
     /// [`limits::WATCH_PUBLISH_BYTES`].
     pub watch_publish_bytes: usize,
     /// [`limits::WATCH_RECENT_BYTES`].
@@ -37,14 +33,13 @@ impl MemoryBudget {
             |part: u64, most: usize| usize::try_from(memory / part).map_or(most, |it| it.min(most));
         let most = ByteLimits::default();
         Self {
-            total_bytes: share(1, TOTAL_MAX_BYTES),
+            total_bytes: share(1, usize::MAX),
             raft: ByteLimits {
                 backlog_bytes: most.backlog_bytes.min(memory / 8),
                 in_flight_bytes: most.in_flight_bytes.min(memory / 32),
                 ..most
             },
             overlay_bytes: share(64, limits::OVERLAY_BYTES_MAX),
-            watch_queued_bytes: share(16, limits::WATCH_QUEUED_BYTES),
             watch_publish_bytes: share(64, limits::WATCH_PUBLISH_BYTES),
             watch_recent_bytes: share(64, limits::WATCH_RECENT_BYTES),
         }

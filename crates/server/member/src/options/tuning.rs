@@ -29,6 +29,8 @@ pub struct Tuning {
     pub purge_interval: Duration,
     /// Maximum number of responses that wait on a watch stream.
     pub watch_responses: usize,
+    /// [`limits::WATCH_STREAM_MIN_BYTES`].
+    pub watch_min_bytes: usize,
     /// Maximum number of revisions that wait to be sent to watchers. Beyond it, the watchers read
     /// them from the history.
     pub watch_revisions: usize,
@@ -53,6 +55,7 @@ impl Default for Tuning {
             follower_catch_up: Duration::from_secs(30),
             purge_interval: Duration::from_secs(5),
             watch_responses: limits::WATCH_STREAM_RESPONSES,
+            watch_min_bytes: limits::WATCH_STREAM_MIN_BYTES,
             watch_revisions: limits::WATCH_PUBLISH_REVISIONS,
             watch_chunk_bytes: limits::WATCH_CATCH_UP_BYTES,
             caches_v2_events: true,

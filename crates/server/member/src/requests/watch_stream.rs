@@ -8,7 +8,7 @@ use types::Revision;
 use crate::host::Host;
 use crate::message::Message;
 use crate::shared::Shared;
-use crate::watch::{Queue, Table, Taken, WatchCharge, WatchHub, WatchItem};
+use crate::watch::{Queue, Table, Taken, WatchHub, WatchItem};
 
 /// The watch stream of a client, with its watchers. When the stream is dropped, its watchers are
 /// removed, with a short delay if there are many.
@@ -93,17 +93,16 @@ impl WatchStream {
     pub fn notify_progress(&self) {
         let hub = self.hub();
         let Table { watchers, queues, .. } = &mut *hub.lock_table();
-        let mut sink = hub.sink(queues);
+        let mut sink = hub.sink(queues, &*self.host);
         watchers.notify_progress(self.id, &mut sink);
     }
 
-    /// Returns the next responses, up to the size of one chunk. The second value counts them
-    /// towards the stream's limit until it is dropped. The future can be dropped without losing
-    /// responses.
-    pub async fn next(&self) -> (Vec<WatchItem>, WatchCharge) {
+    /// Returns the next responses, up to the size of one chunk. The second value is their size in
+    /// bytes, into which their encoding usually fits. The future can be dropped without losing any.
+    pub async fn next(&self) -> (Vec<WatchItem>, usize) {
         loop {
             match self.queue.next().await {
-                Taken::Items(items, charge) => return (items, charge),
+                Taken::Items(items, bytes) => return (items, bytes),
                 Taken::Room => {
                     let hub = self.hub();
                     hub.lock_table().watchers.unblock(self.id);
@@ -111,6 +110,11 @@ impl WatchStream {
                 }
             }
         }
+    }
+
+    /// Sets the function that is called when watchers fall behind for lack of memory.
+    pub fn on_held_back(&self, report: impl Fn() + Send + Sync + 'static) {
+        drop(self.queue.on_held_back.set(Box::new(report)));
     }
 
     /// Returns whether the queue has room for the responses to further requests of the client.

@@ -34,7 +34,7 @@ impl CatchUp {
         Self { shared: shared.clone(), chunk: None }
     }
 
-    fn begin(&mut self) -> Result<Next, HistoryFault> {
+    fn begin(&mut self, host: &dyn Host) -> Result<Next, HistoryFault> {
         let (state, hub) = (&*self.shared.state, &self.shared.watch);
         let compacted = state.read().machine.store().compacted_revision();
         let mut table = hub.lock_table();
@@ -45,8 +45,8 @@ impl CatchUp {
             }
             return Ok(Next::Yield);
         }
-        let bytes_max = hub.chunk_bytes();
-        if watchers.catch_up_recent(compacted, bytes_max, &mut hub.sink(queues)) {
+        let bytes_max = hub.chunk_bytes(host);
+        if watchers.catch_up_recent(compacted, bytes_max, &mut hub.sink(queues, host)) {
             return Ok(Next::Yield);
         }
         let Some(revisions) = watchers.wanted_history() else { return Ok(Next::Idle) };
@@ -56,7 +56,12 @@ impl CatchUp {
         Ok(Next::Again)
     }
 
-    fn proceed(&mut self, mut chunk: Chunk, stage: Stage) -> Result<Next, HistoryFault> {
+    fn proceed(
+        &mut self,
+        mut chunk: Chunk,
+        stage: Stage,
+        host: &dyn Host,
+    ) -> Result<Next, HistoryFault> {
         let (state, hub) = (&*self.shared.state, &self.shared.watch);
         let next = match stage {
             Stage::FindPrevious => {
@@ -70,7 +75,7 @@ impl CatchUp {
             }
             Stage::Send => {
                 let Table { watchers, queues, .. } = &mut *hub.lock_table();
-                watchers.catch_up(chunk, &mut hub.sink(queues));
+                watchers.catch_up(chunk, &mut hub.sink(queues, host));
                 return Ok(Next::Yield);
             }
         };
@@ -84,10 +89,10 @@ impl Step for CatchUp {
 
     fn receive(&mut self, (): ()) {}
 
-    fn run(&mut self, _: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
         match self.chunk.take() {
-            None => self.begin(),
-            Some((chunk, stage)) => self.proceed(chunk, stage),
+            None => self.begin(host),
+            Some((chunk, stage)) => self.proceed(chunk, stage, host),
         }
         .map_err(Fault::during("read database"))
     }

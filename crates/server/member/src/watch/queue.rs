@@ -1,15 +1,16 @@
 //! The queue of responses that wait to be sent on one watch stream.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use mvcc::Event;
 use mvcc::watch::{Refusal, Sink, WatcherKey};
 use tokio::sync::Notify;
-use types::{Revision, limits};
+use types::Revision;
 
-use super::SharedEvents;
+use super::{SharedEvents, WatchHub};
+use crate::host::Host;
 use crate::options::tuning::Tuning;
 
 /// Bytes that a response counts towards the limits in addition to its events.
@@ -85,6 +86,18 @@ impl WatchItem {
         };
         ITEM_BYTES + events
     }
+
+    /// The memory that this response adds to that of its neighbour in a queue.
+    fn bytes_beside(&self, neighbour: Option<&Self>) -> usize {
+        match (self, neighbour) {
+            (Self::Events { events, .. }, Some(Self::Events { events: others, .. }))
+                if events.is_shared_with(others) =>
+            {
+                0
+            }
+            _ => self.bytes(),
+        }
+    }
 }
 
 #[derive(Default)]
@@ -92,70 +105,61 @@ struct Items {
     items: VecDeque<WatchItem>,
     /// Number of events in `items`.
     events: usize,
-    /// Size in bytes of the responses that are queued, and of those that were taken but not sent
-    /// yet.
+    /// Size of `items` in bytes. Events that consecutive responses share count once.
     bytes: usize,
-    /// Whether the queue has refused events because it was full. Their watchers must be told when
-    /// there is room again.
-    refused: bool,
+    /// Set if the queue has refused events: the size in bytes at which it has room again.
+    resume_bytes: Option<usize>,
     /// Whether a wake-up for the queue's reader is already pending.
     is_woken: bool,
+}
+
+impl Items {
+    fn push(&mut self, item: WatchItem) {
+        self.bytes += item.bytes_beside(self.items.back());
+        self.events += item.event_count();
+        self.items.push_back(item);
+    }
+
+    fn remove(&mut self, position: usize) -> Option<WatchItem> {
+        let item = self.items.remove(position)?;
+        let (before, after) = (self.items.get(position.wrapping_sub(1)), self.items.get(position));
+        if let Some(after) = after {
+            self.bytes = self.bytes + after.bytes_beside(before) - after.bytes_beside(Some(&item));
+        }
+        self.bytes -= item.bytes_beside(before);
+        self.events -= item.event_count();
+        Some(item)
+    }
 }
 
 /// The queue of responses for one watch stream.
 pub(crate) struct Queue {
     items: Mutex<Items>,
-    /// Signals that there is a new response, or room again for watchers whose events were refused.
+    /// Signals that there is a new response.
     changed: Notify,
-    queued_bytes: Arc<AtomicUsize>,
     responses_max: usize,
-    /// The limit for `queued_bytes`, which all queues share.
-    queued_bytes_max: usize,
-}
-
-/// Counts the responses taken from a queue towards the limit of their stream, until this value is
-/// dropped. The caller drops it when the transport asks for more data.
-#[must_use = "the items count as sent as soon as this is dropped"]
-pub struct WatchCharge {
-    queue: Arc<Queue>,
-    bytes: usize,
-}
-
-impl WatchCharge {
-    /// The size in bytes that the responses count for. Their encoding usually fits into it.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
-        self.bytes
-    }
-}
-
-impl Drop for WatchCharge {
-    fn drop(&mut self) {
-        self.queue.queued_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
-        let mut items = self.queue.lock();
-        items.bytes -= self.bytes;
-        if items.refused {
-            self.queue.changed.notify_one();
-        }
-    }
+    /// The size that the queue may have without free memory.
+    min_bytes: usize,
+    pub(crate) on_held_back: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
 /// What the reader of a queue receives next.
 pub(crate) enum Taken {
-    Items(Vec<WatchItem>, WatchCharge),
+    /// Responses, and their size in bytes.
+    Items(Vec<WatchItem>, usize),
     /// There is room again for watchers whose events the queue has refused.
     Room,
 }
 
 impl Queue {
     /// Creates the queue of a stream.
-    pub(crate) fn new(queued_bytes: Arc<AtomicUsize>, tuning: &Tuning) -> Self {
+    pub(crate) fn new(tuning: &Tuning) -> Self {
         Self {
             items: Mutex::default(),
             changed: Notify::new(),
-            queued_bytes,
             responses_max: tuning.watch_responses,
-            queued_bytes_max: tuning.memory.watch_queued_bytes,
+            min_bytes: tuning.watch_min_bytes,
+            on_held_back: OnceLock::new(),
         }
     }
 
@@ -168,35 +172,65 @@ impl Queue {
     /// Adds the response to a client's request. This response is never refused, because further
     /// requests are read only while the queue has room.
     pub(crate) fn push(&self, item: WatchItem) {
-        self.add(&mut self.lock(), item);
+        self.lock().push(item);
         self.changed.notify_one();
     }
 
     /// Adds a response with events if the queue has room. An empty queue accepts events of any
-    /// size.
-    fn offer(&self, item: WatchItem) -> Offered {
+    /// size. `bytes_max` is called only for a queue that exceeds its guaranteed size.
+    fn offer(&self, item: WatchItem, bytes_max: impl FnOnce() -> usize) -> Offered {
         let mut items = self.lock();
-        let queued = self.queued_bytes.load(Ordering::Relaxed);
-        let is_full = self.is_full(&items) || queued > self.queued_bytes_max;
-        if is_full && items.bytes > 0 {
-            items.refused = true;
+        if items.items.len() >= self.responses_max {
+            items.resume_bytes.get_or_insert(usize::MAX);
             return Offered::Refused;
         }
-        self.add(&mut items, item);
+        let more = item.bytes_beside(items.items.back());
+        if more > 0 && items.bytes > 0 && items.bytes + more > self.min_bytes {
+            let bytes_max = bytes_max();
+            if items.bytes + more > bytes_max {
+                self.hold_back(&mut items, bytes_max);
+                return Offered::Refused;
+            }
+        }
+        items.push(item);
         if std::mem::replace(&mut items.is_woken, true) { Offered::Taken } else { Offered::Tell }
     }
 
-    fn add(&self, items: &mut Items, item: WatchItem) {
-        let bytes = item.bytes();
-        items.bytes += bytes;
-        items.events += item.event_count();
-        self.queued_bytes.fetch_add(bytes, Ordering::Relaxed);
-        items.items.push_back(item);
+    /// Drops the newest events, down to the guaranteed size or the first response. Calls `rewind`
+    /// with the watcher and the first event of each dropped response.
+    pub(super) fn take_back(&self, mut rewind: impl FnMut(i64, &Event)) {
+        let mut items = self.lock();
+        let kept_bytes = self.min_bytes.max(items.items.front().map_or(0, WatchItem::bytes));
+        let mut ended = BTreeSet::new();
+        for position in (1..items.items.len()).rev() {
+            match &items.items[position] {
+                _ if items.bytes <= kept_bytes => break,
+                WatchItem::Events { id, events, .. } if !ended.contains(id) => {
+                    rewind(*id, &events[0])
+                }
+                // It would vouch for the dropped events before it.
+                WatchItem::Progress { .. } => {}
+                WatchItem::Canceled { id, .. } | WatchItem::Compacted { id, .. } => {
+                    ended.insert(*id);
+                    continue;
+                }
+                _ => continue,
+            }
+            items.remove(position);
+            self.hold_back(&mut items, self.min_bytes);
+        }
+    }
+
+    fn hold_back(&self, items: &mut Items, bytes_max: usize) {
+        let before = items.resume_bytes.replace(items.bytes.min(bytes_max) / 2);
+        if bytes_max == self.min_bytes && before.is_none_or(|before| before > bytes_max) {
+            self.on_held_back.get().iter().for_each(|report| report());
+        }
     }
 
     /// Waits for the next responses, or for room in the queue. The future can be dropped without
     /// losing responses.
-    pub(crate) async fn next(self: &Arc<Self>) -> Taken {
+    pub(crate) async fn next(&self) -> Taken {
         loop {
             if let Some(taken) = self.take() {
                 return taken;
@@ -211,21 +245,13 @@ impl Queue {
     }
 
     pub(crate) fn has_room(&self) -> bool {
-        !self.is_full(&self.lock())
+        self.lock().items.len() < self.responses_max
     }
 
-    fn is_full(&self, items: &Items) -> bool {
-        items.items.len() >= self.responses_max || items.bytes >= limits::WATCH_STREAM_BYTES
-    }
-
-    fn take(self: &Arc<Self>) -> Option<Taken> {
-        let mut items = self.lock();
-        let has_room = items.items.len() <= self.responses_max / 2
-            && items.bytes <= limits::WATCH_STREAM_BYTES / 2;
-        let queued = self.queued_bytes.load(Ordering::Relaxed);
-        let is_idle = items.bytes == 0;
-        if items.refused && (is_idle || (has_room && queued <= self.queued_bytes_max)) {
-            items.refused = false;
+    fn take(&self) -> Option<Taken> {
+        let items = &mut *self.lock();
+        let is_short = items.items.len() <= self.responses_max / 2;
+        if items.resume_bytes.take_if(|bytes| is_short && items.bytes <= *bytes).is_some() {
             return Some(Taken::Room);
         }
         let (mut bytes, mut count) = (items.items.front()?.bytes(), 1);
@@ -235,19 +261,16 @@ impl Queue {
             (bytes, count) = (bytes + more, count + 1);
         }
         let taken: Vec<WatchItem> = items.items.drain(..count).collect();
-        items.events -= taken.iter().map(WatchItem::event_count).sum::<usize>();
-        Some(Taken::Items(taken, WatchCharge { queue: Arc::clone(self), bytes }))
+        let neighbours = taken.iter().skip(1).map(Some).chain([items.items.front()]);
+        for (item, next) in taken.iter().zip(neighbours) {
+            items.bytes -= item.bytes_beside(next);
+            items.events -= item.event_count();
+        }
+        Some(Taken::Items(taken, bytes))
     }
 
     fn lock(&self) -> MutexGuard<'_, Items> {
         self.items.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Drop for Queue {
-    fn drop(&mut self) {
-        let bytes = self.lock().bytes;
-        self.queued_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
@@ -265,7 +288,10 @@ enum Offered {
 /// events are woken when this value is dropped.
 pub(crate) struct Queues<'a> {
     queues: &'a BTreeMap<u64, Arc<Queue>>,
-    events_sent: &'a AtomicU64,
+    hub: &'a WatchHub,
+    host: &'a dyn Host,
+    /// The limit of each queue, once one has needed it.
+    bytes_max: Option<usize>,
     told: Vec<Arc<Queue>>,
     /// The events of the last response. The next watcher often gets the same ones.
     last: Option<SharedEvents>,
@@ -276,14 +302,27 @@ pub(crate) struct Queues<'a> {
 }
 
 impl<'a> Queues<'a> {
-    pub(crate) fn new(queues: &'a BTreeMap<u64, Arc<Queue>>, events_sent: &'a AtomicU64) -> Self {
-        Self { queues, events_sent, told: Vec::new(), last: None, taken: 0, deliveries: 0 }
+    pub(crate) fn new(
+        hub: &'a WatchHub,
+        queues: &'a BTreeMap<u64, Arc<Queue>>,
+        host: &'a dyn Host,
+    ) -> Self {
+        Self {
+            queues,
+            hub,
+            host,
+            bytes_max: None,
+            told: Vec::new(),
+            last: None,
+            taken: 0,
+            deliveries: 0,
+        }
     }
 }
 
 impl Drop for Queues<'_> {
     fn drop(&mut self) {
-        self.events_sent.fetch_add(self.taken, Ordering::Relaxed);
+        self.hub.events_sent.fetch_add(self.taken, Ordering::Relaxed);
         self.told.iter().for_each(|queue| queue.tell_reader());
     }
 }
@@ -300,11 +339,18 @@ impl Sink for Queues<'_> {
         // removed soon.
         let Some(queue) = self.queues.get(&watcher.stream) else { return true };
         self.last.take_if(|last| !last.are_copies_of(events));
-        let offered = queue.offer(WatchItem::Events {
+        let item = WatchItem::Events {
             id: watcher.id,
             prev_kv,
             revision: header_revision,
             events: self.last.get_or_insert_with(|| SharedEvents::new(events)).clone(),
+        };
+        let offered = queue.offer(item, || {
+            let bytes_max = *self.bytes_max.get_or_insert_with(|| self.hub.queue_bytes(self.host));
+            if bytes_max > queue.min_bytes {
+                self.hub.has_long_queues.store(true, Ordering::Relaxed);
+            }
+            bytes_max
         });
         self.deliveries += 1;
         if offered == Offered::Tell {
@@ -331,158 +377,4 @@ impl Sink for Queues<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use bytes::Bytes;
-    use mvcc::EventKind;
-
-    fn queue(total: &Arc<AtomicUsize>) -> Arc<Queue> {
-        Arc::new(Queue::new(Arc::clone(total), &Tuning::default()))
-    }
-
-    fn event(bytes: usize) -> Event {
-        let kv = vec![b'x'; bytes].into();
-        Event { kind: EventKind::Put, key: Bytes::from("k"), kv, prev: None, lacks_prev: false }
-    }
-
-    fn offer(queue: &Queue, bytes: usize) -> bool {
-        let events = SharedEvents::new(&[&event(bytes)]);
-        let item = WatchItem::Events { id: 0, prev_kv: false, revision: Revision(2), events };
-        queue.offer(item) != Offered::Refused
-    }
-
-    #[test]
-    fn watchers_share_the_encoding_of_the_same_events_only() {
-        let (queues, sent) = (BTreeMap::from([(0, queue(&Arc::default()))]), AtomicU64::new(0));
-        let (one, other) = (event(1), event(1));
-        let with_previous = Event { prev: Some(other.kv.clone()), ..one.clone() };
-        let table: [(&[&Event], bool, bool); 7] = [
-            (&[&one], false, true),
-            (&[&one], false, false),
-            (&[&one], true, true),
-            (&[&with_previous], true, true),
-            (&[&one, &other], false, true),
-            (&[&one, &other], false, false),
-            (&[&other, &one], false, true),
-        ];
-        let mut sink = Queues::new(&queues, &sent);
-        for (id, (wanted, prev_kv, is_new)) in (0..).zip(table) {
-            assert!(sink.events(WatcherKey { stream: 0, id }, prev_kv, Revision(2), wanted));
-            let Some(Taken::Items(items, _)) = queues[&0].take() else { panic!("{id}") };
-            let [WatchItem::Events { events, .. }] = &items[..] else { panic!("{items:?}") };
-            assert!(events.iter().eq(wanted.iter().copied()), "{id}");
-            assert_eq!(
-                events.encoded(prev_kv, |_| id.to_be_bytes().into()) == id.to_be_bytes(),
-                is_new
-            );
-        }
-        drop(sink);
-        assert_eq!(sent.into_inner(), 10);
-    }
-
-    fn drain(queue: &Arc<Queue>) -> (usize, Option<usize>) {
-        let (mut items, mut room_at) = (0, None);
-        while let Some(taken) = queue.take() {
-            match taken {
-                Taken::Items(taken, _) => items += taken.len(),
-                Taken::Room => assert_eq!(room_at.replace(items), None, "told twice"),
-            }
-        }
-        (items, room_at)
-    }
-
-    #[test]
-    fn a_full_queue_refuses_events_until_half_of_it_is_gone() {
-        let total = Arc::new(AtomicUsize::new(0));
-        let queue = queue(&total);
-        for _ in 0..limits::WATCH_STREAM_RESPONSES {
-            assert!(offer(&queue, 1));
-        }
-        assert!(!offer(&queue, 1) && !queue.has_room());
-        // The response to a client's request is never refused.
-        queue.push(WatchItem::Canceled { id: 0, revision: Revision(1) });
-        let items = limits::WATCH_STREAM_RESPONSES + 1;
-        let (drained, room_at) = drain(&queue);
-        assert_eq!(drained, items);
-        // The queue reports room between taking two chunks. So by then it has shrunk at most one
-        // chunk below half of its limit.
-        let chunk = TAKEN_BYTES / ITEM_BYTES;
-        let half = items / 2 + 1..items / 2 + 1 + chunk;
-        assert!(room_at.is_some_and(|at| half.contains(&at)), "{room_at:?}");
-        assert_eq!(total.load(Ordering::Relaxed), 0);
-    }
-
-    #[test]
-    fn taken_items_count_until_they_are_sent() {
-        let total = Arc::new(AtomicUsize::new(0));
-        let queue = queue(&total);
-        assert!(offer(&queue, 2 * limits::WATCH_STREAM_BYTES), "the queue is empty");
-        let Some(Taken::Items(_, charge)) = queue.take() else { panic!() };
-        assert!(!offer(&queue, 1) && !queue.has_room());
-        assert!(queue.take().is_none(), "no room until the item has been sent");
-        drop(charge);
-        assert!(matches!(queue.take(), Some(Taken::Room)));
-        assert!(offer(&queue, 1));
-        drop(queue);
-        assert_eq!(total.load(Ordering::Relaxed), 0);
-    }
-
-    #[test]
-    fn items_are_taken_in_chunks() {
-        let total = Arc::new(AtomicUsize::new(0));
-        let queue = queue(&total);
-        let sizes = [1, 1, TAKEN_BYTES, TAKEN_BYTES / 2, 1, TAKEN_BYTES / 2];
-        assert!(sizes.iter().all(|bytes| offer(&queue, *bytes)));
-        assert_eq!(queue.events(), sizes.len());
-        let mut chunks = Vec::new();
-        while let Some(Taken::Items(items, _)) = queue.take() {
-            chunks.push(items.len());
-        }
-        assert_eq!(chunks, [2, 1, 2, 1]);
-        assert_eq!(queue.events(), 0);
-        assert_eq!(total.load(Ordering::Relaxed), 0);
-    }
-
-    #[tokio::test]
-    async fn a_reader_is_woken_when_the_sink_is_dropped() {
-        let total = Arc::default();
-        let queue = Arc::new(Queue::new(total, &Tuning::default()));
-        let queues = BTreeMap::from([(7, Arc::clone(&queue))]);
-        let events_sent = AtomicU64::new(0);
-        let event = Event {
-            kind: EventKind::Put,
-            key: Bytes::from("k"),
-            kv: vec![b'x'].into(),
-            prev: None,
-            lacks_prev: false,
-        };
-        for round in 1..4 {
-            let mut sink = Queues::new(&queues, &events_sent);
-            for id in 0..3 {
-                assert!(sink.events(WatcherKey { stream: 7, id }, false, Revision(2), &[&event]));
-            }
-            let reader = tokio::spawn({
-                let queue = Arc::clone(&queue);
-                async move { queue.changed.notified().await }
-            });
-            tokio::task::yield_now().await;
-            assert!(!reader.is_finished());
-            drop(sink);
-            reader.await.unwrap();
-            let Some(Taken::Items(items, _)) = queue.take() else { panic!() };
-            assert_eq!((items.len(), events_sent.load(Ordering::Relaxed)), (3, 3 * round));
-        }
-    }
-
-    #[test]
-    fn all_queues_together_are_bounded() {
-        let total = Arc::new(AtomicUsize::new(limits::WATCH_QUEUED_BYTES));
-        let queue = queue(&total);
-        assert!(offer(&queue, 1), "each stream may hold one item");
-        assert!(!offer(&queue, 1));
-        let Some(Taken::Items(_, charge)) = queue.take() else { panic!() };
-        assert!(!offer(&queue, 1), "it holds one item that is being sent");
-        drop(charge);
-        assert!(matches!(queue.take(), Some(Taken::Room)));
-    }
-}
+mod tests;

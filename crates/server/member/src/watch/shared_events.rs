@@ -37,6 +37,11 @@ impl SharedEvents {
         self.0.bytes
     }
 
+    /// Whether both are the same allocation.
+    pub(super) fn is_shared_with(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     /// Whether these are copies of `others`. No bytes are compared: each change has its own pair.
     pub(super) fn are_copies_of(&self, others: &[&Event]) -> bool {
         let is_copy = |(event, other): (&Event, &&Event)| {

@@ -13,7 +13,7 @@ use proto::etcdserverpb::InternalRaftRequest;
 use proto::raftpb::{ConfChange, ConfChangeType};
 use proto::stamp::Author;
 use proto::v2_request::V2Request;
-use shares::{Client, Grant, Resource};
+use shares::{Client, Demand, Grant, Resource};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use types::{EtcdError, LogIndex, NodeId, RequestId, Revision, Term, V2Error, limits};
@@ -266,9 +266,13 @@ impl Handle {
         let share = match client.try_acquire(Resource::Writes, cost) {
             Some(share) => share,
             None => {
-                // Larger requests are already charged to the request memory pool.
-                let bytes = data.len().min(limits::REQUEST_SMALL_BYTES);
-                Box::pin(client.wait(Resource::Writes, cost, bytes)).await?
+                let mut demand = Demand::from(cost);
+                // A larger request has its memory already, and a burst of them takes long to write.
+                if data.len() <= limits::REQUEST_SMALL_BYTES {
+                    demand.waiting_bytes = data.len();
+                    demand.timeout = inner.shared.options.timing.request_timeout();
+                }
+                Box::pin(client.acquire(Resource::Writes, demand)).await?
             }
         };
         let mut pending = Pending::enter(&inner.pending, Some(share))?;

@@ -125,7 +125,7 @@ impl Handle {
             drop(published);
             step_to_end(&inner.shared, wanted, |store, keys| cursor.step(store, keys))?;
             let reply = metered(inner, budget, |history| cursor.into_reply(history))?;
-            budget.reserve(memory_of(&reply)).map(|()| reply)
+            budget.finish(memory_of(&reply)).map(|()| reply)
         }))
         .await
     }
@@ -381,7 +381,7 @@ fn read_txn_in_steps(
     step_to_end(shared, wanted, |store, keys| branch.step(store, keys))?;
     let reply = metered(inner, budget, |history| branch.into_reply(history))?;
     let memory = |op: &OpReply| if let OpReply::Range(range) = op { memory_of(range) } else { 0 };
-    budget.reserve(reply.responses.iter().map(memory).sum()).map(|()| reply)
+    budget.finish(reply.responses.iter().map(memory).sum()).map(|()| reply)
 }
 
 fn reads_single_keys(txn: &TxnRequest) -> bool {

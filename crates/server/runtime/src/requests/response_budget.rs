@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
 use mvcc::{History, HistoryFault};
-use shares::{Client, Grant, Resource};
+use shares::{Client, Demand, Grant, Resource};
 use types::{EtcdError, RevKey, limits};
 
 use crate::handle::{Handle, Inner};
@@ -21,10 +21,13 @@ use crate::threads::read_threads;
 pub(crate) struct Budget<'a> {
     inner: &'a Inner,
     client: Client,
-    capacity: usize,
     grant: RefCell<Option<Grant>>,
-    /// An estimate once the memory has run out.
+    /// Whether the attempt began with a grant for which it has waited.
+    has_waited: bool,
+    /// The bytes that the read allocates; an estimate once the memory has run out.
     needed: Cell<usize>,
+    /// The size of the response, including what it shares with the store.
+    total: Cell<usize>,
     rows: Cell<usize>,
     has_run_out: Cell<bool>,
 }
@@ -37,50 +40,92 @@ impl Handle {
         threads: Resource,
         read: impl Fn(&Inner, &AtomicBool, &Budget<'_>) -> Result<R, EtcdError> + Send + Sync + 'static,
     ) -> Result<(R, Option<Grant>), EtcdError> {
-        let (client, read, mut grant) = (self.client(), Arc::new(read), None);
-        let capacity = self.shares().limit(Resource::ResponseMemory).capacity;
+        let (client, read, mut grant) = (self.client(), Arc::new(read), None::<Grant>);
         loop {
             let (inner, read, reader) =
                 (Arc::clone(self.inner()), Arc::clone(&read), client.clone());
             let attempt = read_threads::run(&client, threads, move |wanted| {
-                let (needed, rows, has_run_out) = Default::default();
-                let (inner, grant) = (&*inner, RefCell::new(grant));
-                let budget =
-                    Budget { inner, client: reader, capacity, grant, needed, rows, has_run_out };
+                let (needed, total, rows, has_run_out) = Default::default();
+                let (inner, has_waited, grant) = (&*inner, grant.is_some(), RefCell::new(grant));
+                let budget = Budget {
+                    inner,
+                    client: reader,
+                    grant,
+                    has_waited,
+                    needed,
+                    total,
+                    rows,
+                    has_run_out,
+                };
                 let response = read(inner, wanted, &budget);
                 if budget.has_run_out.get() {
-                    return Ok(ControlFlow::Continue(budget.needed.get()));
+                    return Ok(ControlFlow::Continue(budget.demand()));
                 }
                 Ok(ControlFlow::Break((response?, budget.grant.take())))
             });
-            let needed = match attempt.await? {
+            let demand = match attempt.await? {
                 ControlFlow::Break(done) => return Ok(done),
-                ControlFlow::Continue(needed) => needed,
+                ControlFlow::Continue(demand) => demand,
             };
-            // Each attempt gets more than the one before, and the whole capacity always suffices.
-            grant = Some(client.acquire(Resource::ResponseMemory, with_margin(needed)).await?);
+            // Each attempt gets more than the one before.
+            grant = Some(client.acquire(Resource::ResponseMemory, demand).await?);
         }
     }
 }
 
 impl Budget<'_> {
-    /// Reserves memory for a response of `bytes` in all.
+    /// Reserves memory for allocating `bytes` in all.
     ///
     /// # Errors
     /// If the memory has run out. The caller passes the error on; no client sees it.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<(), EtcdError> {
         self.needed.set(self.needed.get().max(bytes));
-        let mut grant = self.grant.borrow_mut();
-        let held = grant.as_ref().map_or(0, Grant::amount);
-        if bytes > limits::RESPONSE_SMALL_BYTES && bytes.min(self.capacity) > held {
-            let more = with_margin(bytes).min(self.capacity) - held;
-            match (self.client.try_acquire(Resource::ResponseMemory, more), &mut *grant) {
-                (Some(more), Some(grant)) => grant.merge(more),
-                (Some(more), None) => *grant = Some(more),
-                (None, _) => self.has_run_out.set(true),
+        if bytes > self.held().max(limits::RESPONSE_SMALL_BYTES) {
+            let more = with_margin(bytes) - self.held();
+            self.extend(|| self.client.try_acquire(Resource::ResponseMemory, more));
+        }
+        self.check()
+    }
+
+    /// Reserves memory for sending the complete response of `bytes`.
+    ///
+    /// # Errors
+    /// As [`Budget::reserve`].
+    pub(crate) fn finish(&self, bytes: usize) -> Result<(), EtcdError> {
+        self.total.set(bytes);
+        if bytes > self.held().max(limits::RESPONSE_SMALL_BYTES) {
+            let more = Demand::to_send(bytes - self.held());
+            if self.has_waited {
+                self.extend(|| Some(self.client.overdraw(Resource::ResponseMemory, more)));
+            } else {
+                self.extend(|| self.client.try_acquire(Resource::ResponseMemory, more));
             }
         }
+        self.check()
+    }
+
+    fn extend(&self, take: impl FnOnce() -> Option<Grant>) {
+        let mut grant = self.grant.borrow_mut();
+        grant.iter().for_each(Grant::allocated);
+        match (take(), &mut *grant) {
+            (Some(more), Some(grant)) => grant.merge(more),
+            (Some(more), None) => *grant = Some(more),
+            (None, _) => self.has_run_out.set(true),
+        }
+    }
+
+    fn held(&self) -> usize {
+        self.grant.borrow().as_ref().map_or(0, Grant::amount)
+    }
+
+    fn check(&self) -> Result<(), EtcdError> {
         if self.has_run_out.get() { Err(EtcdError::RequestTooManyRequests) } else { Ok(()) }
+    }
+
+    /// What the next attempt needs.
+    fn demand(&self) -> Demand {
+        let shared = Demand::to_send(self.total.get().saturating_sub(self.needed.get()));
+        Demand { amount: shared.amount + with_margin(self.needed.get()), ..shared }
     }
 }
 
@@ -105,7 +150,7 @@ impl History for Budget<'_> {
     }
 }
 
-/// Leaves room for the response to grow, and for the chunks that are in flight.
+/// Leaves room for the response to grow.
 fn with_margin(bytes: usize) -> usize {
-    bytes + bytes / 4
+    bytes + bytes / 8
 }

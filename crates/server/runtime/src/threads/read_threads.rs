@@ -41,9 +41,8 @@ mod tests {
     use super::*;
 
     fn client_with_threads(capacity: usize) -> Client {
-        let timeout = std::time::Duration::from_secs(60);
-        let limit = shares::Limit { capacity, queue_bytes: 0, waiter_bytes: 0, timeout };
-        shares::Shares::new(|_| limit).connect(None)
+        let limit = shares::Limit { capacity, queue_bytes: usize::MAX };
+        shares::Shares::new(shares::Memory::new(0, || None), |_| limit, || {}).connect(None)
     }
 
     /// Blocks the reads of a test until the gate is opened, and counts the reads in progress.

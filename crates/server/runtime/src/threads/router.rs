@@ -6,6 +6,7 @@ use executor::Executor;
 use member::message::{Message, Question, ToPeers};
 use member::{Host, Shared};
 use peers::Transport;
+use shares::Shares;
 use tokio::sync::{Notify, mpsc};
 
 use crate::threads::pinned_body::PinnedBody;
@@ -23,9 +24,14 @@ pub(crate) struct Router {
     pub(crate) transport: Transport,
     pub(crate) questions: mpsc::UnboundedSender<Question>,
     pub(crate) damage_found: Notify,
+    pub(crate) shares: Arc<Shares>,
 }
 
 impl Host for Router {
+    fn free_memory(&self) -> usize {
+        self.shares.free_memory()
+    }
+
     fn send(&self, message: Message) {
         let queues = &*self.queues;
         match message {

@@ -20,6 +20,9 @@ const HTTP1_HEADERS: [header::HeaderName; 3] =
 /// Maximum size of a first response chunk that is passed to `h2` without waiting for flow-control
 /// credit. For most calls, the first chunk is the complete response.
 const FIRST_CHUNK_BYTES: usize = 16 << 10;
+/// `h2` gives a stream the connection's credit for all that it was passed, before the next stream
+/// gets any. So streams take turns of this size.
+const SLICE_BYTES: usize = 32 << 10;
 
 /// Sends the response of a call once it is ready.
 #[expect(clippy::manual_async_fn, reason = "an async function holds its arguments twice")]
@@ -89,7 +92,7 @@ async fn send(
             Poll::Ready(frame) => Poll::Ready(Ok(frame)),
             Poll::Pending => wait(stream.poll_reset(context), unread, context).map(Err),
         });
-        let data = match next.await?.transpose() {
+        let mut data = match next.await?.transpose() {
             Ok(None) => return stream.send_data(Bytes::new(), true),
             Ok(Some(frame)) => match frame.into_data() {
                 Ok(data) => data,
@@ -112,6 +115,10 @@ async fn send(
             room(stream, unread).await?;
         }
         is_first = false;
+        while data.len() > SLICE_BYTES {
+            stream.send_data(data.split_to(SLICE_BYTES), false)?;
+            room(stream, unread).await?;
+        }
         stream.send_data(data, is_last)?;
         if is_last {
             return Ok(());

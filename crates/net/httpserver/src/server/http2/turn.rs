@@ -42,6 +42,10 @@ impl PollRound {
         self.read_bytes.store(0, Ordering::Relaxed);
     }
 
+    pub(super) fn read_bytes(&self) -> usize {
+        self.read_bytes.load(Ordering::Relaxed)
+    }
+
     /// The time at which data last arrived from the client.
     pub(super) fn last_received(&self) -> Instant {
         self.origin + Duration::from_nanos(self.last_received_ns.load(Ordering::Relaxed))
@@ -54,7 +58,7 @@ impl PollRound {
     }
 
     fn is_over(&self) -> bool {
-        self.read_bytes.load(Ordering::Relaxed) >= TURN_BYTES
+        self.read_bytes() >= TURN_BYTES
     }
 }
 

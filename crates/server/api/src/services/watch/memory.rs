@@ -6,8 +6,8 @@ use runtime::WatchItem;
 use shares::{Client, Grant, Resource};
 use types::{EtcdError, limits};
 
-/// The memory of a watcher whose range has at most [`RANGE_INCLUDED_BYTES`].
-const WATCHER_BYTES: usize = 512;
+/// The charge for a watcher whose range has at most [`RANGE_INCLUDED_BYTES`].
+const WATCHER_BYTES: usize = 256;
 const RANGE_INCLUDED_BYTES: usize = 192;
 
 /// A watcher counts until it is cancelled. As in etcd, one that a compaction has ended keeps its ID

@@ -1,0 +1,67 @@
+//! Tells how much of the process's memory is free.
+//!
+//! Invariants: a granted byte counts as promised until a measurement can include it.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::lock;
+
+/// A measurement is reused for this long, unless [`MEASURE_BYTES`] were allocated since.
+const MEASURE_INTERVAL: Duration = Duration::from_millis(2);
+const MEASURE_BYTES: usize = 256 << 10;
+
+/// The budget that all uses of memory share. Sizes are in bytes.
+pub struct Memory {
+    limit: usize,
+    measure: Box<dyn Fn() -> Option<usize> + Send + Sync>,
+    pub(crate) is_measured: bool,
+    usage: Mutex<Usage>,
+}
+
+struct Usage {
+    resident: usize,
+    measured_at: Instant,
+    allocated_since: usize,
+    promised: usize,
+}
+
+impl Memory {
+    /// `measure` returns the resident size of the process. If it cannot, a third of `limit` is
+    /// assumed, and each grant counts in full until it is dropped.
+    pub fn new(limit: usize, measure: impl Fn() -> Option<usize> + Send + Sync + 'static) -> Self {
+        let first = measure();
+        let (resident, measured_at) = (first.unwrap_or(limit / 3), Instant::now());
+        let usage = Mutex::new(Usage { resident, measured_at, allocated_since: 0, promised: 0 });
+        Self { limit, measure: Box::new(measure), is_measured: first.is_some(), usage }
+    }
+
+    /// What a client that holds `held` may still allocate. The last third of the limit is for the
+    /// store, the log and the guarantees, which do not wait.
+    pub(crate) fn free_for(&self, held: usize) -> usize {
+        self.unused().saturating_sub(self.limit / 3 + held.min(self.limit / 8))
+    }
+
+    /// The distance to the limit.
+    pub(crate) fn unused(&self) -> usize {
+        let mut usage = lock(&self.usage);
+        if usage.allocated_since >= MEASURE_BYTES || usage.measured_at.elapsed() >= MEASURE_INTERVAL
+        {
+            usage.resident = (self.measure)().unwrap_or(usage.resident);
+            (usage.measured_at, usage.allocated_since) = (Instant::now(), 0);
+        }
+        self.limit.saturating_sub(usage.resident + usage.promised)
+    }
+
+    pub(crate) fn promise(&self, bytes: usize) {
+        lock(&self.usage).promised += bytes;
+    }
+
+    pub(crate) fn settle(&self, bytes: usize) {
+        let mut usage = lock(&self.usage);
+        usage.promised -= bytes;
+        usage.allocated_since = usage.allocated_since.saturating_add(bytes);
+    }
+}

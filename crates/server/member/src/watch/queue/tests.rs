@@ -1,0 +1,219 @@
+//! Tests of the limits of a queue.
+
+use bytes::Bytes;
+use mvcc::EventKind;
+use mvcc::kv::KvView;
+use mvcc::watch::{Start, WatchSpec};
+use types::{KeyRange, limits};
+
+use super::*;
+use crate::watch::Table;
+
+/// A host with this much free memory.
+struct Free(usize);
+
+impl Host for Free {
+    fn send(&self, _: crate::message::Message) {}
+
+    fn free_memory(&self) -> usize {
+        self.0
+    }
+}
+
+fn hub() -> WatchHub {
+    WatchHub::new(Revision(1), Tuning { watch_min_bytes: 500, ..Tuning::default() })
+}
+
+fn queue() -> Arc<Queue> {
+    hub().open().1
+}
+
+fn event(bytes: usize) -> Event {
+    let kv = vec![b'x'; bytes].into();
+    Event { kind: EventKind::Put, key: Bytes::from("k"), kv, prev: None, lacks_prev: false }
+}
+
+fn offer(queue: &Queue, bytes: usize) -> bool {
+    let events = SharedEvents::new(&[&event(bytes)]);
+    let item = WatchItem::Events { id: 0, prev_kv: false, revision: Revision(2), events };
+    queue.offer(item, || usize::MAX) != Offered::Refused
+}
+
+#[test]
+fn watchers_share_the_encoding_of_the_same_events_only() {
+    let (queues, hub) = (BTreeMap::from([(0, queue())]), hub());
+    let (one, other) = (event(1), event(1));
+    let with_previous = Event { prev: Some(other.kv.clone()), ..one.clone() };
+    let table: [(&[&Event], bool, bool); 7] = [
+        (&[&one], false, true),
+        (&[&one], false, false),
+        (&[&one], true, true),
+        (&[&with_previous], true, true),
+        (&[&one, &other], false, true),
+        (&[&one, &other], false, false),
+        (&[&other, &one], false, true),
+    ];
+    let mut sink = hub.sink(&queues, &Free(usize::MAX));
+    for (id, (wanted, prev_kv, is_new)) in (0..).zip(table) {
+        assert!(sink.events(WatcherKey { stream: 0, id }, prev_kv, Revision(2), wanted));
+        let Some(Taken::Items(items, _)) = queues[&0].take() else { panic!("{id}") };
+        let [WatchItem::Events { events, .. }] = &items[..] else { panic!("{items:?}") };
+        assert!(events.iter().eq(wanted.iter().copied()), "{id}");
+        assert_eq!(
+            events.encoded(prev_kv, |_| id.to_be_bytes().into()) == id.to_be_bytes(),
+            is_new
+        );
+    }
+    drop(sink);
+    assert_eq!(hub.stats().events_sent, 10);
+}
+
+fn drain(queue: &Arc<Queue>) -> (usize, Option<usize>) {
+    let (mut items, mut room_at) = (0, None);
+    while let Some(taken) = queue.take() {
+        match taken {
+            Taken::Items(taken, _) => items += taken.len(),
+            Taken::Room => assert_eq!(room_at.replace(items), None, "told twice"),
+        }
+    }
+    (items, room_at)
+}
+
+#[test]
+fn a_full_queue_refuses_events_until_half_of_it_is_gone() {
+    let queue = queue();
+    for _ in 0..limits::WATCH_STREAM_RESPONSES {
+        assert!(offer(&queue, 1));
+    }
+    assert!(!offer(&queue, 1) && !queue.has_room());
+    // The response to a client's request is never refused.
+    queue.push(WatchItem::Canceled { id: 0, revision: Revision(1) });
+    let items = limits::WATCH_STREAM_RESPONSES + 1;
+    let (drained, room_at) = drain(&queue);
+    assert_eq!(drained, items);
+    // The queue reports room between taking two chunks. So by then it has shrunk at most one
+    // chunk below half of its limit.
+    let chunk = TAKEN_BYTES / ITEM_BYTES;
+    let half = items / 2 + 1..items / 2 + 1 + chunk;
+    assert!(room_at.is_some_and(|at| half.contains(&at)), "{room_at:?}");
+    assert_eq!(queue.lock().bytes, 0);
+}
+
+#[test]
+fn items_are_taken_in_chunks() {
+    let queue = queue();
+    let sizes = [1, 1, TAKEN_BYTES, TAKEN_BYTES / 2, 1, TAKEN_BYTES / 2];
+    assert!(sizes.iter().all(|bytes| offer(&queue, *bytes)));
+    assert_eq!(queue.events(), sizes.len());
+    let mut chunks = Vec::new();
+    while let Some(Taken::Items(items, _)) = queue.take() {
+        chunks.push(items.len());
+    }
+    assert_eq!(chunks, [2, 1, 2, 1]);
+    assert_eq!(queue.events(), 0);
+    assert_eq!(queue.lock().bytes, 0);
+}
+
+#[tokio::test]
+async fn a_reader_is_woken_when_the_sink_is_dropped() {
+    let queue = queue();
+    let queues = BTreeMap::from([(7, Arc::clone(&queue))]);
+    let hub = hub();
+    let event = Event {
+        kind: EventKind::Put,
+        key: Bytes::from("k"),
+        kv: vec![b'x'].into(),
+        prev: None,
+        lacks_prev: false,
+    };
+    for round in 1..4 {
+        let mut sink = hub.sink(&queues, &Free(usize::MAX));
+        for id in 0..3 {
+            assert!(sink.events(WatcherKey { stream: 7, id }, false, Revision(2), &[&event]));
+        }
+        let reader = tokio::spawn({
+            let queue = Arc::clone(&queue);
+            async move { queue.changed.notified().await }
+        });
+        tokio::task::yield_now().await;
+        assert!(!reader.is_finished());
+        drop(sink);
+        reader.await.unwrap();
+        let Some(Taken::Items(items, _)) = queue.take() else { panic!() };
+        assert_eq!((items.len(), hub.stats().events_sent), (3, 3 * round));
+    }
+}
+
+#[test]
+fn events_that_are_taken_back_arrive_once_in_order_and_before_their_progress() {
+    let mut taken_back = 0;
+    for schedule in 0..5_usize.pow(6) {
+        let (hub, ample) = (hub(), Free(usize::MAX));
+        let (stream, queue) = hub.open();
+        let start = Start { revision: Revision(0), current: Revision(1), compacted: Revision(0) };
+        let range = KeyRange::One("k".into());
+        let spec = WatchSpec {
+            range,
+            no_put: false,
+            no_delete: false,
+            prev_kv: false,
+            progress_notify: true,
+        };
+        for _ in 0..2 {
+            hub.lock_table().watchers.create(stream, 0, spec.clone(), start).unwrap();
+        }
+        let (mut newest, mut seen) =
+            (Revision(1), BTreeMap::from([(0, Revision(1)), (1, Revision(1))]));
+        let steps = (0..6).map(|digit| schedule / 5_usize.pow(digit) % 5);
+        for step in steps.chain([4; 20]) {
+            if step == 3 {
+                let before = queue.events();
+                hub.reclaim(&Free(0));
+                taken_back += before - queue.events();
+                assert!(queue.events() <= 2);
+                continue;
+            }
+            let Table { watchers, queues, .. } = &mut *hub.lock_table();
+            let sink = &mut hub.sink(queues, if step == 0 { &Free(0) } else { &ample });
+            match step {
+                0 | 1 => {
+                    newest = newest + 1;
+                    let pair = KvView {
+                        key: b"k",
+                        value: &[0; 600],
+                        mod_revision: newest,
+                        ..KvView::default()
+                    };
+                    watchers.publish(
+                        newest,
+                        [Event { kv: pair.encode_pair(), ..event(0) }].into(),
+                        sink,
+                    );
+                }
+                2 => (0..2).for_each(|_| watchers.notify_progress(stream, sink)),
+                _ => match queue.take() {
+                    Some(Taken::Room) => watchers.unblock(stream),
+                    Some(Taken::Items(items, _)) => {
+                        items.iter().for_each(|it| follow(&mut seen, it))
+                    }
+                    None => _ = watchers.catch_up_recent(Revision(0), 1, sink),
+                },
+            }
+        }
+        assert_eq!((seen[&0], seen[&1], queue.lock().bytes), (newest, newest, 0), "{schedule}");
+    }
+    assert!(taken_back > 1_000);
+}
+
+fn follow(seen: &mut BTreeMap<i64, Revision>, item: &WatchItem) {
+    match item {
+        WatchItem::Events { id, events, .. } => {
+            for event in events.iter() {
+                let revision = KvView::parse(&event.kv).unwrap().mod_revision;
+                assert_eq!(seen.insert(*id, revision), Some(revision - 1));
+            }
+        }
+        WatchItem::Progress { id: Some(id), revision } => assert_eq!(seen[id], *revision),
+        other => panic!("{other:?}"),
+    }
+}
