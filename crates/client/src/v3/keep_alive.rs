@@ -9,7 +9,7 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -132,16 +132,26 @@ impl KeepAlive {
     /// [`Error::SessionExpired`] if the lease is gone, or if [`KeepAlive::deadline`] passes after
     /// the first call of `each`. Also the errors of [`KeepAlive::renew`].
     pub async fn run(&mut self, each: impl FnMut(&LeaseKeepAliveResponse)) -> Result<(), Error> {
-        let now = Instant::now();
-        if let (Some(last), Some(limit)) = (self.confirmed, &mut self.give_up_at)
-            && (self.stopped_at..=now).contains(&last.deadline())
-            && now >= self.stopped_at + last.ttl / 3
-        {
-            *limit = now + RETRY_INTERVAL_MAX;
-            self.attempts.clear();
+        if self.confirmed.is_some_and(|last| self.stopped_at.elapsed() >= last.ttl / 3) {
+            self.resume_after_break();
         }
         let running = Running(self);
         running.0.renew_until_expired(each).await
+    }
+
+    /// Extends the time limit at most once per confirmed renewal, so that a loss is still reported.
+    fn resume_after_break(&mut self) {
+        while self.give_up_at.is_some_and(|limit| limit <= Instant::now()) {
+            match self.poll_attempts(&mut Context::from_waker(Waker::noop())) {
+                Poll::Ready((attempt, Ok(reply))) => _ = self.confirm(attempt, reply),
+                Poll::Ready((_, Err(_))) => {}
+                Poll::Pending if self.give_up_at == self.confirmed.map(Confirmed::deadline) => {
+                    self.give_up_at = Some(Instant::now() + RETRY_INTERVAL_MAX);
+                    self.attempts.clear();
+                }
+                Poll::Pending => break,
+            }
+        }
     }
 
     async fn renew_until_expired(

@@ -110,6 +110,8 @@ fn renewals_resume_after_somebody_else_has_kept_the_lease() {
         let mut keep_alive = site.etcd.keep_alive(session.lease());
         assert!(timeout(TTL / 6, keep_alive.run(|_| {})).await.is_err());
         assert_survives(&session, "the other holder").await;
+        assert!(keep_alive.run(|_| {}).now_or_never().is_none());
+        assert_survives(&session, "while a response grows old").await;
         assert!(timeout(TTL / 6, keep_alive.run(|_| {})).await.is_err());
         Ok(())
     });
