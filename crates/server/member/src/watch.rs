@@ -13,6 +13,7 @@
 //!             later.
 //! Invariants: locks are taken in this order: table of watchers, queue of a stream.
 
+mod item;
 mod queue;
 mod shared_events;
 
@@ -27,8 +28,8 @@ use types::{Revision, limits};
 
 use crate::host::Host;
 use crate::options::tuning::Tuning;
+pub use item::WatchItem;
 use queue::Queues;
-pub use queue::WatchItem;
 pub(crate) use queue::{Queue, Taken};
 pub use shared_events::SharedEvents;
 

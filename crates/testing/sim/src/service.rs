@@ -175,7 +175,7 @@ impl Service {
             let stream = self.watch_stream();
             watchers.into_iter().for_each(|spec| stream.create(0, spec, Revision(revision + 1)));
             let is_creation = |item: &WatchItem| matches!(item, WatchItem::Created { .. });
-            while stream.next().await.0.iter().all(is_creation) {}
+            while stream.next().await.iter().all(is_creation) {}
             self.linearize().await?;
         }
     }

@@ -204,7 +204,7 @@ impl World {
         stream: &mut Stream,
         watchers: &mut [Watcher],
     ) -> Result<(), Violation> {
-        let Some((items, _charge)) = poll_once(stream.server.next()) else { return Ok(()) };
+        let Some(items) = poll_once(stream.server.next()) else { return Ok(()) };
         for item in items {
             let now_us = self.schedule.now_us();
             self.trace.line(now_us, || format!("{}: stream tells {item:?}", stream.process.id));

@@ -145,7 +145,8 @@ impl Chunk {
 
 fn event(revision: Revision, tombstone: bool, row: &Bytes) -> Result<Event, HistoryFault> {
     let view = KvView::parse(row).map_err(|error| HistoryFault(error.to_string()))?;
-    let key = row.slice_ref(view.key);
+    // A slice would keep a second copy of the value alive.
+    let key = Bytes::copy_from_slice(view.key);
     Ok(if tombstone {
         let kv = KvView { key: &key, mod_revision: revision, ..KvView::default() }.encode_pair();
         Event { kind: EventKind::Delete, key, kv, prev: None, lacks_prev: false }

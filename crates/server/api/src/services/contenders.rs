@@ -180,7 +180,7 @@ pub(super) fn watch_spec(range: KeyRange) -> WatchSpec {
 pub(super) async fn next_events(stream: &WatchStream) -> Result<Option<Vec<mvcc::Event>>> {
     let mut all = Vec::new();
     while all.is_empty() {
-        for item in stream.next().await.0 {
+        for item in stream.next().await {
             match item {
                 WatchItem::Events { events, .. } => all.extend_from_slice(&events),
                 WatchItem::Compacted { .. } => return Ok(None),

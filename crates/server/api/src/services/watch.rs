@@ -17,6 +17,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use futures_util::{Stream, TryStreamExt as _, stream};
 use mvcc::watch::{Refusal, WatchSpec};
 use proto::etcdserverpb::watch_create_request::FilterType;
@@ -24,8 +25,9 @@ use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use runtime::access::{Delivery, WatchChecks};
 use runtime::{WatchItem, WatchStream};
-use shares::{Client, Outcome, Resource};
+use shares::{Client, Grant, Outcome, Resource};
 use tokio::sync::mpsc;
+use tokio::time::sleep_until;
 use types::error::GrpcCode;
 use types::{EtcdError, KeyRange, Revision, limits};
 
@@ -44,6 +46,8 @@ const BUFFERED_BATCHES: usize = 1;
 /// Number of requests of one stream that are served before other tasks may run. Serving this many
 /// takes some tenths of a millisecond.
 const REQUESTS_IN_A_ROW: usize = 64;
+/// The response for which memory was reserved may never come, for example after a compaction.
+const RESERVATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn open(call: Call, requests: Requests) -> impl Stream<Item = Outgoing> {
     let (replies, mut received) = mpsc::channel(BUFFERED_BATCHES);
@@ -58,6 +62,7 @@ pub(crate) fn open(call: Call, requests: Requests) -> impl Stream<Item = Outgoin
         checks: WatchChecks::new(call.parties()),
         client: call.handle().client(),
         memory: WatchMemory::default(),
+        reserved: None,
         call,
     };
     let client = session.client.clone();
@@ -93,6 +98,8 @@ struct Session {
     checks: WatchChecks,
     client: Client,
     memory: WatchMemory,
+    /// The memory for the next large response, and when it is returned unused.
+    reserved: Option<(Grant, tokio::time::Instant)>,
 }
 
 impl Session {
@@ -114,6 +121,7 @@ impl Session {
         let (mut is_open, mut in_a_row) = (true, 0);
         loop {
             let takes_more = is_open && in_a_row < REQUESTS_IN_A_ROW && self.stream.has_room();
+            let expiry = self.reserved.as_ref().map(|(_, expiry)| *expiry);
             // Requests are read first, so that the responses to requests that arrived together are
             // sent together.
             tokio::select! {
@@ -130,11 +138,18 @@ impl Session {
                     Ok(None) => is_open = false,
                     Err(error) => return End::Failed(error),
                 },
-                (items, bytes) = self.stream.next() => {
+                next = self.stream.next_within_budget(expiry.is_some()) => {
                     in_a_row = 0;
-                    if let Err(end) = self.reply(items, bytes).await {
+                    let done = match next {
+                        Ok((items, bytes)) => self.reply(items, bytes).await,
+                        Err(bytes) => Box::pin(self.reserve(bytes)).await,
+                    };
+                    if let Err(end) = done {
                         return end;
                     }
+                }
+                Some(()) = async { OptionFuture::from(expiry.map(sleep_until)).await } => {
+                    self.reserved = None;
                 }
                 () = tokio::task::yield_now(), if in_a_row > 0 => in_a_row = 0,
             }
@@ -184,18 +199,26 @@ impl Session {
         Ok(())
     }
 
+    async fn reserve(&mut self, bytes: usize) -> Result<(), End> {
+        // On `Unavailable`, clients resume their watchers on a new stream.
+        let retry = |error: EtcdError| End::Failed(Error::new(GrpcCode::Unavailable, error.text()));
+        let grant = self.client.acquire(Resource::EventMemory, bytes).await.map_err(retry)?;
+        self.reserved = Some((grant, tokio::time::Instant::now() + RESERVATION_TIMEOUT));
+        Ok(())
+    }
+
     /// Passes the responses for these items to the connection all at once, so that one frame can
     /// carry them.
     async fn reply(&mut self, items: Vec<WatchItem>, bytes: usize) -> Result<(), End> {
         let began = Instant::now();
         let events: usize = items.iter().map(WatchItem::event_count).sum();
         let (mut memory, mut sent) = (None, None);
-        if bytes > limits::RESPONSE_SMALL_BYTES {
-            let reserved = self.client.acquire(Resource::EventMemory, bytes).await;
-            // On `Unavailable`, clients resume their watchers on a new stream.
-            let retry =
-                |error: EtcdError| End::Failed(Error::new(GrpcCode::Unavailable, error.text()));
-            let mut grant = reserved.map_err(retry)?;
+        if let Some((mut grant, _)) =
+            self.reserved.take_if(|_| bytes > limits::RESPONSE_SMALL_BYTES)
+        {
+            if bytes != grant.amount() {
+                grant = self.client.overdraw(Resource::EventMemory, bytes.into());
+            }
             sent = Some(grant.dropped());
             memory = Some(grant.into_transfer());
         }

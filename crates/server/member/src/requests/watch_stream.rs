@@ -97,12 +97,25 @@ impl WatchStream {
         watchers.notify_progress(self.id, &mut sink);
     }
 
+    /// Like [`Self::next_within_budget`], for a reader that reserves no memory.
+    pub async fn next(&self) -> Vec<WatchItem> {
+        self.next_within_budget(true).await.map(|(items, _)| items).unwrap_or_default()
+    }
+
     /// Returns the next responses, up to the size of one chunk. The second value is their size in
     /// bytes, into which their encoding usually fits. The future can be dropped without losing any.
-    pub async fn next(&self) -> (Vec<WatchItem>, usize) {
+    ///
+    /// # Errors
+    /// If the next response is not small and `is_reserved` is false: its approximate size. The caller
+    /// reserves that memory and calls again. So it holds no events while it waits for memory.
+    pub async fn next_within_budget(
+        &self,
+        is_reserved: bool,
+    ) -> Result<(Vec<WatchItem>, usize), usize> {
         loop {
-            match self.queue.next().await {
-                Taken::Items(items, bytes) => return (items, bytes),
+            match self.queue.next(is_reserved).await {
+                Taken::Items(items, bytes) => return Ok((items, bytes)),
+                Taken::Large(bytes) => return Err(bytes),
                 Taken::Room => {
                     let hub = self.hub();
                     hub.lock_table().watchers.unblock(self.id);

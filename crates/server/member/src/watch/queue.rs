@@ -5,100 +5,18 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use mvcc::Event;
-use mvcc::watch::{Refusal, Sink, WatcherKey};
+use mvcc::watch::{Sink, WatcherKey};
 use tokio::sync::Notify;
-use types::Revision;
+use types::{Revision, limits};
 
-use super::{SharedEvents, WatchHub};
+use super::{SharedEvents, WatchHub, WatchItem};
 use crate::host::Host;
 use crate::options::tuning::Tuning;
 
-/// Bytes that a response counts towards the limits in addition to its events.
-const ITEM_BYTES: usize = 128;
 /// Size in bytes of the responses that are taken from the queue together and sent in one write. The
 /// transport buffers about as much without counting it. With a larger value, the server would
 /// notice too late that a client does not read.
-const TAKEN_BYTES: usize = 32 * 1024;
-
-/// One response on a watch stream, not encoded yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum WatchItem {
-    /// A watcher was created.
-    Created {
-        /// ID of the watcher.
-        id: i64,
-        /// Current revision of the key-value store.
-        revision: Revision,
-    },
-    /// The server refused to create a watcher.
-    Refused {
-        /// The reason for the refusal.
-        refusal: Refusal,
-        /// Current revision of the key-value store.
-        revision: Revision,
-    },
-    /// A watcher was canceled because the client requested it.
-    Canceled {
-        /// ID of the watcher.
-        id: i64,
-        /// Current revision of the key-value store.
-        revision: Revision,
-    },
-    /// A watcher ended, because revisions that it needs were compacted.
-    Compacted {
-        /// ID of the watcher.
-        id: i64,
-        /// The oldest revision that was not compacted.
-        compact_revision: Revision,
-    },
-    /// Events for a watcher, in order. The events of one revision are never split between two
-    /// responses.
-    Events {
-        /// ID of the watcher.
-        id: i64,
-        /// Whether the client has requested the previous key-value pairs.
-        prev_kv: bool,
-        /// The revision for the header of the response.
-        revision: Revision,
-        /// The events.
-        events: SharedEvents,
-    },
-    /// Tells the client that it has received all events up to `revision`.
-    Progress {
-        /// ID of the watcher; `None` when the response is about all watchers of the stream.
-        id: Option<i64>,
-        /// The revision up to which all events have been sent.
-        revision: Revision,
-    },
-}
-
-impl WatchItem {
-    /// Returns the number of events in this response.
-    #[must_use]
-    pub fn event_count(&self) -> usize {
-        if let Self::Events { events, .. } = self { events.len() } else { 0 }
-    }
-
-    fn bytes(&self) -> usize {
-        let events = match self {
-            Self::Events { events, .. } => events.bytes(),
-            _ => 0,
-        };
-        ITEM_BYTES + events
-    }
-
-    /// The memory that this response adds to that of its neighbour in a queue.
-    fn bytes_beside(&self, neighbour: Option<&Self>) -> usize {
-        match (self, neighbour) {
-            (Self::Events { events, .. }, Some(Self::Events { events: others, .. }))
-                if events.is_shared_with(others) =>
-            {
-                0
-            }
-            _ => self.bytes(),
-        }
-    }
-}
+const TAKEN_BYTES: usize = limits::RESPONSE_SMALL_BYTES;
 
 #[derive(Default)]
 struct Items {
@@ -109,6 +27,10 @@ struct Items {
     bytes: usize,
     /// Set if the queue has refused events: the size in bytes at which it has room again.
     resume_bytes: Option<usize>,
+    /// The size of a response that was refused because it alone exceeds the limit.
+    oversize_bytes: Option<usize>,
+    /// Whether the reader has reserved memory for one large response.
+    is_reserved: bool,
     /// Whether a wake-up for the queue's reader is already pending.
     is_woken: bool,
 }
@@ -149,6 +71,8 @@ pub(crate) enum Taken {
     Items(Vec<WatchItem>, usize),
     /// There is room again for watchers whose events the queue has refused.
     Room,
+    /// The next response has about this many bytes, for which the reader must reserve memory.
+    Large(usize),
 }
 
 impl Queue {
@@ -176,8 +100,8 @@ impl Queue {
         self.changed.notify_one();
     }
 
-    /// Adds a response with events if the queue has room. An empty queue accepts events of any
-    /// size. `bytes_max` is called only for a queue that exceeds its guaranteed size.
+    /// Adds a response with events if the queue has room. A reservation admits one of any size.
+    /// `bytes_max` is called only for a queue that exceeds its guaranteed size.
     fn offer(&self, item: WatchItem, bytes_max: impl FnOnce() -> usize) -> Offered {
         let mut items = self.lock();
         if items.items.len() >= self.responses_max {
@@ -185,10 +109,11 @@ impl Queue {
             return Offered::Refused;
         }
         let more = item.bytes_beside(items.items.back());
-        if more > 0 && items.bytes > 0 && items.bytes + more > self.min_bytes {
+        let is_reserved = items.is_reserved && items.bytes <= self.min_bytes;
+        if more > 0 && !is_reserved && items.bytes + more > self.min_bytes {
             let bytes_max = bytes_max();
             if items.bytes + more > bytes_max {
-                self.hold_back(&mut items, bytes_max);
+                self.hold_back(&mut items, more, bytes_max);
                 return Offered::Refused;
             }
         }
@@ -196,13 +121,14 @@ impl Queue {
         if std::mem::replace(&mut items.is_woken, true) { Offered::Taken } else { Offered::Tell }
     }
 
-    /// Drops the newest events, down to the guaranteed size or the first response. Calls `rewind`
+    /// Drops the newest events, down to the guaranteed size or a reserved response. Calls `rewind`
     /// with the watcher and the first event of each dropped response.
     pub(super) fn take_back(&self, mut rewind: impl FnMut(i64, &Event)) {
         let mut items = self.lock();
-        let kept_bytes = self.min_bytes.max(items.items.front().map_or(0, WatchItem::bytes));
+        let reserved = items.items.front().filter(|_| items.is_reserved);
+        let kept_bytes = self.min_bytes.max(reserved.map_or(0, WatchItem::bytes));
         let mut ended = BTreeSet::new();
-        for position in (1..items.items.len()).rev() {
+        for position in (0..items.items.len()).rev() {
             match &items.items[position] {
                 _ if items.bytes <= kept_bytes => break,
                 WatchItem::Events { id, events, .. } if !ended.contains(id) => {
@@ -216,12 +142,16 @@ impl Queue {
                 }
                 _ => continue,
             }
-            items.remove(position);
-            self.hold_back(&mut items, self.min_bytes);
+            let bytes = items.remove(position).map_or(0, |item| item.bytes());
+            self.hold_back(&mut items, bytes, self.min_bytes);
         }
     }
 
-    fn hold_back(&self, items: &mut Items, bytes_max: usize) {
+    fn hold_back(&self, items: &mut Items, bytes: usize, bytes_max: usize) {
+        if bytes > bytes_max {
+            items.oversize_bytes = Some(bytes);
+            self.changed.notify_one();
+        }
         let before = items.resume_bytes.replace(items.bytes.min(bytes_max) / 2);
         if bytes_max == self.min_bytes && before.is_none_or(|before| before > bytes_max) {
             self.on_held_back.get().iter().for_each(|report| report());
@@ -230,9 +160,9 @@ impl Queue {
 
     /// Waits for the next responses, or for room in the queue. The future can be dropped without
     /// losing responses.
-    pub(crate) async fn next(&self) -> Taken {
+    pub(crate) async fn next(&self, is_reserved: bool) -> Taken {
         loop {
-            if let Some(taken) = self.take() {
+            if let Some(taken) = self.take(is_reserved) {
                 return taken;
             }
             self.changed.notified().await;
@@ -248,13 +178,21 @@ impl Queue {
         self.lock().items.len() < self.responses_max
     }
 
-    fn take(&self) -> Option<Taken> {
+    fn take(&self, is_reserved: bool) -> Option<Taken> {
         let items = &mut *self.lock();
         let is_short = items.items.len() <= self.responses_max / 2;
-        if items.resume_bytes.take_if(|bytes| is_short && items.bytes <= *bytes).is_some() {
+        items.is_reserved = is_reserved;
+        if items.resume_bytes.is_some_and(|bytes| is_short && items.bytes <= bytes) {
+            if let Some(bytes) = items.oversize_bytes.take().filter(|_| !is_reserved) {
+                return Some(Taken::Large(bytes));
+            }
+            items.resume_bytes = None;
             return Some(Taken::Room);
         }
         let (mut bytes, mut count) = (items.items.front()?.bytes(), 1);
+        if bytes > TAKEN_BYTES && !std::mem::take(&mut items.is_reserved) {
+            return Some(Taken::Large(bytes));
+        }
         while let Some(more) = items.items.get(count).map(WatchItem::bytes)
             && bytes + more <= TAKEN_BYTES
         {

@@ -103,7 +103,7 @@ impl UserWatch {
 
     /// Returns the next responses. The loss of the permission appears as `Canceled`.
     pub(crate) async fn next(&mut self) -> Vec<WatchItem> {
-        let (items, _charge) = self.stream.next().await;
+        let items = self.stream.next().await;
         let deliver = |item| match self.watch_checks.delivery(&self.checks, &self.service, &item) {
             Delivery::Send => Some(item),
             Delivery::Skip => None,

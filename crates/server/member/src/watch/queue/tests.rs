@@ -4,10 +4,11 @@ use bytes::Bytes;
 use mvcc::EventKind;
 use mvcc::kv::KvView;
 use mvcc::watch::{Start, WatchSpec};
-use types::{KeyRange, limits};
+use types::KeyRange;
 
 use super::*;
 use crate::watch::Table;
+use crate::watch::item::ITEM_BYTES;
 
 /// A host with this much free memory.
 struct Free(usize);
@@ -56,7 +57,7 @@ fn watchers_share_the_encoding_of_the_same_events_only() {
     let mut sink = hub.sink(&queues, &Free(usize::MAX));
     for (id, (wanted, prev_kv, is_new)) in (0..).zip(table) {
         assert!(sink.events(WatcherKey { stream: 0, id }, prev_kv, Revision(2), wanted));
-        let Some(Taken::Items(items, _)) = queues[&0].take() else { panic!("{id}") };
+        let Some(Taken::Items(items, _)) = queues[&0].take(true) else { panic!("{id}") };
         let [WatchItem::Events { events, .. }] = &items[..] else { panic!("{items:?}") };
         assert!(events.iter().eq(wanted.iter().copied()), "{id}");
         assert_eq!(
@@ -70,9 +71,10 @@ fn watchers_share_the_encoding_of_the_same_events_only() {
 
 fn drain(queue: &Arc<Queue>) -> (usize, Option<usize>) {
     let (mut items, mut room_at) = (0, None);
-    while let Some(taken) = queue.take() {
+    while let Some(taken) = queue.take(true) {
         match taken {
             Taken::Items(taken, _) => items += taken.len(),
+            Taken::Large(_) => panic!("memory is reserved"),
             Taken::Room => assert_eq!(room_at.replace(items), None, "told twice"),
         }
     }
@@ -106,7 +108,7 @@ fn items_are_taken_in_chunks() {
     assert!(sizes.iter().all(|bytes| offer(&queue, *bytes)));
     assert_eq!(queue.events(), sizes.len());
     let mut chunks = Vec::new();
-    while let Some(Taken::Items(items, _)) = queue.take() {
+    while let Some(Taken::Items(items, _)) = queue.take(true) {
         chunks.push(items.len());
     }
     assert_eq!(chunks, [2, 1, 2, 1]);
@@ -139,7 +141,7 @@ async fn a_reader_is_woken_when_the_sink_is_dropped() {
         assert!(!reader.is_finished());
         drop(sink);
         reader.await.unwrap();
-        let Some(Taken::Items(items, _)) = queue.take() else { panic!() };
+        let Some(Taken::Items(items, _)) = queue.take(true) else { panic!() };
         assert_eq!((items.len(), hub.stats().events_sent), (3, 3 * round));
     }
 }
@@ -164,13 +166,14 @@ fn events_that_are_taken_back_arrive_once_in_order_and_before_their_progress() {
         }
         let (mut newest, mut seen) =
             (Revision(1), BTreeMap::from([(0, Revision(1)), (1, Revision(1))]));
+        let mut is_reserved = false;
         let steps = (0..6).map(|digit| schedule / 5_usize.pow(digit) % 5);
         for step in steps.chain([4; 20]) {
             if step == 3 {
                 let before = queue.events();
                 hub.reclaim(&Free(0));
                 taken_back += before - queue.events();
-                assert!(queue.events() <= 2);
+                assert!(queue.events() <= 2 * usize::from(is_reserved));
                 continue;
             }
             let Table { watchers, queues, .. } = &mut *hub.lock_table();
@@ -191,7 +194,8 @@ fn events_that_are_taken_back_arrive_once_in_order_and_before_their_progress() {
                     );
                 }
                 2 => (0..2).for_each(|_| watchers.notify_progress(stream, sink)),
-                _ => match queue.take() {
+                _ => match queue.take(is_reserved) {
+                    Some(Taken::Large(_)) => is_reserved = true,
                     Some(Taken::Room) => watchers.unblock(stream),
                     Some(Taken::Items(items, _)) => {
                         items.iter().for_each(|it| follow(&mut seen, it))
