@@ -69,7 +69,7 @@ impl Client {
 
     /// Like [`Self::top`], but counts the clients that the member throttles. Returns `None` if no
     /// endpoint is etch 0.4 or later. From etch 0.5 on, a duration of 0 returns those of the last
-    /// 7 to 15 s at once.
+    /// 15 s at once.
     ///
     /// # Errors
     /// As for [`Self::changes`].

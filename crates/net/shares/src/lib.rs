@@ -181,6 +181,12 @@ impl Shares {
         lock(&self.reports).totals.clone()
     }
 
+    /// Returns the connections throttled in the last 15 s, from the latest 1,000 events per resource.
+    #[must_use]
+    pub fn recently_held_back(&self) -> Counts {
+        lock(&self.reports).recent()
+    }
+
     /// Starts counting throttled clients, by connection.
     #[must_use]
     pub fn record(&self) -> Recording {

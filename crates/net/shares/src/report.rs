@@ -1,6 +1,6 @@
 //! Counts and logs throttled clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -13,6 +13,8 @@ use crate::{Client, Resource, lock};
 const ROWS_MAX: usize = 200;
 /// Each combination of resource and outcome is logged at most once in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
+const RECENT_TIME: Duration = Duration::from_secs(15);
+const RECENT_MAX: usize = 1_000;
 
 /// What happened to a client that asked for a scarce resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,10 +70,18 @@ impl Recording {
 pub(crate) struct Reports {
     pub(crate) totals: Counts,
     recordings: Vec<Weak<Mutex<Counts>>>,
+    latest: BTreeMap<Resource, VecDeque<(Instant, HeldBack)>>,
     logged: BTreeMap<(Resource, Outcome), Instant>,
 }
 
 impl Reports {
+    pub(crate) fn recent(&self) -> Counts {
+        let mut counts = Counts::new();
+        let recent = self.latest.values().flatten().filter(|(at, _)| at.elapsed() <= RECENT_TIME);
+        recent.for_each(|(_, case)| count(&mut counts, case.clone()));
+        counts
+    }
+
     pub(crate) fn record(&mut self) -> Recording {
         let counts = Arc::default();
         self.recordings.retain(|recording| recording.strong_count() > 0);
@@ -98,6 +108,11 @@ impl Reports {
                  using it"
             );
         }
+        let latest = self.latest.entry(resource).or_default();
+        if latest.len() == RECENT_MAX {
+            latest.pop_front();
+        }
+        latest.push_back((Instant::now(), case.clone()));
         for counts in self.recordings.iter().filter_map(Weak::upgrade) {
             count(&mut lock(&counts), case.clone());
         }

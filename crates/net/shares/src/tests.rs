@@ -99,9 +99,11 @@ async fn a_full_queue_rejects_and_names_the_heaviest_client() {
     };
     assert_eq!(recording.finish(), [(case("127.0.0.1:5000"), 1)].into());
     assert_eq!(shares.held_back(), [(case("127.0.0.1"), 1)].into());
+    assert_eq!(shares.recently_held_back(), [(case("127.0.0.1:5000"), 1)].into());
     let began = Instant::now();
     assert_eq!(other.await.err(), Some(EtcdError::RequestTooManyRequests));
     assert_eq!(began.elapsed(), TIMEOUT);
+    assert!(!shares.recently_held_back().contains_key(&case("127.0.0.1:5000")));
 }
 
 #[tokio::test(start_paused = true)]

@@ -20,7 +20,7 @@ use crate::passwords::{self, Passwords};
 use crate::request_keys::{self, Subject};
 use crate::root;
 use crate::services::browse::Browsing;
-use crate::services::load::{Load, RecentlyHeldBack, StreamMeter, count_call, load_counter};
+use crate::services::load::{Load, StreamMeter, count_call, load_counter};
 use crate::services::snapshot::SnapshotSlots;
 use crate::tokens::TokenIssuer;
 
@@ -59,7 +59,6 @@ pub struct Api {
     pub(crate) options: Options,
     pub(crate) passwords: Passwords,
     pub(crate) snapshots: SnapshotSlots,
-    pub(crate) held_back: Arc<RecentlyHeldBack>,
     pub(crate) browsing: Browsing,
     /// Traffic counters for `etcdctl top`.
     pub load: Load,
@@ -105,7 +104,6 @@ impl Api {
         let (snapshots, browsing) = (SnapshotSlots::new(), Browsing::default());
         let (load, member_list_warning) = (Load::default(), Once::new());
         let api = Arc::new(Self {
-            held_back: RecentlyHeldBack::start(&handle),
             handle,
             options,
             passwords,

@@ -16,7 +16,7 @@ const SCANS: usize = 8;
 
 /// Creates the pools of a process that may use `memory` bytes.
 pub(crate) fn create(memory: usize, reclaim: impl Fn() + Send + Sync + 'static) -> Arc<Shares> {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let cores = platform::cores();
     let capacity = |resource| match resource {
         Resource::RequestMemory
         | Resource::ResponseMemory

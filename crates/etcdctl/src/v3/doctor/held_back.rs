@@ -76,6 +76,7 @@ fn remedy(client: &HeldBackClient) -> &'static str {
     match (&*client.outcome, &*client.resource) {
         ("disconnected", _) => "Find out why the client stalls, or give the member more memory.",
         (_, "watch-memory") => "Cancel unused watches, or give the member more memory.",
+        (_, "event-memory") => "Read watch events promptly, or give the member more memory.",
         (_, "response-memory") => "List in pages, or give the member more memory.",
         (_, "request-memory") => "Send fewer large requests at once, or add memory.",
         _ => "Lower the concurrency of the busiest clients; `etcdctl top` shows them.",

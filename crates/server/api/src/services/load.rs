@@ -1,11 +1,10 @@
 //! The service `etch.Load`: counts requests by user, address, method and prefix during a `Top`
 //! call.
 //!
-//! Owns:       the tallies of the calls of `Top` that are under way; who was held back lately.
+//! Owns:       the tallies of the calls of `Top` that are under way.
 //! Never:      counts requests while there is none.
 //! Source:     docs/guides/observability.md.
 
-mod recent;
 mod tally;
 
 use std::net::IpAddr;
@@ -31,7 +30,6 @@ use crate::error::{Error, Result};
 use crate::messages::Answer;
 use crate::method::Method;
 use crate::request_keys;
-pub(crate) use recent::RecentlyHeldBack;
 use tally::Tally;
 
 /// Maximum number of concurrent `Top` calls; further ones are refused.
@@ -114,7 +112,7 @@ async fn wait(handle: &Handle, duration: Duration) -> Result<()> {
 
 pub(crate) async fn held_back(call: &mut Call, request: TopRequest) -> Result<HeldBackResponse> {
     let counts = if request.duration_ms == 0 {
-        call.api.held_back.counts()
+        call.handle().shares().recently_held_back()
     } else {
         let recording = call.handle().shares().record();
         wait(call.handle(), parse(request)?.0).await?;

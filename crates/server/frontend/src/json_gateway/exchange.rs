@@ -205,9 +205,7 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
     // Each conversion holds several copies of its message, and its thread keeps that memory.
-    static THREADS: LazyLock<Semaphore> = LazyLock::new(|| {
-        Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from))
-    });
+    static THREADS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(platform::cores()));
     let permit = THREADS.acquire().await;
     let work = move || {
         let _permit = permit;

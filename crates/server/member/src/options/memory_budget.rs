@@ -1,6 +1,6 @@
 //! How much memory the log and the queues of a member may hold.
 //!
-//! Source:     docs/decisions/0057-memory-budgets.md.
+//! Source:     docs/decisions/0071-fair-shares.md.
 
 use consensus::ByteLimits;
 use types::limits;
