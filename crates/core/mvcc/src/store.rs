@@ -195,8 +195,19 @@ impl Store {
             keys += 1;
             bytes += entry.key().len() + if request.keys_only { 0 } else { latest.value().size() };
         }
+        self.estimate_pairs(request) * (bytes / keys.max(1))
+    }
+
+    /// Estimates the pairs that a range returns, ignoring its revision and filters.
+    #[must_use]
+    pub fn estimate_pairs(&self, request: &RangeRequest) -> usize {
+        let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
-        self.count_live(&range).min(limit.unwrap_or(usize::MAX)) * (bytes / keys.max(1))
+        if request.count_only {
+            0
+        } else {
+            self.count_live(&range).min(limit.unwrap_or(usize::MAX))
+        }
     }
 
     /// The number of keys in a range that have a value at the current revision.

@@ -18,6 +18,8 @@ use crate::{Demand, Grant, Outcome, RESOURCES, Resource, Shares, lock, stalls};
 
 /// A request counts as delayed once it has waited this long.
 const DELAY_REPORTED: Duration = Duration::from_millis(100);
+/// It counts again after this many checks (10 s), so that it stays among the recent reports.
+const REPORT_CHECKS: u32 = 40;
 
 tokio::task_local! {
     static CURRENT: Client;
@@ -39,7 +41,7 @@ pub(crate) struct Connection {
     pub(crate) received: AtomicU64,
     sent: Arc<AtomicU64>,
     /// Returns the bytes of `sent` that are still in the kernel.
-    unsent: OnceLock<Box<dyn Fn() -> u64 + Send + Sync>>,
+    unsent: OnceLock<Box<dyn Fn() -> Option<u64> + Send + Sync>>,
     window_bytes: AtomicUsize,
 }
 
@@ -86,7 +88,7 @@ impl Client {
 
     /// Sets the function that tells how many written bytes the client has not received. A slow
     /// reader can empty the kernel's buffer for many seconds before the next write.
-    pub fn track_unsent(&self, unsent: impl Fn() -> u64 + Send + Sync + 'static) {
+    pub fn track_unsent(&self, unsent: impl Fn() -> Option<u64> + Send + Sync + 'static) {
         drop(self.0.unsent.set(Box::new(unsent)));
     }
 
@@ -171,7 +173,7 @@ impl Client {
             match timeout_at(deadline.min(Instant::now() + interval), &mut granted).await {
                 Ok(grant) => return grant.ok(),
                 Err(_) if Instant::now() >= deadline => break,
-                Err(_) if check == 0 => self.report(resource, Outcome::Delayed),
+                Err(_) if check % REPORT_CHECKS == 0 => self.report(resource, Outcome::Delayed),
                 Err(_) => {}
             }
             // Nothing announces that the process has shrunk.
@@ -184,10 +186,7 @@ impl Client {
                 break;
             }
             let victims = self.pool(resource).choose_victims();
-            for client in victims {
-                client.report(resource, Outcome::Disconnected);
-                client.0.disconnect.notify_one();
-            }
+            victims.iter().for_each(|victim| victim.evict(resource));
         }
         None
     }
@@ -200,13 +199,20 @@ impl Client {
         self.0.address.map(|address| address.ip().to_canonical())
     }
 
+    pub(crate) fn disconnect(&self) {
+        self.0.disconnect.notify_one();
+    }
+
+    pub(crate) fn unsent(&self) -> Option<u64> {
+        self.0.unsent.get()?()
+    }
+
     /// A number that changes while the client sends its large requests, or reads anything.
-    pub(crate) fn transferred(&self, resource: Resource) -> u64 {
+    pub(crate) fn transferred(&self, resource: Resource, unsent: Option<u64>) -> u64 {
         if resource == Resource::RequestMemory {
             return self.0.received.load(Ordering::Relaxed);
         }
-        let unsent = self.0.unsent.get().map_or(0, |unsent| unsent());
-        self.0.sent.load(Ordering::Relaxed).wrapping_sub(unsent)
+        self.0.sent.load(Ordering::Relaxed).wrapping_sub(unsent.unwrap_or(0))
     }
 
     pub(crate) fn held(&self, resource: Resource) -> usize {

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use crate::{Client, Resource, pool};
+use crate::{Client, Resource, Transfer, pool};
 
 /// A part of a pool, which is returned when this is dropped.
 pub struct Grant {
@@ -17,8 +17,7 @@ pub struct Grant {
     pub(crate) common: usize,
     /// The part taken from the reserve.
     pub(crate) reserved: usize,
-    /// The amount when the transfer began, or 0 without a transfer.
-    pub(crate) in_transfer: usize,
+    pub(crate) transfer: Option<Arc<Transfer>>,
     /// The bytes that are still to be allocated.
     pub(crate) promised: AtomicUsize,
     pub(crate) on_drop: Option<oneshot::Sender<()>>,
@@ -81,6 +80,12 @@ impl Grant {
         Arc::new(self)
     }
 
+    /// The transfer, once it has started.
+    #[must_use]
+    pub fn transfer(&self) -> Option<Arc<Transfer>> {
+        self.transfer.clone()
+    }
+
     /// Records that the client has sent this many bytes.
     pub fn received(&self, bytes: usize) {
         self.client.0.received.fetch_add(bytes as u64, Ordering::Relaxed);
@@ -88,9 +93,8 @@ impl Grant {
 
     /// Ends the transfer, so that this grant no longer counts in stall detection.
     pub fn end_transfer(&mut self) {
-        if self.in_transfer > 0 {
-            let amount = std::mem::take(&mut self.in_transfer);
-            self.client.pool(self.resource).stalls.end(&self.client, amount);
+        if let Some(transfer) = self.transfer.take() {
+            self.client.pool(self.resource).stalls.end(&transfer);
         }
     }
 
@@ -98,6 +102,7 @@ impl Grant {
     #[must_use]
     pub fn attach_encoded(self: &Arc<Self>, data: impl Into<Bytes>) -> Bytes {
         self.allocated();
+        self.transfer.iter().for_each(|it| it.is_clients_turn.store(true, Ordering::Relaxed));
         self.attach(data)
     }
 

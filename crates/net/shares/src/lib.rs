@@ -25,6 +25,7 @@ pub use client::Client;
 pub use grant::Grant;
 pub use memory::Memory;
 pub use report::{Counts, HeldBack, Outcome, Recording};
+pub use stalls::Transfer;
 
 use pool::Pool;
 use report::Reports;
@@ -173,6 +174,13 @@ impl Shares {
     pub fn free_memory(&self) -> usize {
         let mut kinds = RESOURCES.into_iter().filter(|it| it.is_memory());
         if kinds.all(|it| self.pool(it).queue.is_empty()) { self.memory.free_for(0) } else { 0 }
+    }
+
+    /// Lowers an estimate for a response so that it can be granted, because it may be far too high.
+    #[must_use]
+    pub fn cap_estimate(&self, bytes: usize) -> usize {
+        let sure = self.limit(Resource::ResponseMemory).capacity / 2;
+        if bytes <= sure { bytes } else { bytes.min(sure.max(self.memory.unused() / 2)) }
     }
 
     /// Returns the clients throttled since startup, by IP address.

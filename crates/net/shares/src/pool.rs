@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, MutexGuard};
 
 use crate::queue::{Position, Queue, Waiter};
-use crate::stalls::Stalls;
+use crate::stalls::{Stalls, Tracked};
 use crate::{Client, Demand, Grant, Limit, Memory, Resource};
 
 pub(crate) struct Pool {
@@ -73,28 +73,29 @@ impl Pool {
             && self.memory.as_ref().is_some_and(|it| new > it.unused().saturating_add(self.used))
     }
 
-    /// Returns the stalled connections that must be closed for the waiting requests.
-    pub(crate) fn choose_victims(&mut self) -> Vec<Client> {
+    /// Returns the stalled transfers that must end for the waiting requests.
+    pub(crate) fn choose_victims(&mut self) -> Vec<Tracked> {
         let mut stalled = self.stalls.check();
         if stalled.is_empty() {
             return Vec::new();
         }
-        // A client that has stalled gains nothing from more memory.
-        let ids: BTreeSet<u64> = stalled.iter().map(|(client, _)| client.0.id).collect();
+        // A client that reads nothing gains nothing from more memory.
+        let ids: BTreeSet<u64> =
+            stalled.iter().filter(|it| it.is_silent()).map(|it| it.client.0.id).collect();
         let waiting = || self.queue.iter().filter(|it| !ids.contains(&it.client.0.id));
         let Some(first) = waiting().next() else { return Vec::new() };
-        let freed: usize = stalled.iter().map(|(_, amount)| amount).sum();
+        let freed: usize = stalled.iter().map(|it| it.amount).sum();
         let opens_capacity =
             self.used >= self.limit.capacity && self.used < self.limit.capacity + freed;
         if freed < self.new_bytes(first.demand) && !opens_capacity {
             return Vec::new();
         }
         let mut needed: usize = waiting().map(|it| it.demand.amount).sum();
-        stalled.sort_by_key(|(_, amount)| *amount);
+        stalled.sort_by_key(|it| it.amount);
         let largest = std::iter::from_fn(|| {
-            let (client, amount) = stalled.pop().filter(|_| needed > 0)?;
-            needed = needed.saturating_sub(amount);
-            Some(client)
+            let victim = stalled.pop().filter(|_| needed > 0)?;
+            needed = needed.saturating_sub(victim.amount);
+            Some(victim)
         });
         largest.collect()
     }
@@ -163,7 +164,7 @@ impl Pool {
             common,
             reserved,
             promised: promised.into(),
-            in_transfer: 0,
+            transfer: None,
             on_drop: None,
         };
         if resource == Resource::RequestMemory {
@@ -173,10 +174,7 @@ impl Pool {
     }
 
     pub(crate) fn begin_transfer(&mut self, grant: &mut Grant) {
-        if grant.in_transfer > 0 || grant.amount() == 0 {
-            return;
-        }
-        grant.in_transfer = grant.amount();
-        self.stalls.begin(&grant.client, grant.in_transfer);
+        let amount = grant.amount();
+        grant.transfer.get_or_insert_with(|| self.stalls.begin(&grant.client, amount));
     }
 }

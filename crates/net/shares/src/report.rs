@@ -23,7 +23,7 @@ pub enum Outcome {
     Delayed,
     /// A request failed with `too many requests`.
     Rejected,
-    /// The server closed a stalled connection, to free its memory for waiting requests.
+    /// The server ended a stalled stream or connection, to free its memory for waiting requests.
     Disconnected,
 }
 

@@ -1,32 +1,101 @@
-//! Finds the connections that hold memory without transferring it.
+//! Finds and ends the transfers that hold memory without moving.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::task::AtomicWaker;
 use tokio::time::Instant;
 
-use crate::{Client, Resource};
+use crate::{Client, Outcome, Resource};
 
-/// A connection has stalled if this many checks in a row find that it has transferred nothing.
-/// Checks are counted instead of time, because this process may be the one that was paused.
+/// A transfer has stalled if this many checks find no progress. Checks are counted instead of time,
+/// because this process may be the one that was paused.
 pub(crate) const STALL_CHECKS: u32 = 12;
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
+/// A large request or response, as its transport sees it.
+#[derive(Default)]
+pub struct Transfer {
+    /// False while the server has not encoded anything that the client could read.
+    pub(crate) is_clients_turn: AtomicBool,
+    /// Whether the transport can end this stream without closing the connection.
+    can_reset: AtomicBool,
+    has_moved: AtomicBool,
+    is_evicted: AtomicBool,
+    transport: AtomicWaker,
+}
+
+impl Transfer {
+    /// Records that flow control has let more of this response pass.
+    pub fn moved(&self) {
+        self.has_moved.store(true, Ordering::Relaxed);
+    }
+
+    /// Ready when the transport must reset the stream. A caller must report [`Transfer::moved`] too.
+    pub fn poll_evicted(&self, context: &Context<'_>) -> Poll<()> {
+        self.transport.register(context.waker());
+        self.can_reset.store(true, Ordering::Relaxed);
+        if self.is_evicted.load(Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
+    }
+}
+
 pub(crate) struct Stalls {
     resource: Resource,
-    /// By connection ID.
-    transfers: BTreeMap<u64, Transfers>,
+    /// By the address of the [`Transfer`].
+    transfers: BTreeMap<usize, Tracked>,
     next_check: Instant,
 }
 
-/// The requests or responses that one connection is sending or receiving.
-struct Transfers {
-    client: Client,
-    amount: usize,
+#[derive(Clone)]
+pub(crate) struct Tracked {
+    pub(crate) client: Client,
+    pub(crate) amount: usize,
+    transfer: Arc<Transfer>,
     /// [`Client::transferred`] at the last check.
     transferred: Option<u64>,
+    /// The checks since the connection last transferred anything.
     silent_checks: u32,
+    /// The checks since the stream last moved, at which the network was not the reason.
+    unread_checks: u32,
+}
+
+impl Tracked {
+    pub(crate) fn is_silent(&self) -> bool {
+        self.silent_checks >= STALL_CHECKS
+    }
+
+    /// Resets the stream. If that is impossible or did not help, closes the connection.
+    pub(crate) fn evict(&self, resource: Resource) {
+        self.client.report(resource, Outcome::Disconnected);
+        if self.can_reset() {
+            self.transfer.is_evicted.store(true, Ordering::Release);
+            self.transfer.transport.wake();
+        } else {
+            self.client.disconnect();
+        }
+    }
+
+    fn can_reset(&self) -> bool {
+        let Transfer { can_reset, is_evicted, .. } = &*self.transfer;
+        can_reset.load(Ordering::Relaxed) && !is_evicted.load(Ordering::Relaxed)
+    }
+
+    fn check(&mut self, resource: Resource) -> bool {
+        let unsent = self.client.unsent();
+        let before = self.transferred.replace(self.client.transferred(resource, unsent));
+        self.silent_checks = self.silent_checks.saturating_add(1);
+        self.unread_checks = self.unread_checks.saturating_add(u32::from(unsent == Some(0)));
+        if before != self.transferred {
+            self.silent_checks = 0;
+        }
+        if self.transfer.has_moved.swap(false, Ordering::Relaxed) {
+            self.unread_checks = 0;
+        }
+        self.is_silent() || (self.can_reset() && self.unread_checks > STALL_CHECKS)
+    }
 }
 
 impl Stalls {
@@ -34,38 +103,35 @@ impl Stalls {
         Self { resource, transfers: BTreeMap::new(), next_check: Instant::now() }
     }
 
-    pub(crate) fn begin(&mut self, client: &Client, amount: usize) {
-        let first =
-            || Transfers { client: client.clone(), amount: 0, transferred: None, silent_checks: 0 };
-        self.transfers.entry(client.0.id).or_insert_with(first).amount += amount;
+    pub(crate) fn begin(&mut self, client: &Client, amount: usize) -> Arc<Transfer> {
+        let is_clients_turn = (self.resource == Resource::RequestMemory).into();
+        let transfer = Arc::new(Transfer { is_clients_turn, ..Transfer::default() });
+        let tracked = Tracked {
+            client: client.clone(),
+            amount,
+            transfer: Arc::clone(&transfer),
+            transferred: None,
+            silent_checks: 0,
+            unread_checks: 0,
+        };
+        self.transfers.insert(Arc::as_ptr(&transfer).addr(), tracked);
+        transfer
     }
 
-    pub(crate) fn end(&mut self, client: &Client, amount: usize) {
-        if let Entry::Occupied(mut entry) = self.transfers.entry(client.0.id) {
-            entry.get_mut().amount -= amount;
-            if entry.get().amount == 0 {
-                entry.remove();
-            }
-        }
+    pub(crate) fn end(&mut self, transfer: &Arc<Transfer>) {
+        self.transfers.remove(&Arc::as_ptr(transfer).addr());
     }
 
-    /// Returns the stalled connections with their amounts. Each waiting request calls this every
-    /// [`CHECK_INTERVAL`].
-    pub(crate) fn check(&mut self) -> Vec<(Client, usize)> {
-        let (now, mut stalled) = (Instant::now(), Vec::new());
+    /// Returns the stalled transfers. Each waiting request calls this every [`CHECK_INTERVAL`].
+    pub(crate) fn check(&mut self) -> Vec<Tracked> {
+        let now = Instant::now();
         if now < self.next_check {
-            return stalled;
+            return Vec::new();
         }
         self.next_check = now + CHECK_INTERVAL;
-        for Transfers { client, amount, transferred, silent_checks } in self.transfers.values_mut()
-        {
-            let before = transferred.replace(client.transferred(self.resource));
-            *silent_checks =
-                if before == *transferred { silent_checks.saturating_add(1) } else { 0 };
-            if *silent_checks >= STALL_CHECKS {
-                stalled.push((client.clone(), *amount));
-            }
-        }
-        stalled
+        let open = self.transfers.values_mut();
+        open.filter(|it| it.transfer.is_clients_turn.load(Ordering::Relaxed))
+            .filter_map(|it| it.check(self.resource).then(|| it.clone()))
+            .collect()
     }
 }

@@ -1,6 +1,6 @@
 //! Tests of the pools, under virtual time.
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::atomic::AtomicUsize;
 
@@ -154,10 +154,10 @@ async fn only_a_stall_whose_end_helps_another_client_disconnects() {
     ] {
         let shares = shares();
         let (slow, unsent) = (connect(&shares, 1), AtomicU64::new(1_000));
-        slow.track_unsent(move || unsent.fetch_sub(drained, Ordering::Relaxed));
+        slow.track_unsent(move || Some(unsent.fetch_sub(drained, Ordering::Relaxed)));
         let waiter = if is_other { connect(&shares, 1) } else { slow.clone() };
         let _busy = connect(&shares, 2).overdraw(ResponseMemory, CAPACITY.into());
-        let _grant = slow.overdraw(ResponseMemory, held.into()).into_transfer();
+        let _grant = slow.overdraw(ResponseMemory, held.into()).into_transfer().attach_encoded("x");
         tokio::spawn(async move { waiter.acquire(ResponseMemory, CAPACITY).await });
         tokio::task::yield_now().await;
         // The server is paused.
@@ -168,6 +168,27 @@ async fn only_a_stall_whose_end_helps_another_client_disconnects() {
             }
         });
         assert_eq!(timeout(TIMEOUT / 2, slow.serve(reading)).await.is_ok(), expected, "{case}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_reads_loses_only_a_stream_that_it_does_not_read() {
+    for (unsent, moves, expected) in [(0, false, true), (0, true, false), (9, false, false)] {
+        let client = connect(&shares(), 1);
+        client.track_unsent(move || Some(unsent));
+        let grant = client.overdraw(ResponseMemory, CAPACITY.into()).into_transfer();
+        let (transfer, _chunk) = (grant.transfer().unwrap(), grant.attach_encoded("x"));
+        let is_evicted = || poll_fn(|it| transfer.poll_evicted(it)).now_or_never().is_some();
+        assert!(!is_evicted());
+        let mut waiting = pin!(client.acquire(ResponseMemory, CAPACITY));
+        let reading = pin!(async {
+            while timeout(Duration::from_secs(2), &mut waiting).await.is_err() {
+                client.sent_bytes().fetch_add(1, Ordering::Relaxed);
+                moves.then(|| transfer.moved());
+            }
+        });
+        assert!(timeout(TIMEOUT / 2, client.serve(reading)).await.is_err());
+        assert_eq!(is_evicted(), expected, "{unsent} {moves}");
     }
 }
 

@@ -11,7 +11,7 @@ use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, message};
 use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse};
-use shares::Grant;
+use shares::{Grant, Transfer};
 use types::limits::RESPONSE_CHUNK_BYTES;
 
 use crate::error::Result;
@@ -64,6 +64,12 @@ impl LargeResponse {
             Part::Close => {}
         }
         Some(head.into())
+    }
+
+    /// Lets the transport report progress, and learn that it must reset the stream.
+    #[must_use]
+    pub fn transfer(&self) -> Option<Arc<Transfer>> {
+        self.memory.as_ref()?.transfer()
     }
 
     /// Keeps the response's memory reserved until these bytes have been sent.

@@ -90,6 +90,19 @@ impl ResponseBody for ReplyBody {
     fn is_grpc(&self) -> bool {
         matches!(self, Self::Grpc(_))
     }
+
+    fn moved(&self) {
+        if let Self::Grpc(Outgoing { transfer: Some(transfer), .. }) = self {
+            transfer.moved();
+        }
+    }
+
+    fn poll_evicted(&self, context: &Context<'_>) -> Poll<()> {
+        match self {
+            Self::Grpc(Outgoing { transfer: Some(transfer), .. }) => transfer.poll_evicted(context),
+            _ => Poll::Pending,
+        }
+    }
 }
 
 /// An HTTP/2 request on its way to its handler.
@@ -412,7 +425,7 @@ pub async fn serve_connection(
     let client = shares.connect(router.remote);
     client.set_user(router.caller().author(None).name);
     if let Some(socket) = router.socket {
-        client.track_unsent(move || platform::unsent_bytes(socket).unwrap_or(0));
+        client.track_unsent(move || platform::unsent_bytes(socket));
     }
     // Requests that wait for memory must leave enough of the HTTP/2 flow-control window for the
     // requests being read.

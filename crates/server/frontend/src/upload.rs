@@ -10,8 +10,8 @@ use futures_util::future::BoxFuture;
 use shares::{Client, Demand, Grant, Resource};
 use types::{EtcdError, limits};
 
-/// A request is in memory as it was received, and as a log entry.
-const COPIES: usize = 2;
+/// A request is in memory as it was received, as a log entry, as a stored pair and as a database page.
+const COPIES: usize = 4;
 
 /// The memory for one call's requests, one at a time.
 #[derive(Default)]

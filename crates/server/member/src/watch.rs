@@ -26,7 +26,6 @@ use mvcc::Event;
 use mvcc::watch::{WatcherKey, Watchers};
 use types::{Revision, limits};
 
-use crate::host::Host;
 use crate::options::tuning::Tuning;
 pub use item::WatchItem;
 use queue::Queues;
@@ -152,27 +151,28 @@ impl WatchHub {
         }
     }
 
+    /// `free` returns the free memory in bytes, here and below. It is called only when needed.
     pub(crate) fn sink<'a>(
         &'a self,
         queues: &'a BTreeMap<u64, Arc<Queue>>,
-        host: &'a dyn Host,
+        free: &'a dyn Fn() -> usize,
     ) -> Queues<'a> {
-        Queues::new(self, queues, host)
+        Queues::new(self, queues, free)
     }
 
     /// Returns the size up to which a queue may grow now. The longest ones reach it first.
-    fn queue_bytes(&self, host: &dyn Host) -> usize {
-        (host.free_memory() / 2).clamp(self.tuning.watch_min_bytes, limits::WATCH_STREAM_BYTES)
+    fn queue_bytes(&self, free: &dyn Fn() -> usize) -> usize {
+        (free() / 2).clamp(self.tuning.watch_min_bytes, limits::WATCH_STREAM_BYTES)
     }
 
     /// Returns the maximum size of a response to a watcher that is behind.
-    pub(crate) fn chunk_bytes(&self, host: &dyn Host) -> usize {
-        self.tuning.watch_chunk_bytes.min(self.queue_bytes(host))
+    pub(crate) fn chunk_bytes(&self, free: &dyn Fn() -> usize) -> usize {
+        self.tuning.watch_chunk_bytes.min(self.queue_bytes(free))
     }
 
     /// If no memory is free, drops queued events. Their watchers read them from history later.
-    pub(crate) fn reclaim(&self, host: &dyn Host) {
-        if !self.has_long_queues.load(Ordering::Relaxed) || host.free_memory() > 0 {
+    pub(crate) fn reclaim(&self, free: &dyn Fn() -> usize) {
+        if !self.has_long_queues.load(Ordering::Relaxed) || free() > 0 {
             return;
         }
         let Table { watchers, queues, .. } = &mut *self.lock_table();

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http::{Request, Response};
@@ -61,4 +62,12 @@ pub trait ResponseBody:
 {
     /// Whether this is a gRPC response, to which the server adds no headers.
     fn is_grpc(&self) -> bool;
+
+    /// Called when HTTP/2 flow control has let more of this body pass.
+    fn moved(&self) {}
+
+    /// Polled while an HTTP/2 stream waits. Ready if it must be reset.
+    fn poll_evicted(&self, _: &Context<'_>) -> Poll<()> {
+        Poll::Pending
+    }
 }

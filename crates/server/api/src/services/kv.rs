@@ -5,7 +5,7 @@ use std::time::Instant;
 use apply::Response as Applied;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request;
-use shares::{Demand, Resource};
+use shares::Resource;
 use types::{EtcdError, Revision, limits};
 
 use crate::call::Call;
@@ -100,10 +100,8 @@ async fn reserve_lists(call: &mut Call, txn: &pb::TxnRequest) -> Result<()> {
     if bytes <= limits::RESPONSE_SMALL_BYTES {
         return Ok(());
     }
-    // An estimate may be far too high, which must not get the write rejected.
-    let capacity = call.handle().shares().limit(Resource::ResponseMemory).capacity;
-    let demand = Demand { existing: bytes.saturating_sub(capacity), ..bytes.into() };
-    let memory = call.handle().client().acquire(Resource::ResponseMemory, demand).await?;
+    let bytes = call.handle().shares().cap_estimate(bytes);
+    let memory = call.handle().client().acquire(Resource::ResponseMemory, bytes).await?;
     call.memory = Some(Box::new(memory));
     Ok(())
 }

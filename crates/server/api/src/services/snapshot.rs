@@ -193,6 +193,12 @@ mod tests {
         }
     }
 
+    /// Advances the paused clock, after the blocking reads have finished.
+    async fn advance(seconds: u64) {
+        let never = std::future::pending::<()>();
+        tokio::time::timeout(Duration::from_secs(seconds), never).await.unwrap_err();
+    }
+
     /// Starts to stream a test snapshot of this many bytes.
     fn fetch(slots: &SnapshotSlots, bytes: u64) -> SnapshotChunks {
         stream(Box::new(Image(bytes)), slots.take().unwrap())
@@ -227,7 +233,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_client_that_does_not_read_gets_an_error() {
         let chunks = fetch(&SnapshotSlots::new(), CHUNK_BYTES as u64 * 9);
-        tokio::time::sleep(Duration::from_secs(SNAPSHOT_STALL_SECONDS + 1)).await;
+        advance(SNAPSHOT_STALL_SECONDS + 1).await;
         let (chunks, error) = rest(chunks).await;
         assert_eq!(chunks.len(), CHUNKS_AHEAD);
         assert!(error.unwrap().message.starts_with("the client read nothing for"));
@@ -241,7 +247,7 @@ mod tests {
         assert_eq!(slots.take().err(), Some(EtcdError::RequestTooManyRequests));
         // A client that disconnects frees its slot too.
         paused.pop();
-        tokio::time::sleep(Duration::from_secs(SNAPSHOT_STALL_SECONDS - 1)).await;
+        advance(SNAPSHOT_STALL_SECONDS - 1).await;
         for chunks in paused.into_iter().rev() {
             let (chunks, error) = rest(chunks).await;
             assert_eq!((chunks.len(), error.is_none()), (6, true));

@@ -1,12 +1,14 @@
 //! The body of a gRPC response: the framed messages, then the trailers with the status.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use ::http::{HeaderMap, HeaderValue};
 use api::{Answer, Error};
 use bytes::Bytes;
 use http_body::{Body, Frame};
+use shares::Transfer;
 use tonic::{Code, Status};
 
 use super::account::Account;
@@ -19,11 +21,13 @@ pub struct Outgoing {
     answer: Option<Answer>,
     /// `None` after the trailers, and once the first bytes of a large response are sent.
     account: Option<Box<Account>>,
+    /// The latest large response.
+    pub(crate) transfer: Option<Arc<Transfer>>,
 }
 
 impl Outgoing {
     pub(super) fn new(answer: Answer, account: Box<Account>) -> Self {
-        Self { answer: Some(answer), account: Some(account) }
+        Self { answer: Some(answer), account: Some(account), transfer: None }
     }
 
     fn trailers(&mut self, error: Option<Error>) -> Result<Frame<Bytes>, Status> {
@@ -50,7 +54,7 @@ impl Body for Outgoing {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Self { answer, account } = &mut *self;
+        let Self { answer, account, transfer } = &mut *self;
         let batch = match answer {
             Some(Answer::One(batch)) => {
                 let batch = std::mem::take(batch);
@@ -62,6 +66,7 @@ impl Body for Outgoing {
                 // The call counts as answered now, because how long the rest takes is up to the
                 // client.
                 if let Some(mut account) = account.take() {
+                    *transfer = large.transfer();
                     account.sent(1, large.encoded_len);
                     account.end_with(Code::Ok);
                 }
@@ -75,6 +80,7 @@ impl Body for Outgoing {
         };
         Poll::Ready(Some(match (batch, account) {
             (Some(Ok(batch)), Some(account)) => {
+                *transfer = batch.memory().and_then(|memory| memory.transfer());
                 account.sent(batch.count(), batch.encoded_len());
                 Ok(Frame::data(batch.into_framed()))
             }

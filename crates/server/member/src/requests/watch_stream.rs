@@ -93,8 +93,7 @@ impl WatchStream {
     pub fn notify_progress(&self) {
         let hub = self.hub();
         let Table { watchers, queues, .. } = &mut *hub.lock_table();
-        let mut sink = hub.sink(queues, &*self.host);
-        watchers.notify_progress(self.id, &mut sink);
+        watchers.notify_progress(self.id, &mut hub.sink(queues, &|| self.host.free_memory()));
     }
 
     /// Like [`Self::next_within_budget`], for a reader that reserves no memory.

@@ -36,7 +36,8 @@ impl Step for Publish {
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
         let hub = &self.shared.watch;
-        hub.reclaim(host);
+        let free = || host.free_memory();
+        hub.reclaim(&free);
         if self.taken.revisions.is_empty() {
             (self.taken, self.has_more) = (hub.take_waiting(), false);
         }
@@ -44,7 +45,7 @@ impl Step for Publish {
         if let Some(revision) = self.taken.skip_to.take() {
             watchers.skip_to(revision);
         }
-        let mut sink = hub.sink(queues, host);
+        let mut sink = hub.sink(queues, &free);
         for _ in 0..CHUNK_REVISIONS {
             let Some((revision, events)) = self.taken.revisions.pop_front() else { break };
             watchers.publish(revision, Arc::from(events), &mut sink);

@@ -45,8 +45,12 @@ impl CatchUp {
             }
             return Ok(Next::Yield);
         }
-        let bytes_max = hub.chunk_bytes(host);
-        if watchers.catch_up_recent(compacted, bytes_max, &mut hub.sink(queues, host)) {
+        let bytes_max = hub.chunk_bytes(&|| host.free_memory());
+        if watchers.catch_up_recent(
+            compacted,
+            bytes_max,
+            &mut hub.sink(queues, &|| host.free_memory()),
+        ) {
             return Ok(Next::Yield);
         }
         let Some(revisions) = watchers.wanted_history() else { return Ok(Next::Idle) };
@@ -75,7 +79,7 @@ impl CatchUp {
             }
             Stage::Send => {
                 let Table { watchers, queues, .. } = &mut *hub.lock_table();
-                watchers.catch_up(chunk, &mut hub.sink(queues, host));
+                watchers.catch_up(chunk, &mut hub.sink(queues, &|| host.free_memory()));
                 return Ok(Next::Yield);
             }
         };

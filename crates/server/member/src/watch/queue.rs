@@ -10,7 +10,6 @@ use tokio::sync::Notify;
 use types::{Revision, limits};
 
 use super::{SharedEvents, WatchHub, WatchItem};
-use crate::host::Host;
 use crate::options::tuning::Tuning;
 
 /// Size in bytes of the responses that are taken from the queue together and sent in one write. The
@@ -227,7 +226,7 @@ enum Offered {
 pub(crate) struct Queues<'a> {
     queues: &'a BTreeMap<u64, Arc<Queue>>,
     hub: &'a WatchHub,
-    host: &'a dyn Host,
+    free: &'a dyn Fn() -> usize,
     /// The limit of each queue, once one has needed it.
     bytes_max: Option<usize>,
     told: Vec<Arc<Queue>>,
@@ -243,12 +242,12 @@ impl<'a> Queues<'a> {
     pub(crate) fn new(
         hub: &'a WatchHub,
         queues: &'a BTreeMap<u64, Arc<Queue>>,
-        host: &'a dyn Host,
+        free: &'a dyn Fn() -> usize,
     ) -> Self {
         Self {
             queues,
             hub,
-            host,
+            free,
             bytes_max: None,
             told: Vec::new(),
             last: None,
@@ -284,7 +283,7 @@ impl Sink for Queues<'_> {
             events: self.last.get_or_insert_with(|| SharedEvents::new(events)).clone(),
         };
         let offered = queue.offer(item, || {
-            let bytes_max = *self.bytes_max.get_or_insert_with(|| self.hub.queue_bytes(self.host));
+            let bytes_max = *self.bytes_max.get_or_insert_with(|| self.hub.queue_bytes(self.free));
             if bytes_max > queue.min_bytes {
                 self.hub.has_long_queues.store(true, Ordering::Relaxed);
             }

@@ -122,7 +122,9 @@ impl Handle {
             let published = inner.shared.state.blocking_read();
             let mut cursor = published.machine.store().cursor(&request)?;
             let _open = inner.shared.readers.open(cursor.read_revision())?;
+            let pairs = published.machine.store().estimate_pairs(&request);
             drop(published);
+            budget.reserve_scan(pairs)?;
             step_to_end(&inner.shared, wanted, |store, keys| cursor.step(store, keys))?;
             let reply = metered(inner, budget, |history| cursor.into_reply(history))?;
             budget.finish(memory_of(&reply)).map(|()| reply)
@@ -375,7 +377,13 @@ fn read_txn_in_steps(
     let published = shared.state.blocking_read();
     let mut txn = published.machine.store().read_txn(request);
     let _open = shared.readers.open(txn.oldest_revision())?;
+    let pairs = request.success.iter().chain(&request.failure).map(|op| match &op.request {
+        Some(Request::RequestRange(range)) => published.machine.store().estimate_pairs(range),
+        _ => 0,
+    });
+    let pairs = pairs.sum();
     drop(published);
+    budget.reserve_scan(pairs)?;
     step_to_end(shared, wanted, |store, keys| txn.step(store, keys))?;
     let mut branch = metered(inner, budget, |history| txn.decide(history))?;
     step_to_end(shared, wanted, |store, keys| branch.step(store, keys))?;

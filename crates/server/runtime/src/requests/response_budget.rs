@@ -16,6 +16,9 @@ use types::{EtcdError, RevKey, limits};
 use crate::handle::{Handle, Inner};
 use crate::threads::read_threads;
 
+/// What a scan allocates for each pair, including what its growing list leaves behind.
+const SCAN_PAIR_BYTES: usize = 128;
+
 /// The memory of one attempt. As a [`History`], it counts what is read from the database; once the
 /// memory has run out, all rows are empty.
 pub(crate) struct Budget<'a> {
@@ -24,7 +27,9 @@ pub(crate) struct Budget<'a> {
     grant: RefCell<Option<Grant>>,
     /// Whether the attempt began with a grant for which it has waited.
     has_waited: bool,
-    /// The bytes that the read allocates; an estimate once the memory has run out.
+    /// The bytes that the scan of the index allocates.
+    scan: Cell<usize>,
+    /// The other bytes that the read allocates; an estimate once the memory has run out.
     needed: Cell<usize>,
     /// The size of the response, including what it shares with the store.
     total: Cell<usize>,
@@ -45,13 +50,14 @@ impl Handle {
             let (inner, read, reader) =
                 (Arc::clone(self.inner()), Arc::clone(&read), client.clone());
             let attempt = read_threads::run(&client, threads, move |wanted| {
-                let (needed, total, rows, has_run_out) = Default::default();
+                let (scan, needed, total, rows, has_run_out) = Default::default();
                 let (inner, has_waited, grant) = (&*inner, grant.is_some(), RefCell::new(grant));
                 let budget = Budget {
                     inner,
                     client: reader,
                     grant,
                     has_waited,
+                    scan,
                     needed,
                     total,
                     rows,
@@ -74,12 +80,23 @@ impl Handle {
 }
 
 impl Budget<'_> {
-    /// Reserves memory for allocating `bytes` in all.
+    /// Reserves memory for collecting about this many pairs.
+    ///
+    /// # Errors
+    /// As [`Budget::reserve`].
+    pub(crate) fn reserve_scan(&self, pairs: usize) -> Result<(), EtcdError> {
+        let bytes = self.inner.router.shares.cap_estimate(pairs * SCAN_PAIR_BYTES);
+        self.scan.set(if self.has_waited { bytes.min(self.held()) } else { bytes });
+        self.reserve(0)
+    }
+
+    /// Reserves memory for allocating `bytes` in all, besides the scan.
     ///
     /// # Errors
     /// If the memory has run out. The caller passes the error on; no client sees it.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<(), EtcdError> {
         self.needed.set(self.needed.get().max(bytes));
+        let bytes = bytes + self.scan.get();
         if bytes > self.held().max(limits::RESPONSE_SMALL_BYTES) {
             let more = with_margin(bytes) - self.held();
             self.extend(|| self.client.try_acquire(Resource::ResponseMemory, more));
@@ -100,6 +117,8 @@ impl Budget<'_> {
             } else {
                 self.extend(|| self.client.try_acquire(Resource::ResponseMemory, more));
             }
+        } else if let Some(grant) = &mut *self.grant.borrow_mut() {
+            grant.release(grant.amount().saturating_sub(bytes));
         }
         self.check()
     }
@@ -125,7 +144,10 @@ impl Budget<'_> {
     /// What the next attempt needs.
     fn demand(&self) -> Demand {
         let shared = Demand::to_send(self.total.get().saturating_sub(self.needed.get()));
-        Demand { amount: shared.amount + with_margin(self.needed.get()), ..shared }
+        Demand {
+            amount: shared.amount + with_margin(self.scan.get() + self.needed.get()),
+            ..shared
+        }
     }
 }
 

@@ -90,7 +90,7 @@ async fn send(
     loop {
         let next = std::future::poll_fn(|context| match Pin::new(&mut *body).poll_frame(context) {
             Poll::Ready(frame) => Poll::Ready(Ok(frame)),
-            Poll::Pending => wait(stream.poll_reset(context), unread, context).map(Err),
+            Poll::Pending => wait_to_send(body, stream, unread, context).map(Err),
         });
         let mut data = match next.await?.transpose() {
             Ok(None) => return stream.send_data(Bytes::new(), true),
@@ -112,12 +112,12 @@ async fn send(
             continue;
         }
         if !(is_first && data.len() <= FIRST_CHUNK_BYTES) {
-            room(stream, unread).await?;
+            room(body, stream, unread).await?;
         }
         is_first = false;
         while data.len() > SLICE_BYTES {
             stream.send_data(data.split_to(SLICE_BYTES), false)?;
-            room(stream, unread).await?;
+            room(body, stream, unread).await?;
         }
         stream.send_data(data, is_last)?;
         if is_last {
@@ -128,7 +128,11 @@ async fn send(
 
 /// Waits until flow control allows more data to be sent to the client, so that `h2` holds at most
 /// one chunk of the response.
-async fn room(stream: &mut SendStream<Bytes>, unread: &Unread) -> Result<(), h2::Error> {
+async fn room(
+    body: &mut impl ResponseBody,
+    stream: &mut SendStream<Bytes>,
+    unread: &Unread,
+) -> Result<(), h2::Error> {
     // Only a single byte is reserved: capacity that is reserved and not used would be unavailable
     // to the other streams.
     stream.reserve_capacity(1);
@@ -140,13 +144,29 @@ async fn room(stream: &mut SendStream<Bytes>, unread: &Unread) -> Result<(), h2:
                 // The stream is closed. The next attempt to send reports that.
                 Poll::Ready(None) => break,
                 Poll::Pending => {
-                    return wait(stream.poll_reset(context), unread, context).map(Err);
+                    return wait_to_send(body, stream, unread, context).map(Err);
                 }
             }
         }
+        body.moved();
         Poll::Ready(Ok(()))
     })
     .await
+}
+
+/// Like [`wait`], once the headers are sent.
+fn wait_to_send(
+    body: &mut impl ResponseBody,
+    stream: &mut SendStream<Bytes>,
+    unread: &Unread,
+    context: &mut Context<'_>,
+) -> Poll<h2::Error> {
+    if body.poll_evicted(context).is_ready() {
+        // After this code, clients resume a watch, but do not repeat a write.
+        stream.send_reset(Reason::INTERNAL_ERROR);
+        return Poll::Ready(Reason::INTERNAL_ERROR.into());
+    }
+    wait(stream.poll_reset(context), unread, context)
 }
 
 /// Must be called while there is nothing to send. Ready when the client has cancelled the call or

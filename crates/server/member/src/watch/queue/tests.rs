@@ -10,17 +10,6 @@ use super::*;
 use crate::watch::Table;
 use crate::watch::item::ITEM_BYTES;
 
-/// A host with this much free memory.
-struct Free(usize);
-
-impl Host for Free {
-    fn send(&self, _: crate::message::Message) {}
-
-    fn free_memory(&self) -> usize {
-        self.0
-    }
-}
-
 fn hub() -> WatchHub {
     WatchHub::new(Revision(1), Tuning { watch_min_bytes: 500, ..Tuning::default() })
 }
@@ -54,7 +43,7 @@ fn watchers_share_the_encoding_of_the_same_events_only() {
         (&[&one, &other], false, false),
         (&[&other, &one], false, true),
     ];
-    let mut sink = hub.sink(&queues, &Free(usize::MAX));
+    let mut sink = hub.sink(&queues, &|| usize::MAX);
     for (id, (wanted, prev_kv, is_new)) in (0..).zip(table) {
         assert!(sink.events(WatcherKey { stream: 0, id }, prev_kv, Revision(2), wanted));
         let Some(Taken::Items(items, _)) = queues[&0].take(true) else { panic!("{id}") };
@@ -129,7 +118,7 @@ async fn a_reader_is_woken_when_the_sink_is_dropped() {
         lacks_prev: false,
     };
     for round in 1..4 {
-        let mut sink = hub.sink(&queues, &Free(usize::MAX));
+        let mut sink = hub.sink(&queues, &|| usize::MAX);
         for id in 0..3 {
             assert!(sink.events(WatcherKey { stream: 7, id }, false, Revision(2), &[&event]));
         }
@@ -150,7 +139,7 @@ async fn a_reader_is_woken_when_the_sink_is_dropped() {
 fn events_that_are_taken_back_arrive_once_in_order_and_before_their_progress() {
     let mut taken_back = 0;
     for schedule in 0..5_usize.pow(6) {
-        let (hub, ample) = (hub(), Free(usize::MAX));
+        let (hub, ample) = (hub(), || usize::MAX);
         let (stream, queue) = hub.open();
         let start = Start { revision: Revision(0), current: Revision(1), compacted: Revision(0) };
         let range = KeyRange::One("k".into());
@@ -171,16 +160,16 @@ fn events_that_are_taken_back_arrive_once_in_order_and_before_their_progress() {
         for step in steps.chain([4; 20]) {
             if step == 3 {
                 let before = queue.events();
-                hub.reclaim(&Free(0));
+                hub.reclaim(&|| 0);
                 taken_back += before - queue.events();
                 assert!(queue.events() <= 2 * usize::from(is_reserved));
                 continue;
             }
             let Table { watchers, queues, .. } = &mut *hub.lock_table();
-            let sink = &mut hub.sink(queues, if step == 0 { &Free(0) } else { &ample });
+            let sink = &mut hub.sink(queues, if step == 0 { &|| 0 } else { &ample });
             match step {
                 0 | 1 => {
-                    newest = newest + 1;
+                    newest += 1;
                     let pair = KvView {
                         key: b"k",
                         value: &[0; 600],

@@ -265,10 +265,7 @@ impl Stream<'_> {
             let (response, stamps) = self.next_events(&mut events).await?;
             let WatchResponse { canceled, compact_revision, cancel_reason, watch_id, .. } =
                 response;
-            if compact_revision > 0 && !self.group.reads_promptly(self.task) {
-                // A client that falls behind a compaction must expect this from any server.
-                return Ok(());
-            } else if canceled {
+            if canceled {
                 bail!("watcher cancelled, compact revision {compact_revision} {cancel_reason}");
             }
             let next = next_numbers.entry(watch_id).or_insert(0);
