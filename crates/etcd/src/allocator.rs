@@ -22,7 +22,9 @@ const ROUND: Duration = Duration::from_millis(1100);
 const QUIET: Duration = Duration::from_millis(20);
 
 /// Starts the thread `memory`, which returns freed memory whenever the process has become quiet.
+/// The memory budget does that too, when memory is short.
 pub(crate) fn supervise() {
+    shares::set_trim(return_freed_memory);
     if let Err(error) = std::thread::Builder::new().name("memory".to_owned()).spawn(run) {
         tracing::warn!(%error, "freed memory will be released late while idle");
     }
@@ -43,11 +45,13 @@ fn run() {
     }
 }
 
-/// mimalloc returns all eligible memory when a thread that has allocated exits. The function that
-/// does this directly is `unsafe`.
+#[expect(unsafe_code, reason = "the crate `mimalloc` does not wrap this function")]
 fn return_freed_memory() {
-    let allocate = || drop(std::hint::black_box(Box::new(0_u8)));
-    if let Ok(thread) = std::thread::Builder::new().spawn(allocate) {
-        let _ = thread.join();
+    // SAFETY: this is the signature in `mimalloc.h`, and any thread may call it at any time.
+    unsafe extern "C" {
+        safe fn mi_collect(force: bool);
     }
+    // It does nothing in a thread that has never allocated.
+    drop(std::hint::black_box(Box::new(0_u8)));
+    mi_collect(true);
 }

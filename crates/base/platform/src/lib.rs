@@ -4,7 +4,7 @@
 //! feature of that name. The tests of this crate run both.
 //!
 //! Owns:       every use of `/proc`, `/sys` and Linux-only calls in the three binaries, and all of
-//!             their `unsafe` code; the number of cores in use.
+//!             their `unsafe` system calls; the number of cores in use.
 //! Uses:       `nix`; `disk` for its types.
 //! Never:      retries a failed write or sync.
 //! Invariants: where `portable` cannot do something, it returns `None` or

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 pub use client::Client;
 pub use grant::Grant;
-pub use memory::Memory;
+pub use memory::{Memory, set_trim};
 pub use report::{Counts, HeldBack, Outcome, Recording};
 pub use stalls::Transfer;
 

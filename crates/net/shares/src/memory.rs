@@ -2,7 +2,7 @@
 //!
 //! Invariants: a granted byte counts as promised until a measurement can include it.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -12,6 +12,16 @@ use crate::lock;
 /// A measurement is reused for this long, unless [`MEASURE_BYTES`] were allocated since.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(2);
 const MEASURE_BYTES: usize = 256 << 10;
+/// Above half of the limit, a measurement first returns freed memory, at most this often.
+const TRIM_INTERVAL: Duration = Duration::from_millis(50);
+
+static TRIM: OnceLock<fn()> = OnceLock::new();
+
+/// Sets the function that makes the process's allocator return its freed memory at once. An
+/// allocator can keep several times what is in use.
+pub fn set_trim(trim: fn()) {
+    TRIM.get_or_init(|| trim);
+}
 
 /// The budget that all uses of memory share. Sizes are in bytes.
 pub struct Memory {
@@ -24,6 +34,7 @@ pub struct Memory {
 struct Usage {
     resident: usize,
     measured_at: Instant,
+    trimmed_at: Instant,
     allocated_since: usize,
     promised: usize,
 }
@@ -34,7 +45,13 @@ impl Memory {
     pub fn new(limit: usize, measure: impl Fn() -> Option<usize> + Send + Sync + 'static) -> Self {
         let first = measure();
         let (resident, measured_at) = (first.unwrap_or(limit / 3), Instant::now());
-        let usage = Mutex::new(Usage { resident, measured_at, allocated_since: 0, promised: 0 });
+        let usage = Mutex::new(Usage {
+            resident,
+            measured_at,
+            trimmed_at: measured_at,
+            allocated_since: 0,
+            promised: 0,
+        });
         Self { limit, measure: Box::new(measure), is_measured: first.is_some(), usage }
     }
 
@@ -50,6 +67,14 @@ impl Memory {
         if usage.allocated_since >= MEASURE_BYTES || usage.measured_at.elapsed() >= MEASURE_INTERVAL
         {
             usage.resident = (self.measure)().unwrap_or(usage.resident);
+            if usage.resident + usage.promised > self.limit / 2
+                && usage.trimmed_at.elapsed() >= TRIM_INTERVAL
+                && let Some(trim) = TRIM.get()
+            {
+                trim();
+                usage.trimmed_at = Instant::now();
+                usage.resident = (self.measure)().unwrap_or(usage.resident);
+            }
             (usage.measured_at, usage.allocated_since) = (Instant::now(), 0);
         }
         self.limit.saturating_sub(usage.resident + usage.promised)

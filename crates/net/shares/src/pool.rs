@@ -121,7 +121,7 @@ impl Pool {
         let has_capacity = is_next && self.used < capacity;
         let fits = match &self.memory {
             None => has_capacity,
-            Some(memory) if has_capacity => new <= capacity || new <= memory.unused(),
+            Some(memory) if has_capacity => new <= capacity.max(memory.unused()),
             Some(memory) => new < memory.free_for(client.held(self.resource)),
         };
         if fits { Some(self.grant(client, demand, 0)) } else { self.take_reserved(client, demand) }
