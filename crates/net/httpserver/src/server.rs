@@ -50,6 +50,8 @@ pub struct Limits {
     /// Bytes that a client may send on one HTTP/2 stream before the server has read them. It grows
     /// with the client's distance.
     pub stream_window_bytes: u32,
+    /// The limit for that growth.
+    pub stream_window_max_bytes: u32,
     /// Called in the task of the connection: whether that window may now grow to this size.
     pub may_grow_window: fn(u32) -> bool,
     /// The window for all streams of a connection together.
@@ -70,6 +72,7 @@ impl Default for Limits {
             start_timeout: Duration::from_secs(10),
             streams: u32::MAX,
             stream_window_bytes: 128 << 10,
+            stream_window_max_bytes: 2 << 20,
             may_grow_window: |_| true,
             connection_window_bytes: 64 << 20,
             limits_pings: true,

@@ -160,6 +160,12 @@ impl Client {
     }
 
     async fn wait(&self, resource: Resource, demand: Demand) -> Option<Grant> {
+        // Others give way to a queued request, which must not be in vain.
+        let mut checks = 0..stalls::STALL_CHECKS;
+        while self.pool(resource).is_too_large(demand) {
+            checks.next()?;
+            tokio::time::sleep(stalls::CHECK_INTERVAL).await;
+        }
         let (sender, mut granted) = oneshot::channel();
         let waiter = Waiter { client: self.clone(), demand, sender };
         let position = pool::change(self.pool(resource), |pool| pool.enqueue(waiter));
@@ -182,11 +188,7 @@ impl Client {
             if grant.is_some() {
                 return grant;
             }
-            if check >= stalls::STALL_CHECKS && self.pool(resource).is_too_large(demand) {
-                break;
-            }
-            let victims = self.pool(resource).choose_victims();
-            victims.iter().for_each(|victim| victim.evict(resource));
+            pool::relieve(self.pool(resource));
         }
         None
     }
@@ -223,7 +225,9 @@ impl Client {
         self.0.held[resource as usize].store(amount, Ordering::Relaxed);
     }
 
-    fn reject(&self, resource: Resource) -> EtcdError {
+    /// Reports a rejection, and returns its error.
+    #[must_use]
+    pub fn reject(&self, resource: Resource) -> EtcdError {
         self.report(resource, Outcome::Rejected);
         EtcdError::RequestTooManyRequests
     }

@@ -98,10 +98,9 @@ impl Grant {
         }
     }
 
-    /// Like [`Grant::attach`], for the final encoding of a response. Calls [`Grant::allocated`].
+    /// Like [`Grant::attach`], for the final encoding of a response. It is now up to the client.
     #[must_use]
     pub fn attach_encoded(self: &Arc<Self>, data: impl Into<Bytes>) -> Bytes {
-        self.allocated();
         self.transfer.iter().for_each(|it| it.is_clients_turn.store(true, Ordering::Relaxed));
         self.attach(data)
     }

@@ -99,7 +99,7 @@ pub struct Limit {
     /// quarter on top of this is reserved for clients that hold little.
     pub capacity: usize,
     /// Memory limit for all waiting requests. Above it, the requests that would be served last are
-    /// rejected.
+    /// rejected. Twice as much may wait for memory, unless that is nearly exhausted.
     pub queue_bytes: usize,
 }
 
@@ -173,7 +173,18 @@ impl Shares {
     #[must_use]
     pub fn free_memory(&self) -> usize {
         let mut kinds = RESOURCES.into_iter().filter(|it| it.is_memory());
-        if kinds.all(|it| self.pool(it).queue.is_empty()) { self.memory.free_for(0) } else { 0 }
+        if kinds.any(|it| !self.pool(it).queue.is_empty()) {
+            return 0;
+        }
+        // A large store must not leave watchers without queues.
+        let capacity = self.limit(Resource::EventMemory).capacity;
+        self.memory.free_for(0).max(self.memory.spare().saturating_sub(capacity).min(capacity))
+    }
+
+    /// Whether the process is so close to its limit that growing work must stop.
+    #[must_use]
+    pub fn is_exhausted(&self) -> bool {
+        self.memory.spare() == 0
     }
 
     /// Lowers an estimate for a response so that it can be granted, because it may be far too high.

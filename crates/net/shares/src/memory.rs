@@ -61,6 +61,11 @@ impl Memory {
         self.unused().saturating_sub(self.limit / 3 + held.min(self.limit / 8))
     }
 
+    /// What a request that has waited may take of that last third.
+    pub(crate) fn spare(&self) -> usize {
+        self.unused().saturating_sub(self.limit / 8)
+    }
+
     /// The distance to the limit.
     pub(crate) fn unused(&self) -> usize {
         let mut usage = lock(&self.usage);

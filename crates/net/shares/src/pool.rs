@@ -44,6 +44,20 @@ fn serve(mut pool: MutexGuard<'_, Pool>) {
     }
 }
 
+/// Helps the waiting requests, each of which calls this regularly.
+pub(crate) fn relieve(mut pool: MutexGuard<'_, Pool>) {
+    let Some(stalled) = pool.stalls.check() else { return };
+    // Slow clients can hold the free memory and the capacity for minutes. Only one request passes
+    // them per check, so that a flood of fast ones does not pile up.
+    let (resource, spare) = (pool.resource, pool.memory.as_ref().map_or(0, |it| it.spare()));
+    let fits = |it: &Waiter| it.demand.amount < spare && it.client.held(resource) == 0;
+    let served = pool.queue.remove_first(fits).map(|it| (pool.grant(&it.client, it.demand, 0), it));
+    let victims = pool.choose_victims(stalled);
+    drop(pool);
+    drop(served.map(|(grant, waiter)| waiter.sender.send(grant)));
+    victims.iter().for_each(|victim| victim.evict(resource));
+}
+
 impl Pool {
     pub(crate) fn new(resource: Resource, limit: Limit, memory: &Arc<Memory>) -> Self {
         Self {
@@ -74,23 +88,25 @@ impl Pool {
     }
 
     /// Returns the stalled transfers that must end for the waiting requests.
-    pub(crate) fn choose_victims(&mut self) -> Vec<Tracked> {
-        let mut stalled = self.stalls.check();
+    fn choose_victims(&self, mut stalled: Vec<Tracked>) -> Vec<Tracked> {
         if stalled.is_empty() {
             return Vec::new();
         }
         // A client that reads nothing gains nothing from more memory.
         let ids: BTreeSet<u64> =
             stalled.iter().filter(|it| it.is_silent()).map(|it| it.client.0.id).collect();
-        let waiting = || self.queue.iter().filter(|it| !ids.contains(&it.client.0.id));
-        let Some(first) = waiting().next() else { return Vec::new() };
+        let first = self
+            .queue
+            .iter()
+            .find(|it| !ids.contains(&it.client.0.id) && !self.is_too_large(it.demand));
+        let Some(first) = first else { return Vec::new() };
         let freed: usize = stalled.iter().map(|it| it.amount).sum();
         let opens_capacity =
             self.used >= self.limit.capacity && self.used < self.limit.capacity + freed;
         if freed < self.new_bytes(first.demand) && !opens_capacity {
             return Vec::new();
         }
-        let mut needed: usize = waiting().map(|it| it.demand.amount).sum();
+        let mut needed: usize = self.queue.iter().map(|it| it.demand.amount).sum();
         stalled.sort_by_key(|it| it.amount);
         let largest = std::iter::from_fn(|| {
             let victim = stalled.pop().filter(|_| needed > 0)?;
@@ -101,7 +117,8 @@ impl Pool {
     }
 
     pub(crate) fn enqueue(&mut self, waiter: Waiter) -> Position {
-        self.queue.push(waiter, self.limit.queue_bytes)
+        let has_spare = self.memory.as_ref().is_some_and(|memory| memory.spare() > 0);
+        self.queue.push(waiter, self.limit.queue_bytes * if has_spare { 2 } else { 1 })
     }
 
     pub(crate) fn give_back(&mut self, client: &Client, common: usize, reserved: usize) {

@@ -14,6 +14,8 @@ use crate::{Client, Outcome, Resource};
 /// A transfer has stalled if this many checks find no progress. Checks are counted instead of time,
 /// because this process may be the one that was paused.
 pub(crate) const STALL_CHECKS: u32 = 12;
+/// The same for a whole connection. The TCP window of a slow reader can stay closed for seconds.
+const SILENT_CHECKS: u32 = 40;
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A large request or response, as its transport sees it.
@@ -94,7 +96,8 @@ impl Tracked {
         if self.transfer.has_moved.swap(false, Ordering::Relaxed) {
             self.unread_checks = 0;
         }
-        self.is_silent() || (self.can_reset() && self.unread_checks > STALL_CHECKS)
+        self.silent_checks >= SILENT_CHECKS
+            || (self.can_reset() && self.unread_checks > STALL_CHECKS)
     }
 }
 
@@ -122,16 +125,15 @@ impl Stalls {
         self.transfers.remove(&Arc::as_ptr(transfer).addr());
     }
 
-    /// Returns the stalled transfers. Each waiting request calls this every [`CHECK_INTERVAL`].
-    pub(crate) fn check(&mut self) -> Vec<Tracked> {
+    /// Returns the stalled transfers, or `None` within [`CHECK_INTERVAL`] of the last check.
+    pub(crate) fn check(&mut self) -> Option<Vec<Tracked>> {
         let now = Instant::now();
         if now < self.next_check {
-            return Vec::new();
+            return None;
         }
         self.next_check = now + CHECK_INTERVAL;
         let open = self.transfers.values_mut();
-        open.filter(|it| it.transfer.is_clients_turn.load(Ordering::Relaxed))
-            .filter_map(|it| it.check(self.resource).then(|| it.clone()))
-            .collect()
+        let open = open.filter(|it| it.transfer.is_clients_turn.load(Ordering::Relaxed));
+        Some(open.filter_map(|it| it.check(self.resource).then(|| it.clone())).collect())
     }
 }

@@ -23,7 +23,7 @@ const MEMORY: usize = 24 * CAPACITY;
 
 /// Pools of a process without free memory.
 fn shares() -> Arc<Shares> {
-    measuring(|| Some(MEMORY * 2 / 3))
+    measuring(|| Some(MEMORY))
 }
 
 fn measuring(resident: impl Fn() -> Option<usize> + Send + Sync + 'static) -> Arc<Shares> {
@@ -140,7 +140,24 @@ async fn a_large_request_waits_for_the_process_to_shrink_but_not_in_vain() {
     assert!(timeout(TIMEOUT / 60, &mut large).await.is_err());
     resident.store(CAPACITY, Ordering::Relaxed);
     assert!(timeout(TIMEOUT / 60, large).await.unwrap().is_ok());
-    assert!(timeout(TIMEOUT / 10, client.acquire(ResponseMemory, MEMORY)).await.unwrap().is_err());
+    let mut hopeless = pin!(client.acquire(ResponseMemory, MEMORY));
+    assert!(timeout(TIMEOUT / 60, &mut hopeless).await.is_err());
+    assert!(client.pool(ResponseMemory).queue.is_empty());
+    assert!(timeout(TIMEOUT / 10, hopeless).await.unwrap().is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_holder_of_the_capacity_blocks_no_request_that_fits() {
+    let shares = measuring(|| Some(MEMORY * 2 / 3));
+    let slow = connect(&shares, 1);
+    assert_eq!(shares.free_memory(), CAPACITY, "watch queues keep some memory");
+    let _held = slow.try_acquire(ResponseMemory, CAPACITY).unwrap();
+    for (client, size, expected) in
+        [(connect(&shares, 1), 3, true), (connect(&shares, 1), 5, false), (slow, 3, false)]
+    {
+        let granted = timeout(TIMEOUT / 60, client.acquire(ResponseMemory, size * CAPACITY)).await;
+        assert_eq!(matches!(granted, Ok(Ok(_))), expected);
+    }
 }
 
 #[tokio::test(start_paused = true)]

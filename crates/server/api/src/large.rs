@@ -56,7 +56,11 @@ impl LargeResponse {
         }
         let mut head = Vec::new();
         match self.parts.next()? {
-            Part::Fields(encoded) | Part::Items(_, encoded) => return Some(self.chunk(encoded)),
+            Part::Fields(encoded) | Part::Items(_, encoded) => {
+                // JSON keeps its promise instead, because it builds its chunks on another thread.
+                self.memory.iter().for_each(|memory| memory.allocated());
+                return Some(self.chunk(encoded));
+            }
             Part::Open(field, length) => {
                 encode_key(field, WireType::LengthDelimited, &mut head);
                 encode_varint(length as u64, &mut head);

@@ -132,7 +132,7 @@ impl Batch {
     /// Returns the responses as gRPC sends them.
     #[must_use]
     pub fn into_framed(self) -> Bytes {
-        match self.memory {
+        match self.memory.inspect(|memory| memory.allocated()) {
             Some(memory) => memory.attach_encoded(self.framed),
             None => self.framed.into(),
         }

@@ -431,13 +431,14 @@ pub async fn serve_connection(
     // requests being read.
     let requests = shares.limit(Resource::RequestMemory);
     let window = |bytes| u32::try_from(bytes).expect("the queue has less than 1 GiB");
-    // About a thousand requests of nearby clients can wait.
+    // About a thousand requests of nearby clients fit into the queue, or 128 of distant ones.
     let first_window = (requests.queue_bytes >> 10).clamp(32 << 10, 128 << 10);
     client.try_set_window(first_window);
     limits.stream_window_bytes = window(first_window);
+    limits.stream_window_max_bytes = window((requests.queue_bytes >> 7).clamp(256 << 10, 2 << 20));
     limits.may_grow_window =
         |bytes| shares::Client::current().is_some_and(|it| it.try_set_window(bytes as usize));
-    limits.connection_window_bytes += window(requests.queue_bytes);
+    limits.connection_window_bytes += 2 * window(requests.queue_bytes);
     client.serve(pin!(httpserver::serve_connection(stream, router, limits, slot, stop))).await;
 }
 

@@ -10,8 +10,8 @@ use futures_util::future::BoxFuture;
 use shares::{Client, Demand, Grant, Resource};
 use types::{EtcdError, limits};
 
-/// A request is in memory as it was received, as a log entry, as a stored pair and as a database page.
-const COPIES: usize = 4;
+/// A request is in memory as it was received, as a log entry, and as a stored pair.
+const COPIES: usize = 3;
 
 /// The memory for one call's requests, one at a time.
 #[derive(Default)]

@@ -12,13 +12,14 @@
 
 mod events;
 mod memory;
+mod outlet;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
-use futures_util::{Stream, TryStreamExt as _, stream};
+use futures_util::{Stream, TryStreamExt as _};
 use mvcc::watch::{Refusal, WatchSpec};
 use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -26,8 +27,7 @@ use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use runtime::access::{Delivery, WatchChecks};
 use runtime::{WatchItem, WatchStream};
 use shares::{Client, Grant, Outcome, Resource};
-use tokio::sync::mpsc;
-use tokio::time::sleep_until;
+use tokio::time::{sleep_until, timeout_at};
 use types::error::GrpcCode;
 use types::{EtcdError, KeyRange, Revision, limits};
 
@@ -36,12 +36,12 @@ use crate::error::Error;
 use crate::messages::Batch;
 use events::{Encoder, Events};
 use memory::WatchMemory;
+use outlet::Outlet;
 
 /// The watcher ID in responses that belong to no watcher.
 const NO_WATCHER: i64 = -1;
-/// Number of batches of responses buffered between the watch queue and the connection. A larger
-/// buffer would delay the moment when the server notices that the client does not read.
-const BUFFERED_BATCHES: usize = 1;
+/// After a larger batch of responses, the next is encoded only when the transport asks for it.
+const AHEAD_MAX_BYTES: usize = 8 << 10;
 
 /// Number of requests of one stream that are served before other tasks may run. Serving this many
 /// takes some tenths of a millisecond.
@@ -49,8 +49,8 @@ const REQUESTS_IN_A_ROW: usize = 64;
 /// The response for which memory was reserved may never come, for example after a compaction.
 const RESERVATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(crate) fn open(call: Call, requests: Requests) -> impl Stream<Item = Outgoing> {
-    let (replies, mut received) = mpsc::channel(BUFFERED_BATCHES);
+pub(crate) fn open(call: Call, requests: Requests) -> impl Stream<Item = Result<Batch, Error>> {
+    let (replies, responses) = Outlet::open();
     let progress_interval = call.api.options.watch_progress_notify_interval;
     let session = Session {
         stream: call.handle().watch_stream(),
@@ -69,26 +69,16 @@ pub(crate) fn open(call: Call, requests: Requests) -> impl Stream<Item = Outgoin
     session.stream.on_held_back(move || client.report(Resource::EventMemory, Outcome::Delayed));
     // Early priority lets an event share a write with the response to the request that caused it.
     executor::spawn_with(executor::Priority::Early, session.run(requests, progress_interval));
-    stream::poll_fn(move |context| received.poll_recv(context))
+    responses
 }
 
 type Requests = crate::messages::Stream<WatchRequest>;
-
-type Outgoing = Result<Batch, Error>;
-
-/// Why a watch stream ends.
-enum End {
-    /// The client disconnected.
-    Gone,
-    /// The stream ends with this error.
-    Failed(Error),
-}
 
 /// One open watch stream.
 struct Session {
     call: Call,
     stream: WatchStream,
-    replies: mpsc::Sender<Outgoing>,
+    replies: Outlet,
     /// The `fragment` option of each watcher whose creation is not confirmed yet, oldest first.
     created: VecDeque<bool>,
     /// IDs of the watchers whose responses may be split into fragments.
@@ -105,16 +95,16 @@ struct Session {
 impl Session {
     async fn run(mut self, mut requests: Requests, progress_interval: Duration) {
         let replies = self.replies.clone();
-        let ended = tokio::select! {
-            end = self.serve(&mut requests, progress_interval) => end,
-            () = replies.closed() => End::Gone,
-        };
-        if let End::Failed(error) = ended {
-            drop(replies.send(Err(error)).await);
+        tokio::select! {
+            error = self.serve(&mut requests, progress_interval) => {
+                drop(self);
+                replies.send(Err(error)).await;
+            }
+            () = replies.closed() => {}
         }
     }
 
-    async fn serve(&mut self, requests: &mut Requests, interval: Duration) -> End {
+    async fn serve(&mut self, requests: &mut Requests, interval: Duration) -> Error {
         let mut ticks = tokio::time::interval(with_jitter(interval));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         ticks.reset();
@@ -131,12 +121,12 @@ impl Session {
                     Ok(Some(request)) => {
                         in_a_row += 1;
                         if let Err(error) = self.request(request).await {
-                            return End::Failed(error);
+                            return error;
                         }
                     }
                     // The client has closed its sending side, but still receives events.
                     Ok(None) => is_open = false,
-                    Err(error) => return End::Failed(error),
+                    Err(error) => return error,
                 },
                 next = self.stream.next_within_budget(expiry.is_some()) => {
                     in_a_row = 0;
@@ -144,8 +134,8 @@ impl Session {
                         Ok((items, bytes)) => self.reply(items, bytes).await,
                         Err(bytes) => Box::pin(self.reserve(bytes)).await,
                     };
-                    if let Err(end) = done {
-                        return end;
+                    if let Err(error) = done {
+                        return error;
                     }
                 }
                 Some(()) = async { OptionFuture::from(expiry.map(sleep_until)).await } => {
@@ -199,9 +189,11 @@ impl Session {
         Ok(())
     }
 
-    async fn reserve(&mut self, bytes: usize) -> Result<(), End> {
+    async fn reserve(&mut self, bytes: usize) -> Result<(), Error> {
+        // A response that the transport has not taken could not be found stalled.
+        self.replies.drained().await;
         // On `Unavailable`, clients resume their watchers on a new stream.
-        let retry = |error: EtcdError| End::Failed(Error::new(GrpcCode::Unavailable, error.text()));
+        let retry = |error: EtcdError| Error::new(GrpcCode::Unavailable, error.text());
         let grant = self.client.acquire(Resource::EventMemory, bytes).await.map_err(retry)?;
         self.reserved = Some((grant, tokio::time::Instant::now() + RESERVATION_TIMEOUT));
         Ok(())
@@ -209,7 +201,7 @@ impl Session {
 
     /// Passes the responses for these items to the connection all at once, so that one frame can
     /// carry them.
-    async fn reply(&mut self, items: Vec<WatchItem>, bytes: usize) -> Result<(), End> {
+    async fn reply(&mut self, items: Vec<WatchItem>, bytes: usize) -> Result<(), Error> {
         let began = Instant::now();
         let events: usize = items.iter().map(WatchItem::event_count).sum();
         let (mut memory, mut sent) = (None, None);
@@ -226,12 +218,19 @@ impl Session {
         batch.memory = memory;
         for item in items {
             self.memory.follow(&item);
-            self.encode_permitted(item, &mut batch).map_err(End::Failed)?;
+            self.encode_permitted(item, &mut batch)?;
         }
-        self.replies.send(Ok(batch)).await.map_err(|_| End::Gone)?;
+        let is_long = batch.encoded_len() > AHEAD_MAX_BYTES;
+        self.replies.send(Ok(batch)).await;
         // Further events stay in the queue, where they are shared and can be taken back.
         if let Some(sent) = sent {
             sent.await;
+        } else if let Some((_, expiry)) = self.reserved {
+            if Box::pin(timeout_at(expiry, self.replies.drained())).await.is_err() {
+                self.reserved = None;
+            }
+        } else if is_long {
+            self.replies.drained().await;
         }
         let (stats, took) = (self.call.handle().stats(), began.elapsed());
         if events == 0 {

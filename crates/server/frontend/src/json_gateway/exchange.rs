@@ -150,6 +150,7 @@ impl Sending {
         self.account.sent(1, message.len());
         let mut text = convert(message, move |message| json::response(index, message)).await?;
         if let Some(memory) = &self.memory {
+            memory.allocated();
             text = memory.attach_encoded(text);
         }
         self.memory.take_if(|_| self.ready.is_empty());

@@ -152,7 +152,9 @@ impl Queue {
             self.changed.notify_one();
         }
         let before = items.resume_bytes.replace(items.bytes.min(bytes_max) / 2);
-        if bytes_max == self.min_bytes && before.is_none_or(|before| before > bytes_max) {
+        // A lone response is only rebuilt, and a wait for its memory is reported anyway.
+        if bytes_max == self.min_bytes && items.bytes > 0 && before.is_none_or(|it| it > bytes_max)
+        {
             self.on_held_back.get().iter().for_each(|report| report());
         }
     }

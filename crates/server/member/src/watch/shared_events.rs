@@ -33,7 +33,8 @@ impl SharedEvents {
     }
 
     /// The size of the events in bytes, without their encodings.
-    pub(super) fn bytes(&self) -> usize {
+    #[must_use]
+    pub fn bytes(&self) -> usize {
         self.0.bytes
     }
 

@@ -125,7 +125,7 @@ impl Handle {
             let pairs = published.machine.store().estimate_pairs(&request);
             drop(published);
             budget.reserve_scan(pairs)?;
-            step_to_end(&inner.shared, wanted, |store, keys| cursor.step(store, keys))?;
+            step_to_end(&inner.shared, wanted, budget, |store, keys| cursor.step(store, keys))?;
             let reply = metered(inner, budget, |history| cursor.into_reply(history))?;
             budget.finish(memory_of(&reply)).map(|()| reply)
         }))
@@ -384,9 +384,9 @@ fn read_txn_in_steps(
     let pairs = pairs.sum();
     drop(published);
     budget.reserve_scan(pairs)?;
-    step_to_end(shared, wanted, |store, keys| txn.step(store, keys))?;
+    step_to_end(shared, wanted, budget, |store, keys| txn.step(store, keys))?;
     let mut branch = metered(inner, budget, |history| txn.decide(history))?;
-    step_to_end(shared, wanted, |store, keys| branch.step(store, keys))?;
+    step_to_end(shared, wanted, budget, |store, keys| branch.step(store, keys))?;
     let reply = metered(inner, budget, |history| branch.into_reply(history))?;
     let memory = |op: &OpReply| if let OpReply::Range(range) = op { memory_of(range) } else { 0 };
     budget.finish(reply.responses.iter().map(memory).sum()).map(|()| reply)
@@ -412,6 +412,7 @@ fn memory_of(reply: &RangeReply) -> usize {
 fn step_to_end(
     shared: &Shared,
     wanted: &AtomicBool,
+    budget: &Budget<'_>,
     mut step: impl FnMut(&mvcc::Store, usize) -> Result<CursorStep, EtcdError>,
 ) -> Result<(), EtcdError> {
     loop {
@@ -421,6 +422,7 @@ fn step_to_end(
             return Ok(());
         }
         drop(published);
+        budget.check_scan()?;
         // Yield between steps: if this thread were preempted during a step, it would block writes
         // until it ran again.
         std::thread::yield_now();

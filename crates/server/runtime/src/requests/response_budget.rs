@@ -29,6 +29,8 @@ pub(crate) struct Budget<'a> {
     has_waited: bool,
     /// The bytes that the scan of the index allocates.
     scan: Cell<usize>,
+    /// Whether the scan may need far more than could be reserved.
+    is_capped: Cell<bool>,
     /// The other bytes that the read allocates; an estimate once the memory has run out.
     needed: Cell<usize>,
     /// The size of the response, including what it shares with the store.
@@ -50,7 +52,7 @@ impl Handle {
             let (inner, read, reader) =
                 (Arc::clone(self.inner()), Arc::clone(&read), client.clone());
             let attempt = read_threads::run(&client, threads, move |wanted| {
-                let (scan, needed, total, rows, has_run_out) = Default::default();
+                let (scan, is_capped, needed, total, rows, has_run_out) = Default::default();
                 let (inner, has_waited, grant) = (&*inner, grant.is_some(), RefCell::new(grant));
                 let budget = Budget {
                     inner,
@@ -58,6 +60,7 @@ impl Handle {
                     grant,
                     has_waited,
                     scan,
+                    is_capped,
                     needed,
                     total,
                     rows,
@@ -87,7 +90,22 @@ impl Budget<'_> {
     pub(crate) fn reserve_scan(&self, pairs: usize) -> Result<(), EtcdError> {
         let bytes = self.inner.router.shares.cap_estimate(pairs * SCAN_PAIR_BYTES);
         self.scan.set(if self.has_waited { bytes.min(self.held()) } else { bytes });
+        self.is_capped.set(2 * bytes < pairs * SCAN_PAIR_BYTES);
         self.reserve(0)
+    }
+
+    /// Must be called between the steps of a scan.
+    ///
+    /// # Errors
+    /// `RequestTooManyRequests`, for the client, if the scan is about to exceed the memory limit.
+    pub(crate) fn check_scan(&self) -> Result<(), EtcdError> {
+        if self.is_capped.get() {
+            self.grant.borrow().iter().for_each(Grant::allocated);
+            if self.inner.router.shares.is_exhausted() {
+                return Err(self.client.reject(Resource::ResponseMemory));
+            }
+        }
+        Ok(())
     }
 
     /// Reserves memory for allocating `bytes` in all, besides the scan.

@@ -7,13 +7,12 @@ use crate::server::Limits;
 
 /// The rate that the window allows one stream: 50 MB/s.
 const BYTES_PER_MICROSECOND: u128 = 50;
-/// Enough for the largest request that a server accepts by default.
-const WINDOW_MAX_BYTES: u32 = 2 << 20;
 
 /// A window that may still grow.
 pub(super) struct Growth {
     began: Instant,
     window_bytes: u32,
+    max_bytes: u32,
     received_bytes: usize,
     is_allowed: fn(u32) -> bool,
 }
@@ -21,7 +20,13 @@ pub(super) struct Growth {
 impl Growth {
     pub(super) fn new(limits: &Limits) -> Self {
         let (window_bytes, is_allowed) = (limits.stream_window_bytes, limits.may_grow_window);
-        Self { began: Instant::now(), window_bytes, received_bytes: 0, is_allowed }
+        Self {
+            began: Instant::now(),
+            window_bytes,
+            max_bytes: limits.stream_window_max_bytes,
+            received_bytes: 0,
+            is_allowed,
+        }
     }
 
     /// Counts received bytes. Returns the final window once the client has sent enough to need it.
@@ -29,7 +34,7 @@ impl Growth {
         self.received_bytes = self.received_bytes.saturating_add(bytes);
         let round_trip = acknowledged_at?.duration_since(self.began);
         let wanted = u32::try_from(round_trip.as_micros() * BYTES_PER_MICROSECOND);
-        let wanted = wanted.unwrap_or(u32::MAX).min(WINDOW_MAX_BYTES).max(self.window_bytes);
+        let wanted = wanted.unwrap_or(u32::MAX).min(self.max_bytes).max(self.window_bytes);
         let is_needed = self.received_bytes >= self.window_bytes as usize;
         (is_needed && (self.is_allowed)(wanted)).then_some(wanted)
     }

@@ -11,6 +11,8 @@ use crate::messages::Batch;
 
 /// Number of the field `watch_id` in a `WatchResponse`.
 const WATCH_ID_FIELD: u32 = 2;
+/// Larger events are encoded for each watcher, because a shared encoding would be a further copy.
+const SHARED_MAX_BYTES: usize = 512 << 10;
 
 /// Assembles each response from three parts: the header, which is encoded once for the responses of
 /// one revision; the watcher's ID; and the events, which are encoded once for all their watchers.
@@ -37,6 +39,13 @@ impl Encoder {
         fragment_bytes: Option<usize>,
     ) -> Result<()> {
         let header = Some(header);
+        if events.bytes() > SHARED_MAX_BYTES && fragment_bytes.is_none() {
+            return batch.push_message(&WatchResponse {
+                header,
+                watch_id,
+                ..response(events, prev_kv)
+            });
+        }
         if self.header != header {
             self.header = header;
             self.encoded_header.clear();

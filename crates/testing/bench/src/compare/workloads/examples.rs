@@ -24,6 +24,7 @@ pub(super) fn all() -> Vec<(&'static str, &'static str, Workload)> {
         ("quick", "many-watchers", many_watchers(1, 1000)),
         ("slow", "many-watch-streams", many_watchers(120, 1)),
         ("quick", "distant-put", distant_put()),
+        ("slow", "slow-uploads", slow_uploads()),
         ("slow", "slow-snapshots", slow_snapshots()),
         ("slow", "newest-64-cores", many_cores(Newest)),
         ("slow", "lists-64-cores", many_cores(List { keys: 200_000 })),
@@ -69,6 +70,12 @@ fn many_watchers(streams: u64, watchers: u64) -> Workload {
 
 fn distant_put() -> Workload {
     Workload::new(0, 0, vec![Group { round_trip_ms: 150, ..writer(0, MB, 1, 0) }])
+}
+
+fn slow_uploads() -> Workload {
+    let put = Put { key: 0, bytes: MB }.once();
+    let slow = Group { bytes_per_second: MB / 5, ..Group::new(40, &[put]) };
+    Workload::new(0, 0, vec![slow, Group::new(1, &[Task { start_ms: 1000, ..put }])])
 }
 
 fn slow_snapshots() -> Workload {

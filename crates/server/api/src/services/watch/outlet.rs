@@ -1,0 +1,72 @@
+//! Passes the responses of a watch stream to its transport, and tells when that wants more.
+
+use std::task::{Poll, ready};
+
+use futures_util::{Stream, stream};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::error::Result;
+use crate::messages::Batch;
+
+/// Once the transport is gone, all methods return at once.
+#[derive(Clone)]
+pub(super) struct Outlet(mpsc::Sender<Message>);
+
+enum Message {
+    Responses(Result<Batch>),
+    /// Dropped when the transport waits for more.
+    Probe(oneshot::Sender<()>),
+}
+
+impl Outlet {
+    pub(super) fn open() -> (Self, impl Stream<Item = Result<Batch>>) {
+        let ((sender, mut receiver), mut probe) = (mpsc::channel(1), None);
+        let responses = stream::poll_fn(move |context| {
+            drop(probe.take());
+            match ready!(receiver.poll_recv(context)) {
+                None => Poll::Ready(None),
+                Some(Message::Responses(batch)) => Poll::Ready(Some(batch)),
+                // The transport must first pass on the responses that it has joined so far.
+                Some(Message::Probe(sender)) => {
+                    probe = Some(sender);
+                    context.waker().wake_by_ref();
+                    Poll::Pending
+                }
+            }
+        });
+        (Self(sender), responses)
+    }
+
+    pub(super) async fn send(&self, batch: Result<Batch>) {
+        drop(self.0.send(Message::Responses(batch)).await);
+    }
+
+    /// Waits until the transport would take the next batch at once.
+    pub(super) async fn drained(&self) {
+        let (sender, receiver) = oneshot::channel();
+        drop(self.0.send(Message::Probe(sender)).await);
+        receiver.await.unwrap_or_default();
+    }
+
+    pub(super) async fn closed(&self) {
+        self.0.closed().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::{FutureExt as _, StreamExt as _};
+
+    use super::*;
+
+    #[test]
+    fn a_transport_that_only_joins_responses_is_not_drained() {
+        let (outlet, mut responses) = Outlet::open();
+        let mut drained = Box::pin(outlet.drained());
+        for _ in 0..2 {
+            assert!((&mut drained).now_or_never().is_none());
+            assert!(responses.next().now_or_never().is_none());
+        }
+        assert!(drained.now_or_never().is_some());
+    }
+}
