@@ -49,7 +49,7 @@ pub(crate) fn relieve(mut pool: MutexGuard<'_, Pool>) {
     let Some(stalled) = pool.stalls.check() else { return };
     // Slow clients can hold the free memory and the capacity for minutes. Only one request passes
     // them per check, so that a flood of fast ones does not pile up.
-    let (resource, spare) = (pool.resource, pool.memory.as_ref().map_or(0, |it| it.spare()));
+    let (resource, spare) = (pool.resource, pool.spare());
     let fits = |it: &Waiter| it.demand.amount < spare && it.client.held(resource) == 0;
     let served = pool.queue.remove_first(fits).map(|it| (pool.grant(&it.client, it.demand, 0), it));
     let victims = pool.choose_victims(stalled);
@@ -78,6 +78,13 @@ impl Pool {
 
     pub(crate) fn overdraw(&mut self, client: &Client, demand: Demand) -> Grant {
         self.grant(client, demand, 0)
+    }
+
+    /// What a request that has waited may take. If little of the process is this pool's, waiting
+    /// longer would not free much.
+    fn spare(&self) -> usize {
+        let own = self.limit.capacity.saturating_mul(3).saturating_sub(self.used);
+        self.memory.as_ref().map_or(0, |memory| memory.spare().max(own.min(memory.unused() / 2)))
     }
 
     /// Whether the demand would exceed the memory limit even if this pool were unused.
