@@ -111,6 +111,10 @@ impl Batch {
         Self { framed: Vec::with_capacity(bytes), ..Self::default() }
     }
 
+    pub(crate) fn reserve(&mut self, bytes: usize) {
+        self.framed.reserve(bytes);
+    }
+
     /// The number of responses.
     #[must_use]
     pub fn count(&self) -> usize {

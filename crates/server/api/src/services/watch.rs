@@ -214,7 +214,8 @@ impl Session {
             sent = Some(grant.dropped());
             memory = Some(grant.into_transfer());
         }
-        let mut batch = Batch::with_capacity(bytes);
+        // A large response allocates its exact size, because a buffer that has to grow is copied.
+        let mut batch = Batch::with_capacity(if memory.is_some() { 0 } else { bytes });
         batch.memory = memory;
         for item in items {
             self.memory.follow(&item);

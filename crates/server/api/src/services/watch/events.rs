@@ -7,7 +7,7 @@ use proto::{StoredKeyValue, mvccpb};
 use runtime::SharedEvents;
 
 use crate::error::Result;
-use crate::messages::Batch;
+use crate::messages::{Batch, PREFIX_BYTES};
 
 /// Number of the field `watch_id` in a `WatchResponse`.
 const WATCH_ID_FIELD: u32 = 2;
@@ -39,12 +39,9 @@ impl Encoder {
         fragment_bytes: Option<usize>,
     ) -> Result<()> {
         let header = Some(header);
-        if events.bytes() > SHARED_MAX_BYTES && fragment_bytes.is_none() {
-            return batch.push_message(&WatchResponse {
-                header,
-                watch_id,
-                ..response(events, prev_kv)
-            });
+        let whole = || WatchResponse { header, watch_id, ..response(events, prev_kv) };
+        if events.bytes() > SHARED_MAX_BYTES {
+            return push_unshared(batch, whole(), fragment_bytes);
         }
         if self.header != header {
             self.header = header;
@@ -56,9 +53,8 @@ impl Encoder {
         let id = (watch_id != 0).then_some(&watch_id);
         let id_len = id.map_or(0, |id| prost::encoding::int64::encoded_len(WATCH_ID_FIELD, id));
         let encoded_len = self.encoded_header.len() + id_len + encoded.len();
-        if let Some(bytes_max) = fragment_bytes.filter(|max| encoded_len >= *max) {
-            let whole = WatchResponse { header, watch_id, ..response(events, prev_kv) };
-            return fragments(whole, bytes_max).iter().try_for_each(|it| batch.push_message(it));
+        if fragment_bytes.is_some_and(|max| encoded_len >= max) {
+            return push_unshared(batch, whole(), fragment_bytes);
         }
         batch.push(encoded_len, |out| {
             out.extend_from_slice(&self.encoded_header);
@@ -68,6 +64,19 @@ impl Encoder {
             out.extend_from_slice(encoded);
         })
     }
+}
+
+fn push_unshared(
+    batch: &mut Batch,
+    whole: WatchResponse,
+    fragment_bytes: Option<usize>,
+) -> Result<()> {
+    let Some(bytes_max) = fragment_bytes.filter(|max| whole.encoded_len() >= *max) else {
+        return batch.push_message(&whole);
+    };
+    let parts = fragments(whole, bytes_max);
+    batch.reserve(parts.iter().map(|part| PREFIX_BYTES + part.encoded_len()).sum());
+    parts.iter().try_for_each(|part| batch.push_message(part))
 }
 
 /// Returns a response that has nothing but events.
@@ -152,6 +161,20 @@ mod tests {
             expected.push(whole.encode_to_vec());
         }
         assert_eq!(Vec::from_iter(batch.into_messages()), expected);
+    }
+
+    #[test]
+    fn large_events_keep_no_shared_encoding() {
+        let kv = vec![0; SHARED_MAX_BYTES].into();
+        let large =
+            Event { kind: EventKind::Put, key: "k".into(), kv, prev: None, lacks_prev: false };
+        for (fragment_bytes, count) in [(None, 1), (Some(usize::MAX), 1), (Some(1000), 2)] {
+            let (events, mut batch) = (&SharedEvents::new(&[&large, &large]), Batch::default());
+            let response =
+                Events { header: ResponseHeader::default(), watch_id: 0, prev_kv: false, events };
+            Encoder::default().push(&mut batch, response, fragment_bytes).unwrap();
+            assert_eq!((batch.count(), events.encoded(false, |_| Vec::new()).len()), (count, 0));
+        }
     }
 
     fn event(bytes: usize) -> mvccpb::Event {
