@@ -19,8 +19,8 @@ use crate::upstream::{Call, Caller, Mode, Upstream};
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 /// After this time without any response, a member that passes a health check is tried too.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// From this many pending renewals on, those of the same lease are merged, because clients repeat an
-/// overdue one.
+/// From this many pending renewals on, further ones are read only once the oldest is overdue. Those
+/// of the same lease are then merged, because clients repeat an overdue renewal.
 const ORDERED_MAX: usize = 1_024;
 /// Maximum number of pending renewals after merging. Further ones stay unread.
 const RENEWALS_MAX: usize = 4_096;
@@ -66,6 +66,7 @@ struct Pending {
     /// Set if it is a valid renewal.
     lease: Option<i64>,
     request: Bytes,
+    overdue_at: Instant,
     /// The number of responses that the client expects.
     count: u64,
     /// How many of them the current call was asked for.
@@ -93,8 +94,11 @@ impl Dialogue {
             if self.call.is_none() && openings.is_empty() {
                 openings.push(self.open(Order::OldestFirst));
             }
+            let overdue_at = self.pending[0].overdue_at;
+            let is_paused = self.pending.len() >= ORDERED_MAX && Instant::now() < overdue_at;
             // Only renewals are known to be small.
-            let has_room = self.pending.len() < RENEWALS_MAX
+            let has_room = !is_paused
+                && self.pending.len() < RENEWALS_MAX
                 && self.pending.back().is_some_and(|it| it.lease.is_some());
             let unsent = self.pending.iter().position(|it| it.sent < it.count);
             let sending = self.call.as_ref().zip(unsent).map(|(call, position)| {
@@ -123,6 +127,7 @@ impl Dialogue {
                     self.call = Some(call);
                     return Ok(response);
                 }
+                () = sleep_until(overdue_at), if is_paused => {}
                 // The member may work, with the oldest renewal waiting for a revocation. So its call
                 // stays. Go's etcd then reads no further renewal, so other orders are tried too.
                 () = sleep_until(retry_at), if openings.len() < OPENINGS_MAX => {
@@ -172,7 +177,13 @@ impl Dialogue {
         {
             earlier.count += 1;
         } else {
-            self.pending.push_back(Pending { lease, request, count: 1, sent: 0 });
+            self.pending.push_back(Pending {
+                lease,
+                request,
+                overdue_at: Instant::now() + RESPONSE_TIMEOUT,
+                count: 1,
+                sent: 0,
+            });
         }
     }
 
