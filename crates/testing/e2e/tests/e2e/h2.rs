@@ -84,6 +84,7 @@ pub(crate) fn unary(server: SocketAddr, path: &str, body: &[u8]) -> io::Result<O
         stream: open(server)?,
         connection_window: INITIAL_WINDOW_BYTES,
         stream_window: INITIAL_WINDOW_BYTES,
+        window_setting: INITIAL_WINDOW_BYTES,
         reply: Vec::new(),
         is_over: false,
     };
@@ -119,6 +120,7 @@ struct Call {
     stream: TcpStream,
     connection_window: i64,
     stream_window: i64,
+    window_setting: i64,
     reply: Vec<u8>,
     is_over: bool,
 }
@@ -147,7 +149,8 @@ impl Call {
                 self.stream.write_all(&frame(SETTINGS, ACK, 0, &[]))?;
                 let mut entries = (0..payload.len()).step_by(6);
                 if let Some(at) = entries.find(|at| payload[*at..].starts_with(&[0, 4])) {
-                    self.stream_window += number(at + 2) - INITIAL_WINDOW_BYTES;
+                    self.stream_window += number(at + 2) - self.window_setting;
+                    self.window_setting = number(at + 2);
                 }
             }
             _ => {}
