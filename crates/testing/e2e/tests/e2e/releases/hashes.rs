@@ -70,6 +70,8 @@ fn start_with_checks(go: Program) -> Cluster {
 /// only after its check.
 fn assert_no_alarm(cluster: &Cluster) {
     let members = Caller::for_all(cluster);
+    // Go must apply the last write before it leads, or two of its own hashes can differ.
+    members[1].ok("kv/range", r#"{"key":`a`}"#);
     for leader in [1, 0] {
         move_leader(&members, leader);
         let checks = || cluster.member(leader).log().matches("finished peer corruption").count();
