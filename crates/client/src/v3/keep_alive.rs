@@ -44,7 +44,7 @@ pub struct KeepAlive {
     client: Client,
     id: i64,
     confirmed: Option<Confirmed>,
-    /// Once [`KeepAlive::run`] has reported the lease as alive: when it reports it as expired.
+    /// When [`KeepAlive::run`] reports the lease as expired; `None` before its first renewal.
     give_up_at: Option<Instant>,
     /// When the last call of [`KeepAlive::run`] ended or was cancelled.
     stopped_at: Instant,

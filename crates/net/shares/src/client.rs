@@ -160,7 +160,7 @@ impl Client {
     }
 
     async fn wait(&self, resource: Resource, demand: Demand) -> Option<Grant> {
-        // Others give way to a queued request, which must not be in vain.
+        // Queueing evicts other clients' data, so a request that cannot fit waits outside the queue.
         let mut checks = 0..stalls::STALL_CHECKS;
         while self.pool(resource).is_too_large(demand) {
             checks.next()?;
@@ -182,7 +182,7 @@ impl Client {
                 Err(_) if check % REPORT_CHECKS == 0 => self.report(resource, Outcome::Delayed),
                 Err(_) => {}
             }
-            // Nothing announces that the process has shrunk.
+            // Try again: memory can become free without any grant being released.
             pool::change(self.pool(resource), |_| {});
             let grant = granted.try_recv().ok().or_else(|| self.try_acquire(resource, demand));
             if grant.is_some() {

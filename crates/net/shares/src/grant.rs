@@ -98,7 +98,7 @@ impl Grant {
         }
     }
 
-    /// Like [`Grant::attach`], for the final encoding of a response. It is now up to the client.
+    /// Like [`Grant::attach`], for the final encoding of a response. Starts stall detection.
     #[must_use]
     pub fn attach_encoded(self: &Arc<Self>, data: impl Into<Bytes>) -> Bytes {
         self.transfer.iter().for_each(|it| it.is_clients_turn.store(true, Ordering::Relaxed));

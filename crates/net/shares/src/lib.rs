@@ -176,7 +176,7 @@ impl Shares {
         if kinds.any(|it| !self.pool(it).queue.is_empty()) {
             return 0;
         }
-        // A large store must not leave watchers without queues.
+        // Watch queues get some spare memory even if the store has taken all the free memory.
         let capacity = self.limit(Resource::EventMemory).capacity;
         self.memory.free_for(0).max(self.memory.spare().saturating_sub(capacity).min(capacity))
     }

@@ -61,7 +61,7 @@ impl Memory {
         self.unused().saturating_sub(self.limit / 3 + held.min(self.limit / 8))
     }
 
-    /// What a request that has waited may take of that last third.
+    /// The bytes left until the process reaches seven eighths of the limit.
     pub(crate) fn spare(&self) -> usize {
         self.unused().saturating_sub(self.limit / 8)
     }

@@ -44,7 +44,7 @@ fn serve(mut pool: MutexGuard<'_, Pool>) {
     }
 }
 
-/// Helps the waiting requests, each of which calls this regularly.
+/// Admits one waiting request from spare memory, and ends stalled transfers. Waiters call it regularly.
 pub(crate) fn relieve(mut pool: MutexGuard<'_, Pool>) {
     let Some(stalled) = pool.stalls.check() else { return };
     // Slow clients can hold the free memory and the capacity for minutes. Only one request passes

@@ -60,7 +60,7 @@ pub(crate) struct Tracked {
     transferred: Option<u64>,
     /// The checks since the connection last transferred anything.
     silent_checks: u32,
-    /// The checks since the stream last moved, at which the network was not the reason.
+    /// The checks since the stream last moved that found the socket's send queue empty.
     unread_checks: u32,
 }
 

@@ -57,7 +57,7 @@ impl LargeResponse {
         let mut head = Vec::new();
         match self.parts.next()? {
             Part::Fields(encoded) | Part::Items(_, encoded) => {
-                // JSON keeps its promise instead, because it builds its chunks on another thread.
+                // The JSON gateway skips this call, because it allocates its chunks later.
                 self.memory.iter().for_each(|memory| memory.allocated());
                 return Some(self.chunk(encoded));
             }

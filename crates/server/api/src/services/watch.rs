@@ -190,7 +190,7 @@ impl Session {
     }
 
     async fn reserve(&mut self, bytes: usize) -> Result<(), Error> {
-        // A response that the transport has not taken could not be found stalled.
+        // Wait for the transport first: stall detection sees only responses that it has taken.
         self.replies.drained().await;
         // On `Unavailable`, clients resume their watchers on a new stream.
         let retry = |error: EtcdError| Error::new(GrpcCode::Unavailable, error.text());

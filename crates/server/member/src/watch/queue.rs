@@ -133,7 +133,7 @@ impl Queue {
                 WatchItem::Events { id, events, .. } if !ended.contains(id) => {
                     rewind(*id, &events[0])
                 }
-                // It would vouch for the dropped events before it.
+                // Dropped too: it would tell the client that it has received the earlier events.
                 WatchItem::Progress { .. } => {}
                 WatchItem::Canceled { id, .. } | WatchItem::Compacted { id, .. } => {
                     ended.insert(*id);
@@ -152,7 +152,7 @@ impl Queue {
             self.changed.notify_one();
         }
         let before = items.resume_bytes.replace(items.bytes.min(bytes_max) / 2);
-        // A lone response is only rebuilt, and a wait for its memory is reported anyway.
+        // An empty queue has no backlog to report. If its reader must wait, the pool reports that.
         if bytes_max == self.min_bytes && items.bytes > 0 && before.is_none_or(|it| it > bytes_max)
         {
             self.on_held_back.get().iter().for_each(|report| report());

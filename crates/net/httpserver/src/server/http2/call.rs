@@ -162,7 +162,7 @@ fn wait_to_send(
     context: &mut Context<'_>,
 ) -> Poll<h2::Error> {
     if body.poll_evicted(context).is_ready() {
-        // After this code, clients resume a watch, but do not repeat a write.
+        // On `INTERNAL_ERROR`, clients resume a watch, but do not repeat a write.
         stream.send_reset(Reason::INTERNAL_ERROR);
         return Poll::Ready(Reason::INTERNAL_ERROR.into());
     }

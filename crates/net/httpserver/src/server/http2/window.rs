@@ -1,5 +1,5 @@
 //! Fits the stream window of a connection to its round trip, which the first exchange of settings
-//! measures. A nearby client gains nothing from a large window, and each waiting request fills one.
+//! measures. Windows start small, because each waiting request buffers a whole window of data.
 
 use std::time::Instant;
 

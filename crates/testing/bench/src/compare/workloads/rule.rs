@@ -38,7 +38,7 @@ pub(super) struct Tally {
     pub(super) error: Option<(Severity, String)>,
 }
 
-/// The context of an error. An error without one counts as `Failed`.
+/// How serious an error is, attached to it with `anyhow::Context`. The default is `Failed`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
     /// The server reported overload.

@@ -9,7 +9,7 @@ pub(super) struct Workload {
     /// The number of keys that are stored beforehand, for lists and snapshots.
     pub(super) keys: u64,
     pub(super) value_bytes: u64,
-    /// Whether the first second's revisions are compacted two seconds later.
+    /// Whether the store is compacted after 3 s, at the revision that it had after 1 s.
     pub(super) compacts: bool,
     /// Whether etch must serve the workload even if Go needs more than the memory limit.
     pub(super) must_be_served: bool,
