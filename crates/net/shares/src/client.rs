@@ -137,7 +137,7 @@ impl Client {
     /// Takes the amount even if the pool is full, for memory that is already in use.
     #[must_use]
     pub fn overdraw(&self, resource: Resource, demand: Demand) -> Grant {
-        self.pool(resource).overdraw(self, demand)
+        self.pool(resource).grant(self, demand)
     }
 
     /// Takes the amount when it is this client's turn.
@@ -182,13 +182,15 @@ impl Client {
                 Err(_) if check % REPORT_CHECKS == 0 => self.report(resource, Outcome::Delayed),
                 Err(_) => {}
             }
-            // Try again: memory can become free without any grant being released.
+            // Try again: memory can become free without any grant being released, and the first
+            // request of the queue may wait for a slow client, which this one need not.
             pool::change(self.pool(resource), |_| {});
-            let grant = granted.try_recv().ok().or_else(|| self.try_acquire(resource, demand));
+            let retry = || self.pool(resource).take(self, demand, true);
+            let grant = granted.try_recv().ok().or_else(retry);
             if grant.is_some() {
                 return grant;
             }
-            pool::relieve(self.pool(resource));
+            pool::evict_stalled(self.pool(resource));
         }
         None
     }

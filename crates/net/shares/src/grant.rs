@@ -13,10 +13,7 @@ use crate::{Client, Resource, Transfer, pool};
 pub struct Grant {
     pub(crate) client: Client,
     pub(crate) resource: Resource,
-    /// The part taken from the capacity.
-    pub(crate) common: usize,
-    /// The part taken from the reserve.
-    pub(crate) reserved: usize,
+    pub(crate) amount: usize,
     pub(crate) transfer: Option<Arc<Transfer>>,
     /// The bytes that are still to be allocated.
     pub(crate) promised: AtomicUsize,
@@ -27,7 +24,7 @@ impl Grant {
     /// The amount that is held.
     #[must_use]
     pub fn amount(&self) -> usize {
-        self.common + self.reserved
+        self.amount
     }
 
     /// Adds another grant to this one.
@@ -36,8 +33,7 @@ impl Grant {
     /// If it belongs to another client or resource.
     pub fn merge(&mut self, mut other: Self) {
         assert_eq!((self.client.0.id, self.resource), (other.client.0.id, other.resource));
-        self.common += std::mem::take(&mut other.common);
-        self.reserved += std::mem::take(&mut other.reserved);
+        self.amount += std::mem::take(&mut other.amount);
         *self.promised.get_mut() += std::mem::take(other.promised.get_mut());
     }
 
@@ -60,15 +56,13 @@ impl Grant {
 
     /// Returns up to `amount` to the pool.
     pub fn release(&mut self, amount: usize) {
-        let reserved = amount.min(self.reserved);
-        let common = (amount - reserved).min(self.common);
-        self.reserved -= reserved;
-        self.common -= common;
-        let unneeded = self.promised.get_mut().saturating_sub(self.common + self.reserved);
+        let amount = amount.min(self.amount);
+        self.amount -= amount;
+        let unneeded = self.promised.get_mut().saturating_sub(self.amount);
         *self.promised.get_mut() -= unneeded;
         pool::change(self.client.pool(self.resource), |pool| {
             pool.memory.iter().for_each(|memory| memory.settle(unneeded));
-            pool.give_back(&self.client, common, reserved);
+            pool.set_held(&self.client, self.client.held(self.resource) - amount);
         });
     }
 

@@ -95,8 +95,8 @@ impl Resource {
 /// The size of one pool.
 #[derive(Clone, Copy, Debug)]
 pub struct Limit {
-    /// What any client may use, in the unit of the resource; for memory, even if none is free. A
-    /// quarter on top of this is reserved for clients that hold little.
+    /// What any client may use, in the unit of the resource; for memory, even if none is free. On
+    /// top of this, each client may have an equal share of a quarter of it.
     pub capacity: usize,
     /// Memory limit for all waiting requests. Above it, the requests that would be served last are
     /// rejected. Twice as much may wait for memory, unless that is nearly exhausted.
@@ -173,18 +173,13 @@ impl Shares {
     #[must_use]
     pub fn free_memory(&self) -> usize {
         let mut kinds = RESOURCES.into_iter().filter(|it| it.is_memory());
-        if kinds.any(|it| !self.pool(it).queue.is_empty()) {
-            return 0;
-        }
-        // Watch queues get some spare memory even if the store has taken all the free memory.
-        let capacity = self.limit(Resource::EventMemory).capacity;
-        self.memory.free_for(0).max(self.memory.spare().saturating_sub(capacity).min(capacity))
+        if kinds.all(|it| self.pool(it).queue.is_empty()) { self.memory.free(0) } else { 0 }
     }
 
     /// Whether the process is so close to its limit that growing work must stop.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {
-        self.memory.spare() == 0
+        self.memory.free(0) == 0
     }
 
     /// Lowers an estimate for a response so that it can be granted, because it may be far too high.

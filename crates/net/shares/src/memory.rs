@@ -55,15 +55,11 @@ impl Memory {
         Self { limit, measure: Box::new(measure), is_measured: first.is_some(), usage }
     }
 
-    /// What a client that holds `held` may still allocate. The last third of the limit is for the
-    /// store, the log and the guarantees, which do not wait.
-    pub(crate) fn free_for(&self, held: usize) -> usize {
-        self.unused().saturating_sub(self.limit / 3 + held.min(self.limit / 8))
-    }
-
-    /// The bytes left until the process reaches seven eighths of the limit.
-    pub(crate) fn spare(&self) -> usize {
-        self.unused().saturating_sub(self.limit / 8)
+    /// What a client may still allocate. It must leave its `load` unused, so that heavy clients stop
+    /// at two thirds of the limit, and light ones at seven eighths. The rest is for the store, the
+    /// log and the guarantees, which do not wait.
+    pub(crate) fn free(&self, load: usize) -> usize {
+        self.unused().saturating_sub(load.clamp(self.limit / 8, self.limit / 3))
     }
 
     /// The distance to the limit.

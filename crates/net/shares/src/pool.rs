@@ -1,7 +1,6 @@
 //! Decides who gets a part of one resource.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
 
 use crate::queue::{Position, Queue, Waiter};
@@ -14,8 +13,8 @@ pub(crate) struct Pool {
     /// Set if the resource is memory.
     pub(crate) memory: Option<Arc<Memory>>,
     pub(crate) used: usize,
-    pub(crate) reserve_free: usize,
-    reserved_by_host: BTreeMap<Option<IpAddr>, usize>,
+    /// The number of clients that hold a part of `used`.
+    pub(crate) holders: usize,
     pub(crate) queue: Queue,
     pub(crate) stalls: Stalls,
 }
@@ -44,17 +43,11 @@ fn serve(mut pool: MutexGuard<'_, Pool>) {
     }
 }
 
-/// Admits one waiting request from spare memory, and ends stalled transfers. Waiters call it regularly.
-pub(crate) fn relieve(mut pool: MutexGuard<'_, Pool>) {
+/// Ends the stalled transfers that are in the way of waiting requests. Waiters call it regularly.
+pub(crate) fn evict_stalled(mut pool: MutexGuard<'_, Pool>) {
     let Some(stalled) = pool.stalls.check() else { return };
-    // Slow clients can hold the free memory and the capacity for minutes. Only one request passes
-    // them per check, so that a flood of fast ones does not pile up.
-    let (resource, spare) = (pool.resource, pool.spare());
-    let fits = |it: &Waiter| it.demand.amount < spare && it.client.held(resource) == 0;
-    let served = pool.queue.remove_first(fits).map(|it| (pool.grant(&it.client, it.demand, 0), it));
-    let victims = pool.choose_victims(stalled);
+    let (resource, victims) = (pool.resource, pool.choose_victims(stalled));
     drop(pool);
-    drop(served.map(|(grant, waiter)| waiter.sender.send(grant)));
     victims.iter().for_each(|victim| victim.evict(resource));
 }
 
@@ -65,9 +58,8 @@ impl Pool {
             limit,
             memory: resource.is_memory().then(|| Arc::clone(memory)),
             used: 0,
-            reserve_free: limit.capacity / 4,
+            holders: 0,
             queue: Queue::default(),
-            reserved_by_host: BTreeMap::new(),
             stalls: Stalls::new(resource),
         }
     }
@@ -76,15 +68,26 @@ impl Pool {
         self.take(client, demand, self.queue.is_empty())
     }
 
-    pub(crate) fn overdraw(&mut self, client: &Client, demand: Demand) -> Grant {
-        self.grant(client, demand, 0)
+    /// Grants the demand if it is within the guarantee, or if memory is free. `is_next` is false for
+    /// a request that would overtake waiting ones.
+    pub(crate) fn take(&mut self, client: &Client, demand: Demand, is_next: bool) -> Option<Grant> {
+        let (capacity, new) = (self.limit.capacity, self.new_bytes(demand));
+        // The load is what the pool would hold if all holders were like this client. It is the whole
+        // pool for a client that takes part in a flood, and little for a bystander.
+        let own = client.held(self.resource) + demand.amount;
+        let load = own.saturating_mul(self.holders).min(self.used);
+        let is_guaranteed =
+            self.is_light(load) || (is_next && self.used + demand.amount <= capacity);
+        let fits = match &self.memory {
+            None => is_guaranteed,
+            Some(memory) if is_guaranteed => new <= capacity.max(memory.unused()),
+            Some(memory) => new < memory.free(if is_next { load } else { usize::MAX }),
+        };
+        fits.then(|| self.grant(client, demand))
     }
 
-    /// What a request that has waited may take. If little of the process is this pool's, waiting
-    /// longer would not free much.
-    fn spare(&self) -> usize {
-        let own = self.limit.capacity.saturating_mul(3).saturating_sub(self.used);
-        self.memory.as_ref().map_or(0, |memory| memory.spare().max(own.min(memory.unused() / 2)))
+    fn is_light(&self, load: usize) -> bool {
+        load <= self.limit.capacity / 4
     }
 
     /// Whether the demand would exceed the memory limit even if this pool were unused.
@@ -108,9 +111,9 @@ impl Pool {
             .find(|it| !ids.contains(&it.client.0.id) && !self.is_too_large(it.demand));
         let Some(first) = first else { return Vec::new() };
         let freed: usize = stalled.iter().map(|it| it.amount).sum();
-        let opens_capacity =
-            self.used >= self.limit.capacity && self.used < self.limit.capacity + freed;
-        if freed < self.new_bytes(first.demand) && !opens_capacity {
+        let empties_pool =
+            !self.is_light(self.used) && self.is_light(self.used.saturating_sub(freed));
+        if freed < self.new_bytes(first.demand) && !empties_pool {
             return Vec::new();
         }
         let mut needed: usize = self.queue.iter().map(|it| it.demand.amount).sum();
@@ -124,31 +127,15 @@ impl Pool {
     }
 
     pub(crate) fn enqueue(&mut self, waiter: Waiter) -> Position {
-        let has_spare = self.memory.as_ref().is_some_and(|memory| memory.spare() > 0);
-        self.queue.push(waiter, self.limit.queue_bytes * if has_spare { 2 } else { 1 })
+        let is_free = self.memory.as_ref().is_some_and(|memory| memory.free(0) > 0);
+        self.queue.push(waiter, self.limit.queue_bytes * if is_free { 2 } else { 1 })
     }
 
-    pub(crate) fn give_back(&mut self, client: &Client, common: usize, reserved: usize) {
-        self.used -= common;
-        if reserved > 0 {
-            self.reserve_free += reserved;
-            let before = self.reserved_by_host.remove(&client.host());
-            let left = before.map(|it| it - reserved).filter(|it| *it > 0);
-            self.reserved_by_host.extend(left.map(|left| (client.host(), left)));
-        }
-        client.set_held(self.resource, client.held(self.resource) - common - reserved);
-    }
-
-    fn take(&mut self, client: &Client, demand: Demand, is_next: bool) -> Option<Grant> {
-        let (capacity, new) = (self.limit.capacity, self.new_bytes(demand));
-        // The last request may exceed the capacity, so that no small holder blocks a large one.
-        let has_capacity = is_next && self.used < capacity;
-        let fits = match &self.memory {
-            None => has_capacity,
-            Some(memory) if has_capacity => new <= capacity.max(memory.unused()),
-            Some(memory) => new < memory.free_for(client.held(self.resource)),
-        };
-        if fits { Some(self.grant(client, demand, 0)) } else { self.take_reserved(client, demand) }
+    pub(crate) fn set_held(&mut self, client: &Client, amount: usize) {
+        let before = client.held(self.resource);
+        self.used = self.used - before + amount;
+        self.holders = self.holders - usize::from(before > 0) + usize::from(amount > 0);
+        client.set_held(self.resource, amount);
     }
 
     /// The bytes that a measurement of the memory does not include yet.
@@ -160,33 +147,15 @@ impl Pool {
         }
     }
 
-    /// Takes from the reserve, if at least as much stays free as the client would then hold. That
-    /// always leaves room for a client that needs less than half as much. The connections of one IP
-    /// address together must leave a quarter of the reserve free.
-    fn take_reserved(&mut self, client: &Client, demand: Demand) -> Option<Grant> {
-        let amount = demand.amount;
-        let of_host = self.reserved_by_host.get(&client.host()).copied().unwrap_or(0);
-        if client.held(self.resource) + 2 * amount + of_host / 3 > self.reserve_free {
-            return None;
-        }
-        if amount > 0 {
-            self.reserved_by_host.insert(client.host(), of_host + amount);
-        }
-        Some(self.grant(client, demand, amount))
-    }
-
-    fn grant(&mut self, client: &Client, demand: Demand, reserved: usize) -> Grant {
-        let (resource, common) = (self.resource, demand.amount - reserved);
-        let promised = self.new_bytes(demand);
+    /// Grants the demand even if the pool is full.
+    pub(crate) fn grant(&mut self, client: &Client, demand: Demand) -> Grant {
+        let (resource, promised) = (self.resource, self.new_bytes(demand));
         self.memory.iter().for_each(|memory| memory.promise(promised));
-        self.used += common;
-        self.reserve_free -= reserved;
-        client.set_held(resource, client.held(resource) + common + reserved);
+        self.set_held(client, client.held(resource) + demand.amount);
         let mut grant = Grant {
             client: client.clone(),
             resource,
-            common,
-            reserved,
+            amount: demand.amount,
             promised: promised.into(),
             transfer: None,
             on_drop: None,

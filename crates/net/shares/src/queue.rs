@@ -88,10 +88,6 @@ impl Queue {
         self.remove(position)
     }
 
-    pub(crate) fn remove_first(&mut self, matches: impl Fn(&Waiter) -> bool) -> Option<Waiter> {
-        self.remove(*self.waiters.iter().find(|(_, waiter)| matches(waiter))?.0)
-    }
-
     pub(crate) fn remove(&mut self, position: Position) -> Option<Waiter> {
         let waiter = self.waiters.remove(&position)?;
         let (id, host) = (waiter.client.0.id, waiter.client.host());

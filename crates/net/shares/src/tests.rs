@@ -63,9 +63,9 @@ async fn one_client_may_use_everything_and_lighter_ones_still_pass() {
         let client = connect(&shares, host);
         std::iter::from_fn(|| client.try_acquire(Writes, 1)).collect::<Vec<_>>()
     };
-    assert_eq!([1, 2, 3].map(take_all).map(|grants| grants.len()), [CAPACITY, 110, 63]);
+    assert_eq!([1, 2, 3].map(take_all).map(|grants| grants.len()), [CAPACITY, 128, 85]);
     let _leak = [1; 20].map(take_all);
-    assert!(take_all(2).len() > 20);
+    assert_eq!(take_all(2).len(), CAPACITY / 4 / 21);
 }
 
 #[tokio::test(start_paused = true)]
@@ -115,14 +115,14 @@ async fn free_memory_serves_any_use_and_the_heaviest_client_stops_first() {
     };
     for order in [[WatchMemory, WatchMemory, EventMemory], [EventMemory, EventMemory, WatchMemory]]
     {
-        assert_eq!(order.map(take_all).map(|grants| grants.len()), [9, 2, 1]);
+        assert_eq!(order.map(take_all).map(|grants| grants.len()), [12, 2, 3]);
     }
-    assert_eq!(shares.free_memory(), 12 * CAPACITY + 1);
+    assert_eq!(shares.free_memory(), 17 * CAPACITY + 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn shared_bytes_are_free_only_where_memory_is_measured() {
-    for (resident, expected) in [(Some(0), 100), (Some(MEMORY), 1), (None, 2)] {
+    for (resident, expected) in [(Some(0), 100), (Some(MEMORY), 1), (None, 4)] {
         let client = connect(&measuring(move || resident), 1);
         let list = Demand { existing: 2 * CAPACITY - 200, ..(2 * CAPACITY).into() };
         let grants = (0..100).map_while(|_| client.try_acquire(ResponseMemory, list));
@@ -150,14 +150,31 @@ async fn a_large_request_waits_for_the_process_to_shrink_but_not_in_vain() {
 async fn a_slow_holder_of_the_capacity_blocks_no_request_that_fits() {
     let shares = measuring(|| Some(MEMORY * 2 / 3));
     let slow = connect(&shares, 1);
-    assert_eq!(shares.free_memory(), CAPACITY, "watch queues keep some memory");
     let _held = slow.try_acquire(ResponseMemory, CAPACITY).unwrap();
-    for (client, size, expected) in
-        [(connect(&shares, 1), 3, true), (connect(&shares, 1), 5, false), (slow, 3, false)]
-    {
-        let granted = timeout(TIMEOUT / 60, client.acquire(ResponseMemory, size * CAPACITY)).await;
-        assert_eq!(matches!(granted, Ok(Ok(_))), expected);
+    let other = connect(&shares, 1);
+    assert!(other.try_acquire(ResponseMemory, 3 * CAPACITY).is_some());
+    let mut blocked = pin!(slow.acquire(ResponseMemory, 5 * CAPACITY));
+    assert!(timeout(TIMEOUT / 60, &mut blocked).await.is_err());
+    for _ in 0..10 {
+        let granted = timeout(TIMEOUT / 60, other.acquire(ResponseMemory, 3 * CAPACITY)).await;
+        assert!(matches!(granted, Ok(Ok(_))));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_of_small_responses_does_not_starve_a_large_one() {
+    let shares = measuring(|| Some(MEMORY * 2 / 3));
+    for millis in 5..55 {
+        let client = connect(&shares, 1);
+        tokio::spawn(async move {
+            while let Ok(_grant) = client.acquire(ResponseMemory, CAPACITY / 4).await {
+                timeout(Duration::from_millis(millis), pending::<()>()).await.unwrap_err();
+            }
+        });
+    }
+    tokio::task::yield_now().await;
+    let client = connect(&shares, 2);
+    assert!(timeout(TIMEOUT / 30, client.acquire(ResponseMemory, 4 * CAPACITY)).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
@@ -231,6 +248,6 @@ proptest! {
             prop_assert!(held.iter().map(Grant::amount).sum::<usize>() <= CAPACITY * 9 / 4);
         }
         let pool = shares.pool(Writes);
-        prop_assert_eq!((waiting.len(), pool.used, pool.reserve_free), (0, 0, CAPACITY / 4));
+        prop_assert_eq!((waiting.len(), pool.used, pool.holders), (0, 0, 0));
     }
 }
