@@ -3,6 +3,7 @@
 
 mod handler;
 mod http2;
+mod paced_body;
 mod pings;
 mod request_body;
 mod socket;
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use http::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -21,6 +22,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::sync::watch;
 
+use self::paced_body::PacedBody;
 use self::socket::Socket;
 use crate::{ConnectionSlot, Input, note_http1_error};
 
@@ -125,7 +127,9 @@ pub async fn serve_connection<S>(
         request_hook.receive(&mut request);
         let mut request = request.map(RequestBody::from);
         request.extensions_mut().insert(line.clone());
-        handler.answer(request, PendingRequest::begin(&answering))
+        handler
+            .answer(request, PendingRequest::begin(&answering))
+            .map_ok(|it| it.map(PacedBody::new))
     });
     let mut builder = http1::Builder::new();
     builder
