@@ -190,7 +190,7 @@ impl Client {
             if grant.is_some() {
                 return grant;
             }
-            pool::evict_stalled(self.pool(resource));
+            pool::relieve(self.pool(resource));
         }
         None
     }

@@ -43,11 +43,18 @@ fn serve(mut pool: MutexGuard<'_, Pool>) {
     }
 }
 
-/// Ends the stalled transfers that are in the way of waiting requests. Waiters call it regularly.
-pub(crate) fn evict_stalled(mut pool: MutexGuard<'_, Pool>) {
+/// Admits one waiting request regardless of its load, because slow clients can keep the load high
+/// for minutes. Then ends stalled transfers. Waiters call it, and it acts once per check interval.
+pub(crate) fn relieve(mut pool: MutexGuard<'_, Pool>) {
     let Some(stalled) = pool.stalls.check() else { return };
-    let (resource, victims) = (pool.resource, pool.choose_victims(stalled));
+    let (resource, free) = (pool.resource, pool.memory.as_ref().map_or(0, |it| it.free(0)));
+    let next =
+        pool.queue.find(|it| it.client.held(resource) == 0 && pool.new_bytes(it.demand) < free);
+    let next = next.and_then(|position| pool.queue.remove(position));
+    let served = next.map(|it| (pool.grant(&it.client, it.demand), it.sender));
+    let victims = pool.choose_victims(stalled);
     drop(pool);
+    drop(served.map(|(grant, sender)| sender.send(grant)));
     victims.iter().for_each(|victim| victim.evict(resource));
 }
 

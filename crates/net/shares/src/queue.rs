@@ -88,6 +88,10 @@ impl Queue {
         self.remove(position)
     }
 
+    pub(crate) fn find(&self, matches: impl Fn(&Waiter) -> bool) -> Option<Position> {
+        self.waiters.iter().find(|(_, waiter)| matches(waiter)).map(|(position, _)| *position)
+    }
+
     pub(crate) fn remove(&mut self, position: Position) -> Option<Waiter> {
         let waiter = self.waiters.remove(&position)?;
         let (id, host) = (waiter.client.0.id, waiter.client.host());

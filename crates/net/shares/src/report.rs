@@ -104,8 +104,8 @@ impl Reports {
                 user = case.user,
                 resource = resource.name(),
                 outcome = outcome.name(),
-                "throttled a client because a resource is running low; `etcdctl top` shows who is \
-                 using it"
+                "throttled a client because a resource is running low; `etcdctl top` shows the \
+                 busiest clients"
             );
         }
         let latest = self.latest.entry(resource).or_default();

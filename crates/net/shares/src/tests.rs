@@ -162,6 +162,14 @@ async fn a_slow_holder_of_the_capacity_blocks_no_request_that_fits() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn many_slow_holders_block_no_request_of_their_own_size() {
+    let shares = measuring(|| Some(0));
+    let take = || connect(&shares, 1).try_acquire(ResponseMemory, CAPACITY);
+    let (_slow, client) = (Vec::from_iter(std::iter::from_fn(take)), connect(&shares, 1));
+    assert!(timeout(TIMEOUT / 60, client.acquire(ResponseMemory, CAPACITY)).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_flood_of_small_responses_does_not_starve_a_large_one() {
     let shares = measuring(|| Some(MEMORY * 2 / 3));
     for millis in 5..55 {
