@@ -68,6 +68,7 @@ pub(crate) const GLOBAL: &[Flag] = &[
         "user as NAME[:PASSWORD]; asks for the password if it is missing",
     ),
     Flag::new(&["password"], Kind::Text, "password of the user; --user is then only the name"),
+    Flag::new(&["password-file"], Kind::Path, "file with the password, used if no other is given"),
     Flag::new(&["auth-jwt-token"], Kind::Text, "auth token to use instead of a user and password"),
     Flag::new(&["cacert"], Kind::Path, "CA certificate file for verifying servers"),
     Flag::new(&["cert"], Kind::Path, "TLS client certificate file"),

@@ -208,7 +208,7 @@ async fn is_confirmed() -> Result<bool, Stop> {
 
 /// Returns a command line for the same cluster and keys. It omits the password.
 fn command(call: &Call, flags: &str) -> String {
-    let given = ["endpoints", "cacert", "cert", "key", "user"]
+    let given = ["endpoints", "cacert", "cert", "key", "user", "password-file"]
         .into_iter()
         .filter(|name| call.globals.is_given(name));
     let global = |name| {

@@ -3,6 +3,7 @@
 //! Source:     messages and exit codes of etcdctl 3.5.
 
 use std::future::Future;
+use std::path::Path;
 use std::time::Duration;
 
 use cli::{Call, Stop, TlsFlags, connection_hint, note};
@@ -121,6 +122,8 @@ pub(crate) async fn silent_client(call: &Call) -> Option<Client> {
     let flags = &call.globals;
     let needs_password = !flags.string("user").is_empty()
         && flags.text("password").is_none()
+        // A pipe can be read only once, and the command needs it.
+        && !Path::new(&flags.string("password-file")).is_file()
         && !flags.string("user").contains(':');
     if !found.shadowed.is_empty() || needs_password || flags.text("discovery-srv").is_some() {
         return None;
@@ -284,8 +287,8 @@ async fn endpoints(call: &Call) -> Result<(Vec<String>, Option<String>), Stop> {
     Ok((found, domain.filter(|_| !is_insecure)))
 }
 
-/// Returns the user from `--user` and `--password`. For the destination of a mirror, the names of these flags have a
-/// prefix.
+/// Returns the user from `--user`, and `--password` or `--password-file`. The flags for the
+/// destination of a mirror have a prefix.
 pub(crate) fn user(call: &Call, prefix: &str, prompt: &str) -> Result<Option<User>, Stop> {
     let flags = if prefix.is_empty() { &call.globals } else { &call.flags };
     if prefix.is_empty() && flags.text("auth-jwt-token").is_some() {
@@ -299,6 +302,9 @@ pub(crate) fn user(call: &Call, prefix: &str, prompt: &str) -> Result<Option<Use
     let (name, password) = match name.split_once(':') {
         _ if !given.is_empty() => (name, given),
         Some((name, password)) => (name.to_owned(), password.to_owned()),
+        None if prefix.is_empty() && !flags.string("password-file").is_empty() => {
+            (name, read_password(&flags.string("password-file"))?)
+        }
         None => {
             let asked = cli::ask_password(prompt);
             (name, asked.map_err(|error| Stop::error(FAILED, error))?)
@@ -306,6 +312,15 @@ pub(crate) fn user(call: &Call, prefix: &str, prompt: &str) -> Result<Option<Use
     };
     // Like Go's client, requests no auth token if the password is empty.
     Ok((!password.is_empty()).then_some(User::Password { name, password }))
+}
+
+fn read_password(path: &str) -> Result<String, Stop> {
+    config::secret::read(Path::new(path))
+        .map_err(|error| datadir::reason_of(&error))
+        .and_then(|text| config::secret::password(&text))
+        .map_err(|reason| {
+            Stop::error(FAILED, format!("invalid --password-file {path:?}: {reason}"))
+        })
 }
 
 /// Prints the flags of the program if `--debug` is given.

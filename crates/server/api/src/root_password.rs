@@ -1,8 +1,9 @@
-//! `--root-password-file`: enables auth before any client is served.
+//! `--root-password-file`: enables auth, or checks root's password, before any client is served.
 
 use std::sync::Arc;
 
 use proto::etcdserverpb as pb;
+use types::EtcdError;
 
 use crate::call::Call;
 use crate::error::Result;
@@ -34,5 +35,28 @@ impl Api {
         users::grant_role(&mut call(), pb::AuthUserGrantRoleRequest { user: root(), role: root() })
             .await?;
         users::enable(&mut call(), pb::AuthEnableRequest {}).await.map(drop)
+    }
+
+    /// Compares a password with the hash that this member has for `root`.
+    ///
+    /// # Errors
+    /// Auth is off, `root` was created without a password, or too many checks are waiting.
+    pub async fn is_root_password(&self, password: &str) -> std::result::Result<bool, EtcdError> {
+        let hash = self.handle().with_machine(|it| it.auth().password_hash(auth::ROOT)).await?;
+        let hash = String::from_utf8_lossy(&hash).into_owned();
+        Ok(self.passwords.check(None, auth::ROOT, Some(hash), password.into()).await?)
+    }
+
+    /// Proposes the entry that `root` would to change its own password. Auth stays on throughout.
+    ///
+    /// # Errors
+    /// The proposal has failed or timed out.
+    pub async fn reset_root_password(self: &Arc<Self>, password: &str) -> Result<()> {
+        let change = pb::AuthUserChangePasswordRequest {
+            name: auth::ROOT.to_owned(),
+            password: password.to_owned(),
+            ..Default::default()
+        };
+        users::change_password(&mut users::call_as_root(self, None).await?, change).await.map(drop)
     }
 }

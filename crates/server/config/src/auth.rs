@@ -23,6 +23,8 @@ pub struct AuthSettings {
     pub is_member_list_open: bool,
     /// `--root-password-file`.
     pub root_password_file: Option<PathBuf>,
+    /// `--root-password-reset`.
+    pub resets_root_password: bool,
 }
 
 /// The tokens that a login returns.

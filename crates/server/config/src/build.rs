@@ -239,11 +239,17 @@ impl Reader<'_> {
     }
 
     fn auth(&self, notes: &mut Vec<Note>) -> Result<AuthSettings, ConfigError> {
+        let root_password_file = self.path("root-password-file");
+        let resets_root_password = self.switch("root-password-reset")?;
+        if resets_root_password && root_password_file.is_none() {
+            return verify("--root-password-reset needs --root-password-file");
+        }
         Ok(AuthSettings {
             tokens: auth::token_type(self.text("auth-token"), notes).or_else(verify)?,
             token_ttl: Duration::from_secs(self.unsigned_or_default("auth-token-ttl")?),
             bcrypt_cost: auth::bcrypt_cost(self.unsigned("bcrypt-cost")?, notes),
-            root_password_file: self.path("root-password-file"),
+            root_password_file,
+            resets_root_password,
             is_member_list_open: self.switch("auth-open-member-list")?,
         })
     }

@@ -4,8 +4,8 @@
 //! Uses:       `tls` for the names of TLS versions and cipher suites; `gonet` for hosts; `skydns`
 //!             for zones.
 //! Never:      logging (it returns the messages to log instead); opening sockets, or files except
-//!             in [`datadir`] and [`mod@file`]; name resolution except through a function that the
-//!             caller passes.
+//!             in [`datadir`], [`mod@file`] and [`secret`]; name resolution except through a
+//!             function that the caller passes.
 //! Invariants: a [`Config`] returned by [`parse`] has passed every check that needs neither the
 //!             network nor existing data. The checks in [`bootstrap`] are separate, because they
 //!             apply only to a member without a log.
@@ -18,6 +18,7 @@ pub mod file;
 pub mod gates;
 pub mod observability;
 pub mod proxy;
+pub mod secret;
 pub mod serving;
 pub mod settings;
 pub mod storage;

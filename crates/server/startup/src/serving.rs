@@ -20,7 +20,7 @@ use crate::member_options::{console_options, grpc_options};
 use crate::ports::ClientPort;
 use crate::{dns_port, ready, renewal};
 
-/// Interval between attempts to enable auth.
+/// Interval between attempts to enable auth or to reset root's password.
 const AUTH_PAUSE: Duration = Duration::from_secs(1);
 
 /// The settings that decide whether the v2 API is served.
@@ -74,7 +74,10 @@ impl Serving<'_> {
         if !become_ready(config, handle).await {
             return Ok(false);
         }
-        self.enable_auth().await;
+        if let Some(password) = &self.root_password {
+            self.enable_auth(password).await;
+            self.check_root_password(password).await;
+        }
         drop(probes);
         if let Some(dns) = dns {
             dns.answer_from(handle);
@@ -89,13 +92,40 @@ impl Serving<'_> {
         Ok(true)
     }
 
-    async fn enable_auth(&self) {
+    async fn enable_auth(&self, password: &str) {
         let is_off = || self.api.handle().auth_revision().is_none();
-        while let Some(password) = self.root_password.as_ref().filter(|_| is_off()) {
+        while is_off() {
             if let Some(error) = self.api.enable_auth(password).await.err().filter(|_| is_off()) {
                 tracing::warn!(%error, "failed to enable auth with --root-password-file; retrying");
                 tokio::time::sleep(AUTH_PAUSE).await;
             }
+        }
+    }
+
+    /// The member has just published itself through the log, so its stored hash is current.
+    async fn check_root_password(&self, password: &str) {
+        loop {
+            match self.api.is_root_password(password).await {
+                Ok(true) => return,
+                Ok(false) if self.config.auth.resets_root_password => {}
+                Ok(false) => {
+                    tracing::warn!(
+                        "--root-password-file does not match root's stored password; correct the \
+                         file, or restart a member with --root-password-reset to store the file's"
+                    );
+                    return;
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "root cannot log in with --root-password-file");
+                    return;
+                }
+            }
+            let Err(error) = self.api.reset_root_password(password).await else {
+                tracing::warn!("reset root's password from --root-password-file");
+                return;
+            };
+            tracing::warn!(%error, "failed to reset root's password; retrying");
+            tokio::time::sleep(AUTH_PAUSE).await;
         }
     }
 }

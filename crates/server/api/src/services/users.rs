@@ -1,5 +1,6 @@
 //! The methods of the service Auth that read and change users and roles.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -85,17 +86,23 @@ pub(crate) async fn change_own(
     if call.handle().auth_revision() != Some(verified.revision) {
         return Err(EtcdError::AuthOldRevision.into());
     }
-    let root = Caller {
-        certificate_names: Some([auth::ROOT.to_owned()].into()),
-        address: call.caller.address,
-        ..Caller::default()
-    };
-    let mut root = Call::new(Arc::clone(&call.api), root);
-    root.authorize(|may| may.root()).await?;
+    let mut root = call_as_root(&call.api, call.caller.address).await?;
     let password = password_for_3_4(call, request.new_password);
     let change = pb::AuthUserChangePasswordRequest { name, password, hashed_password };
     root.propose(|entry| entry.auth_user_change_password = Some(change)).await?;
     Ok(ChangePasswordResponse {})
+}
+
+/// Returns a call in root's name, without checking any credentials.
+pub(crate) async fn call_as_root(
+    api: &Arc<crate::Api>,
+    address: Option<SocketAddr>,
+) -> Result<Call> {
+    let certificate_names = Some([auth::ROOT.to_owned()].into());
+    let root = Caller { certificate_names, address, ..Caller::default() };
+    let mut call = Call::new(Arc::clone(api), root);
+    call.authorize(|may| may.root()).await?;
+    Ok(call)
 }
 
 async fn hash(call: &Call, password: &str) -> std::result::Result<String, EtcdError> {

@@ -53,4 +53,11 @@ pub(super) static AUTOMATIC: &[Flag] = &[
         Group::Security,
         "If auth is off, give root the password in this file and enable auth before serving clients.",
     ),
+    shown(
+        "root-password-reset",
+        Kind::Bool,
+        "false",
+        Group::Security,
+        "At startup, set root's password from --root-password-file if it differs.",
+    ),
 ];

@@ -10,6 +10,7 @@ mod foreign_directories;
 mod hashes;
 mod peer_tls;
 mod resize;
+mod root_password;
 mod settings;
 mod two_sites;
 
