@@ -8,6 +8,7 @@ mod promote;
 mod remove;
 mod replace;
 mod retire;
+mod selection;
 mod update;
 
 use cli::{Call, Command, Flag, Kind, Stop};

@@ -92,7 +92,9 @@ async fn call(
         "etch/session" => raw::encode(&upstream.session().await?),
         "etch/members" => {
             let mut cluster = (options.examine)(upstream.cluster.clone()).await?;
-            let local = cluster.members.iter().find(|it| it.name == member.name);
+            // Unstarted members have no name, and names need not be unique.
+            let mut named = cluster.members.iter().filter(|it| it.name == member.name);
+            let local = named.next().filter(|it| !it.name.is_empty() && named.next().is_none());
             cluster.local = local.map_or(cluster.local, |it| it.id);
             raw::encode(&cluster)
         }

@@ -23,7 +23,7 @@ async fn run(call: &Call) -> Result<(), Stop> {
         Stop::plain(format_args!("Error while verifying ID against known members: {error}"))
     })?;
     if !members.iter().any(|member| member.id == id) {
-        let hints = members.iter().filter(|member| member.name == id).map(hint);
+        let hints = members.iter().filter(|member| !id.is_empty() && member.name == id).map(hint);
         let missing = format!("Couldn't find a member in the cluster with an ID of {id}.");
         return Err(Stop::plain(missing).after(&hints.collect::<String>()));
     }

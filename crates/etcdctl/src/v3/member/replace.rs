@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use cli::{Call, Command, Stop, note, print};
 use client::v3::etcdserverpb::{Member, MemberAddRequest, MemberListRequest, MemberRemoveRequest};
 
+use super::selection::select;
 use super::{PEER_URLS, add, peer_urls};
 use crate::v3::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
 use crate::v3::show::{Added, Kind as Format};
@@ -57,10 +58,6 @@ fn run(call: &Call) -> Result<(), Stop> {
 
 async fn find(session: &Session, wanted: &str) -> Result<Member, Stop> {
     let listed = session.client.member_list(MemberListRequest { linearizable: true }).await;
-    let mut members = listed.map_err(failed)?.members;
-    members.retain(|it| it.name == wanted || u64::from_str_radix(wanted, 16) == Ok(it.id));
-    let unclear = |found: Vec<_>| {
-        Stop::error(FAILED, format!("{} members have the name or ID {wanted:?}", found.len()))
-    };
-    <[Member; 1]>::try_from(members).map(|[one]| one).map_err(unclear)
+    let found = select(&listed.map_err(failed)?.members, wanted)?.cloned();
+    found.ok_or_else(|| Stop::error(FAILED, format!("0 members have the name or ID {wanted:?}")))
 }

@@ -9,6 +9,7 @@ use client::v3::etcdserverpb::{
 use client::v3::{Client, Error};
 use futures_util::future::join_all;
 
+use super::selection::select;
 use crate::v3::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
 
 /// Allows for the five seconds that members must be connected before they accept a removal.
@@ -49,11 +50,12 @@ fn run(call: &Call) -> Result<(), Stop> {
         loop {
             let listed = client.member_list(MemberListRequest { linearizable: true }).await;
             let members = listed.map_err(failed)?.members;
-            let (leaving, staying): (Vec<_>, Vec<_>) = members.into_iter().partition(|it| {
-                names
-                    .iter()
-                    .any(|name| *name == it.name || u64::from_str_radix(name, 16) == Ok(it.id))
-            });
+            let mut ids = Vec::new();
+            for name in &names {
+                ids.extend(select(&members, name)?.map(|it| it.id));
+            }
+            let (leaving, staying): (Vec<_>, Vec<_>) =
+                members.into_iter().partition(|it| ids.contains(&it.id));
             if leaving.is_empty() {
                 return print(&format!(
                     "None of these names is a member now; the cluster has {}\n",
