@@ -150,7 +150,10 @@ pub enum Source {
 /// Everything on which the result of a restore depends.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct RestorePoint {
-    /// The archive's history.
+    /// The SHA-256 of the snapshot file to restore instead of the archive. It is not a variant of
+    /// [`Source`], because etch 0.4 could then parse no reply of the restored cluster.
+    pub snapshot: Option<[u8; 32]>,
+    /// The archive's history; empty for a snapshot file.
     pub history: String,
     /// The last entry.
     pub index: u64,

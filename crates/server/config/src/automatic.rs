@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 
+use archive::HistoryId;
+use chrono::DateTime;
+
 use crate::build::Reader;
 use crate::load::{ConfigError, Note};
 use crate::settings::{ClusterState, Config};
@@ -27,24 +30,49 @@ pub struct Automatic {
     pub recover_from: Option<u64>,
     /// `--archive-restore`.
     pub restore: ArchiveRestore,
+    /// `--restore-snapshot`.
+    pub restore_snapshot: Option<PathBuf>,
+    /// `--archive-restore-time`, in milliseconds since the Unix epoch.
+    pub restore_unix_ms: Option<u64>,
+    /// `--archive-restore-history`.
+    pub restore_history: Option<HistoryId>,
     /// `--archive-identity-file`.
     pub identity_file: Option<PathBuf>,
 }
 
 impl Automatic {
+    /// Returns the flag that asks for a particular state to be restored, if one is set.
+    #[must_use]
+    pub fn restore_flag(&self) -> Option<&'static str> {
+        let snapshot = self.restore_snapshot.as_ref().map(|_| "--restore-snapshot");
+        snapshot
+            .or(self.restore_unix_ms.map(|_| "--archive-restore-time"))
+            .or(self.restore_history.map(|_| "--archive-restore-history"))
+    }
+
     pub(crate) fn read(
         reader: &Reader<'_>,
         config: &Config,
         notes: &mut Vec<Note>,
     ) -> Result<Self, ConfigError> {
-        let id = Some(reader.text("recover-from")).filter(|text| !text.is_empty());
-        let invalid = "invalid value for --recover-from: expected a member ID in hexadecimal";
         let settings = Self {
             secret_file: reader.path("join-secret-file"),
-            recover_from: id
-                .map(|id| u64::from_str_radix(id, 16))
-                .transpose()
-                .map_err(|_| ConfigError::Verify(invalid.to_owned()))?,
+            recover_from: parsed(reader, "recover-from", "a member ID in hexadecimal", |id| {
+                u64::from_str_radix(id, 16).ok()
+            })?,
+            restore_snapshot: reader.path("restore-snapshot"),
+            restore_unix_ms: parsed(
+                reader,
+                "archive-restore-time",
+                "a time with a zone, such as 2026-12-24T17:59:00Z",
+                |time| DateTime::parse_from_rfc3339(time).ok()?.timestamp_millis().try_into().ok(),
+            )?,
+            restore_history: parsed(
+                reader,
+                "archive-restore-history",
+                "a history as `etcdutl archive list` shows it",
+                HistoryId::parse,
+            )?,
             restore: match reader.text("archive-restore") {
                 "auto" => ArchiveRestore::Auto,
                 "never" => ArchiveRestore::Never,
@@ -57,8 +85,15 @@ impl Automatic {
                 settings.mistake(config).map(|text| format!("--initial-cluster-state=auto {text}"));
             return mistake.map_or(Ok(settings), |text| Err(ConfigError::Verify(text)));
         }
-        let names =
-            ["join-secret-file", "recover-from", "archive-restore", "archive-identity-file"];
+        let names = [
+            "join-secret-file",
+            "recover-from",
+            "restore-snapshot",
+            "archive-restore",
+            "archive-restore-time",
+            "archive-restore-history",
+            "archive-identity-file",
+        ];
         for name in names.into_iter().filter(|name| reader.is_given(name)) {
             let note = Note::warn("setting has no effect without --initial-cluster-state=auto");
             notes.push(note.with("setting", format!("--{name}")));
@@ -70,6 +105,7 @@ impl Automatic {
         let checks_certificates = config.listen_peer_urls.iter().all(|url| url.scheme().is_tls())
             && config.security.peers.as_ref().is_some_and(|tls| tls.trusted_ca.is_some());
         let restores = self.restore == ArchiveRestore::Auto;
+        let has_target = self.restore_unix_ms.is_some() || self.restore_history.is_some();
         let is_encrypted = config.archive.as_ref().is_some_and(|it| !it.recipients.is_empty());
         let mistakes = [
             (
@@ -97,7 +133,32 @@ impl Automatic {
                 restores && is_encrypted && self.identity_file.is_none(),
                 "with --archive-restore=auto needs --archive-identity-file, because the archive is encrypted",
             ),
+            (
+                has_target && self.restore_snapshot.is_some(),
+                "restores either --restore-snapshot or a time or history of the archive; remove one",
+            ),
+            (
+                has_target && config.archive.is_none(),
+                "with --archive-restore-time or --archive-restore-history needs --archive-url",
+            ),
+            (
+                has_target && is_encrypted && self.identity_file.is_none(),
+                "needs --archive-identity-file to restore a time or history, because the archive is encrypted",
+            ),
         ];
         mistakes.into_iter().find_map(|(applies, text)| applies.then_some(text))
     }
+}
+
+/// Parses a flag, unless it is empty.
+fn parsed<T>(
+    reader: &Reader<'_>,
+    name: &'static str,
+    expected: &str,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Result<Option<T>, ConfigError> {
+    let invalid =
+        || ConfigError::Verify(format!("invalid value for --{name}: expected {expected}"));
+    let text = Some(reader.text(name)).filter(|text| !text.is_empty());
+    text.map(|text| parse(text).ok_or_else(invalid)).transpose()
 }

@@ -84,6 +84,9 @@ impl Automatic {
         let _probes = self.serve_probes(clients)?;
         self.volume.install_staged().map_err(volume_error)?;
         let state = self.volume.state().map_err(volume_error)?;
+        if self.volume.has_data().map_err(volume_error)? {
+            self.warn_of_unused_restore("this member has data");
+        }
         if !self.volume.has_data().map_err(volume_error)? {
             self.find_cluster(peers).await?;
         } else if state.is_recovering {

@@ -28,7 +28,7 @@ use wal::snap::SnapStore;
 use wal::{Metadata, Wal, WalSnapshot};
 
 use crate::place::StagedDirectory;
-use crate::rows::{CONSISTENT_INDEX, Rows, TERM};
+use crate::rows::{CONSISTENT_INDEX, REVISION_MAX, Rows, TERM};
 use crate::{BackupError, database, disk_for_copy, tree};
 
 /// Default for how much the revision is raised. It has to be more than the number of writes between the snapshot and
@@ -138,18 +138,14 @@ pub(crate) fn restore(
     changes.extend(initial_members.members.iter().map(member_rows::member_row));
     changes.extend(position(&metadata));
     changes.push(Op::delete(Origin::ROW.0, Origin::ROW.1));
-    if let Some(old) = rows.v2_position()? {
-        let cluster = initial_members.cluster_id;
+    let cluster = initial_members.cluster_id;
+    let is_from_etch = rows.v2_position()?.is_some();
+    if is_from_etch {
         changes.extend(tree::adopt(&rows, &tree, cluster, (metadata.index, metadata.term))?);
-        changes.push(
-            Origin {
-                cluster: cluster.0,
-                source: old.cluster_id.0,
-                index: old.index.0,
-                is_recovered: false,
-            }
-            .to_op(),
-        );
+    }
+    // Without a raise, a snapshot of Go's etcd gets no rows that Go's tool would not write.
+    if is_from_etch || options.raise_by != 0 {
+        changes.push(Origin { cluster: cluster.0, ..origin(&rows)? }.to_op());
     }
     drop(rows);
     let mut database = if is_summed { database.trust() } else { database.check()? };
@@ -166,6 +162,47 @@ pub(crate) fn restore(
     let SnapshotMetadata { conf_state, index, term } = snapshot.metadata;
     log.save_snapshot(&WalSnapshot { index, term, conf_state: Some(conf_state) })?;
     Ok(Restored { revision, raised })
+}
+
+/// Checks a snapshot file. Returns its revision, and the origin of a cluster restored from it.
+///
+/// # Errors
+/// The file cannot be read, or is corrupt.
+pub fn examine(disk: &dyn Disk, path: &Path) -> Result<(Revision, Origin), BackupError> {
+    crate::snapshot_file::check_hash(disk, path)?;
+    let rows = Rows::open(disk, path)?;
+    Ok((rows.revision()?, origin(&rows)?))
+}
+
+/// Returns the checksum at the end of a snapshot file, without checking it.
+///
+/// # Errors
+/// The file cannot be read, or has no checksum.
+pub fn checksum(disk: &dyn Disk, path: &Path) -> Result<[u8; 32], BackupError> {
+    let file = disk.open(path, OpenMode::Read).map_err(BackupError::io("open", path))?;
+    let len = file.len().map_err(BackupError::io("stat", path))?;
+    if !has_hash(len) {
+        return Err(BackupError::MissingHash);
+    }
+    let mut sum = [0; 32];
+    file.read_exact_at(len - HASH_BYTES, &mut sum).map_err(BackupError::io("read", path))?;
+    Ok(sum)
+}
+
+/// Returns the default raise for `revision`, if clients may have seen revisions up to `seen`.
+/// Rounding to a multiple of [`RAISE_DEFAULT`] gives each member the same result.
+#[must_use]
+pub fn raise_past(revision: Revision, seen: u64) -> i64 {
+    let seen = seen.cast_signed().clamp(revision.0, REVISION_MAX.max(revision.0));
+    RAISE_DEFAULT + (seen - revision.0 + RAISE_DEFAULT / 2) / RAISE_DEFAULT * RAISE_DEFAULT
+}
+
+fn origin(rows: &Rows) -> Result<Origin, BackupError> {
+    let (source, index) = match rows.v2_position()? {
+        Some(old) => (old.cluster_id.0, old.index.0),
+        None => (0, rows.position()?.0),
+    };
+    Ok(Origin { source, index, ..Origin::default() })
 }
 
 /// Rows that store the index and term of the last log entry that the database contains.

@@ -26,7 +26,7 @@ const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
 /// Key of the `etchV2Meta` row that holds the highest revision in the file's source archive.
 pub(crate) const REVISION_SEEN: &[u8] = b"revisionSeen";
 /// The highest revision that a server accepts in a database.
-const REVISION_MAX: i64 = i64::MAX >> 1;
+pub(crate) const REVISION_MAX: i64 = i64::MAX >> 1;
 
 /// The state of a database after one of its commits.
 pub(crate) struct Rows(pub(crate) View);
@@ -97,13 +97,7 @@ impl Rows {
     ) -> Result<(Revision, Vec<Op>), BackupError> {
         let revision = self.revision()?;
         if by == RAISE_DEFAULT {
-            // Skips the revisions of earlier restores. Rounding to a multiple of `by` gives each
-            // member the same result.
-            let seen = self
-                .number(Bucket::V2Meta, REVISION_SEEN)?
-                .cast_signed()
-                .clamp(revision.0, REVISION_MAX.max(revision.0));
-            by += (seen - revision.0 + by / 2) / by * by;
+            by = crate::restore::raise_past(revision, self.number(Bucket::V2Meta, REVISION_SEEN)?);
         }
         let raised = revision.0.checked_add(by).filter(|raised| *raised <= REVISION_MAX);
         let raised = raised.ok_or(BackupError::RevisionTooHigh { revision, by })?;

@@ -19,6 +19,13 @@ pub(super) static AUTOMATIC: &[Flag] = &[
         "With 'auto': ID of the member whose data continues the cluster if the majority is empty.",
     ),
     shown(
+        "restore-snapshot",
+        Kind::Text,
+        "",
+        Group::Clustering,
+        "With 'auto': snapshot file to start from if all members are empty. Each needs the same file.",
+    ),
+    shown(
         "leader-priority",
         Kind::Unsigned,
         "0",
@@ -40,11 +47,25 @@ pub(super) static AUTOMATIC: &[Flag] = &[
         "If all members are empty but the archive is not: 'wait', restore ('auto') or start empty ('never').",
     ),
     shown(
+        "archive-restore-time",
+        Kind::Text,
+        "",
+        Group::Archive,
+        "If all members are empty, restore the state at this time, such as 2026-12-24T17:59:00Z.",
+    ),
+    shown(
+        "archive-restore-history",
+        Kind::Text,
+        "",
+        Group::Archive,
+        "If all members are empty, restore from this history of the archive.",
+    ),
+    shown(
         "archive-identity-file",
         Kind::Text,
         "",
         Group::Archive,
-        "Secret key file from age-keygen, for --archive-restore=auto.",
+        "Secret key file from age-keygen, for restoring the archive.",
     ),
     shown(
         "root-password-file",

@@ -62,6 +62,15 @@ impl Automatic {
         }
     }
 
+    /// Logs why a flag that asks for a restore has no effect, if one is set.
+    pub(super) fn warn_of_unused_restore(&self, cause: &str) {
+        if let Some(flag) = self.config.automatic.restore_flag() {
+            tracing::warn!(
+                "{flag} is ignored, because {cause}. It applies once all members are empty; remove it unless you want that"
+            );
+        }
+    }
+
     fn newcomer(&self) -> Result<Newcomer, StartError> {
         let (id, plan) = self.volume.identify(rand::random()).map_err(volume_error)?;
         let mut newcomer = Newcomer::new(
@@ -89,12 +98,16 @@ impl Automatic {
         let action =
             if plan.source == Source::Leader { "joining a running" } else { "bootstrapping a new" };
         tracing::info!(%local, "cluster-id" = %plan.cluster, "{action} cluster");
-        let Source::Archive(point) = plan.source.clone() else { return Ok(Ok(())) };
-        self.reason.set(&format!("restoring history {} from the archive", point.history));
+        let Source::Archive(point) = plan.source.clone() else {
+            self.warn_of_unused_restore("another member has started the cluster");
+            return Ok(Ok(()));
+        };
+        let source = restore::describe(&point);
+        self.reason.set(&format!("restoring {source}"));
         let staging = self.volume.staging();
         let restored = self
-            .blocking(move |config| restore::from_archive(config, local, &plan, &point, &staging))
+            .blocking(move |config| restore::from_point(config, local, &plan, &point, &staging))
             .await;
-        Ok(restored.map_err(|error| format!("failed to restore the archive: {error}. Retrying; to give up, empty the data directories of all members")))
+        Ok(restored.map_err(|error| format!("failed to restore {source}: {error}. Retrying; to give up, empty the data directories of all members")))
     }
 }
