@@ -234,6 +234,11 @@ impl Driver {
         self.remember_acknowledgements();
         if self.leads() || self.may_campaign() {
             self.node.tick();
+            let raft = &mut self.node.raft;
+            // A voter forgets a silent leader by becoming a candidate, which a learner never does.
+            if !raft.promotable() && raft.election_elapsed >= self.timeout_ticks {
+                raft.leader_id = raft::INVALID_ID;
+            }
         } else if !self.may_become_candidate() {
             // The election timer keeps running while elections are not allowed, so that the
             // election starts as soon as it is allowed.

@@ -384,3 +384,23 @@ fn the_last_member_remembers_a_removal_after_a_power_loss() {
         assert_eq!(net.wait_for_leader(), stays);
     }
 }
+
+#[test]
+fn a_learner_forgets_a_silent_leader_as_soon_as_a_voter_would() {
+    let mut net = Net::founded(&[1, 2, 3], 7);
+    net.elect(1);
+    net.join(4);
+    net.change(1, 1, AddLearnerNode, 4);
+    net.tick(30);
+    let before = net.peer(4).driver.status();
+    assert!(before.leader.is_some());
+    for (silent_ticks, expected) in [(8, before.leader), (20, None), (200, None)] {
+        net.cut.insert(4);
+        net.tick(silent_ticks);
+        assert_eq!(net.peer(4).driver.status().leader, expected);
+        net.cut.clear();
+        net.tick(2);
+        let after = net.peer(4).driver.status();
+        assert_eq!((after.term, after.leader), (before.term, before.leader));
+    }
+}

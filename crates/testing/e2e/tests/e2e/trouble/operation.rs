@@ -8,6 +8,7 @@ mod dns;
 mod finding;
 mod foreign_directories;
 mod hashes;
+mod learners;
 mod member_names;
 mod peer_tls;
 mod resize;

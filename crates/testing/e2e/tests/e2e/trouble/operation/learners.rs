@@ -1,0 +1,43 @@
+//! Standbys and other learners in a cluster that has lost voters.
+
+use e2e::v3::Client;
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+
+use super::automatic::automatic;
+use super::*;
+
+/// The standby is member number `voters`.
+fn with_standby(label: &str, voters: usize) -> Cluster {
+    Cluster::start_with(label, &vec![Program::Ours; voters + 1], |number, spec| {
+        automatic(spec).set("learner-serves-clients", (number == voters).to_string())
+    })
+}
+
+#[test]
+fn a_standby_that_hears_no_voter_reports_no_leader() {
+    let mut cluster = with_standby("learners-alone", 1);
+    let client = Client::new(cluster.member(1).client());
+    let [mut watch, mut renewals] = ["Watch/Watch", "Lease/LeaseKeepAlive"]
+        .map(|path| client.stream(&format!("/etcdserverpb.{path}"), &[("hasleader", "true")]));
+    let create = WatchCreateRequest { key: "k".into(), ..Default::default() };
+    watch.send(&WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
+    assert!(watch.next::<WatchResponse>().created);
+
+    cluster.member_mut(0).kill9();
+    for stream in [&mut watch, &mut renewals] {
+        let end = format!("{:?}", stream.receive(TIMEOUT));
+        assert!(end.contains("etcdserver: no leader"), "{end}");
+    }
+    let standby = cluster.member(1);
+    assert_eq!(metric(standby, "etcd_server_has_leader"), Some(0.0));
+    assert!(etcdctl(standby, "endpoint status").contains("etcdserver: no leader"));
+    for path in ["/health", "/readyz", "/v2/members/leader"] {
+        assert_eq!(http::get(standby.client(), path).expect(path).status, 503, "{path}");
+    }
+    let tool = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![standby.client_url()]);
+    assert_ne!(tool.run(&["doctor"]).exit, Exit::Code(0));
+
+    cluster.member_mut(0).restart();
+    assert_works(cluster.members());
+}
