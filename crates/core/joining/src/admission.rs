@@ -9,7 +9,8 @@ use types::NodeId;
 use crate::protocol::{Identity, Presence};
 
 /// How long a member must be unreachable from all other members before a newcomer at a different
-/// address can take its name.
+/// address can take its name. A newcomer also waits this long for a learner slot before it joins
+/// as a voter, if that raises the quorum.
 pub const SILENCE: Duration = Duration::from_secs(30);
 
 /// The next change of the membership.
@@ -17,7 +18,7 @@ pub const SILENCE: Duration = Duration::from_secs(30);
 pub enum Change {
     /// Remove the newcomer's predecessor.
     Remove(NodeId),
-    /// Add the newcomer as this learner.
+    /// Add the newcomer as this learner or voter.
     Add(Member),
 }
 
@@ -42,13 +43,28 @@ pub enum Obstacle {
     #[error("member {0} has this peer URL; use its name, or run `etcdctl member remove`")]
     UrlTaken(String),
     /// No further learner is allowed.
-    #[error("--max-learners is reached; waiting until a learner is promoted or removed: {0}")]
+    #[error(
+        "--max-learners is reached; waiting until a learner is promoted or removed: {0}; to keep them, raise it on all members"
+    )]
     Learners(String),
+    /// No further learner is allowed, and none is on its way to a promotion.
+    #[error(
+        "--max-learners is reached by {0}; joining as a voter unless that changes within {SILENCE:?}"
+    )]
+    IdleLearners(String),
+}
+
+impl Obstacle {
+    /// Whether it ends once it has lasted for [`SILENCE`].
+    #[must_use]
+    pub fn is_timed(&self) -> bool {
+        matches!(self, Self::Silent(_) | Self::IdleLearners(_))
+    }
 }
 
 /// Decides whether to admit a newcomer. `present` holds the responses from the newcomer's URLs and
 /// from all members' URLs. `silent_for` is how long this function has been returning
-/// [`Obstacle::Silent`].
+/// a [timed](Obstacle::is_timed) obstacle.
 ///
 /// # Errors
 /// Why nothing may change yet.
@@ -58,17 +74,15 @@ pub fn next_change(
     present: &[Presence],
     silent_for: Duration,
 ) -> Result<Change, Obstacle> {
-    if present.iter().all(|it| it.id != newcomer.id) {
-        return Err(Obstacle::Unreachable);
-    }
+    let own = present.iter().find(|it| it.id == newcomer.id).ok_or(Obstacle::Unreachable)?;
     let members = || membership.members.values();
     let at_address = members().find(|it| newcomer.has_url_in(&it.peer_urls));
     let Some(old) = at_address.or(members().find(|it| it.name == newcomer.name)) else {
-        let learners: Vec<_> = membership.learners().map(Member::label).collect();
-        if learners.len() >= membership.max_learners {
-            return Err(Obstacle::Learners(learners.join(", ")));
+        let is_learner = membership.learners().count() < membership.max_learners;
+        if !is_learner {
+            check_direct_vote(membership, own, present, silent_for)?;
         }
-        return Ok(Change::Add(Member { is_learner: true, ..newcomer.to_member() }));
+        return Ok(Change::Add(Member { is_learner, ..newcomer.to_member() }));
     };
     let is_alive = present.iter().any(|it| it.id == old.id || it.connected.contains(&old.id));
     if is_alive && !Bug::LiveMemberReplaced.is_on() {
@@ -81,3 +95,39 @@ pub fn next_change(
         Ok(Change::Remove(old.id))
     }
 }
+
+/// Checks whether a newcomer that finds no learner slot may join as a voter. The leader cannot
+/// exceed the limit instead, because every member enforces it when it applies the entry.
+fn check_direct_vote(
+    membership: &Membership,
+    newcomer: &Presence,
+    present: &[Presence],
+    waited: Duration,
+) -> Result<(), Obstacle> {
+    let voters = membership.voters().count();
+    // The quorum stays the same, so even a voter that never starts does no harm. This is the usual
+    // case after the removal of a predecessor.
+    if newcomer.wants_vote && voters.is_multiple_of(2) {
+        return Ok(());
+    }
+    let presence = |member: &Member| present.iter().find(|it| it.id == member.id);
+    let working = membership.voters().filter(|it| it.is_started()).filter_map(presence);
+    let working: Vec<_> = working.filter(|it| !it.is_stopping).collect();
+    let connected = working.iter().filter(|it| working.iter().all(|other| it.reaches(other.id)));
+    let keeps_quorum = 2 * connected.count() > voters + 1;
+    let expects_promotion = membership
+        .learners()
+        .filter_map(presence)
+        .any(|it| it.wants_vote || (it.is_automatic && !it.is_standby));
+    let learners = membership.learners().map(Member::label).collect::<Vec<_>>().join(", ");
+    if !newcomer.wants_vote || !keeps_quorum || expects_promotion {
+        Err(Obstacle::Learners(learners))
+    } else if waited < SILENCE {
+        Err(Obstacle::IdleLearners(learners))
+    } else {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -180,4 +180,16 @@ pub struct Presence {
     pub committed: LogIndex,
     /// The members to which it has a raft connection.
     pub connected: Vec<NodeId>,
+    /// Whether it has begun to shut down.
+    pub is_stopping: bool,
+    /// Whether it is empty and not a standby. etch 0.4 never says so.
+    pub wants_vote: bool,
+}
+
+impl Presence {
+    /// Whether it is this member or is connected to it. True if it does not report its connections.
+    #[must_use]
+    pub fn reaches(&self, id: NodeId) -> bool {
+        self.id == NodeId(0) || self.id == id || self.connected.contains(&id)
+    }
 }

@@ -46,5 +46,7 @@ pub fn presence(shared: &Shared, connected: Vec<NodeId>) -> Presence {
         priority: policies.leader_priority,
         committed: shared.raft.committed(),
         connected,
+        is_stopping: *shared.closing().borrow(),
+        wants_vote: false,
     }
 }

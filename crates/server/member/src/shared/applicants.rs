@@ -19,7 +19,7 @@ pub(crate) struct Applicants(Mutex<VecDeque<Applicant>>);
 #[derive(Clone)]
 pub(crate) struct Applicant {
     pub(crate) identity: Identity,
-    /// Start of the period in which every attempt found the predecessor unresponsive.
+    /// Start of the period in which every attempt met a timed obstacle.
     pub(crate) silent_since: Option<Instant>,
     obstacle: Option<String>,
     asked: Instant,

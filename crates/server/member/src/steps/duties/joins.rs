@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use joining::Presence;
-use joining::admission::{self, Change, Obstacle};
+use joining::admission::{self, Change};
 use membership::{Membership, json};
 use proto::raftpb::ConfChangeType;
 use types::NodeId;
@@ -78,13 +78,20 @@ fn attempt(
             tracing::warn!(name, %old, new = %identity.id, "replacing a member that has lost its data");
             Some(proposer.propose_change(term, ConfChangeType::RemoveNode, old, Bytes::new()))
         }
-        Ok(Change::Add(learner)) => {
+        Ok(Change::Add(learner)) if learner.is_learner => {
             tracing::info!(name, member = %learner.id, "adding an empty member as a learner");
             let context = json::conf_change_context(&learner, false);
             Some(proposer.propose_change(term, ConfChangeType::AddLearnerNode, learner.id, context))
         }
+        // The decision rests on the number of voters, which may have changed during the round.
+        Ok(Change::Add(_)) if *shared.summary.membership() != *membership => None,
+        Ok(Change::Add(voter)) => {
+            tracing::info!(name, member = %voter.id, "adding an empty member as a voter, because --max-learners is reached");
+            let context = json::conf_change_context(&voter, false);
+            Some(proposer.propose_change(term, ConfChangeType::AddNode, voter.id, context))
+        }
         Err(obstacle) => {
-            let since = matches!(obstacle, Obstacle::Silent(_)).then_some(since);
+            let since = obstacle.is_timed().then_some(since);
             shared.applicants.report(identity.id, Some(obstacle.to_string()), since);
             None
         }
