@@ -60,7 +60,7 @@ async fn members_of(handle: &Handle, peer: &Peer) -> Option<Vec<Member>> {
     members_from_json(&call_peer(handle, peer, &Call::get("/members")).await?).ok()
 }
 
-async fn presence_at(handle: &Handle, peer: &Peer) -> Option<Presence> {
+pub(crate) async fn presence_at(handle: &Handle, peer: &Peer) -> Option<Presence> {
     if peer.id == handle.local() {
         return Some(hello::presence(handle));
     }

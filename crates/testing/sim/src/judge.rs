@@ -100,6 +100,19 @@ impl World {
             }),
             Input::ProposeConfChange(id, change) if !self.clients.has_issued(*id) => {
                 match change.change_type {
+                    ConfChangeType::AddNode
+                        if matches!(
+                            membership::json::parse_context(&change.context),
+                            Ok((_, false))
+                        ) =>
+                    {
+                        self.stats.add("newcomers added as voters", 1);
+                        self.admin.change_proposed(
+                            self.schedule.now_us(),
+                            self.oracles.committed_entries(),
+                        );
+                        Ok(())
+                    }
                     ConfChangeType::AddNode => self.judge_promotion(from, NodeId(change.node_id)),
                     ConfChangeType::RemoveNode => self.judge_replacement(NodeId(change.node_id)),
                     ConfChangeType::AddLearnerNode | ConfChangeType::UpdateNode => Ok(()),
@@ -137,6 +150,7 @@ impl World {
         self.trace.line(now_us, || format!("{}: promotes {learner}", leader.id));
         self.admin.change_proposed(now_us, self.oracles.committed_entries());
         self.stats.add("automatic promotions", 1);
+        self.judge_reach_of_learner(leader.id, learner)?;
         let progress = self.running(leader).map(|it| it.driver().status().progress);
         let own = progress.into_iter().flatten().find(|(id, _)| *id == leader.id);
         self.oracles.log_ends.check_promotion(learner, own.map_or(0, |(_, own)| own.matched.0))

@@ -30,6 +30,7 @@ mod requests;
 
 mod admin;
 mod archives;
+mod automation;
 mod clients;
 mod damage;
 mod data_loss;

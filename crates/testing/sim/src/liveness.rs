@@ -22,7 +22,7 @@ use crate::world::World;
 /// How long clients continue after the faults have ended, in microseconds.
 const WORK_US: u64 = 500_000;
 /// Time in microseconds within which the cluster must finish all work after the faults have ended.
-const LIMIT_US: u64 = 60_000_000;
+pub(crate) const LIMIT_US: u64 = 60_000_000;
 /// Interval in microseconds at which the cluster is checked for unfinished work.
 const LOOK_US: u64 = 50_000;
 
@@ -40,6 +40,7 @@ impl World {
         self.settle(limit_us)?;
         self.judge_end()?;
         self.restart_everyone(limit_us)?;
+        self.judge_takeover()?;
         self.judge_archive(true)?;
         self.stats.add("gaps in the archive", self.spans().len().saturating_sub(1) as u64);
         self.stats.add("committed entries", self.oracles.committed_entries());
@@ -61,7 +62,7 @@ impl World {
     }
 
     /// Waits until no member or client has unfinished work.
-    fn settle(&mut self, limit_us: u64) -> Result<(), Violation> {
+    pub(crate) fn settle(&mut self, limit_us: u64) -> Result<(), Violation> {
         loop {
             self.run_until(self.schedule.now_us() + LOOK_US)?;
             self.judge_overdue_leases()?;

@@ -143,6 +143,11 @@ impl Network {
         }
     }
 
+    /// Interrupts both directions between two members.
+    pub(crate) fn cut_between(&mut self, one: NodeId, other: NodeId) {
+        self.cut.extend([(one, other), (other, one)]);
+    }
+
     /// Repairs all interrupted links.
     pub(crate) fn join(&mut self) {
         self.cut.clear();

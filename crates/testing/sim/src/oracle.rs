@@ -49,6 +49,7 @@ pub(crate) struct Oracles {
     pub(crate) leases: lease_lifetime::LeaseLifetimes,
     pub(crate) revision_times: retention::RevisionTimes,
     pub(crate) log_ends: promotion::LogEnds,
+    pub(crate) unreached: crate::automation::Unreached,
     pub(crate) archived: archived::Archived,
     logs: log_book::LogBooks,
     elections: election_safety::ElectionSafety,
@@ -65,6 +66,7 @@ pub(crate) struct Oracles {
 impl Oracles {
     pub(crate) fn new(outside_only: bool) -> Self {
         Self {
+            unreached: crate::automation::Unreached::new(),
             outside_only,
             leases: lease_lifetime::LeaseLifetimes::default(),
             revision_times: retention::RevisionTimes::default(),

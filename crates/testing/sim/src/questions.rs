@@ -14,6 +14,9 @@ use crate::world::World;
 impl World {
     /// Schedules the response to a query, or its timeout if the network loses it.
     pub(crate) fn ask(&mut self, process: ProcessRun, question: Question) {
+        if let Question::IsConnected(learner, _) = question {
+            self.promotion_considered(process.id, learner);
+        }
         let (delay_us, is_lost) = match &question {
             Question::Presence(peer, _) if peer.id == process.id || self.machines.is_empty() => {
                 (100, false)

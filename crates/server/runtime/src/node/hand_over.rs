@@ -1,11 +1,15 @@
 //! Hands the leadership to another member before this one stops.
 
+use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 use consensus::Input;
+use futures_util::future::join_all;
+use member::message::Peer;
 use types::NodeId;
 
 use super::Node;
+use crate::questions::presence_at;
 
 /// If no forwarded proposal arrives for this many ticks, a former leader assumes that all members
 /// know the new leader.
@@ -14,22 +18,14 @@ const LATE_TICKS: u32 = 3;
 const TRANSFER_POLL: Duration = Duration::from_millis(10);
 
 impl Node {
-    /// Transfers the leadership, if this member has it, to the voter that has been connected to it
-    /// longest. Waits for the transfer for at most one request timeout.
+    /// Transfers the leadership, if this member has it, to the fittest voter. Waits for at most one
+    /// election timeout to choose it, and one request timeout for the transfer.
     pub async fn hand_over(&self) {
         let local = self.handle.local();
         if !self.handle.inner().shared.raft.view().is_leader {
             return;
         }
-        let voters: Vec<NodeId> =
-            self.handle.membership().voters().map(|member| member.id).collect();
-        let transport = self.handle.transport();
-        let connected = voters.into_iter().filter(|id| *id != local);
-        let oldest = connected
-            .filter_map(|id| transport.active_since(id).map(|since| (since, id)))
-            .min()
-            .map(|(_, id)| id);
-        let Some(target) = oldest else { return };
+        let Some(target) = self.successor().await else { return };
         tracing::info!(%local, %target, "leadership transfer starting");
         self.handle.send(Input::TransferLeader(target));
         let limit = Instant::now() + self.handle.options().timing.request_timeout();
@@ -44,6 +40,33 @@ impl Node {
         }
         self.pass_on_late_proposals().await;
         tracing::info!(%local, "leadership transfer finished");
+    }
+
+    /// Chooses among the connected voters. A transfer blocks writes until its target has caught up,
+    /// and a frozen process keeps its connections, so each is asked first.
+    async fn successor(&self) -> Option<NodeId> {
+        let (handle, membership) = (&self.handle, self.handle.membership());
+        let raft = &handle.inner().shared.raft;
+        let (committed, timeout) = (raft.committed(), handle.options().timing.election_timeout());
+        let queries = membership.voters().filter(|it| it.id != handle.local()).filter_map(|it| {
+            let since = handle.transport().active_since(it.id)?;
+            let peer = Peer { id: it.id, urls: it.peer_urls.clone(), timeout };
+            Some(async move {
+                let presence = tokio::time::timeout(timeout, presence_at(handle, &peer)).await;
+                (peer.id, since, presence.ok().flatten())
+            })
+        });
+        let responses = join_all(queries).await;
+        // This is empty if another member has taken over meanwhile.
+        let progress = raft.status()?.progress;
+        let ranked = responses.into_iter().filter_map(|(id, since, presence)| {
+            let is_current = progress.iter().find(|it| it.0 == id)?.1.matched >= committed;
+            let stays = presence.as_ref().map(|it| !it.is_stopping);
+            let reached =
+                presence.map(|it| membership.voters().filter(|voter| it.reaches(voter.id)).count());
+            Some((stays, is_current, reached, Reverse(since), id))
+        });
+        ranked.max().map(|(.., id)| id)
     }
 
     /// Members that do not know the new leader yet still send their proposals here, and raft

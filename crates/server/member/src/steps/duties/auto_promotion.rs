@@ -1,4 +1,5 @@
-//! Lets the leader promote each learner that is less than an election timeout behind.
+//! Lets the leader promote each learner that is less than an election timeout behind, and reaches
+//! the voters that the leader reaches.
 
 use std::task::Poll;
 use std::time::Instant;
@@ -22,6 +23,8 @@ pub(super) struct AutoPromotion {
     /// The learners that had all those entries when the timer fired, and whose turn has not come.
     caught_up: Vec<NodeId>,
     stage: Stage,
+    /// The learners whose missing connection has been logged.
+    reported: Vec<NodeId>,
 }
 
 enum Stage {
@@ -38,7 +41,7 @@ impl AutoPromotion {
     pub(super) fn new(shared: &DutiesHandles) -> Self {
         let timer = Timer::start(shared.options.timing.election_timeout(), shared.clock.now());
         let committed = shared.raft.committed();
-        Self { timer, committed, caught_up: Vec::new(), stage: Stage::Rest }
+        Self { timer, committed, caught_up: Vec::new(), stage: Stage::Rest, reported: Vec::new() }
     }
 
     /// Returns the time of the next check, unless a promotion is under way or none is possible.
@@ -64,9 +67,15 @@ impl AutoPromotion {
                 }
                 Stage::Next => match self.caught_up.pop() {
                     Some(id) => {
-                        let learner = shared.summary.membership().members.get(&id).cloned();
+                        let membership = shared.summary.membership();
+                        let both =
+                            [id, shared.local].map(|id| membership.members.get(&id).cloned());
                         let is_connected = asker.ask(|to| Question::IsConnected(id, to));
-                        Stage::Asked(id, is_connected, asker.ask_presence(shared, learner))
+                        Stage::Asked(
+                            id,
+                            is_connected,
+                            asker.ask_presence(shared, both.into_iter().flatten()),
+                        )
                     }
                     None => Stage::Rest,
                 },
@@ -75,20 +84,43 @@ impl AutoPromotion {
                     Poll::Ready(Some(true)) => Stage::Connected(*id, std::mem::take(round)),
                     Poll::Ready(_) => Stage::Next,
                 },
-                Stage::Connected(id, round) => match round.take_answers()?.pop() {
-                    Some((_, Some(learner))) if should_vote(shared, &learner) => {
-                        propose(shared, proposer, *id)
+                Stage::Connected(id, round) => {
+                    let (id, responses) = (*id, round.take_answers()?);
+                    if self.should_vote(shared, id, &responses) {
+                        propose(shared, proposer, id)
+                    } else {
+                        Stage::Next
                     }
-                    _ => Stage::Next,
-                },
+                }
                 Stage::Proposed(id, pending) => end(shared, *id, pending.result()?),
             };
         }
     }
-}
 
-fn should_vote(shared: &DutiesHandles, learner: &Presence) -> bool {
-    !learner.is_standby && (learner.is_automatic || shared.options.policies.promotes_learners)
+    fn should_vote(
+        &mut self,
+        shared: &DutiesHandles,
+        id: NodeId,
+        responses: &[(NodeId, Option<Presence>)],
+    ) -> bool {
+        let of = |id| responses.iter().find(|it| it.0 == id)?.1.as_ref();
+        let Some((learner, own)) = of(id).zip(of(shared.local)) else { return false };
+        let is_wanted = learner.is_automatic || shared.options.policies.promotes_learners;
+        if !is_wanted || learner.is_standby || learner.is_stopping {
+            return false;
+        }
+        // Its vote may raise the quorum, and would be missing once this leader fails.
+        let membership = shared.summary.membership();
+        let unreached =
+            membership.voters().find(|it| own.reaches(it.id) && !learner.reaches(it.id));
+        let Some(voter) = unreached else { return true };
+        self.reported.retain(|id| membership.members.contains_key(id));
+        if !self.reported.contains(&id) {
+            self.reported.push(id);
+            tracing::info!(member = %id, voter = %voter.id, "not promoting a learner until it is connected to this voter");
+        }
+        false
+    }
 }
 
 fn leads_learners(shared: &DutiesHandles) -> bool {

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use consensus::Input;
 use joining::Presence;
+use proto::etcdserverpb::AlarmType;
 use types::{LogIndex, NodeId, Term};
 
 use super::timer::Timer;
@@ -21,10 +22,10 @@ const CHECKS_MAX: u32 = 640;
 pub(super) struct LeaderPriority {
     timer: Timer,
     round: Option<Round<Presence>>,
-    term: Term,
-    /// The leader's commit index at the previous check.
+    leadership: (Term, Option<NodeId>),
+    /// The highest commit index at the previous check.
     committed: LogIndex,
-    /// Good checks in a row, in this term.
+    /// Good checks in a row, without losing the leader.
     checks: u32,
     required: u32,
 }
@@ -35,7 +36,7 @@ impl LeaderPriority {
         Self {
             timer,
             round: None,
-            term: Term(0),
+            leadership: (Term(0), None),
             committed: LogIndex(0),
             checks: 0,
             required: CHECKS_MIN,
@@ -50,7 +51,8 @@ impl LeaderPriority {
         host: &dyn Host,
     ) -> Option<Instant> {
         let view = shared.raft.view();
-        if std::mem::replace(&mut self.term, view.term) != view.term {
+        let leadership = (view.term, view.leader);
+        if std::mem::replace(&mut self.leadership, leadership) != leadership {
             (self.checks, self.round) = (0, None);
         }
         if let Some(round) = &mut self.round {
@@ -85,12 +87,16 @@ impl LeaderPriority {
             self.checks = 0;
             return;
         };
-        let keeps_up =
-            shared.state.applied() >= std::mem::replace(&mut self.committed, leader.committed);
-        let reached =
-            voters.iter().filter(|it| it.0 == own.id || own.connected.contains(&it.0)).count();
-        let is_good =
-            own.priority > leader.priority && keeps_up && !was_slow && 2 * reached > voters.len();
+        // A leader that runs Go's etcd reports no commit index.
+        let committed = leader.committed.max(own.committed);
+        let keeps_up = shared.state.applied() >= std::mem::replace(&mut self.committed, committed);
+        let is_good = own.priority > leader.priority
+            && keeps_up
+            && !was_slow
+            && !own.is_stopping
+            && is_well_connected(shared, own, leader)
+            // This member may be the corrupt one, and a leader's snapshots replace the others' data.
+            && !shared.state.read().machine.alarms().iter().any(|it| it.alarm() == AlarmType::Corrupt);
         self.checks = if is_good { self.checks + 1 } else { 0 };
         // Members with an even higher priority get their chance first.
         let is_outranked = voters.iter().flat_map(|it| &it.1).any(|it| it.priority > own.priority);
@@ -104,4 +110,12 @@ impl LeaderPriority {
             (self.checks, self.required) = (0, CHECKS_MAX.min(2 * self.required));
         }
     }
+}
+
+/// Whether this member reaches a majority, and would cut off no member that the leader serves.
+fn is_well_connected(shared: &DutiesHandles, own: &Presence, leader: &Presence) -> bool {
+    let membership = shared.summary.membership();
+    let reached = membership.voters().filter(|it| own.reaches(it.id)).count();
+    let mut served = leader.connected.iter().filter(|id| membership.members.contains_key(id));
+    2 * reached > membership.voters().count() && served.all(|id| own.reaches(*id))
 }

@@ -14,6 +14,7 @@ mod peer_tls;
 mod resize;
 mod root_password;
 mod settings;
+mod successors;
 mod two_sites;
 
 use e2e::etcd::START_TIMEOUT as TIMEOUT;
