@@ -117,8 +117,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Objects of the archive are missing, so the newest state cannot be restored."
-          description: "The next base repairs that. Check the mount, and the bucket's lifecycle rules."
+          summary: "The newest state cannot be restored: objects are missing, or histories compete."
+          description: "Run `etcdctl archive status`. For missing objects, check the mount and the bucket's lifecycle rules."
       - alert: EtcdCertificateEndsSoon
         expr: etcd_tls_certificate_days_left < 30
         for: 10m

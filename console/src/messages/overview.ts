@@ -209,6 +209,15 @@ export const overview = {
   peerCa: ["peer CA", "成员间 CA"],
   archiveFailsShort: ["Archive fails", "归档失败"],
   archiveFailsTitle: ["The archive cannot be written", "无法写入归档"],
+  archiveAmbiguousShort: ["Archive is ambiguous", "归档有歧义"],
+  archiveAmbiguousTitle: [
+    "A restore would not take this cluster's history",
+    "恢复时不会选用本集群的历史",
+  ],
+  archiveAmbiguousAdvice: [
+    "Compare the histories in {url} with etcdutl archive list, then run etcdutl archive choose.",
+    "请用 etcdutl archive list 比较 {url} 中的各段历史，然后运行 etcdutl archive choose。",
+  ],
   archiveBehindShort: ["Archive is behind", "归档滞后"],
   archiveBehindTitle: ["The archive is complete only up to {time}", "归档仅能恢复到 {time}"],
   noWriterShort: ["Archive has no writer", "归档未在写入"],

@@ -1,5 +1,6 @@
 //! `archive`: commands for the archive that members write with `--archive-url`.
 
+mod choose;
 mod list;
 mod restore;
 mod start_commands;
@@ -10,7 +11,7 @@ use cli::{Call, Command, Stop};
 pub(crate) const COMMAND: Command = Command::group(
     "archive",
     "list, verify or restore from the archive of a cluster",
-    &[list::COMMAND, verify::COMMAND, restore::COMMAND],
+    &[list::COMMAND, verify::COMMAND, restore::COMMAND, choose::COMMAND],
 )
 .with_full_name();
 

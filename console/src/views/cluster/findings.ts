@@ -53,6 +53,7 @@ const TEXTS: Record<string, [short: MessageName, title: MessageName, advice: Mes
   "certificate-expiring": ["endsSoonShort", "endsSoonTitle", "renewAdvice"],
   "certificate-expired": ["endedShort", "endedTitle", "renewAdvice"],
   "archive-failing": ["archiveFailsShort", "archiveFailsTitle", "archiveAdvice"],
+  "archive-ambiguous": ["archiveAmbiguousShort", "archiveAmbiguousTitle", "archiveAmbiguousAdvice"],
   "archive-behind": ["archiveBehindShort", "archiveBehindTitle", "archiveAdvice"],
   "no-archive-writer": ["noWriterShort", "noWriterTitle", "noWriterAdvice"],
   "endpoint-down": ["endpointDownShort", "endpointDownTitle", "endpointDownAdvice"],

@@ -106,6 +106,8 @@ function archiveState(archive: Archive | null, cluster: Cluster): State {
     return { value: "–", note: t("archiveNeedsEtch") };
   if (!archive?.url) return { value: t("archiveOff"), note: t("archiveOffNote") };
   if (!archive.is_writer) return { value: t("archiveOn"), note: t("noWriter") };
+  if (hasFinding(cluster, "archive-ambiguous"))
+    return { value: t("archiveOn"), note: t("archiveAmbiguousShort"), tone: "warn" };
   const tone = hasFinding(cluster, "archive-failing", "archive-behind") ? "warn" : undefined;
   if (!archive.safe_unix_ms) return { value: t("archiveEmpty"), note: t("archiveEmptyNote"), tone };
   const note = t("safeUntil", { revision: archive.safe_revision ?? "0" });

@@ -218,6 +218,14 @@ fn expiry(certificate: &Certificate, users: &[Member<'_>], has_expired: bool) ->
 
 fn archive(writer: Member<'_>, progress: &ArchiveProgress) -> Finding {
     let ArchiveProgress { url, error, safe_unix_ms, .. } = progress;
+    // The published message `ArchiveProgress` cannot get a field for this.
+    if error.starts_with("several histories") {
+        return draft("archive-ambiguous", Warning, &[writer])
+            .cause("a restore from the archive would not take this cluster's history")
+            .url(url)
+            .detail(error)
+            .remedy(format!("Compare the histories with `etcdutl archive list {url}`, then run `etcdutl archive choose`."));
+    }
     let draft = if error.is_empty() {
         let cause = format!("the archive is safe only until {}", time(*safe_unix_ms));
         draft("archive-behind", Warning, &[writer]).cause(cause)

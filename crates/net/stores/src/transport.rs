@@ -3,12 +3,12 @@
 use std::io::{self, ErrorKind};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Either, select};
 use http_body::{Body, Frame};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
@@ -21,6 +21,10 @@ use tokio::time::{Instant, Sleep, sleep};
 
 /// A request fails after this long without progress.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A request without a response after this time, plus that for its upload, is sent a second time.
+const HEDGE_DELAY: Duration = Duration::from_secs(2);
+/// The time for a chunk at the lowest supported speed, in milliseconds.
+const CHUNK_MAX_MS: u64 = 1_000;
 /// An upload makes progress in steps of this size.
 const CHUNK_BYTES: usize = 64 << 10;
 /// Socket buffers hide the progress of up to this much of an upload. They get a second per chunk
@@ -37,6 +41,9 @@ pub(crate) struct Connector {
 struct Service {
     inner: HttpClient,
     connector: Connector,
+    /// The milliseconds that a chunk may take before its request is sent a second time: four
+    /// times as many as in the last upload.
+    chunk_ms: AtomicU64,
 }
 
 /// A piece of an upload. The connection drops it when it has written it.
@@ -59,7 +66,11 @@ impl Connector {
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let inner = ReqwestConnector::default().connect(options)?;
-        Ok(HttpClient::new(Service { inner, connector: self.clone() }))
+        Ok(HttpClient::new(Service {
+            inner,
+            connector: self.clone(),
+            chunk_ms: CHUNK_MAX_MS.into(),
+        }))
     }
 }
 
@@ -70,7 +81,14 @@ impl HttpService for Service {
     ) -> BoxFuture<'b, Result<HttpResponse, HttpError>> {
         Box::pin(async move {
             let is_listing = request.uri().query().is_some_and(|it| it.contains("list-type=2"));
-            let (head, body) = self.send(request).await?.into_parts();
+            // Downloads run many at a time, and so delay each other on a slow link.
+            let is_download = request.method() == "GET" && !is_listing;
+            let response = if is_download {
+                self.send(request).await
+            } else {
+                self.send_hedged(request).await
+            };
+            let (head, body) = response?.into_parts();
             if head.status.is_success() || head.status.is_server_error() {
                 self.connector.is_server_known.store(true, Ordering::Relaxed);
             }
@@ -85,6 +103,27 @@ impl HttpService for Service {
 }
 
 impl Service {
+    /// Repeats an overdue request on another connection. The first attempt continues, so a slow
+    /// server still succeeds. All requests are idempotent.
+    async fn send_hedged(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let chunks = (request.body().content_length() / CHUNK_BYTES) as u64;
+        let upload_time = Duration::from_millis(chunks * self.chunk_ms.load(Ordering::Relaxed));
+        let began = Instant::now();
+        let mut first = pin!(self.send(request.clone()));
+        let response = match tokio::time::timeout(HEDGE_DELAY + upload_time, &mut first).await {
+            Ok(response) => response,
+            Err(_) => match select(first, pin!(self.send(request))).await {
+                Either::Right((Err(_), first)) => first.await,
+                Either::Left((response, _)) | Either::Right((response, _)) => response,
+            },
+        };
+        let allowed_ms = u64::try_from(4 * began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        if let Some(chunk_ms) = allowed_ms.checked_div(chunks) {
+            self.chunk_ms.store(chunk_ms.min(CHUNK_MAX_MS), Ordering::Relaxed);
+        }
+        response
+    }
+
     async fn send(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let progress = Arc::new(Notify::new());
         let buffered_chunks = request.body().content_length().min(BUFFERED_BYTES_MAX) / CHUNK_BYTES;

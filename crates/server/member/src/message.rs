@@ -258,6 +258,8 @@ pub struct PeerArchive {
     pub is_failing: bool,
     /// The history that it writes.
     pub history: Option<archive::HistoryId>,
+    /// Its wall clock, in milliseconds since the Unix epoch; `None` for etch 0.3.
+    pub unix_ms: Option<u64>,
 }
 
 /// The member that a [`Question`] goes to.

@@ -78,13 +78,14 @@ pub(crate) async fn presence_at(handle: &Handle, peer: &Peer) -> Option<Presence
 
 async fn archive_of(handle: &Handle, peer: &Peer) -> Option<PeerArchive> {
     let body = call_peer(handle, peer, &Call::get(status::PATH)).await?;
-    let progress =
-        serde_json::from_slice::<status::PeerStatus>(&body).ok()?.archive.unwrap_or_default();
+    let status = serde_json::from_slice::<status::PeerStatus>(&body).ok()?;
+    let progress = status.archive.unwrap_or_default();
     // A member that was restarted as another cluster responds too, but has no raft connection.
     handle.transport().active_since(peer.id)?;
     Some(PeerArchive {
         is_failing: progress.is_failing,
         history: archive::HistoryId::parse(&progress.history),
+        unix_ms: status.unix_ms.and_then(|it| it.try_into().ok()),
     })
 }
 

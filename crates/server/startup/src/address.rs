@@ -49,3 +49,11 @@ async fn announce(handle: &Handle, urls: &[String]) -> Result<(), String> {
     tracing::info!(?old, ?urls, "announced new peer URLs");
     Ok(())
 }
+
+/// Whether the flag differs from that of the last start.
+pub(crate) fn has_changed(config: &Config) -> bool {
+    let before =
+        std::fs::read_to_string(config.data_dir.join("member/peer-urls")).unwrap_or_default();
+    let urls = texts(&config.initial_advertise_peer_urls).join(",");
+    config.has_own_peer_urls && before.strip_suffix('\n').is_some_and(|before| before != urls)
+}

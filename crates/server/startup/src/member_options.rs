@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use config::url::texts;
 use config::{ClusterState, Config, EndpointUrl};
 use disk::Disk;
 use frontend::grpc::GrpcOptions;
@@ -91,6 +92,13 @@ fn archive_of(config: &Config) -> Result<Option<ArchiveOptions>, StartError> {
         sealer: archive::Sealer(archive.recipients.clone()),
         retention: archive.retention,
         pace: ArchivePace { interval: archive.interval, ..ArchivePace::default() },
+        peer_urls: if config.has_own_peer_urls {
+            texts(&config.initial_advertise_peer_urls)
+        } else {
+            Vec::new()
+        },
+        client_urls: texts(&config.advertise_client_urls),
+        has_moved: crate::address::has_changed(config),
     }))
 }
 

@@ -185,6 +185,34 @@ impl History {
         histories(store)?.into_iter().map(|id| Self::of(store, id)).collect()
     }
 
+    /// Like [`Self::all`], but lists only the newest complete base and the newest segments of each
+    /// history, in about seven requests. That is enough to compare histories, not to restore them.
+    pub(crate) fn outlines(store: &dyn Store) -> Result<Vec<Self>, StoreError> {
+        let outline = |id| {
+            let tail = Tail::of(store, &id)?;
+            let unlisted = |id| Base { id, head: None, parts: Vec::new() };
+            let mut bases = Vec::from_iter(base_ids(store, &id)?.into_iter().map(unlisted));
+            for base in bases.iter_mut().rev() {
+                *base = Base::of(store, &id, base.id)?;
+                if base.is_complete() {
+                    break;
+                }
+            }
+            let end = last_mark(tail.last.iter(), &tail.marks, u64::MAX);
+            let labels = Labels::of(store, &id)?;
+            Ok(Self {
+                id,
+                labels,
+                end,
+                digests: Vec::new(),
+                bases,
+                segments: Vec::new(),
+                marks: tail.marks,
+            })
+        };
+        histories(store)?.into_iter().map(outline).collect()
+    }
+
     /// Lists a history's objects. Marks are listed first, so that no mark is ahead of the segments.
     fn of(store: &dyn Store, id: HistoryId) -> Result<Self, StoreError> {
         let (marks, bases, mut all) = (marks(store, &id)?, bases(store, &id)?, Vec::new());
@@ -205,17 +233,8 @@ impl History {
         Ok(history)
     }
 
-    /// Returns the last mark or segment end at or before `index`. It is chosen by index, not by
-    /// time, because a clock may have been wrong.
     fn mark_at(&self, index: u64) -> Mark {
-        let ends = self.segments.iter().map(|(segment, _)| (segment.end, false));
-        let all = ends
-            .chain(self.marks.iter().map(|mark| (*mark, true)))
-            .filter(|it| it.0.index <= index);
-        let revision = all.clone().map(|(mark, _)| mark.revision).max().unwrap_or(0);
-        // A mark is written after the segment with its index.
-        let last = all.max_by_key(|(mark, is_mark)| (mark.index, *is_mark, mark.until_ms));
-        Mark { revision, ..last.unwrap_or_default().0 }
+        last_mark(self.segments.iter().map(|(segment, _)| segment), &self.marks, index)
     }
 
     /// Whether anything can be restored.
@@ -273,4 +292,19 @@ impl History {
     pub(crate) fn name_of(&self, (segment, seal): &(SegmentId, Seal)) -> String {
         format!("{}{seal}", self.id.segment(segment))
     }
+}
+
+/// Returns the last mark or segment end at or before `index`. It is chosen by index, not by time,
+/// because a clock may have been wrong.
+fn last_mark<'a>(
+    segments: impl Iterator<Item = &'a SegmentId> + Clone,
+    marks: &[Mark],
+    index: u64,
+) -> Mark {
+    let ends = segments.map(|segment| (segment.end, false));
+    let all = ends.chain(marks.iter().map(|mark| (*mark, true))).filter(|it| it.0.index <= index);
+    let revision = all.clone().map(|(mark, _)| mark.revision).max().unwrap_or(0);
+    // A mark is written after the segment with its index.
+    let last = all.max_by_key(|(mark, is_mark)| (mark.index, *is_mark, mark.until_ms));
+    Mark { revision, ..last.unwrap_or_default().0 }
 }

@@ -34,6 +34,12 @@ pub struct Seen {
     /// The time, by the writer's clock.
     #[prost(uint64, tag = "2")]
     pub unix_ms: u64,
+    /// By how many milliseconds that clock was behind those of most members; `None` if unknown.
+    #[prost(uint64, optional, tag = "3")]
+    pub behind_ms: Option<u64>,
+    /// By at least how many milliseconds the slowest member's clock was behind those of most.
+    #[prost(uint64, tag = "4")]
+    pub slowest_behind_ms: u64,
 }
 
 /// A log entry without its index.

@@ -19,13 +19,22 @@ pub enum Label {
     Began(u64),
     /// It has the same log as another history, at least up to this index.
     Follows(HistoryId, u64),
-    /// Its cluster was restored from a snapshot of another cluster at this index.
+    /// Its cluster was restored from a snapshot of another cluster at this index, or has moved
+    /// to other addresses.
     Restored(ClusterId, u64),
     /// Its cluster was recovered from a member of another cluster at this index.
     Recovered(ClusterId, u64),
     /// It is encrypted to the keys with this [fingerprint](crate::Sealer::fingerprint), from this
     /// index on.
     Keys(u64, u64),
+    /// A member of its cluster has run at [this address](Self::address).
+    Address(u64),
+    /// While its cluster is idle, a mark is written at this interval, in milliseconds.
+    Interval(u64),
+    /// The operator's choice with this number was for this history.
+    Chosen(u64),
+    /// The operator's choice with this number was against this history.
+    Rejected(u64),
 }
 
 /// All labels of a history.
@@ -38,7 +47,7 @@ pub struct Origin {
     /// The new cluster. Go's tools copy the row into other clusters, where it means nothing.
     #[prost(fixed64, tag = "1")]
     pub cluster: u64,
-    /// The cluster that the data came from.
+    /// The cluster that the data came from; 0 for a snapshot of Go's etcd, which does not name it.
     #[prost(fixed64, tag = "2")]
     pub source: u64,
     /// The index of the last entry of that cluster.
@@ -50,6 +59,20 @@ pub struct Origin {
 }
 
 impl Label {
+    /// Returns the label for one of a member's peer URLs. The scheme does not count.
+    #[must_use]
+    pub fn address(peer_url: &str, client_urls: &[String]) -> Self {
+        let add = |hash, url: &str| {
+            crc32c::crc32c_append(hash, url.rsplit("://").next().unwrap_or(url).as_bytes())
+        };
+        // Single members on different machines often share such a peer URL.
+        let is_default = ["//localhost:2380", "//127.0.0.1:2380", "//0.0.0.0:2380"]
+            .iter()
+            .any(|it| peer_url.ends_with(it));
+        let client_url = client_urls.iter().min().filter(|_| is_default);
+        Self::Address(add(add(0, peer_url), client_url.map_or("", String::as_str)).into())
+    }
+
     fn parse(name: &str) -> Option<Self> {
         let (kind, rest) = name.split_once('-')?;
         let pair = numbers(rest, [16, 10]);
@@ -62,6 +85,10 @@ impl Label {
             "restored" => Self::Restored(ClusterId(pair?[0]), pair?[1]),
             "recovered" => Self::Recovered(ClusterId(pair?[0]), pair?[1]),
             "keys" => Self::Keys(pair?[0], pair?[1]),
+            "address" => Self::Address(numbers(rest, [16])?[0]),
+            "interval" => Self::Interval(numbers(rest, [10])?[0]),
+            "chosen" => Self::Chosen(numbers(rest, [10])?[0]),
+            "rejected" => Self::Rejected(numbers(rest, [10])?[0]),
             _ => return None,
         };
         exact(name, label)
@@ -75,6 +102,10 @@ impl fmt::Display for Label {
             Self::Follows(history, index) => write!(f, "follows-{history}-{index}"),
             Self::Restored(cluster, index) => write!(f, "restored-{:016x}-{index}", cluster.0),
             Self::Recovered(cluster, index) => write!(f, "recovered-{:016x}-{index}", cluster.0),
+            Self::Address(hash) => write!(f, "address-{hash:08x}"),
+            Self::Interval(ms) => write!(f, "interval-{ms}"),
+            Self::Chosen(number) => write!(f, "chosen-{number}"),
+            Self::Rejected(number) => write!(f, "rejected-{number}"),
             Self::Keys(fingerprint, index) => write!(f, "keys-{fingerprint:016x}-{index}"),
         }
     }
@@ -114,6 +145,27 @@ impl Labels {
         self.followed().any(|(history, index)| history == other && end <= index)
     }
 
+    /// Returns the labels that are addresses. etch 0.4 and earlier wrote none.
+    pub fn addresses(&self) -> impl Iterator<Item = &Label> {
+        self.0.iter().filter(|label| matches!(label, Label::Address(_)))
+    }
+
+    /// Whether the operator has chosen another history over this one.
+    #[must_use]
+    pub fn is_rejected(&self) -> bool {
+        self.last_choice().1
+    }
+
+    /// Returns the number of the operator's last choice, and whether it rejected the history.
+    pub(crate) fn last_choice(&self) -> (u64, bool) {
+        let choices = self.0.iter().filter_map(|label| match *label {
+            Label::Chosen(number) => Some((number, false)),
+            Label::Rejected(number) => Some((number, true)),
+            _ => None,
+        });
+        choices.max().unwrap_or_default()
+    }
+
     /// Describes where the history came from.
     #[must_use]
     pub fn describe(&self) -> String {
@@ -123,13 +175,16 @@ impl Labels {
         let describe = |label: &Label| match label {
             Label::Began(1) => Some("began empty".to_owned()),
             Label::Began(revision) => Some(format!("began at revision {revision}")),
+            Label::Restored(ClusterId(0), index) => {
+                Some(format!("restored from a snapshot of Go's etcd at entry {index}"))
+            }
             Label::Restored(cluster, index) => {
                 Some(format!("restored from cluster {cluster} at entry {index}"))
             }
             Label::Recovered(cluster, index) => {
                 Some(format!("recovered from cluster {cluster} at entry {index}"))
             }
-            Label::Follows(..) | Label::Keys(..) => None,
+            _ => None,
         };
         self.0.iter().rev().find_map(describe).unwrap_or_else(|| "origin unknown".to_owned())
     }

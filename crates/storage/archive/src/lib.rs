@@ -44,7 +44,7 @@ pub use digest::{Digest, delete_old_digests};
 pub use directory::DirectoryStore;
 pub use error::Error;
 pub use label::{Label, Labels, Origin};
-pub use lineage::{ancestors, broken, tips};
+pub use lineage::{ancestors, broken, choose, rivals, tips};
 pub use location::Location;
 pub use names::{BaseId, HistoryId, Mark, SegmentId};
 pub use object::{Object, Sealer};

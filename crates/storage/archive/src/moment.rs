@@ -11,7 +11,7 @@ use std::ops::{ControlFlow, Range};
 use authors::{CLOCK_SKEW_MS, TimeSearch};
 
 use crate::catalog::{History, RestorableRange};
-use crate::content::Segment;
+use crate::content::{Seen, Segment};
 use crate::error::Error;
 use crate::names::{Seal, SegmentId};
 use crate::reader::Reader;
@@ -39,6 +39,11 @@ struct Window {
     /// The first entry that is stamped before the target time, but that the writer saw long after
     /// that time.
     first_disputed: Option<u64>,
+    /// The first entry that is stamped after the target time, and well after the writer saw it,
+    /// with no third clock to tell which of the two is wrong.
+    first_undecided: Option<u64>,
+    /// The most by which the writer's clock is known to have been behind.
+    behind_max_ms: u64,
     unreadable: Vec<(SegmentId, Error)>,
 }
 
@@ -90,6 +95,8 @@ impl Window {
             last_late: 0,
             ignored_stamps: 0,
             first_disputed: None,
+            first_undecided: None,
+            behind_max_ms: 0,
             unreadable: Vec::new(),
         };
         reader.fetch_all(segments.iter().map(|it| (history.name_of(it), it.0)), |object, id| {
@@ -108,10 +115,22 @@ impl Window {
         let mut seen = segment.seen.iter().peekable();
         for (index, entry) in (first..).zip(&segment.entries).filter(|it| it.0 > self.reached) {
             while seen.next_if(|seen| seen.index < index).is_some() {}
-            let seen_ms = seen.peek().map_or(u64::MAX, |seen| seen.unix_ms);
-            let mut stamp = entry.unix_ms();
+            let seen = seen.peek().map_or(Seen { unix_ms: u64::MAX, ..Seen::default() }, |it| **it);
+            let behind_ms = seen.behind_ms.unwrap_or(0);
+            self.behind_max_ms = self.behind_max_ms.max(behind_ms);
+            let seen_ms = seen.unix_ms.saturating_add(behind_ms);
+            // A stamp that is not ahead of a slow clock is taken to come from that clock.
+            let corrected = |stamp: u64| {
+                let times = [behind_ms, seen.slowest_behind_ms].map(|it| stamp.saturating_add(it));
+                times.into_iter().filter(|it| *it <= seen_ms).fold(stamp, u64::max)
+            };
+            let mut stamp = entry.unix_ms().map(corrected);
+            self.ignored_stamps += u64::from(stamp != entry.unix_ms());
             let from_future = stamp.take_if(|stamp| stamp.saturating_sub(CLOCK_SKEW_MS) > seen_ms);
             self.ignored_stamps += u64::from(from_future.is_some());
+            if from_future > Some(self.unix_ms) && seen.behind_ms.is_none() {
+                self.first_undecided.get_or_insert(index);
+            }
             let unix_ms = stamp.unwrap_or(seen_ms);
             if unix_ms > self.unix_ms {
                 self.last_late = index;
@@ -141,7 +160,11 @@ impl Window {
         if let Some(rival) = self.search.rival() {
             return Err(Error::UnclearTime(index.min(rival), index.max(rival)));
         }
-        let has_earlier = index > span.base.index || span.base.unix_ms <= self.unix_ms;
+        if let Some(first) = self.first_undecided.filter(|first| *first <= index) {
+            return Err(Error::UnclearTime(first - 1, index));
+        }
+        let base_ms = span.base.unix_ms.saturating_add(self.behind_max_ms);
+        let has_earlier = index > span.base.index || base_ms <= self.unix_ms;
         let has_later = self.last_late > index || span.end.until_ms >= self.unix_ms;
         if !has_earlier || !has_later {
             return Err(Error::NotCovered);
@@ -149,7 +172,7 @@ impl Window {
         let is_disputed = self.first_disputed.is_some_and(|first| first <= index);
         let wrong_times = wrong_names
             .max(self.search.contradictions() + self.ignored_stamps)
-            .max(is_disputed.into());
+            .max((is_disputed || self.behind_max_ms > 0).into());
         Ok(Moment { index, wrong_times })
     }
 }

@@ -55,6 +55,9 @@ impl Target {
                 .filter(|(history, span)| may_reach(history, span, unix_ms))
                 .collect();
         }
+        if found.iter().any(|(history, _)| !history.labels.is_rejected()) {
+            found.retain(|(history, _)| !history.labels.is_rejected());
+        }
         found.sort_by_key(|(_, span)| (span.end.index, span.history));
         let (history, span) = found.pop().ok_or(Error::NotCovered)?;
         let is_time = matches!(self, Self::Time(_));

@@ -77,6 +77,8 @@ struct Archive {
     stamps: BTreeMap<u64, u64>,
     /// At these entries, the only member's clock is wrong by so many seconds.
     jump: Option<(RangeInclusive<u64>, i64)>,
+    /// What the writer knows about its clock.
+    behind_ms: Option<u64>,
 }
 
 impl Archive {
@@ -123,7 +125,12 @@ impl Archive {
         let id = SegmentId { first, end, link: self.entry(index).link(index), group: first / 20 };
         let segment = Segment {
             previous: self.entry(first - 1).link(first - 1),
-            seen: vec![Seen { index, unix_ms: end.until_ms }],
+            seen: vec![Seen {
+                index,
+                unix_ms: end.until_ms,
+                behind_ms: self.behind_ms,
+                slowest_behind_ms: 0,
+            }],
             entries: indexes.map(|index| self.entry(index)).collect(),
         };
         self.put(self.sealer.segment(history, &id, &segment));
@@ -197,9 +204,22 @@ fn each_target_gets_the_nearest_base_and_the_entries_up_to_it() {
 #[test]
 fn entries_without_a_credible_stamp_go_by_the_writers_clock() {
     let stamps = BTreeMap::from([(41, 3_641), (44, 0), (45, 0)]);
-    let archive = Archive { stamps, ..Archive::default() }.usual();
+    let archive = Archive { stamps, behind_ms: Some(0), ..Archive::default() }.usual();
     for (unix_ms, last) in [(41_500, 40), (42_000, 42), (45_400, 43), (45_500, 45)] {
         assert_eq!(archive.restore(Target::Time(unix_ms)), Ok((30, last)), "{unix_ms}");
+    }
+}
+
+#[test]
+fn a_slow_writer_is_corrected_by_most_clocks_or_else_the_time_is_unclear() {
+    for (stamps, behind_ms, expected) in [
+        (vec![], Some(9_000), Ok((30, 35))),
+        (vec![(35, 35), (40, 40)], Some(9_000), Ok((30, 35))),
+        (vec![(40, 40)], None, Err(Error::UnclearTime(39, 44))),
+    ] {
+        let (stamps, jump) = (stamps.into_iter().collect(), Some((10..=50, -9)));
+        let archive = Archive { stamps, jump, behind_ms, ..Archive::default() }.usual();
+        assert_eq!(archive.restore(Target::Time(35_700)), expected);
     }
 }
 
@@ -264,6 +284,45 @@ fn the_newest_state_needs_a_choice_unless_one_history_succeeds_all_others() {
         archive.segment(&second, 61..=last);
         let expected = if succeeds { Ok((60, last)) } else { Err(Error::Ambiguous) };
         assert_eq!(archive.restore(Target::End), expected, "{label:?} from {began} to {last}");
+    }
+}
+
+#[test]
+fn a_restore_in_place_wins_a_drill_does_not_and_a_choice_settles_both() {
+    use Label::{Address, Began, Interval, Recovered, Restored};
+    let cluster = HISTORY.cluster;
+    // The first history is at address 1, and ends at entry 50 in second 50.
+    for (origin, address, began, last, wins) in [
+        (Restored(cluster, 20), 1, 60, 61, true),
+        (Restored(ClusterId(0), 20), 1, 60, 61, true),
+        (Recovered(cluster, 49), 1, 60, 61, true),
+        (Restored(cluster, 20), 1, 40, 99, false),
+        (Restored(cluster, 5), 1, 60, 99, false),
+        (Began(1), 1, 60, 99, false),
+        (Restored(cluster, 20), 2, 60, 99, false),
+        (Recovered(cluster, 50), 2, 60, 70, false),
+        (Recovered(cluster, 50), 2, 60, 99, true),
+    ] {
+        let archive = Archive::default().usual();
+        let (store, second) = (&*archive.store, HistoryId { unix_ms: began * 1_000, ..HISTORY });
+        for label in [Began(1), Restored(cluster, 5), Address(1), Interval(20_000)] {
+            archive.label(&HISTORY, label);
+        }
+        [Began(1), origin, Address(address)].into_iter().for_each(|it| archive.label(&second, it));
+        archive.base(&second, 60);
+        archive.segment(&second, 61..=last);
+        let check = |winner: Option<usize>| {
+            let expected = winner.map(|it| [(30, 50), (60, last)][it]).ok_or(Error::Ambiguous);
+            assert_eq!(archive.restore(Target::End), expected, "{origin} at {address}");
+            let is_clear = [HISTORY, second].map(|id| rivals(store, id).unwrap().is_empty());
+            assert_eq!(is_clear, [0, 1].map(|it| winner == Some(it)), "{origin} at {address}");
+        };
+        check(wins.then_some(1));
+        for chosen in [0, 1, 0] {
+            let all = History::all(store).unwrap();
+            choose(store, &all[chosen], &all).unwrap();
+            check(Some(chosen));
+        }
     }
 }
 

@@ -81,8 +81,16 @@ impl Archives {
             if rng.random_ratio(1, 3) { 8_000 } else { rng.random_range(500..2_500) };
         let retention = expires.then(|| millis(retention_ms * slowdown));
         let (url, sealer) = ("file:///archive".to_owned(), Sealer::default());
-        let options =
-            ArchiveOptions { url, store: Arc::clone(&store) as _, sealer, retention, pace };
+        let options = ArchiveOptions {
+            url,
+            store: Arc::clone(&store) as _,
+            sealer,
+            retention,
+            pace,
+            peer_urls: Vec::new(),
+            client_urls: Vec::new(),
+            has_moved: false,
+        };
         let (is_mixed, failing) = (rng.random_ratio(1, 4), [0, 5, 30][rng.random_range(0..3)]);
         let is_wanted =
             config.seed.is_multiple_of(2) && config.repeated.is_none() && config.pause_factor == 1;

@@ -170,14 +170,16 @@ impl Archive {
             }
             Error::Empty => stop.with_hint("no base is complete yet; `etcdctl archive status` says why"),
             Error::NotCovered => stop.with_hints(self.describe()).with_hint("without a time or revision, `etcdutl archive restore` takes the newest state"),
-            Error::Ambiguous => stop.with_hints(self.describe()).with_hint("choose one with --history"),
+            Error::Ambiguous => stop.with_hints(self.describe()).with_hint("choose one with --history; `etcdutl archive choose` records the choice"),
             Error::UnclearTime(..) => stop.with_hint("choose a revision instead; `etcdctl history --from` shows the changes in their true order. `etcdutl archive restore` also takes an entry, with --to-index"),
             Error::Damaged { .. } => stop.with_hint("`etcdutl archive verify` lists all such objects; states before them, and from the next base on, can still be restored"),
             Error::Store(_) => stop.with_hint("check the store; if retention deleted the object in the meantime, run the command again"),
         }
     }
 
-    fn describe(&self) -> Vec<String> {
+    /// Returns a line for each of the newest spans.
+    #[must_use]
+    pub fn describe(&self) -> Vec<String> {
         let (clock, spans) = (Clock::local(), self.spans());
         let line =
             |(origin, RestorableRange { history, base, end }): &(&History, RestorableRange)| {

@@ -14,12 +14,18 @@ use crate::v3::show::Show;
 /// s.
 const BEHIND_MAX_MS: i64 = 60_000;
 
-pub(super) const COMMAND: Command =
-    Command::new("status", "", "show how up to date the archive is", &[], run).with_details(
-        "Queries all members. Exits with 1 if none writes an archive, if it is broken, or if it\n\
-         is more than a minute and three --archive-interval behind.\n\
+pub(super) const COMMAND: Command = Command::new(
+    "status",
+    "",
+    "show how up to date the archive is",
+    &[],
+    run,
+)
+.with_details(
+    "Queries all members. Exits with 1 if none writes an archive, if it is broken or ambiguous,\n\
+         or if it is more than a minute and three --archive-interval behind.\n\
          `etcdutl archive` lists, verifies and restores the archive's contents.",
-    );
+);
 
 fn run(call: &Call) -> Result<(), Stop> {
     if !call.arguments.is_empty() {

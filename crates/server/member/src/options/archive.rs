@@ -18,6 +18,13 @@ pub struct ArchiveOptions {
     pub retention: Option<Duration>,
     /// Sizes and intervals.
     pub pace: ArchivePace,
+    /// `--initial-advertise-peer-urls`; empty if not given. In a copied data directory, the member
+    /// list has the original's URLs.
+    pub peer_urls: Vec<String>,
+    /// `--advertise-client-urls`.
+    pub client_urls: Vec<String>,
+    /// Whether `peer_urls` differ from those of the last start.
+    pub has_moved: bool,
 }
 
 /// How often the archive is written. The simulation lowers these limits so that short runs reach

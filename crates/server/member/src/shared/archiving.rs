@@ -43,6 +43,8 @@ pub(crate) struct Progress {
     pub(crate) safe: Option<(Mark, Instant)>,
     /// The break in the archive's chain, from its discovery until a state is restorable again.
     pub(crate) broken: Option<Break>,
+    /// The histories that keep a restore from taking this one.
+    pub(crate) rivals: Vec<HistoryId>,
     /// The chain needs a new base while this equals `bases_written`.
     pub(crate) lacks_base_at: Option<u64>,
     pub(crate) bases_written: u64,
@@ -50,7 +52,7 @@ pub(crate) struct Progress {
     /// The size of all archived entries before compression, and the size of all objects.
     pub(crate) entry_bytes: u64,
     pub(crate) stored_bytes: u64,
-    errors: [Option<StoreError>; 2],
+    errors: [Option<StoreError>; 3],
     failures: u64,
 }
 
@@ -61,7 +63,8 @@ pub struct ArchiveStatus {
     pub is_writer: bool,
     /// Whether this member's archive writes are failing, so that another member should take over.
     pub is_failing: bool,
-    /// Whether objects are missing, and no new base has repaired that yet.
+    /// Whether a restore would not get the newest state, because objects are missing or another
+    /// history is in the way.
     pub is_broken: bool,
     /// The history that it writes.
     pub history: Option<HistoryId>,
@@ -84,11 +87,12 @@ pub struct ArchiveStatus {
     pub stored_bytes: u64,
 }
 
-/// The two kinds of work on the store, which fail and recover separately.
+/// The kinds of work on the store, which fail and recover separately.
 #[derive(Clone, Copy)]
 pub(crate) enum Work {
     Entries,
     Bases,
+    Rivals,
 }
 
 impl Archiving {
@@ -106,19 +110,19 @@ impl Archiving {
             let has_jumped = until_ms.abs_diff(mark.until_ms) > CLOCK_JUMP_MS;
             if has_jumped { Mark { until_ms, ..mark } } else { mark }
         });
-        let [entries_error, bases_error] = &progress.errors;
+        let [entries_error, bases_error, _] = &progress.errors;
         let hangs = progress.worked_at.is_some_and(|at| now - at > self.pace.lag_max() / 2);
         let broken = progress.broken.iter().map(|why| {
             format!("the archive cannot restore the newest state, because {why}; repairing it")
         });
-        let errors =
-            broken.chain(entries_error.as_ref().or(bases_error.as_ref()).map(ToString::to_string));
+        let failure = progress.errors.iter().flatten().next().map(ToString::to_string);
+        let errors = broken.chain(failure).chain(progress.ambiguity());
         ArchiveStatus {
             is_writer: progress.worked_at.is_some(),
             is_failing: hangs
                 || entries_error.is_some()
                 || (bases_error.is_some() && progress.needs_base()),
-            is_broken: progress.broken.is_some(),
+            is_broken: progress.broken.is_some() || !progress.rivals.is_empty(),
             history: progress.history,
             base: progress.base,
             safe: safe.unwrap_or_default(),
@@ -192,6 +196,25 @@ impl Archiving {
 impl Progress {
     pub(crate) fn needs_base(&self) -> bool {
         self.lacks_base_at == Some(self.bases_written)
+    }
+
+    pub(crate) fn note_rivals(&mut self, history: HistoryId, rivals: Vec<HistoryId>) {
+        if self.history == Some(history) && self.rivals != rivals {
+            self.rivals = rivals;
+            match self.ambiguity() {
+                Some(message) => tracing::warn!("{message}"),
+                None => tracing::info!(%history, "a restore takes this cluster's history"),
+            }
+        }
+    }
+
+    /// The crate `diagnosis` recognises this message by its start.
+    fn ambiguity(&self) -> Option<String> {
+        let (own, rival) = self.history.zip(self.rivals.last())?;
+        Some(format!(
+            "several histories compete, so a restore would not take this cluster's; another is {rival}. \
+             Unless this cluster is a drill, run `etcdutl archive choose URL --history {own}`"
+        ))
     }
 
     /// Records a break in the chain. No state is reported as restorable any more.

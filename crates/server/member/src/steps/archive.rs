@@ -11,6 +11,7 @@
 mod appender;
 mod bookmark;
 mod choice;
+mod clocks;
 mod log;
 mod role;
 mod writer;
@@ -163,6 +164,7 @@ impl Archive {
 
     fn work(&mut self, host: &dyn Host) -> Next {
         let now = self.shared.clock.now();
+        self.writer.log.clocks.poll(&self.shared, &self.asker, &self.pace);
         self.writer.log.note_applied();
         match self.failure {
             Some((_, retry_at)) if now < retry_at => return Next::At(retry_at),

@@ -4,6 +4,7 @@
 //!             cannot be reused meanwhile, and so gives up if the store is too slow.
 //! Source:     docs/decisions/0069-archive.md.
 
+mod rivals;
 mod upload;
 
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use crate::message::{CaptureFor, Captured, Message};
 use crate::options::archive::ArchiveOptions;
 use crate::shared::archiving::{BaseRequest, Work};
 use crate::steps::handles::BasesHandles;
+use rivals::RivalCheck;
 use upload::{Content, Upload};
 
 /// A base is due once the entries since the last base reach this multiple of the database size at
@@ -60,6 +62,7 @@ struct Schedule {
     digest_index: u64,
     retention: Option<Retention>,
     expiry_at: Instant,
+    rivals: RivalCheck,
 }
 
 impl Bases {
@@ -89,6 +92,7 @@ impl Bases {
             digest_index: 0,
             retention: self.options.retention.map(|it| Retention::new(history, millis(it))),
             expiry_at: self.shared.clock.now(),
+            rivals: RivalCheck::new(history, self.shared.clock.now()),
         }
     }
 
@@ -107,6 +111,7 @@ impl Bases {
             Stage::Idle => {
                 self.requests.retain(|request| !request.is_closed());
                 self.requests.append(&mut self.shared.archiving.progress().base_requests);
+                schedule.rivals.run(&self.shared.archiving, &self.options, self.shared.clock.now());
                 // Under constant load a base may always be due, and a store may forbid deletes.
                 // Neither job may starve the other.
                 let next = self.expire(schedule);
@@ -171,6 +176,10 @@ impl Bases {
             tracing::info!(%history, index = id.index, "wrote a base to the archive");
             schedule.own_base = Some(id);
             schedule.base_at_bytes = self.next_base_bytes();
+            // This comes first, so that no state is called safe without it.
+            let now = self.shared.clock.now();
+            schedule.rivals = RivalCheck::new(history, now);
+            schedule.rivals.run(&self.shared.archiving, &self.options, now);
             self.shared.archiving.progress().bases_written += 1;
             self.respond(&Ok(id));
             host.send(Message::Archive);
@@ -191,7 +200,7 @@ impl Bases {
     /// Deletes what is due, unless the chain is broken. Returns when to look for work again.
     fn expire(&self, schedule: &mut Schedule) -> Result<Next, StoreError> {
         let clock = &self.shared.clock;
-        let poll_at = clock.now() + self.options.pace.poll_interval;
+        let poll_at = schedule.rivals.due.min(clock.now() + self.options.pace.poll_interval);
         let base = self.shared.archiving.progress().base;
         let (Some(retention), Some(base)) = (&mut schedule.retention, base) else {
             return Ok(Next::At(poll_at));

@@ -6,8 +6,10 @@ mod authors;
 mod chain;
 #[cfg(feature = "real")]
 mod clocks;
+mod copies;
 mod guide;
 mod histories;
+mod hung_uploads;
 mod mock_s3;
 mod restored;
 mod revert;
@@ -15,6 +17,7 @@ mod revert;
 mod seaweedfs;
 mod stores;
 mod top;
+mod total_loss;
 
 use std::time::Duration;
 

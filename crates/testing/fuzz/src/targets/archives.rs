@@ -112,7 +112,7 @@ fn segment(first: u64, last: u64) -> (String, Vec<u8>) {
     let id = SegmentId { first, end: mark(last), link: entry(last).link(last), group: 0 };
     let segment = Segment {
         previous: entry(first - 1).link(first - 1),
-        seen: vec![Seen { index: last, unix_ms: id.end.until_ms }],
+        seen: vec![Seen { index: last, unix_ms: id.end.until_ms, ..Seen::default() }],
         entries: (first..=last).map(entry).collect(),
     };
     (format!("{HISTORY}/entries/000000/{id}"), segment.encode_to_vec())

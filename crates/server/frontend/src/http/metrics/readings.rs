@@ -333,7 +333,7 @@ fn add_archive(families: &mut Families, status: &ArchiveStatus) {
     );
     let help = "Lag at which the archive counts as behind.";
     families.gauge("etcd_archive_lag_max_seconds", help, status.lag_max.as_secs_f64());
-    let help = "Whether objects are missing, so that the newest state cannot be restored: 1 or 0.";
+    let help = "Whether missing objects or a competing history prevent a restore of the newest state: 1 or 0.";
     families.gauge("etcd_archive_is_broken", help, f64::from(u8::from(status.is_broken)));
     let help = "Whether this member writes the archive: 1 or 0.";
     families.gauge("etcd_archive_is_writer", help, f64::from(u8::from(status.is_writer)));

@@ -1,19 +1,25 @@
 //! Chooses between continuing a history and beginning one, and labels it.
 //!
 //! Invariants: a history is continued only if this member's log has its last entry, and only with
-//!             the same keys. An encrypted history is never followed by plaintext.
+//!             the same keys and at one of its addresses. An encrypted history is never followed by
+//!             plaintext.
 
-use archive::{HistoryId, Label, Labels, Mark, Origin, Sealer, Store, StoreError, Tail};
+use archive::{HistoryId, Label, Labels, Mark, Origin, Store, StoreError, Tail};
+use bytes::Bytes;
 use types::ClusterId;
 
 use super::bookmark;
 use super::log::{Goal, Log, Owner};
+use crate::clock::millis;
+use crate::options::archive::{ArchiveOptions, ArchivePace};
 use crate::steps::handles::ArchiveHandles;
 
 /// How many of the cluster's newest histories are looked at.
 const CANDIDATES_MAX: usize = 32;
 /// How many overlapping segments of a history are compared with the log.
 const OVERLAPS_MAX: usize = 8;
+/// Limit for the addresses of one history. When no member is at any of them, a new history begins.
+const ADDRESSES_MAX: usize = 256;
 const NEEDS_RECIPIENT: &str = "the archive is encrypted, but this member has no --archive-recipient; \
     set it, or use another --archive-url for an archive without encryption";
 
@@ -38,7 +44,7 @@ pub(super) struct Choice {
 /// What this process knows about the histories of its log.
 pub(super) struct Chooser {
     shared: ArchiveHandles,
-    sealer: Sealer,
+    options: ArchiveOptions,
     cluster: ClusterId,
     /// The history that this member last wrote, with its labels, and the last one that any member
     /// wrote. They identify this log's histories once the entries to compare have been purged.
@@ -53,11 +59,11 @@ pub(super) struct Chooser {
 }
 
 impl Chooser {
-    pub(super) fn new(shared: &ArchiveHandles, sealer: Sealer) -> Self {
+    pub(super) fn new(shared: &ArchiveHandles, options: &ArchiveOptions) -> Self {
         let cluster = shared.state.read().machine.settings().cluster_id;
         Self {
             shared: shared.clone(),
-            sealer,
+            options: options.clone(),
             cluster,
             own: None,
             // After `--force-new-cluster`, the bookmarked history belongs to the old cluster.
@@ -101,23 +107,90 @@ impl Chooser {
         let owners: Vec<_> =
             candidates.iter().map(|it| (it, self.owner_of(it, log, goal))).collect();
         let ours = owners.iter().filter(|(_, owner)| *owner == Owner::Ours).map(|it| it.0);
-        let furthest = ours.max_by_key(|it| (it.last_index(), self.has_same_keys(it), it.id));
+        let addresses = self.addresses();
+        let elsewhere = candidates.iter().filter(|it| !self.is_here(it, &addresses, candidates));
+        let elsewhere: Vec<HistoryId> = elsewhere.map(|it| it.id).collect();
+        let is_here = |it: &Candidate| !elsewhere.contains(&it.id);
+        let furthest =
+            ours.max_by_key(|it| (it.last_index(), is_here(it), self.has_same_keys(it), it.id));
         let predecessor = furthest.or(candidates.first());
-        if !self.sealer.encrypts() && predecessor.is_some_and(|it| !self.has_same_keys(it)) {
+        if !self.options.sealer.encrypts() && predecessor.is_some_and(|it| !self.has_same_keys(it))
+        {
             return Err(StoreError(NEEDS_RECIPIENT.to_owned()));
         }
-        let mut choice = match furthest
-            .filter(|it| self.has_same_keys(it) && it.last_index() >= self.lost_index)
-        {
+        let mut choice = match furthest.filter(|it| {
+            is_here(it) && self.has_same_keys(it) && it.last_index() >= self.lost_index
+        }) {
             Some(candidate) => self.resume(candidate, goal),
             None => self.begin(log, goal),
         };
         for (id, end) in self.relatives(&owners) {
-            if id != choice.id && !choice.labels.follows(id, end) && !choice.was_forced_from(end) {
+            if elsewhere.contains(&id) {
+                // This may be a copy whose original is alive. Following the original's history
+                // would hide it from restores, and let this member's retention delete it.
+                if choice.tail.last.is_none() {
+                    choice.add(Label::Restored(self.cluster, end));
+                }
+            } else if id != choice.id
+                && !choice.labels.follows(id, end)
+                && !choice.was_forced_from(end)
+            {
                 choice.add(Label::Follows(id, goal.index));
             }
         }
+        let interval = self.options.pace.idle_interval();
+        if interval > ArchivePace::default().idle_interval() {
+            choice.add(Label::Interval(millis(interval)));
+        }
+        self.new_addresses(&choice.labels).into_iter().for_each(|label| choice.add(label));
         Ok(choice)
+    }
+
+    /// Labels the history that is being written with the addresses of members that have joined.
+    pub(super) fn store_addresses(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+        let new = self.own.as_ref().map(|(_, labels)| self.new_addresses(labels));
+        let Some(((id, labels), new)) = self.own.as_mut().zip(new) else { return Ok(()) };
+        for label in new {
+            store.put(&id.label(&label), Bytes::new())?;
+            labels.0.push(label);
+        }
+        Ok(())
+    }
+
+    fn new_addresses(&self, labels: &Labels) -> Vec<Label> {
+        let room = ADDRESSES_MAX.saturating_sub(labels.addresses().count());
+        self.addresses().into_iter().filter(|it| !labels.0.contains(it)).take(room).collect()
+    }
+
+    /// Returns where the members run.
+    fn addresses(&self) -> Vec<Label> {
+        let mut members = self.shared.state.read().machine.membership().members.clone();
+        if let Some(own) = members.get_mut(&self.shared.local) {
+            own.client_urls.clone_from(&self.options.client_urls);
+            if !self.options.peer_urls.is_empty() {
+                own.peer_urls.clone_from(&self.options.peer_urls);
+            }
+        }
+        members
+            .values()
+            .flat_map(|it| it.peer_urls.iter().map(|url| Label::address(url, &it.client_urls)))
+            .collect()
+    }
+
+    /// Whether a history was written at one of these addresses.
+    fn is_here(&self, candidate: &Candidate, addresses: &[Label], all: &[Candidate]) -> bool {
+        let has_address =
+            |it: &Candidate| addresses.iter().any(|label| it.labels.0.contains(label));
+        if candidate.labels.addresses().next().is_some() {
+            return has_address(candidate)
+                || self.own.as_ref().is_some_and(|it| it.0 == candidate.id);
+        }
+        // etch 0.4 recorded no addresses. After the first start elsewhere, only a label shows the move.
+        let moved = Label::Restored(self.cluster, candidate.tail.index());
+        let is_alone = self.shared.state.read().machine.membership().members.len() == 1;
+        let has_moved = (self.options.has_moved && is_alone)
+            || all.iter().any(|it| has_address(it) && it.labels.0.contains(&moved));
+        !has_moved
     }
 
     fn owner_of(&self, candidate: &Candidate, log: &mut Log, goal: &Goal) -> Owner {
@@ -158,8 +231,8 @@ impl Chooser {
 
     fn has_same_keys(&self, candidate: &Candidate) -> bool {
         match candidate.labels.keys() {
-            Some((fingerprint, _)) => fingerprint == self.sealer.fingerprint(),
-            None => candidate.tail.is_encrypted == self.sealer.encrypts(),
+            Some((fingerprint, _)) => fingerprint == self.options.sealer.fingerprint(),
+            None => candidate.tail.is_encrypted == self.options.sealer.encrypts(),
         }
     }
 
@@ -184,8 +257,8 @@ impl Chooser {
         if choice.labels.keys().is_none() {
             // etch 0.3 did not record its encryption keys, so only a new base is known to be
             // decryptable.
-            let from = if self.sealer.encrypts() { goal.index } else { 0 };
-            choice.add(Label::Keys(self.sealer.fingerprint(), from));
+            let from = if self.options.sealer.encrypts() { goal.index } else { 0 };
+            choice.add(Label::Keys(self.options.sealer.fingerprint(), from));
         }
         choice
     }
@@ -204,7 +277,7 @@ impl Chooser {
         let index = log.newest_request(goal).map_or(goal.index, |first| first - 1);
         let forced = self.forced_at.map(|index| Label::Recovered(self.cluster, index));
         let mut labels =
-            vec![Label::Began(goal.revision), Label::Keys(self.sealer.fingerprint(), 0)];
+            vec![Label::Began(goal.revision), Label::Keys(self.options.sealer.fingerprint(), 0)];
         labels.extend(self.origin().map(Origin::label).into_iter().chain(forced));
         Choice {
             id,

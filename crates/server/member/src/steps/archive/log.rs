@@ -9,6 +9,7 @@ use proto::raftpb::{Entry, EntryType};
 use types::Term;
 use wal::{Lookup, WalError};
 
+use super::clocks::Clocks;
 use crate::options::archive::ArchivePace;
 use crate::steps::handles::ArchiveHandles;
 
@@ -47,6 +48,7 @@ pub(super) struct Log {
     shared: ArchiveHandles,
     pace: ArchivePace,
     lookup: Lookup,
+    pub(super) clocks: Clocks,
     /// When entries were first seen applied, with the revision there.
     seen: VecDeque<(Seen, u64)>,
     seen_at: Instant,
@@ -58,6 +60,7 @@ impl Log {
             shared: shared.clone(),
             pace,
             lookup: Lookup::default(),
+            clocks: Clocks::default(),
             seen: VecDeque::new(),
             seen_at: shared.clock.now(),
         }
@@ -76,7 +79,7 @@ impl Log {
         let index = machine.consistent_index().0;
         let revision = machine.store().current_revision().0.cast_unsigned();
         if self.seen.len() < SEEN_MAX && self.seen.back().is_none_or(|it| it.0.index < index) {
-            self.seen.push_back((Seen { index, unix_ms: self.shared.clock.unix_ms() }, revision));
+            self.seen.push_back((self.seen_now(index), revision));
             self.seen_at = self.shared.clock.now();
         }
         Goal { index, term: machine.applied_term(), revision, confirmed }
@@ -91,7 +94,12 @@ impl Log {
         // Include the first timestamp after the range, which covers the range's last entries.
         let mut times: Vec<Seen> = self.seen.iter().take(within + 1).map(|it| it.0).collect();
         if times.last().is_none_or(|seen| seen.index < last) {
-            times.push(Seen { index: last, unix_ms: self.shared.clock.unix_ms() });
+            times.push(self.seen_now(last));
+        }
+        // A new writer sees its first entries before the other members have told their times.
+        let now = self.seen_now(last);
+        for seen in times.iter_mut().filter(|seen| seen.behind_ms.is_none()) {
+            *seen = Seen { index: seen.index, unix_ms: seen.unix_ms, ..now };
         }
         (times, self.seen.range(..within).next_back().map(|(_, revision)| *revision))
     }
@@ -133,6 +141,10 @@ impl Log {
     pub(super) fn link(&mut self, index: u64) -> Option<u64> {
         let goal = self.goal(None);
         self.entry(index, &goal).map(|entry| ArchivedEntry::of(entry).link(index))
+    }
+
+    fn seen_now(&self, index: u64) -> Seen {
+        self.clocks.seen(index, self.shared.clock.unix_ms(), self.shared.clock.now())
     }
 
     fn entry(&mut self, index: u64, goal: &Goal) -> Option<Entry> {

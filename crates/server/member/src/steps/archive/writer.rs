@@ -86,7 +86,7 @@ impl Writer {
             shared: shared.clone(),
             options: options.clone(),
             log: Log::new(shared, options.pace),
-            chooser: Chooser::new(shared, options.sealer.clone()),
+            chooser: Chooser::new(shared, options),
             state: State::Surveying,
         }
     }
@@ -130,6 +130,7 @@ impl Writer {
             State::Appending(open) => match open.appender.step(&mut self.log, goal)? {
                 Appended::Partly => {}
                 Appended::Fully => {
+                    self.chooser.store_addresses(store)?;
                     open.claim_safe(&self.shared, goal);
                     return Ok(Then::Rest);
                 }

@@ -83,9 +83,8 @@ fn a_restored_cluster_with_the_same_flags_begins_a_new_history_and_both_restore(
         &["does not have that state", "revisions 1 to 3"],
     );
     site.ok("etcdutl archive restore $ARCHIVE --to-time $old -o old.db");
-    // The second history lacks a write of the first, so either may be the wanted one.
-    site.fails("restore", &["several histories", "restored from cluster", "--history"]);
-    site.ok("etcdutl archive restore $ARCHIVE -o new.db --history $(ls $dir | tail -1)");
+    // The second history lacks a write of the first, but has taken its place.
+    site.ok("etcdutl archive restore $ARCHIVE -o new.db");
     for (file, value) in [("old.db", "lost"), ("new.db", "third")] {
         assert_eq!(
             site.changes(&format!("etcdctl history /k --limit 1 --from {file}"), &["value"]),

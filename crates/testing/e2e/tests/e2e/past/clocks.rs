@@ -66,3 +66,30 @@ fn a_former_leader_that_is_ahead_hides_no_outage() {
         status["behind_ms"].as_u64().is_none_or(|it| it > 2_000).then_some(())
     });
 }
+
+#[test]
+fn a_member_that_is_behind_adds_no_later_delete_to_a_restore() {
+    // The new leader and the member that takes the delete, counted from the slow one.
+    for (writer, offset) in [(0, 0), (0, 1), (1, 0)] {
+        let mut site = site("clock-behind", 3);
+        let leader = site.cluster.wait_leader(TIMEOUT);
+        // One clock falls behind without running backwards. A new writer compares at once.
+        let (slow, fast) = ((leader + 1) % 3, (leader + 2) % 3);
+        site.ok(&format!(
+            "etcdctl put /k 1; clock {leader} +40; clock {fast} +40; clock {slow} +20"
+        ));
+        crate::maintenance::move_leader(
+            &crate::calls::Caller::for_all(&site.cluster),
+            (slow + writer) % 3,
+        );
+        site.ok(&format!(
+            "then=$(date -d '32 seconds' +%FT%T.%3NZ); via $M{} del /k",
+            (slow + offset) % 3
+        ));
+        site.wait_for("etcdctl archive status", "revision 3 of 3");
+        site.ok(&format!("for m in {leader} {fast}; do clock $m +60; done; clock {slow} +40; via $M{slow} put /late 1"));
+        site.wait_for("etcdctl archive status", "revision 4 of 4");
+        let restored = site.run("restore --to-time $then");
+        assert!(restored.code == 0 && restored.stderr.contains("revision 2,"), "{restored}");
+    }
+}

@@ -50,7 +50,7 @@ fn a_drill_is_not_taken_for_the_cluster_and_a_second_restore_passes_its_revision
 
 #[cfg(feature = "slow")]
 #[test]
-fn a_copy_of_the_data_directory_gets_a_history_of_its_own() {
+fn a_copy_that_advertises_the_same_address_gets_a_history_of_its_own() {
     let mut site = site("histories-copy");
     site.while_paused("cp -r ../m0.etcd ../copy.etcd");
     let addresses = Addresses::new();
@@ -59,6 +59,8 @@ fn a_copy_of_the_data_directory_gets_a_history_of_its_own() {
         addresses.claim(),
         site.cluster.directory().path(),
     );
+    let address = site.cluster.specs()[0].setting("initial-advertise-peer-urls").expect("a URL");
+    let spec = spec.set("initial-advertise-peer-urls", address);
     let copy = spec.set("archive-url", site.ok("printf %s $ARCHIVE")).start();
     site.wait_for(
         &format!("via {} put /k copy; etcdctl put /k real; ls $dir | wc -l", copy.client_url()),
@@ -66,7 +68,8 @@ fn a_copy_of_the_data_directory_gets_a_history_of_its_own() {
     );
     site.wait_archived();
     site.fails("restore", &["several histories"]);
-    let history = &site.json("etcdctl archive status")["history"];
+    let history =
+        &crate::calls::parse(&site.run("etcdctl archive status -w json").stdout)["history"];
     assert_eq!(
         site.ok(&format!("etcdctl get /k --from $ARCHIVE --history {history}")),
         "/k\nreal\n"

@@ -19,7 +19,6 @@ pub(super) enum Mood {
     Refusing,
     RefusingUntil(Instant),
     /// Takes this long to receive or send each part of a base, but never stalls.
-    #[cfg_attr(not(feature = "slow"), expect(dead_code, reason = "its test is slow"))]
     Slow(Duration),
     /// Responds to each request after this time.
     Distant(Duration),
@@ -36,6 +35,10 @@ pub(super) struct State {
     pub(super) hanging: Vec<TcpStream>,
     /// Writes are rejected with this message, unless their headers contain this text.
     pub(super) required: Option<(&'static str, &'static str)>,
+    /// The next upload of a segment is left unanswered.
+    pub(super) hangs_once: bool,
+    /// The number of uploads of parts that have begun.
+    pub(super) parts_begun: u64,
     requests: u64,
 }
 
@@ -73,6 +76,7 @@ fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> 
     let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
     let mood = state.lock().ok()?.mood;
+    state.lock().ok()?.parts_begun += u64::from(method == "PUT" && target.contains("/part-"));
     // The length of the pieces in which a body moves, and the time that each takes.
     let pace = |length: usize| match mood {
         Mood::Slow(time) if target.contains("/part-") && length > 1_000 => {
@@ -93,8 +97,10 @@ fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> 
     state.requests += 1;
     let name = target.strip_prefix("/backups/").unwrap_or_default();
     let lacking = state.required.filter(|(_, text)| !head.concat().contains(text));
+    let hangs =
+        method == "PUT" && name.contains("/entries/") && std::mem::take(&mut state.hangs_once);
     let (status, body) = match (state.mood, method) {
-        (Mood::Hanging, _) => {
+        (mood, _) if hangs || mood == Mood::Hanging => {
             return stream.get_ref().try_clone().map(|it| state.hanging.push(it)).ok().and(None);
         }
         (mood, _) if mood == Mood::Refusing || (is_flaky && state.requests.is_multiple_of(31)) => {

@@ -103,7 +103,7 @@ fn restore_segments(count: u64, per_group: u64, mood: Mood) {
             SegmentId { first: index, end, link: entry.link(index), group: number / per_group };
         let segment = Segment {
             previous: last.link,
-            seen: vec![Seen { index, unix_ms: end.until_ms }],
+            seen: vec![Seen { index, unix_ms: end.until_ms, ..Seen::default() }],
             entries: vec![entry],
         };
         let object = Sealer::default().segment(&history, &id, &segment).expect("seal");

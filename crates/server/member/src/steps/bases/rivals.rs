@@ -1,0 +1,58 @@
+//! Checks, with the code of a restore, that a restore would take the history that is being written.
+
+use std::time::Instant;
+
+use archive::{HistoryId, StoreError};
+
+use crate::options::archive::ArchiveOptions;
+use crate::shared::archiving::{Archiving, Work};
+
+/// The schedule of that check. Comparing histories takes several requests for each, so it is done
+/// at every interval only while something is changing.
+pub(super) struct RivalCheck {
+    own: HistoryId,
+    pub(super) due: Instant,
+    listed: Vec<HistoryId>,
+    /// When a history last came or went, a base was written, or a rival was seen.
+    changed_at: Instant,
+    compared_at: Instant,
+}
+
+impl RivalCheck {
+    /// Returns a check that is due at once.
+    pub(super) fn new(own: HistoryId, now: Instant) -> Self {
+        Self { own, due: now, listed: Vec::new(), changed_at: now, compared_at: now }
+    }
+
+    /// Updates the status, if that is due.
+    pub(super) fn run(&mut self, archiving: &Archiving, options: &ArchiveOptions, now: Instant) {
+        if self.due <= now {
+            let error = self.compare(archiving, options, now).err();
+            self.due = now
+                + if error.is_some() { options.pace.backoff } else { options.pace.idle_interval() };
+            archiving.report(Work::Rivals, error);
+        }
+    }
+
+    fn compare(
+        &mut self,
+        archiving: &Archiving,
+        options: &ArchiveOptions,
+        now: Instant,
+    ) -> Result<(), StoreError> {
+        let store = options.store.as_ref();
+        let listed = archive::histories(store)?;
+        if listed != self.listed || !archiving.progress().rivals.is_empty() {
+            self.listed = listed;
+            self.changed_at = now;
+        }
+        let period = options.pace.lag_max();
+        if now < self.changed_at + period || self.compared_at + period <= now {
+            let rivals =
+                if self.listed.len() > 1 { archive::rivals(store, self.own)? } else { Vec::new() };
+            archiving.progress().note_rivals(self.own, rivals);
+            self.compared_at = now;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! Members with `--initial-cluster-state=auto` lose their volumes, and are restored by flags alone.
+
+use e2e::{Etcd, Program};
+
+use super::Site;
+use crate::calls::TIMEOUT;
+
+fn site(label: &str) -> Site {
+    let mut site = Site::archiving(label, &[Program::Ours; 3], |spec| {
+        let secret = spec.data_dir().with_extension("secret");
+        std::fs::write(&secret, "0123456789abcdef").expect("write");
+        std::fs::create_dir_all(spec.data_dir().with_file_name("archive")).expect("create");
+        spec.set("initial-cluster-state", "auto").set("join-secret-file", secret.to_string_lossy())
+    });
+    site.wait_archived();
+    site.ok("etcdctl put /k old");
+    site
+}
+
+impl Site {
+    /// Starts all members empty. `NAME` in a value stands for the member's data directory.
+    fn lose_all(&mut self, flags: &[(&str, &str)]) {
+        self.cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+        for (number, spec) in self.cluster.specs().to_vec().into_iter().enumerate() {
+            let directory = spec.data_dir().to_string_lossy().into_owned();
+            std::fs::remove_dir_all(&directory).expect("remove");
+            let spec = flags.iter().fold(spec, |spec, (name, value)| {
+                spec.set(name, value.trim().replace("NAME", &directory))
+            });
+            *self.cluster.member_mut(number) = spec.spawn();
+        }
+    }
+
+    /// Checks the value on all members, and that the archive restores a later write.
+    #[track_caller]
+    fn assert_restored(&mut self, value: &str) {
+        for number in 0..3 {
+            self.cluster.member_mut(number).wait_ready(TIMEOUT);
+            assert_eq!(self.ok(&format!("retry via $M{number} get /k")), format!("/k\n{value}\n"));
+        }
+        self.ok("etcdctl put /k newest");
+        self.wait_archived();
+        self.ok("etcdctl archive status && etcdutl archive verify $ARCHIVE --restore");
+        assert_eq!(self.ok("etcdctl get /k --from $ARCHIVE"), "/k\nnewest\n");
+    }
+}
+
+#[test]
+fn a_time_is_restored_once_and_a_flag_that_is_left_set_loses_nothing() {
+    let mut site = site("loss-time");
+    let (time, history) = (site.ok("now"), site.json("etcdctl archive status")["history"].clone());
+    site.ok("etcdctl put /k wrong");
+    site.wait_archived();
+    let flags = [("archive-restore", "auto"), ("archive-restore-time", &time)];
+    site.lose_all(&flags);
+    site.assert_restored("old");
+    site.restart(|spec| spec);
+    site.cluster.member(0).wait_log("--archive-restore-time is ignored", TIMEOUT);
+    site.lose_all(&flags);
+    site.cluster.member(1).wait_log("was restored before", TIMEOUT);
+    site.lose_all(&flags[..1]);
+    site.assert_restored("newest");
+    site.lose_all(&[("archive-restore-history", history.as_str().expect("a history"))]);
+    site.assert_restored("wrong");
+}
+
+#[test]
+fn all_members_start_from_the_same_snapshot_although_one_has_another_file() {
+    let mut site = site("loss-snapshot");
+    site.ok(
+        "via $M0 get /k && via $M0 snapshot save ../m0.etcd.db && cp ../m0.etcd.db ../m1.etcd.db",
+    );
+    site.ok("via $M0 put /k wrong && via $M0 snapshot save ../m2.etcd.db");
+    site.wait_archived();
+    site.lose_all(&[("restore-snapshot", "NAME.db")]);
+    site.assert_restored("old");
+}
+
+#[cfg(feature = "real")]
+#[test]
+fn a_snapshot_of_go_is_restored_again_only_on_request_and_above_all_revisions() {
+    let mut site = site("loss-go");
+    let go = e2e::Cluster::start_with("loss-go-source", &[Program::GoEtcd34], |_, spec| spec);
+    site.ok(&format!("go={}; via $go put /k go && via $go snapshot save go.db", go.endpoints()[0]));
+    let file = site.ok("echo $PWD/go.db");
+    let flags = [("restore-snapshot", &*file), ("archive-restore", "never")];
+    site.lose_all(&flags[..1]);
+    site.assert_restored("go");
+    site.lose_all(&flags[..1]);
+    site.cluster.member(0).wait_log("was restored before", TIMEOUT);
+    site.lose_all(&flags);
+    site.assert_restored("go");
+    assert!(site.ok("etcdctl get /k -w fields").contains("2000000003"));
+}
+
+#[test]
+fn a_recovery_from_a_lagging_survivor_replaces_the_old_history() {
+    let mut site = site("loss-recover");
+    let id = site.ok("via $M0 get /k > /dev/null; etcdctl member list | grep m0 | cut -d, -f1");
+    let _ = site.cluster.member_mut(0).terminate();
+    site.ok("retry via $M1 put /k lost");
+    site.wait_archived();
+    site.cluster.members_mut()[1..].iter_mut().for_each(Etcd::kill9);
+    site.ok("rm -r ../m[12].etcd");
+    for member in site.cluster.members_mut() {
+        *member = member.spec().clone().set("recover-from", id.trim()).spawn();
+    }
+    site.assert_restored("old");
+}
