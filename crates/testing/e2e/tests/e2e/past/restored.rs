@@ -42,11 +42,13 @@ fn compacted_revisions_take_no_room() {
 #[test]
 fn the_printed_commands_start_a_cluster_that_archives_and_can_undo_its_first_write() {
     let mut site = Site::archiving("restored-commands", &[Program::Ours], |spec| spec);
-    site.ok("etcdctl put /k old");
+    site.wait_archived();
+    site.ok("etcdctl put /k old && then=$(now) && etcdctl put /k undone");
     site.wait_archived();
     site.cluster.member_mut(0).kill9();
-    site.ok("restore > start.sh && { bash start.sh 2> etcd.log & }");
+    site.ok("restore --to-time $then > start.sh && { bash start.sh 2> etcd.log & }");
     site.wait_for("etcdctl archive status", "revision 1000000002 of");
+    site.ok("etcdctl archive status && etcdutl archive verify $ARCHIVE --restore");
     site.ok("then=$(now) && etcdctl put /k wrong && etcdctl revert /k --to-time $then --yes");
     assert_eq!(site.keys("/"), "/k old");
 }
