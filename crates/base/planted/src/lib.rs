@@ -112,6 +112,10 @@ pub enum Bug {
     ReusedMemberId,
     /// An empty member replaces one with the same name that is alive.
     LiveMemberReplaced,
+    /// A copied volume starts without asking whether its original exists.
+    CopyTrusted,
+    /// A member ignores that others know a later state of its cluster.
+    OldVolumeTrusted,
 }
 
 impl Bug {

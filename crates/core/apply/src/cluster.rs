@@ -79,6 +79,11 @@ impl Cluster {
         }
     }
 
+    /// Whether [`Cluster::members`] follows the replay instead of the database.
+    pub(crate) fn is_rebuilding(&self) -> bool {
+        self.replay.as_ref().is_some_and(|it| it.distrusted_rows.is_some())
+    }
+
     /// Returns the newest known cluster version. During a replay, it comes from the rows of the
     /// database, which are at least as recent as any replayed entry.
     pub(crate) fn version(&self) -> Option<ClusterVersion> {

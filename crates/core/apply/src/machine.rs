@@ -208,6 +208,12 @@ impl Machine {
         self.cluster.members()
     }
 
+    /// Returns the last entry that [`Machine::membership`] reflects.
+    #[must_use]
+    pub fn membership_index(&self) -> LogIndex {
+        if self.cluster.is_rebuilding() { self.applied.index } else { self.consistent.index }
+    }
+
     /// Returns the active alarms.
     #[must_use]
     pub fn alarms(&self) -> Vec<AlarmMember> {

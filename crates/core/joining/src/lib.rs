@@ -1,7 +1,7 @@
 //! The decisions of `--initial-cluster-state=auto`: when empty members bootstrap, whom a leader
-//! admits, and when a member's data is obsolete.
+//! admits, and whether a member with data may take part.
 //!
-//! Owns:       the messages between members, and the state of an empty member.
+//! Owns:       the messages between members, and the state of a member between rounds.
 //! Uses:       `membership`.
 //! Never:      I/O, clocks, random numbers.
 //! Invariants: a member ID belongs to one volume, and a volume follows one plan. So no vote is cast
@@ -11,15 +11,22 @@
 mod protocol;
 
 pub mod admission;
-mod diagnosis;
+mod lost_majority;
 mod newcomer;
 
-pub use diagnosis::{Diagnosis, LostMajority, diagnose};
+mod damaged;
+mod resident;
+mod rivals;
+mod start_check;
+
+pub use damaged::Damaged;
 pub use newcomer::{Decision, Newcomer};
 pub use protocol::{
-    Hello, Identity, Listed, Plan, Presence, Reply, RestorePoint, Round, Running, Source, State,
-    Verdict,
+    Fence, Hello, Identity, Listed, Plan, Presence, Reply, RestorePoint, Round, Running, Source,
+    State, Verdict,
 };
+pub use resident::{Action, Ending, Orders, Resident};
+pub use start_check::{Occupant, StartCheck, Stored, copy_reason};
 
 #[cfg(test)]
 mod tests;

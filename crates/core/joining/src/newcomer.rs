@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use planted::Bug;
 use types::NodeId;
 
-use crate::diagnosis::LostMajority;
+use crate::lost_majority::LostMajority;
 use crate::protocol::{Hello, Identity, Listed, Plan, Reply, Round, Source, State, Verdict};
 
-const UNLISTED_MAX: usize = 16;
+pub(crate) const UNLISTED_MAX: usize = 16;
 
 /// What an empty member does after a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -150,25 +150,24 @@ impl Newcomer {
     }
 
     fn why_not_admitted(&self, round: &Round) -> String {
-        let verdicts = round.values().flatten().filter_map(|it| it.running()?.verdict.as_ref());
-        for verdict in verdicts {
-            if let Verdict::Pending(reason) = verdict {
+        let mut states: Vec<_> = round.values().flatten().filter_map(Reply::running).collect();
+        states.sort_by_key(|it| it.fence.is_some());
+        for state in states {
+            if let Some(Verdict::Pending(reason)) = &state.verdict {
                 return reason.clone();
             }
         }
         if let Some(lost) = LostMajority::find(&self.describe(), round) {
             return lost.to_string();
         }
-        let running = || {
-            round.iter().filter_map(|(name, reply)| Some((name, reply.as_ref().ok()?.running()?)))
-        };
+        let running = || round.values().flatten().filter_map(|it| Some((&it.from, it.running()?)));
         let remedy = match running().max_by_key(|(_, state)| state.voters.len()) {
-            Some((name, state)) if state.voters.is_empty() => {
+            Some((Identity { id, name, .. }, state)) if state.voters.is_empty() => {
                 format!(
-                    ". {name} has joined it but has no data yet; if all other volumes are lost, empty that one too"
+                    ". {name} has joined it but has no data yet; if all other volumes are lost, restart it with --set-aside={id}"
                 )
             }
-            Some((name, state)) if state.leader.is_none() => {
+            Some((Identity { name, .. }, state)) if state.leader.is_none() => {
                 format!(
                     ". If the missing members will not return, start them empty, or run `etcdutl recover` on {name}"
                 )
@@ -201,6 +200,9 @@ impl Newcomer {
                 continue;
             };
             match state {
+                State::Empty { listed, obstacle: Some(obstacle), .. } if listed.is_empty() => {
+                    return Err(format!("{name} reports: {obstacle}"));
+                }
                 State::Empty { has_archive, is_standby: false, .. }
                     if *has_archive != self.has_archive =>
                 {

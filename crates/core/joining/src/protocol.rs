@@ -1,8 +1,8 @@
 //! The messages that members exchange as JSON on the peer port.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use membership::Member;
+use membership::{Member, Membership};
 use serde::{Deserialize, Serialize};
 use types::{ClusterId, LogIndex, NodeId};
 
@@ -63,8 +63,17 @@ pub struct Reply {
 }
 
 impl Reply {
+    pub(crate) fn of(from: &Identity, state: &Running) -> Self {
+        Self { from: from.clone(), plan: None, state: State::Running(state.clone()) }
+    }
+
     pub(crate) fn running(&self) -> Option<&Running> {
         if let State::Running(running) = &self.state { Some(running) } else { None }
+    }
+
+    /// The state of a member that takes part in its cluster, or is about to.
+    pub(crate) fn active(&self) -> Option<&Running> {
+        self.running().filter(|it| it.fence.is_none())
     }
 }
 
@@ -73,7 +82,7 @@ impl Reply {
 pub enum State {
     /// It has no data.
     Empty {
-        /// Its `--initial-cluster`.
+        /// Its `--initial-cluster`. Empty if it has unusable data, so that nobody bootstraps.
         listed: Listed,
         /// Whether it must stay a learner.
         is_standby: bool,
@@ -83,7 +92,7 @@ pub enum State {
         /// doing so.
         obstacle: Option<String>,
     },
-    /// It has data and is running.
+    /// It has data.
     Running(Running),
 }
 
@@ -102,6 +111,59 @@ pub struct Running {
     pub committed: LogIndex,
     /// The cluster's decision about the sender of the [`Hello`].
     pub verdict: Option<Verdict>,
+    /// The former members.
+    #[serde(default)]
+    pub removed: BTreeSet<NodeId>,
+    /// Whether several members have served clients, which a mere restore has not.
+    #[serde(default)]
+    pub is_established: bool,
+    /// Why the responder stays out of the cluster, if it does.
+    #[serde(default)]
+    pub fence: Option<Fence>,
+}
+
+impl Running {
+    /// Describes a cluster without a leader.
+    #[must_use]
+    pub fn of(membership: &Membership, origin: Option<ClusterId>, committed: LogIndex) -> Self {
+        let published = membership.members.values().filter(|it| !it.client_urls.is_empty());
+        Self {
+            cluster: membership.cluster_id,
+            origin,
+            voters: membership.voters().map(Identity::of).collect(),
+            leader: None,
+            committed,
+            verdict: None,
+            removed: membership.removed.clone(),
+            is_established: published.count() > 1,
+            fence: None,
+        }
+    }
+
+    pub(crate) fn has_voter(&self, id: NodeId) -> bool {
+        self.voters.iter().any(|it| it.id == id)
+    }
+
+    /// Whether this member knows of a promotion or a removal that another of its cluster does not.
+    pub(crate) fn is_ahead_of(&self, other: &Self) -> bool {
+        let is_new = |it: &Identity| !other.has_voter(it.id) && !other.removed.contains(&it.id);
+        self.cluster == other.cluster
+            && (self.voters.iter().any(is_new) || !self.removed.is_subset(&other.removed))
+    }
+
+    /// Whether these replies come from a majority of the voters.
+    pub(crate) fn has_quorum_in<'a>(&self, replies: impl Iterator<Item = &'a Reply>) -> bool {
+        2 * replies.filter(|it| self.has_voter(it.from.id)).count() > self.voters.len()
+    }
+}
+
+/// Why a member with data serves nobody.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub enum Fence {
+    /// Its data belongs to a cluster at other addresses.
+    Moved,
+    /// Other members have a different history.
+    Conflict,
 }
 
 /// What a cluster says about the sender of a [`Hello`].
@@ -170,6 +232,8 @@ pub struct RestorePoint {
 pub struct Presence {
     /// Its member ID.
     pub id: NodeId,
+    /// A random number by which a starting member recognises its own response; otherwise 0.
+    pub nonce: u64,
     /// Whether it has data and runs with `--initial-cluster-state=auto`.
     pub is_automatic: bool,
     /// `--learner-serves-clients`.

@@ -34,12 +34,15 @@ fn reply(name: &str, state: &str) -> Result<Reply, String> {
         _ => (1, None, None),
     };
     let running = Running {
-        cluster: ClusterId(cluster),
-        origin: (state == "successor").then_some(ClusterId(1)),
         voters: voters(),
         leader,
-        committed: LogIndex(9),
         verdict,
+        removed: (state == "removed").then_some(NodeId(1)).into_iter().collect(),
+        ..Running::of(
+            &Membership::new(ClusterId(cluster)),
+            (state == "successor").then_some(ClusterId(1)),
+            LogIndex(9),
+        )
     };
     Ok(Reply { from, plan: None, state: State::Running(running) })
 }
@@ -88,18 +91,23 @@ fn an_unlisted_member_with_data_or_an_unshared_archive_prevents_a_bootstrap() {
 #[test]
 fn data_is_given_up_only_on_evidence() {
     for (own, b, c, expected) in [
-        ("data", "down", "down", "None"),
-        ("data", "empty", "down", "None"),
-        ("data", "empty", "empty", "Some(LostMajority"),
-        ("data", "other cluster", "empty", "None"),
-        ("data", "other cluster", "other cluster", "Some(Conflict"),
-        ("data", "successor", "successor", "Some(Superseded"),
-        ("data", "successor", "down", "None"),
-        ("data", "removed", "down", "Some(Removed"),
-        ("removed", "data", "down", "None"),
-        ("removed", "other cluster", "down", "Some(Superseded"),
+        ("data", "down", "down", "Run"),
+        ("data", "empty", "down", "Run"),
+        ("data", "empty", "empty", "Wait(\"the majority"),
+        ("data", "other cluster", "empty", "End(Conflict"),
+        ("data", "other cluster", "other cluster", "End(Conflict"),
+        ("data", "successor", "successor", "End(SetAside"),
+        ("data", "successor", "down", "End(Conflict"),
+        ("data", "successor", "data", "Run"),
+        ("data", "removed", "down", "End(Removed"),
+        ("removed", "data", "down", "Run"),
+        ("removed", "other cluster", "down", "End(Removed"),
     ] {
-        let found = format!("{:?}", diagnose(&reply("a", own).unwrap(), &round(b, c)));
+        let listed = voters().into_iter().map(|it| (it.name, it.peer_urls)).collect();
+        let resident = Resident::new(voters().remove(0), listed, Orders::default());
+        let local = reply("a", own).unwrap();
+        let found =
+            format!("{:?}", resident.diagnose(local.running().unwrap(), &round(b, c), false));
         assert!(found.starts_with(expected), "{own}, {b}, {c}: {found}");
     }
 }

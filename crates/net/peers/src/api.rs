@@ -1,5 +1,6 @@
 //! The interface between the transport and the member, and the transport's settings.
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -29,6 +30,9 @@ pub struct Options {
     pub version: String,
     /// Whether this member has an archive. This is announced to its peers.
     pub archives: bool,
+    /// Former members, which are not contacted while the log is replayed. After
+    /// `--force-new-cluster` on a copy, they would take this member for the original.
+    pub removed: BTreeSet<NodeId>,
     /// The election timeout, from which the timeout for connecting is derived.
     pub election_timeout: Duration,
     /// The URLs at which other members reach this one, to send in the header `X-PeerURLs`.
@@ -78,8 +82,17 @@ impl Options {
     ) -> Self {
         let network = Network::default();
         let version = version.into();
-        let archives = false;
-        Self { local_id, cluster_id, version, archives, election_timeout, local_peer_urls, network }
+        let (archives, removed) = Default::default();
+        Self {
+            local_id,
+            cluster_id,
+            version,
+            archives,
+            removed,
+            election_timeout,
+            local_peer_urls,
+            network,
+        }
     }
 }
 

@@ -158,7 +158,8 @@ impl Transport {
 
     /// Adds a peer; no effect if it exists.
     pub fn add_peer(&self, id: NodeId, urls: &[String]) {
-        if id == self.0.shared.options.local_id || *self.0.stopped.borrow() {
+        let options = &self.0.shared.options;
+        if id == options.local_id || options.removed.contains(&id) || *self.0.stopped.borrow() {
             return;
         }
         let mut peers = self.peers_mut();

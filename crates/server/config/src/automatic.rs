@@ -28,6 +28,10 @@ pub struct Automatic {
     pub secret_file: Option<PathBuf>,
     /// `--recover-from`: a member ID.
     pub recover_from: Option<u64>,
+    /// `--set-aside`: member IDs.
+    pub set_aside: Vec<u64>,
+    /// `--rejoin-after-removal=false`.
+    pub stays_removed: bool,
     /// `--archive-restore`.
     pub restore: ArchiveRestore,
     /// `--restore-snapshot`.
@@ -60,6 +64,14 @@ impl Automatic {
             recover_from: parsed(reader, "recover-from", "a member ID in hexadecimal", |id| {
                 u64::from_str_radix(id, 16).ok()
             })?,
+            set_aside: parsed(
+                reader,
+                "set-aside",
+                "comma-separated member IDs in hexadecimal",
+                |ids| ids.split(',').map(|id| u64::from_str_radix(id.trim(), 16).ok()).collect(),
+            )?
+            .unwrap_or_default(),
+            stays_removed: !reader.switch("rejoin-after-removal")?,
             restore_snapshot: reader.path("restore-snapshot"),
             restore_unix_ms: parsed(
                 reader,
@@ -88,6 +100,8 @@ impl Automatic {
         let names = [
             "join-secret-file",
             "recover-from",
+            "set-aside",
+            "rejoin-after-removal",
             "restore-snapshot",
             "archive-restore",
             "archive-restore-time",

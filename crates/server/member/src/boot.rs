@@ -16,6 +16,7 @@ mod log;
 pub mod lost_log;
 mod pair;
 pub mod repair;
+mod stored;
 pub mod volume;
 
 use std::path::Path;
@@ -84,6 +85,8 @@ pub struct Booted {
     pub settings: Settings,
     /// What the data directory held.
     pub found: Found,
+    /// What the files say about the cluster.
+    pub stored: joining::Stored,
 }
 
 /// The state of the data directory at startup.
@@ -356,6 +359,7 @@ fn assemble(
     // check's error is returned, because it identifies the corruption.
     let engine = Box::new(database.check()?);
     let (machine, restored) = restored?;
+    let stored = stored::read(&machine, engine.view().as_ref(), &replay);
     let clean_stop = CleanStop::open(Arc::clone(&options.disk), &options.paths.wal, &replay);
     let recovered = Recovered {
         snapshot: proto::raftpb::SnapshotMetadata {
@@ -388,6 +392,7 @@ fn assemble(
         snapshot_index,
         settings,
         found,
+        stored,
     })
 }
 

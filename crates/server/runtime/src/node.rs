@@ -86,6 +86,7 @@ impl Node {
         let transport = peers::Options {
             network: start.network,
             archives: options.archive.is_some(),
+            removed: booted.stored.committed.removed.clone(),
             ..transport
         };
         let calls = CallPool::new(Arc::clone(&transport.network.connector));

@@ -3,47 +3,36 @@
 //! Source:     docs/decisions/0072-automatic-membership.md.
 
 mod empty;
-mod interim;
 mod restore;
+mod with_data;
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use config::Config;
 use config::bootstrap::{BootstrapError, parse_initial_cluster};
 use config::url::texts;
-use futures_util::future::join_all;
-use joining::{Diagnosis, Hello, Identity, Listed, Round};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use joining::{Ending, Hello, Identity, Listed, Presence, Reply, Round};
 use membership::Member;
 use peers::client::Client;
+use runtime::Options;
 use runtime::boot::Booted;
 use runtime::boot::volume::{Volume, VolumeState};
-use runtime::hello::{JoinKey, Responder};
-use runtime::{Handle, Node, Options};
+use runtime::hello::JoinKey;
 use tokio::task::JoinSet;
 use types::NodeId;
 
-use self::interim::Reason;
 use crate::error::StartError;
+use crate::interim::{self, Reason};
 use crate::open;
 use crate::ports::{ClientPort, PeerPort};
 use crate::run::Exit;
 
 /// Interval between rounds.
 const PAUSE: Duration = Duration::from_millis(300);
-const CONFLICT: &str = "most listed members belong to another cluster, with different data. \
-    Decide which cluster to keep; then stop the members of the other, move their data directories \
-    away, and start them again";
-
-/// Why a running member gives up its identity.
-pub(crate) enum Ending {
-    Removed,
-    /// A restored or recovered cluster has replaced the member's own.
-    Superseded,
-    /// `--recover-from` names this member, and a majority of the members have no data.
-    Recover,
-}
 
 /// The part of a server that manages its membership.
 pub(crate) struct Automatic {
@@ -73,15 +62,39 @@ impl Automatic {
         })
     }
 
-    /// Opens the data directory. An empty member first waits until it has a cluster to join or
-    /// bootstrap.
+    /// Opens the data directory, and waits until the member may start from it.
     pub(crate) async fn open(
         &self,
         options: &Options,
         peers: &[PeerPort],
         clients: &[ClientPort],
-    ) -> Result<(Booted, Vec<Member>), StartError> {
-        let _probes = self.serve_probes(clients)?;
+    ) -> Result<ControlFlow<Exit, (Booted, Vec<Member>)>, StartError> {
+        let (_probes, mut helpers) = (self.serve_probes(clients)?, 0);
+        self.prepare(peers).await?;
+        let ending = loop {
+            let founding = self.volume.state().map_err(volume_error)?.founding();
+            match open::or_repair(&self.config, options, &self.client, founding).await {
+                Ok(mut opened) => {
+                    self.volume.spend_id().map_err(volume_error)?;
+                    match self.check(&mut opened, peers).await? {
+                        Some(ending) => break ending,
+                        None => return Ok(ControlFlow::Continue(opened)),
+                    }
+                }
+                Err(error) => {
+                    let damage =
+                        error.damage().filter(|_| self.config.storage.self_repair).ok_or(error)?;
+                    if let Some(ending) = self.wait_damaged(damage, &mut helpers, peers).await? {
+                        break ending;
+                    }
+                }
+            }
+        };
+        self.conclude(ending, false, &[]).await.map(ControlFlow::Break)
+    }
+
+    /// Finds a cluster for an empty member, or carries out a recovery.
+    async fn prepare(&self, peers: &[PeerPort]) -> Result<(), StartError> {
         self.volume.install_staged().map_err(volume_error)?;
         let state = self.volume.state().map_err(volume_error)?;
         if self.volume.has_data().map_err(volume_error)? {
@@ -96,78 +109,27 @@ impl Automatic {
                 .map_err(volume_error)?;
             self.reason.set("recovering the cluster from this member's data");
             let staging = self.volume.staging();
-            let recovered =
-                self.blocking(move |config| restore::from_survivor(config, &staging)).await;
+            let recovered = self
+                .blocking(move |config| restore::from_survivor(config, &staging, state.is_damaged))
+                .await;
             recovered.map_err(StartError::Recovery)?;
         }
-        self.volume.install_staged().map_err(volume_error)?;
-        let state = self.volume.state().map_err(volume_error)?;
-        let (booted, mut known) =
-            open::or_repair(&self.config, options, &self.client, state.founding()).await?;
-        self.volume.spend_id().map_err(volume_error)?;
-        let is_joining =
-            !booted.machine.membership().members.contains_key(&booted.metadata.node_id);
-        if let Some(plan) = state
-            .plan
-            .filter(|it| known.is_empty() && is_joining && it.cluster == booted.metadata.cluster_id)
-        {
-            known.extend(plan.members.iter().map(Identity::to_member));
-        }
-        Ok((booted, known))
+        self.volume.install_staged().map_err(volume_error)
     }
 
     /// Tells clients why the member is not ready, until the result is dropped.
     pub(crate) fn serve_probes(&self, ports: &[ClientPort]) -> Result<JoinSet<()>, StartError> {
         interim::serve_clients(ports, &self.reason)
-            .map_err(|source| StartError::System { operation: "serve probes", source })
     }
 
-    /// Lets a running member accept hellos. The future ends when it must give up its identity.
-    pub(crate) fn supervise<'a>(
-        &'a self,
-        node: &Node,
-    ) -> Result<impl Future<Output = Ending> + use<'a>, StartError> {
-        let handle = node.handle().clone();
-        let plan = self
-            .volume
-            .state()
-            .map_err(volume_error)?
-            .plan
-            .filter(|it| it.cluster == handle.cluster_id());
-        let responder =
-            Responder { key: self.key.clone(), own: self.identity(handle.local()), plan };
-        node.accept_hellos(responder.clone());
-        self.reason.reset();
-        Ok(self.diagnose(handle, responder))
-    }
-
-    async fn diagnose(&self, handle: Handle, responder: Responder) -> Ending {
-        let hello = Hello { from: responder.own.clone(), is_empty: false };
-        let mut others = self.listed.clone();
-        others.remove(&self.config.name);
-        let recover_from = self.config.automatic.recover_from.map(NodeId);
-        loop {
-            tokio::time::sleep(3 * PAUSE).await;
-            let connected = handle.transport().connected_peers();
-            let mut diagnosis = None;
-            if !handle.reaches_leader() || 2 * (connected.len() + 1) <= self.listed.len() {
-                let round = self.round(&hello, &others).await;
-                diagnosis = joining::diagnose(&responder.reply(&handle, &hello), &round);
-            }
-            let reason = match diagnosis {
-                Some(Diagnosis::Removed) => return Ending::Removed,
-                Some(Diagnosis::Superseded) => return Ending::Superseded,
-                Some(Diagnosis::LostMajority(lost)) => Some(match recover_from {
-                    Some(id) if id == handle.local() => return Ending::Recover,
-                    Some(id) => format!("{lost}. The given ID {id} is not this member's"),
-                    None => lost.to_string(),
-                }),
-                Some(Diagnosis::Conflict) => Some(CONFLICT.to_owned()),
-                None => None,
-            };
-            reason.as_ref().map_or_else(|| self.reason.reset(), |text| self.reason.set(text));
-            handle.set_obstacle(reason);
-        }
+    fn serve_peers(
+        &self,
+        ports: &[PeerPort],
+        presence: impl Fn() -> Presence + Clone + Send + 'static,
+        reply: impl Fn(&Hello) -> Reply + Clone + Send + 'static,
+    ) -> Result<JoinSet<()>, StartError> {
+        let key = self.key.clone();
+        interim::serve_peers(ports, presence, move |body| Some(key.receive(body, &reply)))
     }
 
     /// Prepares the next start, after the member has stopped. Never returns if it must stay out.
@@ -177,26 +139,64 @@ impl Automatic {
         was_member: bool,
         ports: &[ClientPort],
     ) -> Result<Exit, StartError> {
-        let prepared = match ending {
-            // If the process exited, a supervisor would restart it, and it would rejoin the
-            // cluster.
-            Ending::Removed if was_member => {
-                let _probes = self.serve_probes(ports)?;
-                self.reason.set("this member was removed from the cluster; stop it, or restart it to join as a new member");
-                return std::future::pending().await;
+        // If the process exited instead, a supervisor would restart it.
+        if let Some(reason) = self.why_stay_out(&ending, was_member) {
+            let _probes = self.serve_probes(ports)?;
+            self.reason.set(&reason);
+            return std::future::pending().await;
+        }
+        if let Ending::SetAside(reason) = ending {
+            tracing::warn!(reason, "giving up this member's data");
+        }
+        let message = match ending {
+            Ending::Conflict(_) => {
+                "restarting without serving clients, because other members have a different history"
             }
-            Ending::Removed | Ending::Superseded => self.volume.set_aside(),
-            Ending::Recover => {
-                self.volume.save(&VolumeState { is_recovering: true, ..VolumeState::default() })
-            }
+            _ => "restarting as a new member",
         };
-        prepared.map(|()| Exit::Restart("restarting as a new member")).map_err(volume_error)
+        self.volume.conclude(ending).map(|()| Exit::Restart(message)).map_err(volume_error)
     }
 
-    async fn round(&self, hello: &Hello, receivers: &Listed) -> Round {
-        let replies =
-            join_all(receivers.values().map(|urls| self.key.send(&self.client, urls, hello))).await;
-        receivers.keys().cloned().zip(replies).collect()
+    fn why_stay_out(&self, ending: &Ending, was_member: bool) -> Option<String> {
+        let condition = match ending {
+            Ending::Copy(url) => {
+                return Some(joining::copy_reason(
+                    url,
+                    "give it new peer URLs and a new --initial-cluster",
+                ));
+            }
+            Ending::Removed if !self.listed.contains_key(&self.config.name) => {
+                " with its name in --initial-cluster"
+            }
+            Ending::Removed if self.config.automatic.stays_removed => {
+                " with --rejoin-after-removal"
+            }
+            Ending::Removed if was_member => "",
+            _ => return None,
+        };
+        Some(format!(
+            "this member was removed from the cluster; stop it, or restart it{condition} to join as a new member"
+        ))
+    }
+
+    /// Sends a hello to all receivers. A reply that `is_enough` ends the round early.
+    async fn round(
+        &self,
+        hello: &Hello,
+        receivers: &Listed,
+        is_enough: impl Fn(&Reply) -> bool,
+    ) -> Round {
+        let send = async |(name, urls): (&String, &Vec<_>)| {
+            (name.clone(), self.key.send(&self.client, urls, hello).await)
+        };
+        let mut replies: FuturesUnordered<_> = receivers.iter().map(send).collect();
+        let mut round = Round::new();
+        while !round.values().flatten().any(&is_enough)
+            && let Some((name, reply)) = replies.next().await
+        {
+            round.insert(name, reply);
+        }
+        round
     }
 
     fn identity(&self, id: NodeId) -> Identity {

@@ -129,6 +129,15 @@ pub enum StartError {
 }
 
 impl StartError {
+    /// Describes the error if the member's files are damaged.
+    pub(crate) fn damage(&self) -> Option<String> {
+        match self {
+            Self::Boot(error) => error.damage(),
+            Self::NoRepair(error) => Some(error.clone()),
+            _ => None,
+        }
+    }
+
     /// Returns whether the member could not join or create a cluster, which etcd reports as a
     /// failed discovery.
     #[must_use]

@@ -1,6 +1,7 @@
 //! Starts a member, serves clients and shuts down.
 
 use std::future::pending;
+use std::ops::ControlFlow;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use config::datadir::DataOwner;
 use config::url::texts;
 use config::{ClusterState, Config, PeerLinks};
 use frontend::traces::Exporter;
+use joining::Ending;
 use membership::Member;
 use nix::sys::signal::Signal;
 use peers::Network;
@@ -19,16 +21,17 @@ use runtime::boot::{Booted, Found};
 use runtime::{Handle, Node, Options, Start, StopReason};
 use tokio::runtime::Builder;
 
-use crate::automatic::{Automatic, Ending};
+use crate::automatic::Automatic;
 use crate::clients::Clients;
 use crate::dial::Dialer;
 use crate::error::StartError;
 use crate::member_options::{limits_of, options_of, tuning_of};
+use crate::ports::{ClientPort, PeerPort};
 use crate::secrets::Secrets;
 use crate::serving::{Serving, V2Default, router_of};
 use crate::{
-    address, api_options, bootstrap, certificates, descriptors, dns_port, open, ports, proxy_mode,
-    renewal, repair, shutdown, waiting,
+    address, api_options, bootstrap, certificates, descriptors, dns_port, open, original, ports,
+    proxy_mode, renewal, repair, shutdown, waiting,
 };
 
 /// How long a stopping leader lets client requests finish before it transfers its leadership. Slow
@@ -105,19 +108,17 @@ async fn serve(config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit, St
         .then(|| Automatic::new(&config, &options, client.clone(), join_key))
         .transpose()?;
     let mut signal = pin!(shutdown::requested());
-    let opened = match &automatic {
-        None => open::or_bootstrap(&config, &options, &client).await,
-        Some(automatic) => tokio::select! {
-            signal = &mut signal => return Ok(Exit::Signal(signal as i32)),
-            opened = automatic.open(&options, &peers, &clients) => opened,
-        },
-    };
+    let ports = (&*peers, &*clients);
+    let opened =
+        open_checked(&config, &options, &client, automatic.as_ref(), ports, &mut signal).await;
     let (booted, peer_members) = match opened {
         Err(StartError::Bootstrap(error)) if bootstrap::v2::falls_back(&config, &error) => {
             drop((peers, dns));
             return proxy_mode::serve(&config, clients).await;
         }
-        opened => opened?,
+        Err(error) => return Err(error),
+        Ok(ControlFlow::Break(exit)) => return Ok(exit),
+        Ok(ControlFlow::Continue(opened)) => opened,
     };
     let v2_default = V2Default { flag: config.enable_v2, found: booted.found };
     let node = start_node(&config, options, network, booted, peer_members)?;
@@ -157,6 +158,29 @@ async fn serve(config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit, St
         biased;
         signal = signal => Ok(Exit::Signal(signal as i32)),
         exit = automatic.conclude(ending, was_member, &spare) => exit,
+    }
+}
+
+/// Opens the data directory, and checks that the member may start from it.
+async fn open_checked(
+    config: &Config,
+    options: &Options,
+    client: &Client,
+    automatic: Option<&Automatic>,
+    ports: (&[PeerPort], &[ClientPort]),
+    signal: impl Future<Output = Signal>,
+) -> Result<ControlFlow<Exit, (Booted, Vec<Member>)>, StartError> {
+    let Some(automatic) = automatic else {
+        let opened = open::or_bootstrap(config, options, client).await?;
+        return tokio::select! {
+            biased;
+            checked = original::hold_back_copy(config, client, &opened, ports) => checked.map(|()| ControlFlow::Continue(opened)),
+            signal = signal => Ok(ControlFlow::Break(Exit::Signal(signal as i32))),
+        };
+    };
+    tokio::select! {
+        signal = signal => Ok(ControlFlow::Break(Exit::Signal(signal as i32))),
+        opened = automatic.open(options, ports.0, ports.1) => opened,
     }
 }
 

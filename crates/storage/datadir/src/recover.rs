@@ -16,12 +16,13 @@ use std::sync::Arc;
 use bolt::Bolt;
 use disk::{BlockFile, Disk, LockKind, OpenMode};
 use types::Revision;
+use wal::Metadata;
 
 use crate::past::Source;
 use crate::place::StagedDirectory;
 use crate::restore::{self, Restored, has_hash};
 use crate::rows::Rows;
-use crate::v2::{Backup, NewCluster, is_v3};
+use crate::v2::{Backup, NewCluster, draw_identity, is_v3};
 use crate::{BackupError, V2State, database, replay};
 
 /// What a data directory or a saved database contains.
@@ -74,6 +75,18 @@ impl Found {
             is_behind: false,
             _lock: None,
         })
+    }
+
+    /// Reads a data directory, or only its database if the log is missing, corrupt or older.
+    ///
+    /// # Errors
+    /// As [`Found::read`].
+    pub fn salvage(disk: &Arc<dyn Disk>, path: &Path) -> Result<Self, BackupError> {
+        let whole = Self::read(disk, path, None).ok().filter(|it| it.last_index >= it.commit_index);
+        whole.map_or_else(
+            || Self::read(disk, &source_at(disk, path, None).snap.join("db"), None),
+            Ok,
+        )
     }
 
     fn read_directory(
@@ -154,6 +167,8 @@ pub struct Recovery {
     disk: Arc<dyn Disk>,
     place: StagedDirectory,
     is_finished: bool,
+    /// The IDs of the new member and cluster. They begin as random ones.
+    pub identity: Metadata,
 }
 
 impl Recovery {
@@ -163,7 +178,7 @@ impl Recovery {
     /// Fails if the directory is not empty or cannot be created.
     pub fn begin(disk: &Arc<dyn Disk>, data_dir: &Path) -> Result<Self, BackupError> {
         let place = StagedDirectory::begin(disk, data_dir, None)?;
-        Ok(Self { disk: Arc::clone(disk), place, is_finished: false })
+        Ok(Self { disk: Arc::clone(disk), place, is_finished: false, identity: draw_identity() })
     }
 
     /// Copies a source into the directory, for a cluster whose only member has these peer URLs.
@@ -177,7 +192,7 @@ impl Recovery {
         peer_urls: &[String],
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<(), BackupError> {
-        let cluster = NewCluster::new(name.to_owned(), peer_urls.to_vec());
+        let cluster = NewCluster::new(self.identity, name.to_owned(), peer_urls.to_vec());
         if from.member.is_some() {
             let source = source_at(&self.disk, &from.path, from.wal_dir.as_deref());
             let backup = Backup {

@@ -227,9 +227,7 @@ impl Backup<'_> {
         SnapStore::new(Arc::clone(self.disk), &self.place.snap).save(&snapshot)?;
         database::refound(self.disk.as_ref(), db, place, |old| {
             let cluster = self.cluster.identity.cluster_id;
-            if self.keeps_whole_log && old.v2_position()?.is_some() {
-                rows.extend(tree::history_rows(old, past)?);
-                rows.extend(tree::adopt(old, &state.v2, cluster, place)?);
+            if self.keeps_whole_log {
                 let source = past.metadata.cluster_id.0;
                 rows.push(
                     archive::Origin {
@@ -240,6 +238,10 @@ impl Backup<'_> {
                     }
                     .to_op(),
                 );
+            }
+            if self.keeps_whole_log && old.v2_position()?.is_some() {
+                rows.extend(tree::history_rows(old, past)?);
+                rows.extend(tree::adopt(old, &state.v2, cluster, place)?);
             } else {
                 // The server rebuilds these from the snapshot and the log.
                 rows.extend(old.deletions(&[Bucket::V2, Bucket::V2Events])?);
@@ -343,19 +345,26 @@ pub(crate) struct NewCluster {
     conf_state: ConfState,
 }
 
+pub(crate) fn draw_identity() -> Metadata {
+    Metadata { node_id: draw_id(), cluster_id: ClusterId(draw_id().0) }
+}
+
 impl NewCluster {
     /// Returns the cluster of a backup, whose only member does not exist.
     fn of_placeholder() -> Self {
-        let mut cluster = Self::new(PLACEHOLDER_NAME.to_owned(), vec![PLACEHOLDER_URL.to_owned()]);
+        let mut cluster = Self::new(
+            draw_identity(),
+            PLACEHOLDER_NAME.to_owned(),
+            vec![PLACEHOLDER_URL.to_owned()],
+        );
         cluster.identity.node_id = draw_id();
         cluster
     }
 
-    /// A cluster with new, unique IDs.
-    pub(crate) fn new(name: String, peer_urls: Vec<String>) -> Self {
-        let member = Member { id: draw_id(), peer_urls, name, ..Member::default() };
+    pub(crate) fn new(identity: Metadata, name: String, peer_urls: Vec<String>) -> Self {
+        let member = Member { id: identity.node_id, peer_urls, name, ..Member::default() };
         Self {
-            identity: Metadata { node_id: member.id, cluster_id: ClusterId(draw_id().0) },
+            identity,
             conf_state: ConfState { voters: vec![member.id.0], ..ConfState::default() },
             member,
         }

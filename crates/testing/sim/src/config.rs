@@ -50,11 +50,13 @@ pub enum Shape {
     Renewals,
     /// Three or five machines with `--initial-cluster-state=auto`, which lose their volumes.
     Auto,
+    /// Such machines, whose volumes are copied, rolled back, moved and damaged.
+    Volumes,
 }
 
 impl Shape {
     /// All kinds of clusters with their names.
-    pub const ALL: [(&'static str, Self); 13] = [
+    pub const ALL: [(&'static str, Self); 14] = [
         ("any", Self::Any),
         ("single", Self::Single),
         ("three", Self::Three),
@@ -68,6 +70,7 @@ impl Shape {
         ("elections", Self::Elections),
         ("renewals", Self::Renewals),
         ("auto", Self::Auto),
+        ("volumes", Self::Volumes),
     ];
 }
 
@@ -178,6 +181,7 @@ impl Config {
     pub fn new(seed: u64, shape: Shape) -> Self {
         let rng = &mut StdRng::seed_from_u64(seed ^ 0x51b0_u64.rotate_left(40));
         let members = match shape {
+            Shape::Volumes => [1, 3][rng.random_range(0..2)],
             Shape::Any | Shape::Tight => [1, 3, 3, 3, 5][rng.random_range(0..5)],
             Shape::Single => 1,
             Shape::Three
@@ -199,7 +203,8 @@ impl Config {
             | Shape::Stalls
             | Shape::Elections
             | Shape::Renewals
-            | Shape::Auto => false,
+            | Shape::Auto
+            | Shape::Volumes => false,
             Shape::Changing | Shape::Pair => true,
         };
         let is_long = rng.random_ratio(1, 16);
@@ -238,6 +243,9 @@ impl Config {
             Shape::Renewals => config.repeating(7_000_000, rng).for_many_leases(),
             Shape::Auto => {
                 Self { safety_us: 12_000_000, think_us: 100_000, pause_factor: 3, ..config }
+            }
+            Shape::Volumes => {
+                Self { tick_us: 100_000, election_ticks: 10, pre_vote: true, ..config }
             }
             _ => config,
         }

@@ -58,6 +58,8 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::BootstrapWithoutAll, "made up", "lost volumes, partition", "one cluster"),
     KnownBug(Bug::ReusedMemberId, "made up", "lost volume", "persistence of the term"),
     KnownBug(Bug::LiveMemberReplaced, "made up", "duplicate name", "replacement"),
+    KnownBug(Bug::CopyTrusted, "etch", "copied volumes", "original unharmed"),
+    KnownBug(Bug::OldVolumeTrusted, "etch", "old volumes", "one history"),
 ];
 
 impl KnownBug {
@@ -67,6 +69,7 @@ impl KnownBug {
         let Self(bug, .., check) = self;
         let shape = match bug {
             Bug::BootstrapWithoutAll | Bug::ReusedMemberId | Bug::LiveMemberReplaced => Shape::Auto,
+            Bug::CopyTrusted | Bug::OldVolumeTrusted => Shape::Volumes,
             _ => Shape::Any,
         };
         let result = run(&Config::new(seed, shape).with_plant(*bug));

@@ -50,6 +50,7 @@ mod stalls;
 mod transfers;
 mod user_watcher;
 mod v2_watch_clients;
+mod volumes;
 mod watch_clients;
 mod world;
 

@@ -207,7 +207,7 @@ impl World {
                 volume.save(&VolumeState {
                     unused_id: Some(id),
                     plan: plan.clone(),
-                    is_recovering: false,
+                    ..VolumeState::default()
                 })?;
                 (machine.own.id, machine.plan) = (id, plan);
                 Phase::Planned(newcomer)

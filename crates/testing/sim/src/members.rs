@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use member::boot::{self, BootError, BootstrapData};
+use member::boot::{self, BootError, Booted, BootstrapData};
 use member::steps::{Attributes, Setup};
 use member::{ArchiveOptions, Paths, Timing};
 use proto::raftpb::Snapshot;
@@ -100,6 +100,13 @@ impl Member {
             let spent = crate::machines::volume(&self.disk).spend_id();
             spent.map_err(|source| BootError::Io { operation: "spend ID", source })?;
         }
+        self.running = Some(self.start(config, booted, now_us));
+        Ok(())
+    }
+
+    /// Makes a process from opened files.
+    pub(crate) fn start(&self, config: &Config, booted: Booted, now_us: u64) -> Box<Process> {
+        let options = self.options(config);
         let host = Arc::new(SimHost::new());
         host.set_time(now_us, self.wall_us(now_us));
         let duties = duties::Settings { v2_enabled: true, v2_expires: true };
@@ -109,8 +116,7 @@ impl Member {
             client_urls: vec![format!("http://client.{id}")],
         };
         let setup = Setup { options, tuning: config.tuning, duties, attributes, clock };
-        self.running = Some(Box::new(Process::start(booted, setup, host)));
-        Ok(())
+        Box::new(Process::start(booted, setup, host))
     }
 
     /// Returns the time that the wall clock of this member shows.

@@ -11,6 +11,9 @@ use crate::{Config, Shape};
 
 /// Returns the policies of all members. A run has small quotas if its members disarm alarms.
 pub(crate) fn of(config: &Config) -> Policies {
+    if config.shape == Shape::Volumes {
+        return Policies { is_automatic: true, ..Policies::default() };
+    }
     let rng = &mut StdRng::seed_from_u64(config.seed ^ 0xd0_71e5);
     let mut interval = |one_in| {
         let interval = Duration::from_millis(rng.random_range(300..2_000) * config.pause_factor);

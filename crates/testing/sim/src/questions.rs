@@ -102,7 +102,7 @@ impl World {
     }
 }
 
-fn give<T>(to: oneshot::Sender<T>, answer: Option<T>) -> bool {
+pub(crate) fn give<T>(to: oneshot::Sender<T>, answer: Option<T>) -> bool {
     answer.is_some_and(|answer| to.send(answer).is_ok())
 }
 

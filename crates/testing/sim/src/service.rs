@@ -144,7 +144,7 @@ impl Service {
         outcome.await.map_err(|_| EtcdError::Stopped)?.reply
     }
 
-    async fn linearize(&self) -> Result<(), EtcdError> {
+    pub(crate) async fn linearize(&self) -> Result<(), EtcdError> {
         if self.shared.is_up_to_date() {
             return Ok(());
         }

@@ -217,7 +217,7 @@ pub(crate) fn read_image(view: &dyn View) -> Result<Vec<u8>, backend::EngineErro
     Ok(image)
 }
 
-fn snaps(process: &Process) -> SnapStore {
+pub(crate) fn snaps(process: &Process) -> SnapStore {
     let options = &process.service.shared.options;
     SnapStore::new(options.disk.clone(), &options.paths.snap)
 }
@@ -235,7 +235,7 @@ pub(crate) fn write_image(disk: &dyn Disk, temporary: &Path, image: &[u8]) -> io
     Ok(())
 }
 
-fn finish_image(disk: &dyn Disk, temporary: &Path, target: &Path) -> io::Result<()> {
+pub(crate) fn finish_image(disk: &dyn Disk, temporary: &Path, target: &Path) -> io::Result<()> {
     disk.open(temporary, OpenMode::ReadWrite)?.sync_data()?;
     disk.rename(temporary, target)?;
     target.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))

@@ -37,6 +37,7 @@ use crate::schedule::{Event, ProcessRun, Schedule};
 use crate::trace::Trace;
 use crate::user_watcher::UserWatcher;
 use crate::v2_watch_clients::V2WatchClients;
+use crate::volumes::Sites;
 use crate::watch_clients::WatchClients;
 use crate::{Config, Failure, Outcome, Shape, Stats, Violation, policies};
 
@@ -82,21 +83,24 @@ pub(crate) struct World {
 /// # Errors
 /// The violated invariant, with the configuration that repeats the run.
 pub fn run(config: &Config) -> Result<Outcome, Box<Failure>> {
-    let mut world = World::new(config.clone());
-    planted::switch_to(config.plant);
-    let result = catch_unwind(AssertUnwindSafe(|| world.run()));
-    planted::switch_to(None);
-    let violation = match result {
-        Ok(Ok(())) => return Ok(world.outcome()),
-        Ok(Err(violation)) => violation,
-        Err(panic) => Violation::new("panic", panic_text(panic.as_ref())),
+    let (result, outcome) = if config.shape == Shape::Volumes {
+        let mut sites = Sites::new(config.clone());
+        (guarded(config, || sites.run()), sites.outcome())
+    } else {
+        let mut world = World::new(config.clone());
+        (guarded(config, || world.run()), world.outcome())
     };
-    Err(Box::new(Failure {
-        config: Box::new(config.clone()),
-        violation,
-        at_us: world.schedule.now_us(),
-        lines: world.trace.take_lines(),
-    }))
+    let Err(violation) = result else { return Ok(outcome) };
+    let Outcome { simulated_us: at_us, lines, .. } = outcome;
+    Err(Box::new(Failure { config: Box::new(config.clone()), violation, at_us, lines }))
+}
+
+/// Runs with the planted bug, and turns a panic into a violation.
+fn guarded(config: &Config, run: impl FnOnce() -> Result<(), Violation>) -> Result<(), Violation> {
+    planted::switch_to(config.plant);
+    let result = catch_unwind(AssertUnwindSafe(run));
+    planted::switch_to(None);
+    result.unwrap_or_else(|panic| Err(Violation::new("panic", panic_text(panic.as_ref()))))
 }
 
 fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {

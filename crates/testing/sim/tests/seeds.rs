@@ -81,6 +81,20 @@ fn members_come_and_go() {
 }
 
 #[test]
+fn old_copied_moved_and_damaged_volumes_do_no_harm() {
+    let total = check(Shape::Volumes, 0..24);
+    for name in [
+        "fault: drill",
+        "fault: move",
+        "fault: hidden rollback",
+        "remedy: set aside",
+        "remedy: recover",
+    ] {
+        assert!(total.get(name) > 0, "no \"{name}\":\n{total}");
+    }
+}
+
+#[test]
 fn automatic_membership_keeps_one_cluster_at_full_strength() {
     let total = check(Shape::Auto, 0..60);
     for name in

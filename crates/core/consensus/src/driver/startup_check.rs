@@ -117,6 +117,8 @@ pub(super) struct StartupCheck {
     /// The end of a corrupt log that this member discarded. Kept until the new log reaches that
     /// position.
     given_up: Option<LogEnd>,
+    /// A lower bound for the log of any leader, known from before the start.
+    expected: LogEnd,
 }
 
 impl StartupCheck {
@@ -137,6 +139,7 @@ impl StartupCheck {
             early_requests: BTreeMap::new(),
             missing: None,
             given_up: None,
+            expected: LogEnd::default(),
         }
     }
 
@@ -169,8 +172,17 @@ impl Driver {
     /// it was started, as far as the other members can tell.
     #[must_use]
     pub fn has_complete_log(&self) -> bool {
-        let StartupCheck { is_over, missing, given_up, .. } = &self.startup_check;
-        *is_over && missing.is_none() && given_up.is_none()
+        let StartupCheck { is_over, missing, given_up, expected, .. } = &self.startup_check;
+        *is_over && missing.is_none() && given_up.is_none() && self.log_end() >= *expected
+    }
+
+    /// Tells a member that has just started that the entry at `index` is committed. It helps to
+    /// elect nobody who lacks it. If its own log does, the entry's term is at least that log's last.
+    pub fn expect_entry(&mut self, index: LogIndex) {
+        let own = self.log_end();
+        if index > own.index {
+            self.startup_check.expected = LogEnd { term: own.term, index };
+        }
     }
 
     /// Tells a member that has just started that it once had a log up to this entry, in a cluster
@@ -409,7 +421,7 @@ impl Driver {
         if is_repeated || self.leads() {
             return Verdict::LetRaftDecide;
         }
-        if startup_check.given_up.is_some_and(|given_up| end < given_up) {
+        if end < startup_check.expected.max(startup_check.given_up.unwrap_or_default()) {
             return Verdict::Refuse;
         }
         if let Some(missing) = &startup_check.missing

@@ -16,7 +16,21 @@ pub(super) static AUTOMATIC: &[Flag] = &[
         Kind::Text,
         "",
         Group::Clustering,
-        "With 'auto': ID of the member whose data continues the cluster if the majority is empty.",
+        "With 'auto': ID of the member whose data continues the cluster if the majority is empty or the volumes have moved.",
+    ),
+    shown(
+        "set-aside",
+        Kind::Text,
+        "",
+        Group::Clustering,
+        "With 'auto': comma-separated IDs of members that set their data aside and start empty.",
+    ),
+    shown(
+        "rejoin-after-removal",
+        Kind::Bool,
+        "true",
+        Group::Clustering,
+        "With 'auto': a removed member that is restarted joins again, if --initial-cluster lists it.",
     ),
     shown(
         "restore-snapshot",

@@ -76,6 +76,27 @@ pub enum BootError {
     },
 }
 
+impl BootError {
+    /// Describes the error, without advice, if it means that files are corrupt, missing or
+    /// mismatched. Other errors may pass, and are no reason to replace the files.
+    #[must_use]
+    pub fn damage(&self) -> Option<String> {
+        let is_damage = match self {
+            Self::Mismatch { why, .. } => return Some(why.to_string()),
+            Self::NothingToFound { .. } => return Some("there is no log".to_owned()),
+            Self::Wal(
+                WalError::SegmentNotFound { .. }
+                | WalError::SnapshotMismatch { .. }
+                | WalError::MetadataConflict { .. },
+            ) => true,
+            Self::Wal(error) => error.is_damage(),
+            Self::Engine(error) => error.is_damage(),
+            _ => matches!(self, Self::Raft(_) | Self::BadTree { .. }),
+        };
+        is_damage.then(|| types::with_causes(self))
+    }
+}
+
 /// How the log and the database of a member contradict each other.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Contradiction {

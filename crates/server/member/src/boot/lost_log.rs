@@ -5,6 +5,8 @@
 use membership::Membership;
 use types::{LogIndex, NodeId};
 
+use crate::Options;
+
 /// Logs that this member has lost entries that it had acknowledged, and is fetching them from the
 /// leader.
 pub(crate) fn report_lost(local: NodeId, first: LogIndex, last: LogIndex) {
@@ -24,23 +26,40 @@ pub(crate) fn report_regained(local: NodeId, last: LogIndex) {
 
 /// Returns the reason to stop for a member that has committed entries that its leader lacks.
 pub(crate) fn contradicted(
+    options: &Options,
     membership: &Membership,
     (local, leader): (NodeId, NodeId),
     (first, last): (LogIndex, LogIndex),
 ) -> String {
-    let replace = how_to_replace(membership, local);
+    let replace = how_to_replace(options, membership, local);
+    let keep = if options.policies.is_automatic {
+        let others = membership.members.keys().filter(|id| **id != local).map(NodeId::to_string);
+        format!(
+            "restart all with --set-aside={} --recover-from={local}",
+            Vec::from_iter(others).join(",")
+        )
+    } else {
+        "stop the others and start it with --force-new-cluster".to_owned()
+    };
     format!(
         "the other members have lost committed log entries: {first} to {last} of member {local} \
          differ from those of its leader {leader}. This member may hold the only copy, so its \
-         data directory is left as it is. To continue with its data, stop the others and start it \
-         with --force-new-cluster; to continue without its data, {replace}"
+         data directory is left as it is. To continue with its data, {keep}; \
+         to continue without its data, {replace}"
     )
 }
 
 /// Returns the commands with which an operator replaces a member. The text completes a sentence of
 /// a log message.
-#[must_use]
-pub fn how_to_replace(membership: &Membership, id: NodeId) -> String {
+pub(crate) fn how_to_replace(options: &Options, membership: &Membership, id: NodeId) -> String {
+    if options.policies.is_automatic {
+        format!("restart it with --set-aside={id}")
+    } else {
+        manual_replacement(membership, id)
+    }
+}
+
+fn manual_replacement(membership: &Membership, id: NodeId) -> String {
     let member = membership.members.get(&id);
     let (name, urls) = member.map_or_else(
         || ("NAME".to_owned(), "URLS".to_owned()),
@@ -69,7 +88,7 @@ mod tests {
             ..Member::default()
         };
         membership.members.insert(member.id, member);
-        let text = how_to_replace(&membership, NodeId(0xab));
+        let text = manual_replacement(&membership, NodeId(0xab));
         assert!(text.contains("`etcdctl member remove ab`"), "{text}");
         assert!(
             text.contains("`etcdctl member add m2 --peer-urls=http://a:1,http://b:1`"),

@@ -11,11 +11,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use disk::{Disk, OpenMode, Paths};
-use joining::{Identity, Plan, Source};
+use joining::{Ending, Identity, Listed, Plan, Resident, Source, StartCheck};
+use membership::Member;
 use serde::{Deserialize, Serialize};
 use types::NodeId;
 
-use super::BootstrapData;
+use super::{Booted, BootstrapData};
 
 const STATE_MAX_BYTES: u64 = 1 << 20;
 
@@ -35,9 +36,31 @@ pub struct VolumeState {
     pub plan: Option<Plan>,
     /// Whether the next start creates a single-member cluster from the data.
     pub is_recovering: bool,
+    /// Whether that recovery may do without the log.
+    #[serde(default)]
+    pub is_damaged: bool,
+    /// The members with a conflicting history, which keep this one from starting.
+    #[serde(default, skip_serializing_if = "Listed::is_empty")]
+    pub rivals: Listed,
 }
 
 impl VolumeState {
+    /// Begins the check of the opened data. If that lacks the member itself and no `peers` are known,
+    /// the plan provides them.
+    #[must_use]
+    pub fn into_check(
+        self,
+        resident: Resident,
+        booted: &Booted,
+        peers: &mut Vec<Member>,
+    ) -> StartCheck {
+        let plan = self.plan.filter(|it| it.cluster == booted.metadata.cluster_id);
+        if peers.is_empty() && !booted.machine.membership().members.contains_key(&resident.own.id) {
+            peers.extend(plan.iter().flat_map(|it| &it.members).map(Identity::to_member));
+        }
+        StartCheck::new(resident, booted.stored.clone(), peers, plan, self.rivals)
+    }
+
     /// Returns what [`super::open`] needs to create the log, unless the plan restores one.
     #[must_use]
     pub fn founding(&self) -> Option<BootstrapData> {
@@ -105,6 +128,27 @@ impl Volume {
     pub fn spend_id(&self) -> io::Result<()> {
         let mut state = self.state()?;
         if state.unused_id.take().is_some() { self.save(&state) } else { Ok(()) }
+    }
+
+    /// Stores [`VolumeState::rivals`].
+    pub fn set_rivals(&self, rivals: Listed) -> io::Result<()> {
+        self.save(&VolumeState { rivals, ..self.state()? })
+    }
+
+    /// Prepares the start that follows an ending. The member's files must be closed.
+    pub fn conclude(&self, ending: Ending) -> io::Result<()> {
+        match ending {
+            Ending::Removed | Ending::SetAside(_) => {
+                self.spend_id().and_then(|()| self.set_aside())
+            }
+            Ending::Recover | Ending::Salvage => self.save(&VolumeState {
+                is_recovering: true,
+                is_damaged: ending == Ending::Salvage,
+                ..VolumeState::default()
+            }),
+            Ending::Conflict(rivals) => self.set_rivals(rivals),
+            Ending::Copy(_) => Ok(()),
+        }
     }
 
     /// Moves the member's data out of the way.

@@ -25,14 +25,9 @@ pub fn respond(shared: &Shared, host: &dyn Host, Hello { from, is_empty }: &Hell
         host.send(Message::Duties(ToDuties::Answered));
         Some(Verdict::Pending(reason))
     };
-    Running {
-        cluster: membership.cluster_id,
-        origin: shared.state.origin(membership.cluster_id).map(|it| ClusterId(it.source)),
-        voters: membership.voters().map(Identity::of).collect(),
-        leader: view.leader.and_then(|id| membership.members.get(&id)).map(Identity::of),
-        committed: shared.raft.committed(),
-        verdict,
-    }
+    let origin = shared.state.origin(membership.cluster_id).map(|it| ClusterId(it.source));
+    let leader = view.leader.and_then(|id| membership.members.get(&id)).map(Identity::of);
+    Running { leader, verdict, ..Running::of(&membership, origin, shared.raft.committed()) }
 }
 
 /// Describes a member whose transport is connected to these members.
@@ -41,6 +36,7 @@ pub fn presence(shared: &Shared, connected: Vec<NodeId>) -> Presence {
     let policies = &shared.options.policies;
     Presence {
         id: shared.local,
+        nonce: 0,
         is_automatic: policies.is_automatic,
         is_standby: policies.is_standby,
         priority: policies.leader_priority,

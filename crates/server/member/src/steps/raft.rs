@@ -94,7 +94,8 @@ impl Step for Raft {
             }
         };
         if let Input::Message(message) = &mut input
-            && !drop_forwarded_v2_writes(&self.shared, message)
+            && (self.is_stranger(NodeId(message.from))
+                || !drop_forwarded_v2_writes(&self.shared, message))
         {
             return;
         }
@@ -143,6 +144,20 @@ impl Step for Raft {
 }
 
 impl Raft {
+    /// Whether a voter that has a leader does not know this sender. If the two have continued from
+    /// different states of the cluster, the sender would overwrite the log before that is reported.
+    fn is_stranger(&self, from: NodeId) -> bool {
+        self.shared.options.policies.is_automatic
+            && self.shared.raft.view().leader.is_some_and(|leader| leader != from)
+            && self.driver.has_complete_log()
+            && {
+                let membership = self.shared.summary.membership();
+                !membership.members.contains_key(&from)
+                    && !membership.removed.contains(&from)
+                    && membership.voters().any(|it| it.id == self.shared.local)
+            }
+    }
+
     pub(super) fn new(
         shared: &RaftHandles,
         waiters: RaftEnd,
@@ -333,7 +348,12 @@ impl Raft {
                 Effect::CommittedConflict { leader, first, last } => {
                     let membership = self.shared.summary.membership();
                     let members = (self.shared.local, leader);
-                    return Err(Fault(lost_log::contradicted(&membership, members, (first, last))));
+                    return Err(Fault(lost_log::contradicted(
+                        &self.shared.options,
+                        &membership,
+                        members,
+                        (first, last),
+                    )));
                 }
             }
         }

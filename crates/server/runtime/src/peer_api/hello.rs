@@ -2,11 +2,12 @@
 //!
 //! Source:     docs/decisions/0072-automatic-membership.md.
 
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use aws_lc_rs::hmac;
 use http::{Method, StatusCode};
-use joining::{Hello, Identity, Plan, Presence, Reply, State};
+use joining::{Hello, Plan, Presence, Reply, Resident, Running, State};
 use member::requests::hello;
 use peers::PeerReply;
 use peers::client::{Call, Client};
@@ -102,20 +103,32 @@ pub fn json_reply(value: &impl Serialize) -> PeerReply {
 pub struct Responder {
     /// Checks the senders.
     pub key: JoinKey,
-    /// The member's identity.
-    pub own: Identity,
+    /// The member's identity, and whom it asks.
+    pub resident: Arc<Mutex<Resident>>,
     /// The plan by which it first started, for the members that have not started yet.
     pub plan: Option<Plan>,
 }
 
 impl Responder {
-    /// Replies to an authorised sender.
-    #[must_use]
-    pub fn reply(&self, handle: &Handle, hello: &Hello) -> Reply {
-        let mut running = hello::respond(&handle.inner().shared, &*handle.inner().router, hello);
-        running.leader.take_if(|_| !handle.reaches_leader());
-        Reply { from: self.own.clone(), plan: self.plan.clone(), state: State::Running(running) }
+    /// Locks the field `resident`.
+    pub fn resident(&self) -> MutexGuard<'_, Resident> {
+        self.resident.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    /// Replies to an authorised sender.
+    pub(crate) fn reply(&self, handle: &Handle, hello: &Hello) -> Reply {
+        let (state, mut resident) = (State::Running(describe(handle, hello)), self.resident());
+        resident.hear(hello, &handle.membership());
+        Reply { from: resident.own.clone(), plan: self.plan.clone(), state }
+    }
+}
+
+/// Describes the cluster to the sender of a hello.
+#[must_use]
+pub fn describe(handle: &Handle, hello: &Hello) -> Running {
+    let mut running = hello::respond(&handle.inner().shared, &*handle.inner().router, hello);
+    running.leader.take_if(|_| !handle.reaches_leader());
+    running
 }
 
 impl Handle {

@@ -3,14 +3,14 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use joining::{Decision, Newcomer, Plan, Source};
+use joining::{Decision, Newcomer, Plan, Presence, Source};
 use runtime::boot::volume::VolumeState;
 use tokio::time::Instant;
 
-use super::interim::{self, lock};
 use super::{Automatic, PAUSE, restore, volume_error};
 use crate::bootstrap;
 use crate::error::StartError;
+use crate::interim::lock;
 use crate::ports::PeerPort;
 
 /// Delay before bootstrapping, so that an unlisted member with data can say hello.
@@ -23,12 +23,14 @@ impl Automatic {
     pub(super) async fn find_cluster(&self, ports: &[PeerPort]) -> Result<(), StartError> {
         bootstrap::verified(&self.config).await?;
         let newcomer = Arc::new(Mutex::new(self.newcomer()?));
-        let _peers = interim::serve_peers(ports, &self.key, &newcomer)
-            .map_err(|source| StartError::System { operation: "serve peers", source })?;
+        let (present, replying) = (Arc::clone(&newcomer), Arc::clone(&newcomer));
+        let presence = move || Presence { id: lock(&present).own.id, ..Presence::default() };
+        let _peers =
+            self.serve_peers(ports, presence, move |hello| lock(&replying).reply(hello))?;
         let earliest = Instant::now() + LISTEN_TIME;
         loop {
             let (hello, receivers) = lock(&newcomer).begin_round();
-            let round = self.round(&hello, &receivers).await;
+            let round = self.round(&hello, &receivers, |_| false).await;
             let decision = lock(&newcomer).decide(&round);
             let plan = match decision {
                 Decision::Follow(plan) => Ok(plan),
@@ -91,8 +93,11 @@ impl Automatic {
     ) -> Result<Result<(), String>, StartError> {
         // This blocks the only thread that replies to peers, as `Newcomer::plan` requires.
         let local = lock(newcomer).own.id;
-        let state =
-            VolumeState { unused_id: Some(local), plan: Some(plan.clone()), is_recovering: false };
+        let state = VolumeState {
+            unused_id: Some(local),
+            plan: Some(plan.clone()),
+            ..VolumeState::default()
+        };
         self.volume.save(&state).map_err(volume_error)?;
         lock(newcomer).plan = state.plan;
         let action =

@@ -198,10 +198,19 @@ fn replay(config: &Config, point: &RestorePoint, file: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Returns the last entry that a recovery from damaged data would have.
+pub(super) fn salvageable(config: &Config) -> Result<u64> {
+    Ok(Found::salvage(&(Arc::new(OsDisk) as _), &config.data_dir)?.last_index)
+}
+
 /// Copies the member's data into the data directory `staging`, as a cluster of one member.
-pub(super) fn from_survivor(config: &Config, staging: &Path) -> Result<()> {
+pub(super) fn from_survivor(config: &Config, staging: &Path, is_damaged: bool) -> Result<()> {
     let disk: Arc<dyn Disk> = Arc::new(OsDisk);
-    let found = Found::read(&disk, &config.data_dir, None)?;
+    let found = if is_damaged {
+        Found::salvage(&disk, &config.data_dir)?
+    } else {
+        Found::read(&disk, &config.data_dir, None)?
+    };
     let recovery = Recovery::begin(&disk, staging)?;
     recovery.write(
         &found,

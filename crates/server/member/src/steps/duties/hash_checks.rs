@@ -79,7 +79,7 @@ fn judge_initial(shared: &DutiesHandles, result: Compared) -> Result<(), Fault> 
         tracing::info!("initial corruption checking passed; no corruption");
         return Ok(());
     }
-    let replace = how_to_replace(shared.state.read().machine.membership(), local);
+    let replace = how_to_replace(&shared.options, shared.state.read().machine.membership(), local);
     Err(Fault(format!(
         "{local} found data inconsistency with peers; to take their data, {replace}"
     )))

@@ -89,7 +89,7 @@ fn is_newly_restored(status: &consensus::Status) -> bool {
 
 fn has_run_before(shared: &DutiesHandles) -> Fault {
     let local = shared.local;
-    let replace = how_to_replace(shared.state.read().machine.membership(), local);
+    let replace = how_to_replace(&shared.options, shared.state.read().machine.membership(), local);
     Fault(format!(
         "member {local} has already run in this cluster, and its data directory has since been \
          replaced by a restored snapshot, which is not a part of the cluster's history. To \

@@ -16,6 +16,7 @@ mod root_password;
 mod settings;
 mod successors;
 mod two_sites;
+mod volumes;
 
 use e2e::etcd::START_TIMEOUT as TIMEOUT;
 use e2e::{Api, Cluster, Etcd, Etcdctl, Exit, Program, Spec, eventually, http};

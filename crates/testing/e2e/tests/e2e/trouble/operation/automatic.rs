@@ -16,22 +16,22 @@ pub(super) fn automatic(spec: Spec) -> Spec {
     with_file(spec, "join-secret-file", "0123456789abcdef\n").set("initial-cluster-state", "auto")
 }
 
-fn start(label: &str, count: usize, adjust: impl Fn(Spec) -> Spec) -> Cluster {
+pub(super) fn start(label: &str, count: usize, adjust: impl Fn(Spec) -> Spec) -> Cluster {
     Cluster::start_with(label, &vec![Program::Ours; count], |_, spec| adjust(automatic(spec)))
 }
 
-fn wipe(member: &mut Etcd) {
+pub(super) fn wipe(member: &mut Etcd) {
     member.kill9();
     std::fs::remove_dir_all(member.spec().data_dir()).expect("remove");
 }
 
-fn respawn(member: &mut Etcd) {
+pub(super) fn respawn(member: &mut Etcd) {
     *member = member.spec().spawn();
 }
 
 /// Waits until `/readyz` has a text, which is `ok` for a voter that has a leader.
 #[track_caller]
-fn wait_readyz(member: &Etcd, text: &str) -> String {
+pub(super) fn wait_readyz(member: &Etcd, text: &str) -> String {
     let has_text = |it: &String| if text == "ok" { it == "ok\n" } else { it.contains(text) };
     let body = eventually(text, TIMEOUT, || {
         Some(http::get(member.client(), "/readyz").ok()?.body).filter(has_text)
@@ -41,7 +41,7 @@ fn wait_readyz(member: &Etcd, text: &str) -> String {
 }
 
 #[track_caller]
-fn assert_whole(cluster: &Cluster, flags: &str) {
+pub(super) fn assert_whole(cluster: &Cluster, flags: &str) {
     for member in cluster.members() {
         wait_readyz(member, "ok");
         assert_eq!(etcdctl(member, &format!("get kept{flags}")), "kept\nyes\n");

@@ -13,15 +13,16 @@ use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use joining::{Newcomer, Presence};
+use joining::{Presence, StartCheck};
 use peers::PeerReply;
-use runtime::hello::{self, JoinKey};
+use runtime::hello;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::clients::{self, Listener};
+use crate::error::StartError;
 use crate::ports::{ClientPort, PeerPort};
 use crate::secure::{Client, Connection, Frontend, Serving, Stream};
 
@@ -33,37 +34,44 @@ const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Why the member is not ready, and when that was last logged.
 #[derive(Clone)]
-pub(super) struct Reason(Arc<Mutex<(String, Instant)>>);
+pub(crate) struct Reason(Arc<Mutex<(String, Instant)>>);
 
 impl Reason {
-    pub(super) fn new() -> Self {
-        Self(Arc::new(Mutex::new(("the member is starting".to_owned(), Instant::now()))))
+    pub(crate) fn new() -> Self {
+        Self(Arc::new(Mutex::new((StartCheck::STARTING.to_owned(), Instant::now()))))
     }
 
     /// Resets the reason to the default for a running member: waiting for a leader.
-    pub(super) fn reset(&self) {
+    pub(crate) fn reset(&self) {
         "waiting for a leader, and to catch up with it".clone_into(&mut lock(&self.0).0);
     }
 
-    pub(super) fn set(&self, reason: &str) {
+    pub(crate) fn set(&self, reason: &str) {
         let mut last = lock(&self.0);
-        if last.0 != reason || last.1.elapsed() >= LOG_INTERVAL {
+        if reason == StartCheck::STARTING {
+            reason.clone_into(&mut last.0);
+        } else if last.0 != reason || last.1.elapsed() >= LOG_INTERVAL {
             tracing::warn!(reason, "not ready");
             *last = (reason.to_owned(), Instant::now());
         }
     }
 }
 
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Responds to `/livez` with success, and to everything else with the reason, until the result is
 /// dropped.
-pub(super) fn serve_clients(ports: &[ClientPort], reason: &Reason) -> io::Result<JoinSet<()>> {
+pub(crate) fn serve_clients(
+    ports: &[ClientPort],
+    reason: &Reason,
+) -> Result<JoinSet<()>, StartError> {
+    let failed = |source| StartError::System { operation: "serve probes", source };
     let mut tasks = JoinSet::new();
     for port in ports {
-        let (listener, protocol) = (Listener::new(port.bound.try_clone()?)?, port.protocol.clone());
+        let listener = port.bound.try_clone().and_then(Listener::new).map_err(failed)?;
+        let protocol = port.protocol.clone();
         let probes = Probes {
             reason: reason.clone(),
             has_grpc: matches!(port.scope, Scope::All | Scope::Grpc),
@@ -111,22 +119,28 @@ impl Frontend for Probes {
     }
 }
 
-/// Responds to peers for an empty member, until the result is dropped.
-pub(super) fn serve_peers(
+/// Responds to peers until the result is dropped. `reply` handles the body of a hello, if the member
+/// accepts any.
+pub(crate) fn serve_peers(
     ports: &[PeerPort],
-    key: &JoinKey,
-    newcomer: &Arc<Mutex<Newcomer>>,
-) -> io::Result<JoinSet<()>> {
-    let (key, newcomer, mut tasks) = (key.clone(), Arc::clone(newcomer), JoinSet::new());
-    let respond = move |path: &str, body: &[u8]| match path {
-        hello::HELLO_PATH => key.receive(body, |hello| lock(&newcomer).reply(hello)),
-        hello::PRESENCE_PATH => {
-            hello::json_reply(&Presence { id: lock(&newcomer).own.id, ..Presence::default() })
-        }
-        _ => text(StatusCode::SERVICE_UNAVAILABLE, "the member has no data yet\n".to_owned()),
+    presence: impl Fn() -> Presence + Clone + Send + 'static,
+    reply: impl Fn(&[u8]) -> Option<PeerReply> + Clone + Send + 'static,
+) -> Result<JoinSet<()>, StartError> {
+    let failed = |source| StartError::System { operation: "serve peers", source };
+    let respond = move |path: &str, body: &[u8]| {
+        let response = match path {
+            hello::HELLO_PATH => reply(body),
+            hello::PRESENCE_PATH => Some(hello::json_reply(&presence())),
+            _ => None,
+        };
+        response.unwrap_or_else(|| {
+            text(StatusCode::SERVICE_UNAVAILABLE, "the member has not started\n".to_owned())
+        })
     };
+    let mut tasks = JoinSet::new();
     for port in ports {
-        let listener = port.bound.try_clone()?.into_peer_listener()?;
+        let listener =
+            port.bound.try_clone().and_then(|it| it.into_peer_listener()).map_err(failed)?;
         let (handshake, respond) = (port.handshake.clone(), respond.clone());
         tasks.spawn(async move {
             let mut connections = JoinSet::new();

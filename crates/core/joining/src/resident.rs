@@ -1,0 +1,143 @@
+//! A member with data: whom it asks, and what it concludes while it runs.
+
+use membership::Membership;
+use types::{LogIndex, NodeId};
+
+use crate::lost_majority::LostMajority;
+use crate::newcomer::UNLISTED_MAX;
+use crate::protocol::{Hello, Identity, Listed, Reply, Round, Running};
+use crate::rivals::Survey;
+
+/// The operator's decisions. Following one changes the ID that it names, so each acts once.
+#[derive(Clone, Debug, Default)]
+pub struct Orders {
+    /// `--recover-from`.
+    pub recover_from: Option<NodeId>,
+    /// `--set-aside`.
+    pub set_aside: Vec<NodeId>,
+}
+
+/// What a member with data does after a round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Take part, but help to elect no leader whose log ends before this index.
+    Run(LogIndex),
+    /// Report this reason, and start another round.
+    Wait(String),
+    /// Stop.
+    End(Ending),
+}
+
+/// Why a member stops, and what it does next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// The cluster has removed it.
+    Removed,
+    /// It sets its data aside for this reason, and starts again empty.
+    SetAside(&'static str),
+    /// It makes a new cluster from its data.
+    Recover,
+    /// The same with damaged data, of which only the database may be readable.
+    Salvage,
+    /// It stores its rivals, and starts again to wait until they are gone.
+    Conflict(Listed),
+    /// Another process at this URL has its ID. It does nothing more.
+    Copy(String),
+}
+
+/// The state of a member with data.
+#[derive(Clone)]
+pub struct Resident {
+    /// Its identity.
+    pub own: Identity,
+    /// `--initial-cluster`, without this member.
+    pub(crate) listed: Listed,
+    pub(crate) orders: Orders,
+    /// Unknown members that have said hello since the last round.
+    unlisted: Listed,
+}
+
+impl Resident {
+    /// Creates the state.
+    #[must_use]
+    pub fn new(own: Identity, mut listed: Listed, orders: Orders) -> Self {
+        listed.remove(&own.name);
+        Self { own, listed, orders, unlisted: Listed::new() }
+    }
+
+    /// Notes the sender of a hello, because `--initial-cluster` can be as old as the data.
+    pub fn hear(&mut self, Hello { from, is_empty }: &Hello, membership: &Membership) {
+        // Raft itself hears from voters, and a member's ID at another address is a copy.
+        let is_known = membership
+            .members
+            .get(&from.id)
+            .is_some_and(|it| !it.is_learner || !from.has_url_in(&it.peer_urls));
+        if !is_empty
+            && !is_known
+            && !self.listed.contains_key(&from.name)
+            && self.unlisted.len() < UNLISTED_MAX
+        {
+            self.unlisted.insert(from.name.clone(), from.peer_urls.clone());
+        }
+    }
+
+    /// Whether a member that has a leader and these raft connections still has anybody to ask.
+    #[must_use]
+    pub fn has_doubts(&self, membership: &Membership, connected: &[NodeId]) -> bool {
+        let peers = || connected.iter().filter_map(|id| membership.members.get(id));
+        !self.unlisted.is_empty()
+            || self.listed.keys().any(|name| peers().all(|it| it.name != *name))
+    }
+
+    /// Returns the next hello, and its receivers.
+    pub fn begin_round(&mut self) -> (Hello, Listed) {
+        let mut receivers = std::mem::take(&mut self.unlisted);
+        receivers.extend(self.listed.clone());
+        (Hello { from: self.own.clone(), is_empty: false }, receivers)
+    }
+
+    /// Whether a linearizable read must precede [`Resident::diagnose`].
+    #[must_use]
+    pub fn seems_behind(&self, local: &Running, round: &Round) -> bool {
+        local.leader.is_some() && self.survey(local, round).ahead().next().is_some()
+    }
+
+    /// Ends a round of a running member. `is_current` tells that a linearizable read has succeeded
+    /// after the round and before `local` was taken.
+    #[must_use]
+    pub fn diagnose(&self, local: &Running, round: &Round, is_current: bool) -> Action {
+        let survey = self.survey(local, round);
+        if let Some(ending) = survey.obsolescence() {
+            return Action::End(ending);
+        }
+        let (rank, has_forked) = (survey.rank(true), survey.has_forked(is_current));
+        if has_forked || rank.is_lt() || (rank.is_eq() && local.leader.is_some()) {
+            return Action::End(Ending::Conflict(survey.rivals(has_forked)));
+        }
+        if rank.is_eq() {
+            return Action::Wait(survey.choice(&survey.rivals(false)));
+        }
+        let own = Reply::of(&self.own, local);
+        let lost = LostMajority::find(&own, round);
+        lost.map_or(Action::Run(LogIndex(0)), |lost| {
+            self.recover_or_wait(Ending::Recover, &lost.to_string())
+        })
+    }
+
+    pub(crate) fn survey<'a>(&'a self, local: &'a Running, round: &'a Round) -> Survey<'a> {
+        Survey { own: &self.own, local, listed: &self.listed, round }
+    }
+
+    pub(crate) fn discarded(&self) -> Option<Ending> {
+        let is_named = self.orders.set_aside.contains(&self.own.id);
+        is_named.then_some(Ending::SetAside("--set-aside names this member"))
+    }
+
+    pub(crate) fn recover_or_wait(&self, recovery: Ending, reason: &str) -> Action {
+        match self.orders.recover_from {
+            Some(id) if id == self.own.id => Action::End(recovery),
+            Some(id) => Action::Wait(format!("{reason}. The given ID {id} is not this member's")),
+            None => Action::Wait(reason.to_owned()),
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Decides whether a member may start from its data, before it sends any raft message.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use membership::{Member, Membership};
+use planted::Bug;
+use types::{ClusterId, LogIndex};
+
+use crate::lost_majority::recovery_choices;
+use crate::protocol::{Fence, Hello, Identity, Listed, Plan, Reply, Round, Running, Verdict};
+use crate::resident::{Action, Ending, Resident};
+use crate::rivals::Survey;
+
+/// How long a start waits for listed members that the data does not know, and for rivals to stop.
+const GRACE: Duration = Duration::from_secs(5);
+/// How long a sole voter listens for members that neither its data nor its list has.
+const LISTEN_TIME: Duration = Duration::from_millis(750);
+
+/// What a member's files say about its cluster.
+#[derive(Clone, Debug)]
+pub struct Stored {
+    /// The last entry that is known to be committed.
+    pub index: LogIndex,
+    /// The membership at that entry.
+    pub committed: Membership,
+    /// The membership at the end of the log.
+    pub logged: Membership,
+    /// The cluster from which this one was restored or recovered.
+    pub origin: Option<ClusterId>,
+}
+
+/// Who responds at the URLs that the cluster has for a starting member.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Occupant {
+    /// Nobody with that member's ID.
+    Nobody,
+    /// The starting process.
+    Own,
+    /// Another process with that ID, at this URL.
+    Original(String),
+}
+
+/// Explains [`Ending::Copy`]. `remedy` tells how to make a cluster from the copy.
+#[must_use]
+pub fn copy_reason(url: &str, remedy: &str) -> String {
+    format!(
+        "this data directory is a copy: its member is running at {url}. To move that member, stop it \
+         and restart this one. To make a separate cluster, {remedy}"
+    )
+}
+
+/// The state of a member that has opened its data.
+pub struct StartCheck {
+    /// The members whose history has stopped this one. The caller keeps them durable.
+    pub rivals: Listed,
+    resident: Resident,
+    stored: Stored,
+    /// The members that raft would contact, and this one.
+    members: Vec<Identity>,
+    plan: Option<Plan>,
+    is_moved: bool,
+    /// Why it had to wait after the last round.
+    reason: Option<String>,
+}
+
+impl StartCheck {
+    /// The reason of a wait that is part of an ordinary start.
+    pub const STARTING: &str = "the member is starting";
+
+    /// Creates the state. `peers` are the members that a joining member knows before its log does.
+    #[must_use]
+    pub fn new(
+        resident: Resident,
+        stored: Stored,
+        peers: &[Member],
+        plan: Option<Plan>,
+        rivals: Listed,
+    ) -> Self {
+        let members: Vec<_> =
+            stored.logged.members.values().chain(peers).map(Identity::of).collect();
+        let Resident { own, listed, .. } = &resident;
+        let is_in_place = |it: &Identity| {
+            it.has_url_in(&own.peer_urls) || listed.values().any(|urls| it.has_url_in(urls))
+        };
+        let has_peers = members.iter().any(|it| it.id != own.id) || !listed.is_empty();
+        let is_moved = has_peers
+            && !members.is_empty()
+            && !members.iter().any(is_in_place)
+            && !Bug::CopyTrusted.is_on();
+        Self { rivals, resident, stored, members, plan, is_moved, reason: None }
+    }
+
+    /// Responds to another member.
+    pub fn reply(&mut self, hello: &Hello) -> Reply {
+        self.resident.hear(hello, &self.stored.logged);
+        let mut state = self.describe(&self.stored.committed);
+        state.verdict = if state.fence.is_some() {
+            let name = &self.resident.own.name;
+            self.reason.as_ref().map(|reason| Verdict::Pending(format!("{name} reports: {reason}")))
+        } else {
+            state.removed.contains(&hello.from.id).then_some(Verdict::Removed)
+        };
+        Reply { plan: self.plan.clone(), ..Reply::of(&self.resident.own, &state) }
+    }
+
+    /// Returns the next hello, and its receivers.
+    pub fn begin_round(&mut self) -> (Hello, Listed) {
+        let (hello, listed) = self.resident.begin_round();
+        (hello, self.rivals.clone().into_iter().chain(listed).collect())
+    }
+
+    /// Whether a round need not wait for further replies, because this one has a leader for the
+    /// stored membership.
+    #[must_use]
+    pub fn is_confirmed_by(&self, reply: &Reply) -> bool {
+        let local = self.describe(&self.stored.logged);
+        let agrees = |it: &Running| it.cluster == local.cluster && it.voters == local.voters;
+        local.fence.is_none() && reply.active().is_some_and(|it| it.leader.is_some() && agrees(it))
+    }
+
+    /// Returns the URLs whose [`Occupant`] the decision needs. A copy of a whole cluster asks only
+    /// once, in case its old URLs are other names for the new ones.
+    #[must_use]
+    pub fn own_urls(&self, round: &Round) -> BTreeSet<String> {
+        let (id, confirmed) = (self.resident.own.id, self.confirmations(round));
+        let is_alone = self.resident.listed.is_empty() && self.members.iter().all(|it| it.id == id);
+        if is_alone || (self.is_moved && self.reason.is_some() && confirmed.is_empty()) {
+            return BTreeSet::new();
+        }
+        let own = self.members.iter().filter(|it| it.id == id).chain(confirmed);
+        own.flat_map(|it| it.peer_urls.clone()).collect()
+    }
+
+    /// Ends a round. `waited` is the time from the beginning of the first round to that of this one.
+    pub fn decide(&mut self, round: &Round, occupant: Occupant, waited: Duration) -> Action {
+        self.is_moved &= occupant != Occupant::Own && self.confirmations(round).is_empty();
+        let local = self.describe(&self.stored.logged);
+        let survey = self.resident.survey(&local, round);
+        if let Some(ending) = self.resident.discarded().or_else(|| survey.obsolescence()) {
+            return Action::End(ending);
+        }
+        if let Occupant::Original(url) = occupant
+            && !self.is_moved
+            && !Bug::CopyTrusted.is_on()
+        {
+            return Action::End(Ending::Copy(url));
+        }
+        self.rivals.retain(|name, _| is_still_rival(&survey, name));
+        let (rank, has_forked) = (survey.rank(false), survey.has_forked(false));
+        if rank.is_lt() || has_forked {
+            self.rivals.extend(survey.rivals(has_forked));
+        }
+        let action = if !self.rivals.is_empty() {
+            Action::Wait(survey.choice(&self.rivals))
+        } else if rank.is_eq() {
+            Action::Wait(survey.choice(&survey.rivals(false)))
+        } else if self.is_moved {
+            self.resident.recover_or_wait(Ending::Recover, &self.moved_reason(&survey))
+        } else {
+            self.start(&survey, waited)
+        };
+        self.reason = if let Action::Wait(reason) = &action { Some(reason.clone()) } else { None };
+        action
+    }
+
+    fn start(&self, survey: &Survey<'_>, waited: Duration) -> Action {
+        let Survey { own, local, listed, round } = *survey;
+        if local.has_voter(own.id) {
+            // Such data may have continued alone, which raft cannot always detect.
+            let ahead = || survey.ahead().map(|it| it.0);
+            if ahead().all(|it| !local.has_voter(it.from.id))
+                && survey.ahead().any(|it| it.1.has_quorum_in(ahead()))
+            {
+                return Action::End(Ending::SetAside(
+                    "the data is older than all voters that respond",
+                ));
+            }
+            let is_led = survey.active().any(|it| it.1.leader.is_some() && it.1.has_voter(own.id));
+            let is_unknown = |name: &String, urls: &[String]| {
+                self.members.iter().all(|it| it.name != *name && !it.has_url_in(urls))
+            };
+            let is_awaited = |(name, urls): &(&String, &Vec<String>)| match round.get(*name) {
+                Some(Ok(reply)) => reply.active().is_some_and(|it| it.leader.is_some()),
+                _ => is_unknown(name, urls),
+            };
+            if let Some((name, _)) =
+                listed.iter().find(is_awaited).filter(|_| !is_led && waited < GRACE)
+            {
+                return Action::Wait(format!("checking whether {name} has other data"));
+            }
+            if local.voters.len() == 1 && waited < LISTEN_TIME {
+                return Action::Wait(Self::STARTING.to_owned());
+            }
+        }
+        let voters = survey
+            .active()
+            .filter(|(it, state)| survey.is_own(state) && state.has_voter(it.from.id));
+        let newest = voters
+            .filter(|it| !local.removed.contains(&it.0.from.id))
+            .map(|it| it.1.committed)
+            .max();
+        Action::Run(newest.filter(|_| !Bug::OldVolumeTrusted.is_on()).unwrap_or_default())
+    }
+
+    fn moved_reason(&self, survey: &Survey<'_>) -> String {
+        let own = Reply::of(survey.own, survey.local);
+        let urls: BTreeSet<_> = self.members.iter().flat_map(|it| &it.peer_urls).cloned().collect();
+        format!(
+            "the data belongs to a cluster at other addresses ({}), so it was copied or moved. If it was not, \
+             correct --initial-cluster. To continue here as a new cluster, restart one member: {}",
+            Vec::from_iter(urls).join(", "),
+            recovery_choices(survey.others().map(|it| it.0).chain([&own]))
+        )
+    }
+
+    /// This member's entry in the lists of the active members of its cluster.
+    fn confirmations<'a>(&self, round: &'a Round) -> Vec<&'a Identity> {
+        let states = round.values().flatten().filter_map(Reply::active);
+        let voters = states
+            .filter(|it| it.cluster == self.stored.logged.cluster_id)
+            .flat_map(|it| &it.voters);
+        voters.filter(|it| it.id == self.resident.own.id).collect()
+    }
+
+    fn describe(&self, membership: &Membership) -> Running {
+        let conflict = (!self.rivals.is_empty()).then_some(Fence::Conflict);
+        let fence = self.is_moved.then_some(Fence::Moved).or(conflict);
+        Running { fence, ..Running::of(membership, self.stored.origin, self.stored.index) }
+    }
+}
+
+/// A conflict outlasts a rival's restart or silence. It ends when the rival has other data, or when
+/// another member of this cluster has outranked it.
+fn is_still_rival(survey: &Survey<'_>, name: &str) -> bool {
+    let Some(Ok(reply)) = survey.round.get(name) else { return survey.listed.contains_key(name) };
+    let is_outranked = survey.rank(false).is_gt() && survey.active().any(|it| survey.is_own(it.1));
+    reply.running().is_some_and(|it| survey.is_rival(it) && (survey.is_own(it) || !is_outranked))
+}

@@ -1,0 +1,32 @@
+//! Works out the membership from the log, before any entry is applied.
+
+use apply::Machine;
+use backend::View;
+use joining::Stored;
+use proto::raftpb::{ConfChange, EntryType};
+use types::{ClusterId, LogIndex};
+use wal::Replay;
+
+pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
+    let index = log.hard_state.commit.max(machine.consistent_index().0);
+    let (mut committed, mut logged) = (machine.membership().clone(), machine.membership().clone());
+    let changes = log.entries.iter().filter(|it| it.entry_type == EntryType::ConfChange);
+    for entry in changes.filter(|it| it.index > machine.membership_index().0) {
+        let change = ConfChange::decode(entry.data.clone()).ok();
+        if let Some(change) = change.and_then(|it| logged.validate(&it).ok()) {
+            logged.apply(&change);
+            if entry.index <= index {
+                committed.apply(&change);
+            }
+        }
+    }
+    let (bucket, key) = archive::Origin::ROW;
+    let row = view.get(bucket, key).ok().flatten();
+    let origin = row.and_then(|row| archive::Origin::parse(&row, logged.cluster_id));
+    Stored {
+        index: LogIndex(index),
+        committed,
+        logged,
+        origin: origin.map(|it| ClusterId(it.source)),
+    }
+}

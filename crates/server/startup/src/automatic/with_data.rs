@@ -1,0 +1,146 @@
+//! The rounds of a member that has data: before it starts, while it runs, and if it cannot start.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use joining::{Action, Damaged, Ending, Listed, Orders, Presence, Reply, Resident, State};
+use membership::Member;
+use runtime::boot::Booted;
+use runtime::hello::{self, Responder};
+use runtime::{Handle, Node};
+use tokio::time::{Instant, sleep};
+use types::NodeId;
+
+use super::{Automatic, PAUSE, restore, volume_error};
+use crate::error::StartError;
+use crate::interim::lock;
+use crate::original::Search;
+use crate::ports::PeerPort;
+
+/// Interval between the rounds of a running member. A starting sole voter listens for longer.
+const RUNNING_PAUSE: Duration = Duration::from_millis(500);
+
+impl Automatic {
+    /// Returns `None` when the member may start from this data.
+    pub(super) async fn check(
+        &self,
+        (booted, known): &mut (Booted, Vec<Member>),
+        ports: &[PeerPort],
+    ) -> Result<Option<Ending>, StartError> {
+        let (resident, search) = (self.resident(booted.metadata.node_id), Search::new(booted));
+        let state = self.volume.state().map_err(volume_error)?;
+        let (mut saved, began) = (state.rivals.clone(), Instant::now());
+        let check = Arc::new(Mutex::new(state.into_check(resident, booted, known)));
+        let replying = Arc::clone(&check);
+        let _peers = self.serve_peers(
+            ports,
+            move || search.presence(),
+            move |hello| lock(&replying).reply(hello),
+        )?;
+        loop {
+            let (waited, (hello, receivers)) = (began.elapsed(), lock(&check).begin_round());
+            let round = self.round(&hello, &receivers, |it| lock(&check).is_confirmed_by(it)).await;
+            let urls = lock(&check).own_urls(&round);
+            let occupant = search.occupant(&self.client, urls).await;
+            let action = lock(&check).decide(&round, occupant, waited);
+            let rivals: Listed = lock(&check).rivals.clone();
+            if std::mem::replace(&mut saved, rivals.clone()) != rivals {
+                self.volume.set_rivals(rivals).map_err(volume_error)?;
+            }
+            match action {
+                Action::Run(committed) => {
+                    booted.driver.expect_entry(committed);
+                    return Ok(None);
+                }
+                Action::Wait(reason) => self.reason.set(&reason),
+                Action::End(ending) => return Ok(Some(ending)),
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Waits with files that cannot be opened. Returns `None` when more than `helpers` members with
+    /// data respond, which may now suffice for a repair.
+    pub(super) async fn wait_damaged(
+        &self,
+        error: String,
+        helpers: &mut usize,
+        ports: &[PeerPort],
+    ) -> Result<Option<Ending>, StartError> {
+        let (id, _) = self.volume.identify(rand::random()).map_err(volume_error)?;
+        let salvageable = self.blocking(restore::salvageable).await.ok().filter(|index| *index > 0);
+        let mut damaged = Damaged { resident: self.resident(id), error, salvageable };
+        let (reply, (hello, receivers)) = (damaged.reply(), damaged.resident.begin_round());
+        let _peers = self.serve_peers(
+            ports,
+            move || Presence { id, ..Presence::default() },
+            move |_| reply.clone(),
+        )?;
+        loop {
+            let round = self.round(&hello, &receivers, |_| false).await;
+            let has_data = |it: &&Reply| matches!(it.state, State::Running(_));
+            let count = round.values().flatten().filter(has_data).count();
+            match damaged.decide(&round) {
+                Action::End(ending) => return Ok(Some(ending)),
+                Action::Wait(reason) if count <= *helpers => self.reason.set(&reason),
+                Action::Wait(_) | Action::Run(_) => {
+                    *helpers = count;
+                    return Ok(None);
+                }
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Lets a running member accept hellos. The future ends when it must stop.
+    pub(crate) fn supervise<'a>(
+        &'a self,
+        node: &Node,
+    ) -> Result<impl Future<Output = Ending> + use<'a>, StartError> {
+        let (handle, plan) =
+            (node.handle().clone(), self.volume.state().map_err(volume_error)?.plan);
+        let responder = Responder {
+            key: self.key.clone(),
+            resident: Arc::new(Mutex::new(self.resident(handle.local()))),
+            plan: plan.filter(|it| it.cluster == handle.cluster_id()),
+        };
+        node.accept_hellos(responder.clone());
+        self.reason.reset();
+        if let Some(named) = self.config.automatic.recover_from.map(NodeId) {
+            tracing::warn!(%named, local = %handle.local(), "starting as usual: --recover-from acts only on the named member, once it finds half of the voters empty");
+        }
+        Ok(self.diagnose(handle, responder))
+    }
+
+    async fn diagnose(&self, handle: Handle, responder: Responder) -> Ending {
+        loop {
+            sleep(RUNNING_PAUSE).await;
+            let (connected, mut reason) = (handle.transport().connected_peers(), None);
+            if !handle.reaches_leader()
+                || responder.resident().has_doubts(&handle.membership(), &connected)
+            {
+                let (hello, receivers) = responder.resident().begin_round();
+                let round = self.round(&hello, &receivers, |_| false).await;
+                let local = || hello::describe(&handle, &hello);
+                let seems_behind = responder.resident().seems_behind(&local(), &round);
+                let is_current = seems_behind && handle.linearize().await.is_ok();
+                match responder.resident().diagnose(&local(), &round, is_current) {
+                    Action::Run(_) => {}
+                    Action::Wait(text) => reason = Some(text),
+                    Action::End(ending) => return ending,
+                }
+            }
+            reason.as_ref().map_or_else(|| self.reason.reset(), |text| self.reason.set(text));
+            handle.set_obstacle(reason);
+        }
+    }
+
+    fn resident(&self, id: NodeId) -> Resident {
+        let flags = &self.config.automatic;
+        let orders = Orders {
+            recover_from: flags.recover_from.map(NodeId),
+            set_aside: flags.set_aside.iter().copied().map(NodeId).collect(),
+        };
+        Resident::new(self.identity(id), self.listed.clone(), orders)
+    }
+}

@@ -1,0 +1,98 @@
+//! Finds out whether a data directory is a copy of one whose member is running.
+//!
+//! Source:     docs/decisions/0076-members-check-their-data.md.
+
+use std::time::Duration;
+
+use config::Config;
+use futures_util::future::join_all;
+use http::StatusCode;
+use joining::{Occupant, Presence};
+use membership::Member;
+use peers::client::{Call, Client};
+use runtime::boot::{Booted, Found};
+use runtime::hello::PRESENCE_PATH;
+use types::{ClusterId, NodeId};
+
+use crate::error::StartError;
+use crate::interim::{self, Reason};
+use crate::ports::{ClientPort, PeerPort};
+
+/// A member that cannot reach its own URL starts this much later.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A starting process that looks for another with its ID.
+#[derive(Clone, Copy)]
+pub(crate) struct Search {
+    id: NodeId,
+    cluster: ClusterId,
+    nonce: u64,
+}
+
+impl Search {
+    pub(crate) fn new(Booted { metadata, .. }: &Booted) -> Self {
+        Self {
+            id: metadata.node_id,
+            cluster: metadata.cluster_id,
+            nonce: rand::random::<u64>().max(1),
+        }
+    }
+
+    /// What the peer ports must respond during the search.
+    pub(crate) fn presence(self) -> Presence {
+        Presence { id: self.id, nonce: self.nonce, ..Presence::default() }
+    }
+
+    pub(crate) async fn occupant(
+        self,
+        client: &Client,
+        urls: impl IntoIterator<Item = String>,
+    ) -> Occupant {
+        let found = join_all(urls.into_iter().map(|url| self.ask(client, url))).await;
+        found.into_iter().flatten().max().unwrap_or(Occupant::Nobody)
+    }
+
+    async fn ask(self, client: &Client, url: String) -> Option<Occupant> {
+        let response = client.call(&url, Call::get(PRESENCE_PATH), TIMEOUT).await.ok()?;
+        if response.status == StatusCode::NOT_FOUND {
+            // Go's etcd and etch before 0.4 tell only whose URL this is.
+            let (cluster, members) =
+                client.get_members(std::slice::from_ref(&url), TIMEOUT).await.ok()?;
+            let is_own = members.iter().any(|it| it.id == self.id && it.peer_urls.contains(&url));
+            return (cluster == self.cluster && is_own).then_some(Occupant::Original(url));
+        }
+        let Presence { id, nonce, .. } = serde_json::from_slice(&response.body).ok()?;
+        (id == self.id).then_some(if nonce == self.nonce {
+            Occupant::Own
+        } else {
+            Occupant::Original(url)
+        })
+    }
+}
+
+/// The check without `auto`. Never returns for a copy: if it exited or kept asking, it would take
+/// over when its original restarts.
+pub(crate) async fn hold_back_copy(
+    config: &Config,
+    client: &Client,
+    (booted, known): &(Booted, Vec<Member>),
+    (peers, clients): (&[PeerPort], &[ClientPort]),
+) -> Result<(), StartError> {
+    let (search, members) =
+        (Search::new(booted), || booted.stored.logged.members.values().chain(known));
+    let listens_at = config::url::texts(&config.listen_peer_urls);
+    let own = members().filter(|it| it.id == search.id).flat_map(|it| it.peer_urls.clone());
+    let urls: Vec<_> = own.filter(|url| !listens_at.contains(url)).collect();
+    if urls.is_empty() || booted.found == Found::Fresh || members().all(|it| it.id == search.id) {
+        return Ok(());
+    }
+    let _peers = interim::serve_peers(peers, move || search.presence(), |_| None)?;
+    let Occupant::Original(url) = search.occupant(client, urls).await else { return Ok(()) };
+    let reason = Reason::new();
+    let _probes = interim::serve_clients(clients, &reason)?;
+    reason.set(&joining::copy_reason(
+        &url,
+        "restart it with --force-new-cluster, or use `etcdutl recover`",
+    ));
+    std::future::pending().await
+}
