@@ -389,6 +389,8 @@ pub struct Status {
     pub vote: NodeId,
     /// Commit index.
     pub commit: LogIndex,
+    /// Term of that entry; 0 if unknown.
+    pub commit_term: Term,
     /// Applied index, as last reported by [`Input::Applied`].
     pub applied: LogIndex,
     /// The leader, if one is known.

@@ -54,6 +54,7 @@ pub(crate) fn recovery_choices<'a>(replies: impl Iterator<Item = &'a Reply>) -> 
     let mut survivors: Vec<_> = replies
         .filter_map(|it| Some((it.running()?.committed, it.from.id, &it.from.name)))
         .collect();
+    survivors.retain(|(index, ..)| index.0 > 0);
     survivors.sort_by_key(|it| Reverse(*it));
     let choice =
         |(index, id, name)| format!("{name} with --recover-from={id} (commit index {index})");

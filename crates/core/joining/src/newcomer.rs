@@ -6,7 +6,9 @@ use planted::Bug;
 use types::NodeId;
 
 use crate::lost_majority::LostMajority;
-use crate::protocol::{Hello, Identity, Listed, Plan, Reply, Round, Source, State, Verdict};
+use crate::protocol::{
+    Hello, Identity, Listed, Plan, Presence, Reply, Round, Source, State, Verdict,
+};
 
 pub(crate) const UNLISTED_MAX: usize = 16;
 
@@ -75,6 +77,12 @@ impl Newcomer {
             self.unlisted.insert(from.name.clone(), from.peer_urls.clone());
         }
         self.describe()
+    }
+
+    /// Describes this member to a leader that calls back.
+    #[must_use]
+    pub fn presence(&self) -> Presence {
+        Presence { id: self.own.id, wants_vote: !self.is_standby, ..Presence::default() }
     }
 
     /// Returns the next hello, and its receivers.

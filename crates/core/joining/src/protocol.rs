@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use membership::{Member, Membership};
 use serde::{Deserialize, Serialize};
-use types::{ClusterId, LogIndex, NodeId};
+use types::{ClusterId, LogIndex, NodeId, Term};
 
 /// Peer URLs by name, as in `--initial-cluster`.
 pub type Listed = BTreeMap<String, Vec<String>>;
@@ -111,6 +111,9 @@ pub struct Running {
     pub committed: LogIndex,
     /// The cluster's decision about the sender of the [`Hello`].
     pub verdict: Option<Verdict>,
+    /// The term of the entry `committed`; 0 if unknown.
+    #[serde(default)]
+    pub committed_term: Term,
     /// The former members.
     #[serde(default)]
     pub removed: BTreeSet<NodeId>,
@@ -125,7 +128,11 @@ pub struct Running {
 impl Running {
     /// Describes a cluster without a leader.
     #[must_use]
-    pub fn of(membership: &Membership, origin: Option<ClusterId>, committed: LogIndex) -> Self {
+    pub fn of(
+        membership: &Membership,
+        origin: Option<ClusterId>,
+        (committed_term, committed): (Term, LogIndex),
+    ) -> Self {
         let published = membership.members.values().filter(|it| !it.client_urls.is_empty());
         Self {
             cluster: membership.cluster_id,
@@ -133,6 +140,7 @@ impl Running {
             voters: membership.voters().map(Identity::of).collect(),
             leader: None,
             committed,
+            committed_term,
             verdict: None,
             removed: membership.removed.clone(),
             is_established: published.count() > 1,
@@ -153,7 +161,9 @@ impl Running {
 
     /// Whether these replies come from a majority of the voters.
     pub(crate) fn has_quorum_in<'a>(&self, replies: impl Iterator<Item = &'a Reply>) -> bool {
-        2 * replies.filter(|it| self.has_voter(it.from.id)).count() > self.voters.len()
+        let ids: BTreeSet<_> =
+            replies.map(|it| it.from.id).filter(|id| self.has_voter(*id)).collect();
+        2 * ids.len() > self.voters.len()
     }
 }
 

@@ -1,11 +1,11 @@
 //! A member with data: whom it asks, and what it concludes while it runs.
 
 use membership::Membership;
-use types::{LogIndex, NodeId};
+use types::{LogIndex, NodeId, Term};
 
 use crate::lost_majority::LostMajority;
 use crate::newcomer::UNLISTED_MAX;
-use crate::protocol::{Hello, Identity, Listed, Reply, Round, Running};
+use crate::protocol::{Hello, Identity, Listed, Reply, Round, Running, Verdict};
 use crate::rivals::Survey;
 
 /// The operator's decisions. Following one changes the ID that it names, so each acts once.
@@ -20,12 +20,21 @@ pub struct Orders {
 /// What a member with data does after a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Take part, but help to elect no leader whose log ends before this index.
-    Run(LogIndex),
+    /// Take part in the cluster.
+    Run(Precautions),
     /// Report this reason, and start another round.
     Wait(String),
     /// Stop.
     End(Ending),
+}
+
+/// What raft must know at a start, because the member's data may be an old copy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Precautions {
+    /// A committed entry, which any leader must have.
+    pub committed: (Term, LogIndex),
+    /// Whether the next election takes place without some voter, which may have seen the next terms.
+    pub skips_terms: bool,
 }
 
 /// Why a member stops, and what it does next.
@@ -61,7 +70,7 @@ impl Resident {
     /// Creates the state.
     #[must_use]
     pub fn new(own: Identity, mut listed: Listed, orders: Orders) -> Self {
-        listed.remove(&own.name);
+        listed.retain(|name, urls| *name != own.name && !own.has_url_in(urls));
         Self { own, listed, orders, unlisted: Listed::new() }
     }
 
@@ -117,11 +126,13 @@ impl Resident {
         if rank.is_eq() {
             return Action::Wait(survey.choice(&survey.rivals(false)));
         }
-        let own = Reply::of(&self.own, local);
-        let lost = LostMajority::find(&own, round);
-        lost.map_or(Action::Run(LogIndex(0)), |lost| {
-            self.recover_or_wait(Ending::Recover, &lost.to_string())
-        })
+        if let Some(lost) = LostMajority::find(&Reply::of(&self.own, local), round) {
+            return self.recover_or_wait(Ending::Recover, &lost.to_string());
+        }
+        match survey.others().find_map(|it| it.1.fence.and(it.1.verdict.clone())) {
+            Some(Verdict::Pending(reason)) if local.leader.is_none() => Action::Wait(reason),
+            _ => Action::Run(Precautions::default()),
+        }
     }
 
     pub(crate) fn survey<'a>(&'a self, local: &'a Running, round: &'a Round) -> Survey<'a> {

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use membership::{Member, Membership};
 use planted::Bug;
-use types::{ClusterId, LogIndex};
+use types::{ClusterId, LogIndex, Term};
 
 use crate::lost_majority::recovery_choices;
 use crate::protocol::{Fence, Hello, Identity, Listed, Plan, Reply, Round, Running, Verdict};
-use crate::resident::{Action, Ending, Resident};
+use crate::resident::{Action, Ending, Precautions, Resident};
 use crate::rivals::Survey;
 
 /// How long a start waits for listed members that the data does not know, and for rivals to stop.
@@ -21,7 +21,7 @@ const LISTEN_TIME: Duration = Duration::from_millis(750);
 #[derive(Clone, Debug)]
 pub struct Stored {
     /// The last entry that is known to be committed.
-    pub index: LogIndex,
+    pub position: (Term, LogIndex),
     /// The membership at that entry.
     pub committed: Membership,
     /// The membership at the end of the log.
@@ -148,7 +148,7 @@ impl StartCheck {
         }
         self.rivals.retain(|name, _| is_still_rival(&survey, name));
         let (rank, has_forked) = (survey.rank(false), survey.has_forked(false));
-        if rank.is_lt() || has_forked {
+        if rank.is_lt() || has_forked || (self.is_moved && survey.foreign().next().is_some()) {
             self.rivals.extend(survey.rivals(has_forked));
         }
         let action = if !self.rivals.is_empty() {
@@ -193,14 +193,7 @@ impl StartCheck {
                 return Action::Wait(Self::STARTING.to_owned());
             }
         }
-        let voters = survey
-            .active()
-            .filter(|(it, state)| survey.is_own(state) && state.has_voter(it.from.id));
-        let newest = voters
-            .filter(|it| !local.removed.contains(&it.0.from.id))
-            .map(|it| it.1.committed)
-            .max();
-        Action::Run(newest.filter(|_| !Bug::OldVolumeTrusted.is_on()).unwrap_or_default())
+        Action::Run(precautions(survey))
     }
 
     fn moved_reason(&self, survey: &Survey<'_>) -> String {
@@ -226,7 +219,30 @@ impl StartCheck {
     fn describe(&self, membership: &Membership) -> Running {
         let conflict = (!self.rivals.is_empty()).then_some(Fence::Conflict);
         let fence = self.is_moved.then_some(Fence::Moved).or(conflict);
-        Running { fence, ..Running::of(membership, self.stored.origin, self.stored.index) }
+        Running { fence, ..Running::of(membership, self.stored.origin, self.stored.position) }
+    }
+}
+
+fn precautions(survey: &Survey<'_>) -> Precautions {
+    let Survey { own, local, .. } = *survey;
+    let peers = || {
+        survey.active().filter(|it| survey.is_own(it.1) && !local.removed.contains(&it.0.from.id))
+    };
+    // Only a voter can bring its entries back, by winning an election.
+    let voters = peers().filter(|(it, state)| state.has_voter(it.from.id));
+    let committed =
+        voters.map(|(_, it)| (it.committed_term, it.committed)).max().unwrap_or_default();
+    let present =
+        peers().map(|it| it.0.from.id).chain([own.id]).filter(|id| local.has_voter(*id)).count();
+    let is_partial = present < local.voters.len() && 2 * present > local.voters.len();
+    let skips_terms = is_partial
+        && local.has_voter(own.id)
+        && local.committed_term.0 > 1
+        && peers().all(|it| it.1.leader.is_none());
+    if Bug::OldVolumeTrusted.is_on() {
+        Precautions::default()
+    } else {
+        Precautions { committed, skips_terms }
     }
 }
 

@@ -41,7 +41,7 @@ fn reply(name: &str, state: &str) -> Result<Reply, String> {
         ..Running::of(
             &Membership::new(ClusterId(cluster)),
             (state == "successor").then_some(ClusterId(1)),
-            LogIndex(9),
+            (types::Term(2), LogIndex(9)),
         )
     };
     Ok(Reply { from, plan: None, state: State::Running(running) })

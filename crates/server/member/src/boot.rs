@@ -89,6 +89,16 @@ pub struct Booted {
     pub stored: joining::Stored,
 }
 
+impl Booted {
+    /// Passes the result of the start check to raft.
+    pub fn take_precautions(&mut self, precautions: joining::Precautions) {
+        self.driver.expect_entry(precautions.committed);
+        if precautions.skips_terms {
+            self.driver.skip_terms();
+        }
+    }
+}
+
 /// The state of the data directory at startup.
 ///
 /// A directory *is adopted* if another etcd implementation created it. The v2 API is then on by

@@ -260,8 +260,10 @@ impl World {
         if !reaches(&from) {
             return None;
         }
-        if machine.is_some_and(|it| matches!(it.phase, Phase::Empty(..) | Phase::Planned(_))) {
-            return Some(Presence { id, ..Presence::default() });
+        if let Some(Phase::Empty(newcomer, _) | Phase::Planned(newcomer)) =
+            machine.map(|it| &it.phase)
+        {
+            return Some(newcomer.presence());
         }
         let shared = &self.members.get(&id)?.running.as_ref()?.service.shared;
         Some(hello::presence(shared, self.ids_up().into_iter().filter(reaches).collect()))

@@ -40,6 +40,7 @@ const LOG_QUERY: &[u8; 16] = b"\0\0\0\0\0\0\0\0log end?";
 const LOG_REPLY: &[u8; 16] = b"\0\0\0\0\0\0\0\0log end:";
 /// Limit for the number of members whose replies are kept; larger than any real cluster.
 const MEMBERS_MAX: usize = 64;
+const SKIPPED_TERMS_MAX: u64 = 10_000;
 
 /// The position of a log's last entry. Positions are ordered as raft compares the logs of
 /// candidates.
@@ -176,13 +177,17 @@ impl Driver {
         *is_over && missing.is_none() && given_up.is_none() && self.log_end() >= *expected
     }
 
-    /// Tells a member that has just started that the entry at `index` is committed. It helps to
-    /// elect nobody who lacks it. If its own log does, the entry's term is at least that log's last.
-    pub fn expect_entry(&mut self, index: LogIndex) {
-        let own = self.log_end();
-        if index > own.index {
-            self.startup_check.expected = LogEnd { term: own.term, index };
-        }
+    /// Tells a member that has just started that this entry is committed. It helps to elect nobody
+    /// who lacks it.
+    pub fn expect_entry(&mut self, (term, index): (Term, LogIndex)) {
+        self.startup_check.expected = LogEnd { term, index };
+    }
+
+    /// Raises the term of a member that has just started by a random amount. If a majority with old
+    /// data used a term a second time, raft would take its entries for those of the first time.
+    pub fn skip_terms(&mut self) {
+        let count = u64::from_be_bytes(self.startup_check.run_id) % SKIPPED_TERMS_MAX;
+        self.node.raft.become_follower(self.term().0 + 1 + count, raft::INVALID_ID);
     }
 
     /// Tells a member that has just started that it once had a log up to this entry, in a cluster

@@ -49,6 +49,7 @@ impl Driver {
             term: Term(raft.term),
             vote: NodeId(raft.vote),
             commit: LogIndex(raft.raft_log.committed),
+            commit_term: Term(raft.raft_log.term(self.committed().0).unwrap_or(0)),
             applied: self.apply.applied(),
             leader: leader(raft.leader_id),
             role: role(raft.state),

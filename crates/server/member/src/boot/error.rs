@@ -90,6 +90,7 @@ impl BootError {
                 | WalError::MetadataConflict { .. },
             ) => true,
             Self::Wal(error) => error.is_damage(),
+            Self::Io { source, .. } => source.kind() == std::io::ErrorKind::InvalidData,
             Self::Engine(error) => error.is_damage(),
             _ => matches!(self, Self::Raft(_) | Self::BadTree { .. }),
         };

@@ -217,7 +217,9 @@ impl Promises {
             // The process that renamed the file may have been killed before this sync.
             disk.sync_dir(&paths.snap)?;
             let len = disk.open(&path, OpenMode::Read)?.read_at(0, &mut bytes)?;
-            let damaged = || io::Error::other(format!("{} is corrupt", path.display()));
+            let damaged = || {
+                io::Error::new(io::ErrorKind::InvalidData, format!("{} is corrupt", path.display()))
+            };
             Self::decode(&bytes[..len]).map(Some).ok_or_else(damaged)
         };
         read().map_err(io("read repair state"))

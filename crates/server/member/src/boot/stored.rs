@@ -4,7 +4,7 @@ use apply::Machine;
 use backend::View;
 use joining::Stored;
 use proto::raftpb::{ConfChange, EntryType};
-use types::{ClusterId, LogIndex};
+use types::{ClusterId, LogIndex, Term};
 use wal::Replay;
 
 pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
@@ -23,8 +23,10 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
     let (bucket, key) = archive::Origin::ROW;
     let row = view.get(bucket, key).ok().flatten();
     let origin = row.and_then(|row| archive::Origin::parse(&row, logged.cluster_id));
+    let term =
+        log.entries.iter().rfind(|it| it.index == index).map_or(log.snapshot.term, |it| it.term);
     Stored {
-        index: LogIndex(index),
+        position: (Term(term), LogIndex(index)),
         committed,
         logged,
         origin: origin.map(|it| ClusterId(it.source)),

@@ -25,9 +25,10 @@ pub fn respond(shared: &Shared, host: &dyn Host, Hello { from, is_empty }: &Hell
         host.send(Message::Duties(ToDuties::Answered));
         Some(Verdict::Pending(reason))
     };
+    let committed = shared.raft.status().map(|it| (it.commit_term, it.commit)).unwrap_or_default();
     let origin = shared.state.origin(membership.cluster_id).map(|it| ClusterId(it.source));
     let leader = view.leader.and_then(|id| membership.members.get(&id)).map(Identity::of);
-    Running { leader, verdict, ..Running::of(&membership, origin, shared.raft.committed()) }
+    Running { leader, verdict, ..Running::of(&membership, origin, committed) }
 }
 
 /// Describes a member whose transport is connected to these members.

@@ -126,19 +126,7 @@ impl Responder {
 /// Describes the cluster to the sender of a hello.
 #[must_use]
 pub fn describe(handle: &Handle, hello: &Hello) -> Running {
-    let mut running = hello::respond(&handle.inner().shared, &*handle.inner().router, hello);
-    running.leader.take_if(|_| !handle.reaches_leader());
-    running
-}
-
-impl Handle {
-    /// Whether this member leads or is connected to its leader. A learner never campaigns, so it
-    /// may remember a leader that is long gone.
-    #[must_use]
-    pub fn reaches_leader(&self) -> bool {
-        self.leader()
-            .is_some_and(|id| id == self.local() || self.transport().active_since(id).is_some())
-    }
+    hello::respond(&handle.inner().shared, &*handle.inner().router, hello)
 }
 
 pub(crate) fn presence(handle: &Handle) -> Presence {

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use joining::{Decision, Newcomer, Plan, Presence, Source};
+use joining::{Decision, Newcomer, Plan, Source};
 use runtime::boot::volume::VolumeState;
 use tokio::time::Instant;
 
@@ -24,7 +24,7 @@ impl Automatic {
         bootstrap::verified(&self.config).await?;
         let newcomer = Arc::new(Mutex::new(self.newcomer()?));
         let (present, replying) = (Arc::clone(&newcomer), Arc::clone(&newcomer));
-        let presence = move || Presence { id: lock(&present).own.id, ..Presence::default() };
+        let presence = move || lock(&present).presence();
         let _peers =
             self.serve_peers(ports, presence, move |hello| lock(&replying).reply(hello))?;
         let earliest = Instant::now() + LISTEN_TIME;

@@ -48,8 +48,8 @@ impl Automatic {
                 self.volume.set_rivals(rivals).map_err(volume_error)?;
             }
             match action {
-                Action::Run(committed) => {
-                    booted.driver.expect_entry(committed);
+                Action::Run(precautions) => {
+                    booted.take_precautions(precautions);
                     return Ok(None);
                 }
                 Action::Wait(reason) => self.reason.set(&reason),
@@ -116,7 +116,7 @@ impl Automatic {
         loop {
             sleep(RUNNING_PAUSE).await;
             let (connected, mut reason) = (handle.transport().connected_peers(), None);
-            if !handle.reaches_leader()
+            if handle.leader().is_none()
                 || responder.resident().has_doubts(&handle.membership(), &connected)
             {
                 let (hello, receivers) = responder.resident().begin_round();

@@ -225,11 +225,11 @@ impl Sites {
         let action = check.decide(&round, occupant, Duration::from_micros(self.now_us - *began_us));
         let machine = &self.machines[index];
         volume(&machine.disk).set_rivals(check.rivals.clone())?;
-        let Action::Run(committed) = action else {
+        let Action::Run(precautions) = action else {
             return self.act(index, action, Phase::Checking(checking));
         };
         let Checking { mut booted, peers, .. } = *checking;
-        booted.driver.expect_entry(committed);
+        booted.take_precautions(precautions);
         let known = peers.iter().chain(booted.machine.membership().members.values());
         let running = Running {
             addresses: known.map(|it| (it.id, it.peer_urls.clone())).collect(),

@@ -148,9 +148,11 @@ impl Sites {
     }
 
     fn presence(&self, index: usize) -> Presence {
-        let starting = Presence { id: self.machines[index].own.id, ..Presence::default() };
-        self.process_of(index)
-            .map_or(starting, |it| hello::presence(it.shared(), self.connected(index, it)))
+        match &self.machines[index].phase {
+            Phase::Empty(newcomer) => newcomer.presence(),
+            Phase::Running(it) => hello::presence(it.shared(), self.connected(index, it)),
+            _ => Presence { id: self.machines[index].own.id, ..Presence::default() },
+        }
     }
 
     pub(super) fn round(&mut self, from: usize, (hello, receivers): (Hello, Listed)) -> Round {

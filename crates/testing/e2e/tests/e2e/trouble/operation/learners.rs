@@ -15,6 +15,25 @@ fn with_standby(label: &str, voters: usize) -> Cluster {
 }
 
 #[test]
+fn a_wiped_voter_returns_past_a_live_or_dead_standby() {
+    let mut cluster = with_standby("learners-wiped", 3);
+    let standby = listed(cluster.member(3), "m3");
+    for number in [1, 2] {
+        let member = cluster.member_mut(number);
+        member.kill9();
+        std::fs::remove_dir_all(member.spec().data_dir()).expect("remove");
+        member.restart();
+        assert_works(&cluster.members()[..3]);
+        assert_eq!(listed(cluster.member(0), &format!("m{number}"))[5], "false");
+        if number == 1 {
+            cluster.member_mut(3).kill9();
+        }
+    }
+    cluster.member_mut(3).restart();
+    assert_eq!(listed(cluster.member(3), "m3"), standby);
+}
+
+#[test]
 fn a_standby_that_hears_no_voter_reports_no_leader() {
     let mut cluster = with_standby("learners-alone", 1);
     let client = Client::new(cluster.member(1).client());

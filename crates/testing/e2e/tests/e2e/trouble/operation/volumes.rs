@@ -91,7 +91,8 @@ fn a_copy_stays_out_while_its_original_runs() {
         let moved = source
             .clone()
             .member("copy", cluster.addresses().claim(), cluster.directory().path())
-            .set("name", "m0");
+            .set("name", "m0")
+            .set("initial-cluster", source.setting("initial-cluster").expect("a list"));
         let url = source.setting("listen-peer-urls").expect("a URL");
         for copy in [moved.clone(), moved.clone().set("initial-advertise-peer-urls", url)] {
             put_back(&source, &copy);
