@@ -6,7 +6,8 @@
 //! Never:      I/O, clocks, random numbers.
 //! Invariants: a member ID belongs to one volume, and a volume follows one plan. So no vote is cast
 //!             twice, and at most one of the clusters that were planned can get a quorum.
-//! Source:     docs/decisions/0072-automatic-membership.md, 0076-members-check-their-data.md.
+//! Source:     docs/decisions/0072-automatic-membership.md,
+//!             docs/decisions/0076-members-check-their-data.md.
 
 mod protocol;
 
