@@ -1,4 +1,4 @@
-# Values for volumes that Bitnami's chart wrote with its defaults. See docs/guides/helm.md.
+# Values for volumes that Bitnami's chart wrote with its defaults. See docs/guides/helm-migrate.md.
 auth:
   peer:
     secureTransport: false   # the members have stored http URLs

@@ -1,7 +1,9 @@
-# See docs/guides/helm.md.
+# See docs/guides/helm.md. docs/guides/helm-migrate.md lists further values that parent charts set.
 
 # From 1 to 9. Change it with `helm upgrade`, never with `kubectl scale`.
 replicaCount: 3
+# To scale down in two steps, as under Argo CD: so many further pods keep running, but never join.
+retiringCount: 0
 
 image:
   registry: localhost
@@ -22,6 +24,7 @@ auth:
     rootPassword: ""       # default: generated once
     existingSecret: ""
     existingSecretPasswordKey: etcd-root-password
+    resetPassword: false   # each starting member gives root the secret's password
   # A certificate comes from existingSecret or from cert-manager. With neither, it is generated once.
   client:
     secureTransport: false
@@ -49,9 +52,19 @@ archive:
   recipient: ""            # age public keys, separated by commas
   identitySecret: ""       # has the age secret key as key.txt, to restore an encrypted archive
   restore: wait            # if all volumes are empty: wait, auto or never
+  restoreTime: ""          # or restore the state at this time, such as "2026-03-01T14:05:00Z"
+  restoreHistory: ""       # or restore from this history, as `etcdutl archive list` shows it
 
-# After the loss of a majority: the ID of the member to recover from.
+# If all volumes are empty, the members restore this file.
+startFromSnapshot:
+  enabled: false
+  existingClaim: ""        # all pods mount it
+  snapshotFilename: ""
+
+# After the loss of a majority, or on copied volumes: the ID of the member to recover from.
 recoverFrom: ""
+# The IDs of members that move their data aside at their next start, and continue empty.
+setAside: ""               # a list, or separated by commas
 
 autoCompactionMode: periodic
 autoCompactionRetention: 1h
@@ -69,9 +82,21 @@ persistence:
   accessModes: [ReadWriteOnce]
   size: 8Gi
 
+# For storage that ignores fsGroup: an init container, as root, gives the volume to runAsUser.
+volumePermissions:
+  enabled: false
+  image: {}                # with the keys of image; needs chown. Default: docker.io/library/busybox:1.37
+
 service:
   type: ClusterIP
+  port: 2379               # cannot change; parent charts read it
+  nodePorts:
+    clientPort: ""         # for the types NodePort and LoadBalancer. Default: any
   annotations: {}
+
+networkPolicy:
+  enabled: false           # only members may reach the peer port; the other two ports stay open
+  extraIngress: []         # further rules
 
 serviceAccount:
   name: ""                 # an existing account, such as one with a role for S3
@@ -105,6 +130,9 @@ priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
 
+# For OpenShift: omits runAsUser, runAsGroup and fsGroup.
+platformAssignsUser: false
+# `enabled: false` omits a security context or a probe.
 podSecurityContext:
   fsGroup: 2379
   fsGroupChangePolicy: OnRootMismatch

@@ -18,6 +18,26 @@
 {{ ternary "https" "http" .secureTransport }}
 {{- end }}
 
+{{- define "etch.podCount" -}}
+{{ add .Values.replicaCount (.Values.retiringCount | default 0) }}
+{{- end }}
+
+{{/*
+The value of --initial-cluster. Takes the root context and a number of pods.
+
+Pods beyond replicaCount do not find their names, so they never join. Their URLs stay listed, so
+that the others, if emptied, do not bootstrap a second cluster beside them.
+*/}}
+{{- define "etch.members" -}}
+{{- $root := first . -}}
+{{- range until (last . | int) -}}
+  {{- $pod := printf "%s-%d" (include "etch.name" $root) . -}}
+  {{- if . }},{{ end -}}
+  {{- if ge . (int $root.Values.replicaCount) }}retiring-{{ end -}}
+  {{ $pod }}={{ include "etch.scheme" $root.Values.auth.peer }}://{{ $pod }}.{{ include "etch.domain" $root }}:2380
+{{- end -}}
+{{- end }}
+
 {{- define "etch.passwordSecret" -}}
 {{ .Values.auth.rbac.existingSecret | default (include "etch.name" .) }}
 {{- end }}

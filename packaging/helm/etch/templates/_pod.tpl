@@ -4,7 +4,7 @@
 automountServiceAccountToken: false
 {{- /* A service whose name begins with "etcd" would otherwise set ETCD_ variables. */}}
 enableServiceLinks: false
-securityContext: {{ toJson .Values.podSecurityContext }}
+securityContext: {{ include "etch.securityContext" (list . .Values.podSecurityContext) }}
 {{- range $field, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
 {{- with $value }}
 {{ $field }}: {{ toJson . }}
@@ -13,7 +13,11 @@ securityContext: {{ toJson .Values.podSecurityContext }}
 {{- with .Values.serviceAccount.name }}
 serviceAccountName: {{ quote . }}
 {{- end }}
-{{- with .Values.image.pullSecrets }}
+{{- $pullSecrets := list }}
+{{- range list .Values.image.pullSecrets (.Values.global).imagePullSecrets ((.Values.volumePermissions).image).pullSecrets }}
+  {{- range . }}{{ $pullSecrets = append $pullSecrets (and (kindIs "map" .) .name | default .) }}{{ end }}
+{{- end }}
+{{- with uniq $pullSecrets }}
 imagePullSecrets:
   {{- range . }}
   - name: {{ quote . }}
@@ -22,12 +26,28 @@ imagePullSecrets:
 {{- end }}
 
 {{- define "etch.container" -}}
-{{- $image := .Values.image -}}
-image: {{ list $image.registry $image.repository | compact | join "/" }}
-  {{- if $image.digest }}@{{ $image.digest }}{{ else }}:{{ $image.tag | default .Chart.AppVersion }}{{ end }}
-imagePullPolicy: {{ $image.pullPolicy }}
-securityContext: {{ toJson .Values.containerSecurityContext }}
+{{ include "etch.image" (merge (dict) .Values.image (dict "tag" .Chart.AppVersion)) }}
+securityContext: {{ include "etch.securityContext" (list . .Values.containerSecurityContext) }}
 terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{- define "etch.image" -}}
+image: {{ list .registry .repository | compact | join "/" }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag }}{{ end }}
+imagePullPolicy: {{ .pullPolicy }}
+{{- end }}
+
+{{/* The release of etch in the image, or nothing if unknown. A tag such as 3.5.33 names a version of etcd. */}}
+{{- define "etch.imageVersion" -}}
+{{- with .Values.image.tag | default (ternary .Chart.AppVersion "" (empty .Values.image.digest)) -}}
+{{ if eq . $.Chart.AppVersion }}{{ . }}{{ else }}{{ regexFind `(^v?|-etch\.)0\.\d+\.\d+$` . | trimPrefix "-etch." }}{{ end }}
+{{- end -}}
+{{- end }}
+
+{{/* Takes the root context, and the security context of the pod or the container. */}}
+{{- define "etch.securityContext" -}}
+{{- $context := last . | default dict -}}
+{{- if (first .).Values.platformAssignsUser }}{{ $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}{{ end -}}
+{{ dig "enabled" true $context | ternary (omit $context "enabled") dict | toJson }}
 {{- end }}
 
 {{- define "etch.etcdctlCredentials" -}}
@@ -40,9 +60,31 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
 {{- if .Values.auth.rbac.create }}
 - {name: ETCDCTL_USER, value: root}
+{{- /*
+Only the file may end in a newline, but etcdctl 0.4 cannot read it. So an image that may be that old
+gets the variable, unless the variable is known not to work.
+*/}}
+{{- $rbac := .Values.auth.rbac }}
+{{- $stored := lookup "v1" "Secret" .Release.Namespace (include "etch.passwordSecret" .) | dig "data" $rbac.existingSecretPasswordKey "" | b64dec }}
+{{- if or (include "etch.imageVersion" . | default "0.4.0" | semverCompare ">=0.5.0-0") ($rbac.rootPassword | default $stored | hasSuffix "\n") }}
+- {name: ETCDCTL_PASSWORD_FILE, value: /etc/etcd/root-password}
+{{- else }}
 - name: ETCDCTL_PASSWORD
   valueFrom:
     secretKeyRef: {name: {{ include "etch.passwordSecret" . }}, key: {{ .Values.auth.rbac.existingSecretPasswordKey }}}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The sources of a projected volume that both the server and etcdctl read. */}}
+{{- define "etch.credentialFiles" -}}
+{{- if .Values.auth.client.secureTransport }}
+{{ include "etch.certificateFiles" (list . "client") }}
+{{- end }}
+{{- if .Values.auth.rbac.create }}
+- secret:
+    name: {{ include "etch.passwordSecret" . }}
+    items: [{key: {{ .Values.auth.rbac.existingSecretPasswordKey }}, path: root-password}]
 {{- end }}
 {{- end }}
 

@@ -1,11 +1,6 @@
-{{- $name := include "etch.name" . }}
-{{- $members := list }}
-{{- range until (int .Values.replicaCount) }}
-  {{- $pod := printf "%s-%d" $name . }}
-  {{- $members = append $members (printf "%s=%s://%s.%s:2380" $pod (include "etch.scheme" $.Values.auth.peer) $pod (include "etch.domain" $)) }}
-{{- end }}
-{{- with lookup "v1" "ConfigMap" .Release.Namespace (print $name "-cluster") }}
-  {{- if not (hasPrefix (first $members) .data.ETCD_INITIAL_CLUSTER) }}
+{{- $members := include "etch.members" (list . (include "etch.podCount" .)) }}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (print (include "etch.name" .) "-cluster") }}
+  {{- if not (hasPrefix (splitList "," $members | first) .data.ETCD_INITIAL_CLUSTER) }}
     {{- fail "auth.peer.secureTransport and clusterDomain cannot change: the members have stored their peer URLs" }}
   {{- end }}
 {{- end }}
@@ -15,10 +10,25 @@ apiVersion: v1
 kind: ConfigMap
 {{ include "etch.metadata" (list . "-cluster") }}
 data:
-  ETCD_INITIAL_CLUSTER: {{ join "," $members }}
+  ETCD_INITIAL_CLUSTER: {{ $members }}
   {{- if .Values.archive.url }}
   ETCD_ARCHIVE_RESTORE: {{ .Values.archive.restore }}
   {{- end }}
+  {{- with .Values.archive.restoreTime }}
+  ETCD_ARCHIVE_RESTORE_TIME: {{ quote . }}
+  {{- end }}
+  {{- with .Values.archive.restoreHistory }}
+  ETCD_ARCHIVE_RESTORE_HISTORY: {{ quote . }}
+  {{- end }}
+  {{- if (.Values.startFromSnapshot).enabled }}
+  ETCD_RESTORE_SNAPSHOT: {{ print "/snapshot/" .Values.startFromSnapshot.snapshotFilename | quote }}
+  {{- end }}
   {{- with .Values.recoverFrom }}
   ETCD_RECOVER_FROM: {{ quote . }}
+  {{- end }}
+  {{- with .Values.setAside }}
+  ETCD_SET_ASIDE: {{ join "," . | quote }}
+  {{- end }}
+  {{- if .Values.auth.rbac.resetPassword }}
+  ETCD_ROOT_PASSWORD_RESET: "true"
   {{- end }}

@@ -1,6 +1,8 @@
 {{- /*
-Removes the members beyond replicaCount before their pods stop. It runs again afterwards, because
-a pod that restarted in between has rejoined.
+Removes the members beyond replicaCount before their pods stop. A ConfigMap first overrides the
+member list, so that a removed member that restarts stays out. Helm deletes it after the last hook,
+also if one fails, and then writes the new list. The job runs again afterwards, for a pod that
+started in that instant.
 
 An upgrade runs it only when scaling down, so that others need no quorum. A rollback uses the hook
 as it was stored, when the later size was unknown. So it always runs it, with all possible names.
@@ -13,12 +15,29 @@ as it was stored, when the later size was unknown. So it always runs it, with al
 {{- range until $count }}
   {{- $endpoints = append $endpoints (printf "%s://%s-%d.%s:2379" (include "etch.scheme" $.Values.auth.client) $name . (include "etch.domain" $)) }}
 {{- end }}
+{{- $scalesDown := lt (include "etch.podCount" . | int) $running }}
+{{- /* An interrupted Helm leaves the ConfigMap behind. Running it as a hook again deletes it. */}}
+{{- $leftOver := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-retire") }}
+{{- /* Only a cluster lists kinds. The output of `helm template` may be applied with its hooks, and this one must not stay. */}}
+{{- if .Capabilities.APIVersions.Has "v1/ConfigMap" }}
+---
+apiVersion: v1
+kind: ConfigMap
+{{ include "etch.metadata" (list . "-retire") }}
+  annotations:
+    helm.sh/hook: pre-rollback{{ if or $scalesDown $leftOver }},pre-install,pre-upgrade{{ end }}
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+data:
+  ETCD_INITIAL_CLUSTER: {{ include "etch.members" (list . (ternary $running $countMax $scalesDown)) }}
+{{- end }}
 {{- if lt $count $countMax }}
+---
 apiVersion: batch/v1
 kind: Job
 {{ include "etch.metadata" (list . "-retire") }}
   annotations:
-    helm.sh/hook: pre-rollback,post-rollback{{ if lt $count $running }},pre-upgrade,post-upgrade{{ end }}
+    helm.sh/hook: pre-rollback,post-rollback{{ if $scalesDown }},pre-upgrade{{ end }}{{ if or $scalesDown .Values.retiringCount }},post-upgrade{{ end }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 1
@@ -34,6 +53,8 @@ spec:
       containers:
         - name: retire
           {{- include "etch.container" . | nindent 10 }}
+          # Only the image's own user may enter its working directory.
+          workingDir: /
           command: [etcdctl, member, retire, --command-timeout=30s]
           args:
             {{- range untilStep $count $countMax 1 | reverse }}
@@ -45,13 +66,13 @@ spec:
           resources:
             requests: {cpu: 10m, memory: 64Mi}
             limits: {cpu: 500m, memory: 64Mi}
-      {{- if .Values.auth.client.secureTransport }}
+      {{- with include "etch.credentialFiles" . }}
           volumeMounts:
             - {name: secrets, mountPath: /etc/etcd, readOnly: true}
       volumes:
         - name: secrets
           projected:
             defaultMode: 0440
-            sources: {{- include "etch.certificateFiles" (list . "client") | nindent 14 }}
+            sources: {{- trim . | nindent 14 }}
       {{- end }}
 {{- end }}

@@ -6,7 +6,11 @@ spec:
   type: {{ .Values.service.type }}
   selector: {{- include "etch.selector" . | nindent 4 }}
   ports:
-    - {name: client, port: 2379}
+    - name: client
+      port: 2379
+      {{- with and (ne .Values.service.type "ClusterIP") (.Values.service.nodePorts).clientPort }}
+      nodePort: {{ . }}
+      {{- end }}
 ---
 apiVersion: v1
 kind: Service

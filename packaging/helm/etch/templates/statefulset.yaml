@@ -10,7 +10,7 @@ kind: StatefulSet
 {{ include "etch.metadata" (list . "") }}
 spec:
   serviceName: {{ $name }}-headless
-  replicas: {{ .Values.replicaCount }}
+  replicas: {{ include "etch.podCount" . }}
   # No member is ready until all have started once.
   podManagementPolicy: Parallel
   selector:
@@ -18,7 +18,8 @@ spec:
   template:
     metadata:
       labels: {{ merge (dict) $selector .Values.podLabels | toJson }}
-      annotations: {{ toJson .Values.podAnnotations }}
+      {{- /* The annotation restarts the members, which is when they reset the password. */}}
+      annotations: {{ merge (and $auth.rbac.resetPassword (dict "etch/reset-password" "true") | default dict) (.Values.podAnnotations | default dict) | toJson }}
     spec:
       {{- include "etch.pod" . | nindent 6 }}
       {{- with .Values.topologySpreadConstraints }}
@@ -39,6 +40,25 @@ spec:
               podAffinityTerm: {topologyKey: {{ . }}, labelSelector: {matchLabels: {{ toJson $selector }}}}
             {{- end }}
         {{- end }}
+      {{- if (.Values.volumePermissions).enabled }}
+      {{- $owner := include "etch.securityContext" (list . .Values.containerSecurityContext) | fromJson }}
+      {{- $user := required "volumePermissions needs containerSecurityContext.runAsUser, and no platformAssignsUser" $owner.runAsUser }}
+      {{- $busybox := dict "registry" "docker.io" "repository" "library/busybox" "tag" "1.37" "pullPolicy" "IfNotPresent" }}
+      initContainers:
+        - name: volume-permissions
+          {{- include "etch.image" (mergeOverwrite $busybox (.Values.volumePermissions.image | default dict)) | nindent 10 }}
+          command: [chown, -hR, "{{ int $user }}", /var/lib/etcd]
+          securityContext:
+            runAsUser: 0
+            runAsNonRoot: false
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL], add: [CHOWN, DAC_OVERRIDE]}
+            seccompProfile: {type: RuntimeDefault}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/etcd}
+      {{- end }}
       containers:
         - name: etcd
           {{- include "etch.container" . | nindent 10 }}
@@ -96,6 +116,8 @@ spec:
             {{- end }}
           envFrom:
             - configMapRef: {name: {{ $name }}-cluster}
+            # Exists only while the hook removes members.
+            - configMapRef: {name: {{ $name }}-retire, optional: true}
             {{- with $archive.credentialsSecret }}
             - secretRef: {name: {{ . }}}
             {{- end }}
@@ -115,9 +137,11 @@ spec:
             - {name: metrics, containerPort: 2381}
           {{- range $probe, $path := dict "startupProbe" "/livez" "livenessProbe" "/livez" "readinessProbe" "/readyz" }}
           {{- with get $.Values $probe }}
+          {{- if dig "enabled" true . }}
           {{ $probe }}:
             httpGet: {path: {{ $path }}, port: metrics}
-            {{- toYaml . | nindent 12 }}
+            {{- with omit . "enabled" }}{{ toYaml . | nindent 12 }}{{ end }}
+          {{- end }}
           {{- end }}
           {{- end }}
           resources: {{ toJson .Values.resources }}
@@ -126,6 +150,9 @@ spec:
             - {name: secrets, mountPath: /etc/etcd, readOnly: true}
             {{- if $archive.existingClaim }}
             - {name: archive, mountPath: /archive}
+            {{- end }}
+            {{- if (.Values.startFromSnapshot).enabled }}
+            - {name: snapshot, mountPath: /snapshot, readOnly: true}
             {{- end }}
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
@@ -142,14 +169,7 @@ spec:
                   name: {{ $auth.peer.existingJoinSecret | default (print $name "-join") }}
                   items: [{key: join-secret, path: join-secret}]
               {{- end }}
-              {{- if $auth.client.secureTransport }}
-              {{- include "etch.certificateFiles" (list . "client") | nindent 14 }}
-              {{- end }}
-              {{- if $auth.rbac.create }}
-              - secret:
-                  name: {{ include "etch.passwordSecret" . }}
-                  items: [{key: {{ $auth.rbac.existingSecretPasswordKey }}, path: root-password}]
-              {{- end }}
+              {{- include "etch.credentialFiles" . | indent 14 }}
               {{- with $archive.identitySecret }}
               - secret:
                   name: {{ . }}
@@ -157,6 +177,9 @@ spec:
               {{- end }}
         {{- with $archive.existingClaim }}
         - {name: archive, persistentVolumeClaim: {claimName: {{ . }}}}
+        {{- end }}
+        {{- if (.Values.startFromSnapshot).enabled }}
+        - {name: snapshot, persistentVolumeClaim: {claimName: {{ .Values.startFromSnapshot.existingClaim }}}}
         {{- end }}
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}

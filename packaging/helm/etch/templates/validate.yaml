@@ -15,16 +15,32 @@
   {{- fail "autoCompactionMode=revision needs a number of revisions in autoCompactionRetention" }}
 {{- end }}
 {{- with .Values.auth.rbac }}
-  {{- if and (or .rootPassword .existingSecret) (not .create) }}
+  {{- if and (or .rootPassword .existingSecret .resetPassword) (not .create) }}
     {{- fail "a root password needs auth.rbac.create=true" }}
   {{- end }}
 {{- end }}
 {{- with .Values.archive }}
-  {{- if and (eq .restore "auto") (not .url) }}
-    {{- fail "archive.restore=auto needs archive.url" }}
-  {{- else if and (eq .restore "auto") .recipient (not .identitySecret) }}
-    {{- fail "archive.restore=auto needs archive.identitySecret for an encrypted archive" }}
+  {{- $restore := or (and (eq .restore "auto") "restore=auto") (and .restoreTime "restoreTime") (and .restoreHistory "restoreHistory") }}
+  {{- if and $restore (not .url) }}
+    {{- fail (printf "archive.%s needs archive.url" $restore) }}
+  {{- else if and $restore .recipient (not .identitySecret) }}
+    {{- fail (printf "archive.%s needs archive.identitySecret for an encrypted archive" $restore) }}
   {{- else if and (hasPrefix "file:" .url) (not (or .existingClaim $.Values.extraVolumeMounts)) }}
     {{- fail "an archive in a directory needs archive.existingClaim" }}
   {{- end }}
+{{- end }}
+{{- $snapshot := .Values.startFromSnapshot | default dict }}
+{{- $selectsFromArchive := or .Values.archive.restoreTime .Values.archive.restoreHistory }}
+{{- if and $snapshot.enabled (not (and $snapshot.existingClaim $snapshot.snapshotFilename)) }}
+  {{- fail "startFromSnapshot needs existingClaim and snapshotFilename" }}
+{{- else if and $snapshot.enabled $selectsFromArchive }}
+  {{- fail "set startFromSnapshot, or archive.restoreTime and archive.restoreHistory, not both" }}
+{{- else if and $snapshot.enabled (eq $snapshot.existingClaim .Values.archive.existingClaim) }}
+  {{- fail "startFromSnapshot and archive need separate claims" }}
+{{- end }}
+{{- if and (or $snapshot.enabled $selectsFromArchive .Values.setAside .Values.auth.rbac.resetPassword) (include "etch.imageVersion" . | default "0.5.0" | semverCompare "<0.5.0-0") }}
+  {{- fail "setAside, startFromSnapshot, resetPassword, restoreTime and restoreHistory need the image of etch 0.5 or newer" }}
+{{- end }}
+{{- if gt (include "etch.podCount" . | int) 9 }}
+  {{- fail "replicaCount and retiringCount add up to more than 9" }}
 {{- end }}

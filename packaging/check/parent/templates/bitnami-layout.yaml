@@ -1,3 +1,4 @@
+{{- if not .Values.etcd.enabled }}
 # Go's etcd with the names, URLs, user and data directory of a release "etcd" of Bitnami's chart.
 apiVersion: v1
 kind: Service
@@ -41,3 +42,4 @@ spec:
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 8Gi}}}
+{{- end }}

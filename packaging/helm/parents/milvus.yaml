@@ -1,0 +1,3 @@
+# Values for Milvus's chart, with this chart as its etcd. See docs/guides/helm-migrate.md.
+etcd:
+  image: {registry: localhost, repository: etch, tag: ""}
