@@ -1,68 +1,97 @@
 //! A member whose files can be neither opened nor repaired. It keeps them until the cluster works
 //! without it, because they may be the last copy.
 
+use types::LogIndex;
+
 use crate::lost_majority::LostMajority;
-use crate::protocol::{Listed, Reply, Round, State};
+use crate::newcomer::failures;
+use crate::protocol::{Hello, Listed, Reply, Round, State};
 use crate::resident::{Action, Ending, Resident};
+
+/// For this many rounds, an unlisted member with data can still prevent a recovery.
+const LISTEN_ROUNDS: u32 = 6;
 
 /// The state of such a member.
 pub struct Damaged {
-    /// It has a new ID, because the old one may be unreadable.
-    pub resident: Resident,
-    /// Why the files cannot be opened.
-    pub error: String,
-    /// The last entry that a recovery from them would have, if one is possible.
-    pub salvageable: Option<u64>,
+    resident: Resident,
+    description: String,
+    salvageable: Option<LogIndex>,
+    rounds: u32,
 }
 
 impl Damaged {
-    /// Responds to another member.
+    /// Creates the state. `resident` has a new ID, because the old one may be unreadable.
+    /// `salvageable` is the last entry that a recovery would have, or 0.
     #[must_use]
-    pub fn reply(&self) -> Reply {
-        let (listed, obstacle) = (Listed::new(), Some(self.describe()));
-        let state = State::Empty { listed, is_standby: false, has_archive: false, obstacle };
-        Reply { from: self.resident.own.clone(), plan: None, state }
+    pub fn new(resident: Resident, error: &str, salvageable: u64) -> Self {
+        let salvageable = (salvageable > 0).then_some(LogIndex(salvageable));
+        Self {
+            resident,
+            description: format!("the data is damaged ({error})"),
+            salvageable,
+            rounds: 0,
+        }
+    }
+
+    /// Responds to another member.
+    pub fn reply(&mut self, hello: &Hello) -> Reply {
+        self.resident.ask_next(&hello.from);
+        self.describe()
+    }
+
+    /// Returns the next hello, and its receivers.
+    pub fn begin_round(&mut self) -> (Hello, Listed) {
+        self.rounds = self.rounds.saturating_add(1);
+        self.resident.begin_round()
     }
 
     /// Ends a round. The result is never [`Action::Run`].
-    #[must_use]
-    pub fn decide(&self, round: &Round) -> Action {
-        let led = || {
-            round.values().flatten().filter(|it| it.active().is_some_and(|it| it.leader.is_some()))
-        };
+    pub fn decide(&mut self, round: &Round) -> Action {
+        let replies = || round.values().flatten();
+        replies()
+            .filter_map(Reply::active)
+            .flat_map(|it| &it.voters)
+            .for_each(|it| self.resident.ask_next(it));
+        let led = || replies().filter(|it| it.active().is_some_and(|it| it.leader.is_some()));
         let is_healthy = led().filter_map(Reply::active).any(|it| it.has_quorum_in(led()));
         let replaced = is_healthy.then_some(Ending::SetAside("the data is damaged"));
         if let Some(ending) = replaced.or(self.resident.discarded()) {
             return Action::End(ending);
         }
-        let (damage, mut replies) = (self.describe(), round.values().flatten());
-        match LostMajority::find(&self.reply(), round) {
-            Some(lost) => Action::Wait(format!("{damage}, and {lost}")),
-            None if replies.any(|it| it.running().is_some_and(|it| !it.voters.is_empty())) => {
-                Action::Wait(format!(
-                    "{damage}; it is replaced once the other members have a quorum"
-                ))
+        let (damage, failures) = (&self.description, failures(round));
+        let has_others = replies().filter_map(Reply::running).any(|it| !it.voters.is_empty());
+        let reason = match LostMajority::find(&self.describe(), round) {
+            Some(lost) => format!("{damage}, and {lost}"),
+            None if has_others || self.rounds <= LISTEN_ROUNDS => {
+                return Action::Wait(format!(
+                    "{damage}; it is replaced once the other members have a quorum{failures}"
+                ));
             }
-            None if self.salvageable.is_none() => Action::Wait(self.last_resort(round)),
-            None => self.resident.recover_or_wait(Ending::Salvage, &self.last_resort(round)),
+            None => format!("{damage}{failures}. {}", self.last_resort(round)),
+        };
+        match self.salvageable {
+            Some(_) => self.resident.recover_or_wait(Ending::Salvage, &reason),
+            None => Action::Wait(reason),
         }
     }
 
-    fn describe(&self) -> String {
-        format!("the data is damaged ({})", self.error)
+    fn describe(&self) -> Reply {
+        let (listed, obstacle, salvageable) =
+            (Listed::new(), Some(self.description.clone()), self.salvageable);
+        let state =
+            State::Empty { listed, is_standby: false, has_archive: false, obstacle, salvageable };
+        Reply { from: self.resident.own.clone(), plan: None, state }
     }
 
     fn last_resort(&self, round: &Round) -> String {
-        let is_damaged =
-            |it: &&Reply| matches!(&it.state, State::Empty { listed, .. } if listed.is_empty());
-        let (id, others) = (self.resident.own.id, round.values().flatten().filter(is_damaged));
+        let (id, others) =
+            (self.resident.own.id, round.values().flatten().filter(|it| it.is_damaged()));
         let others: String = others.map(|it| format!(",{}", it.from.id)).collect();
         let salvage = self.salvageable.map(|index| {
             format!("--recover-from={id} to keep the data up to entry {index}, or with ")
         });
         format!(
-            "{}. If no other member has better data, restart with {}--set-aside={id}{others} to restore a backup or start empty",
-            self.describe(),
+            "If no other member has better data, restart with {}--set-aside={id}{others} to restore a backup or start empty",
             salvage.unwrap_or_default()
         )
     }

@@ -26,7 +26,7 @@ pub use protocol::{
     Fence, Hello, Identity, Listed, Plan, Presence, Reply, RestorePoint, Round, Running, Source,
     State, Verdict,
 };
-pub use resident::{Action, Ending, Orders, Precautions, Resident};
+pub use resident::{Action, Conflict, Ending, Orders, Precautions, Resident};
 pub use start_check::{Occupant, StartCheck, Stored, copy_reason};
 
 #[cfg(test)]

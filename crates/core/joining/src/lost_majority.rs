@@ -21,12 +21,16 @@ impl LostMajority {
         if running().any(|it| it.leader.is_some() || it.cluster != *cluster) {
             return None;
         }
-        let is_empty = |voter: &&Identity| {
+        let loss = |voter: &Identity| {
             let mut empty = replies().filter(|it| it.running().is_none() && it.plan.is_none());
-            empty.any(|it| it.from.id != voter.id && it.from.has_url_in(&voter.peer_urls))
+            let reply =
+                empty.find(|it| it.from.id != voter.id && it.from.has_url_in(&voter.peer_urls))?;
+            Some(format!("{}{}", voter.name, if reply.is_damaged() { " (damaged)" } else { "" }))
         };
-        let empty: Vec<_> = voters.iter().filter(is_empty).map(|it| it.name.clone()).collect();
-        let choices = recovery_choices(replies().filter(|it| it.active().is_some()));
+        let empty: Vec<_> = voters.iter().filter_map(loss).collect();
+        let choices = recovery_choices(
+            replies().filter(|it| it.running().is_none_or(|it| it.fence.is_none())),
+        );
         let has_archive =
             replies().any(|it| matches!(it.state, State::Empty { has_archive: true, .. }));
         (2 * empty.len() >= voters.len().max(1)).then_some(Self { empty, has_archive, choices })
@@ -51,9 +55,12 @@ impl fmt::Display for LostMajority {
 
 /// Lists the flag that recovers from each of these members, the most complete first.
 pub(crate) fn recovery_choices<'a>(replies: impl Iterator<Item = &'a Reply>) -> String {
-    let mut survivors: Vec<_> = replies
-        .filter_map(|it| Some((it.running()?.committed, it.from.id, &it.from.name)))
-        .collect();
+    let last_entry = |reply: &Reply| match &reply.state {
+        State::Empty { salvageable, .. } => *salvageable,
+        State::Running(running) => Some(running.committed),
+    };
+    let mut survivors: Vec<_> =
+        replies.filter_map(|it| Some((last_entry(it)?, it.from.id, &it.from.name))).collect();
     survivors.retain(|(index, ..)| index.0 > 0);
     survivors.sort_by_key(|it| Reverse(*it));
     let choice =

@@ -129,6 +129,7 @@ impl Newcomer {
             is_standby: self.is_standby,
             has_archive: self.has_archive,
             obstacle,
+            salvageable: None,
         };
         Reply { from: self.own.clone(), plan: self.plan.clone(), state }
     }
@@ -246,7 +247,7 @@ impl Newcomer {
     }
 }
 
-fn failures(round: &Round) -> String {
+pub(crate) fn failures(round: &Round) -> String {
     round
         .iter()
         .filter_map(|(name, reply)| Some(format!("; {name}: {}", reply.as_ref().err()?)))

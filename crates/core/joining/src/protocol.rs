@@ -71,6 +71,10 @@ impl Reply {
         if let State::Running(running) = &self.state { Some(running) } else { None }
     }
 
+    pub(crate) fn is_damaged(&self) -> bool {
+        matches!(&self.state, State::Empty { listed, .. } if listed.is_empty())
+    }
+
     /// The state of a member that takes part in its cluster, or is about to.
     pub(crate) fn active(&self) -> Option<&Running> {
         self.running().filter(|it| it.fence.is_none())
@@ -91,6 +95,9 @@ pub enum State {
         /// What keeps the member from planning a cluster or starting, when it is responsible for
         /// doing so.
         obstacle: Option<String>,
+        /// The last entry that a recovery from its unusable data would have, if one is possible.
+        #[serde(default)]
+        salvageable: Option<LogIndex>,
     },
     /// It has data.
     Running(Running),
@@ -120,6 +127,9 @@ pub struct Running {
     /// Whether several members have served clients, which a mere restore has not.
     #[serde(default)]
     pub is_established: bool,
+    /// Whether the responder's `--initial-cluster` lacks the sender.
+    #[serde(default)]
+    pub is_sender_unlisted: bool,
     /// Why the responder stays out of the cluster, if it does.
     #[serde(default)]
     pub fence: Option<Fence>,
@@ -144,12 +154,17 @@ impl Running {
             verdict: None,
             removed: membership.removed.clone(),
             is_established: published.count() > 1,
+            is_sender_unlisted: false,
             fence: None,
         }
     }
 
     pub(crate) fn has_voter(&self, id: NodeId) -> bool {
         self.voters.iter().any(|it| it.id == id)
+    }
+
+    pub(crate) fn has_voter_at(&self, member: &Identity) -> bool {
+        self.voters.iter().any(|it| it.has_url_in(&member.peer_urls))
     }
 
     /// Whether this member knows of a promotion or a removal that another of its cluster does not.
@@ -174,6 +189,8 @@ pub enum Fence {
     Moved,
     /// Other members have a different history.
     Conflict,
+    /// Its committed entries differ from those of a leader of its cluster.
+    Diverged,
 }
 
 /// What a cluster says about the sender of a [`Hello`].

@@ -1,6 +1,7 @@
 //! A member with data: whom it asks, and what it concludes while it runs.
 
 use membership::Membership;
+use serde::{Deserialize, Serialize};
 use types::{LogIndex, NodeId, Term};
 
 use crate::lost_majority::LostMajority;
@@ -33,7 +34,7 @@ pub enum Action {
 pub struct Precautions {
     /// A committed entry, which any leader must have.
     pub committed: (Term, LogIndex),
-    /// Whether the next election takes place without some voter, which may have seen the next terms.
+    /// Whether the next election may use a term that another member has already seen.
     pub skips_terms: bool,
 }
 
@@ -49,9 +50,18 @@ pub enum Ending {
     /// The same with damaged data, of which only the database may be readable.
     Salvage,
     /// It stores its rivals, and starts again to wait until they are gone.
-    Conflict(Listed),
+    Conflict(Conflict),
     /// Another process at this URL has its ID. It does nothing more.
     Copy(String),
+}
+
+/// What keeps a member from starting, unless it has no rivals.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Conflict {
+    /// The members with another history.
+    pub rivals: Listed,
+    /// Whether raft has found that a leader's log contradicts this member's.
+    pub has_diverged: bool,
 }
 
 /// The state of a member with data.
@@ -74,19 +84,33 @@ impl Resident {
         Self { own, listed, orders, unlisted: Listed::new() }
     }
 
-    /// Notes the sender of a hello, because `--initial-cluster` can be as old as the data.
-    pub fn hear(&mut self, Hello { from, is_empty }: &Hello, membership: &Membership) {
+    /// Responds with `state`. Notes the sender, because `--initial-cluster` can be as old as the data.
+    pub fn reply(
+        &mut self,
+        Hello { from, is_empty }: &Hello,
+        membership: &Membership,
+        state: Running,
+    ) -> Reply {
         // Raft itself hears from voters, and a member's ID at another address is a copy.
         let is_known = membership
             .members
             .get(&from.id)
             .is_some_and(|it| !it.is_learner || !from.has_url_in(&it.peer_urls));
-        if !is_empty
-            && !is_known
-            && !self.listed.contains_key(&from.name)
+        if !is_empty && !is_known {
+            self.ask_next(from);
+        }
+        let is_listed = self.listed.contains_key(&from.name)
+            || self.listed.values().any(|urls| from.has_url_in(urls));
+        Reply::of(&self.own, &Running { is_sender_unlisted: !is_listed, ..state })
+    }
+
+    /// Adds a member to the next round.
+    pub(crate) fn ask_next(&mut self, member: &Identity) {
+        if member.name != self.own.name
+            && !self.listed.contains_key(&member.name)
             && self.unlisted.len() < UNLISTED_MAX
         {
-            self.unlisted.insert(from.name.clone(), from.peer_urls.clone());
+            self.unlisted.insert(member.name.clone(), member.peer_urls.clone());
         }
     }
 
@@ -121,7 +145,10 @@ impl Resident {
         }
         let (rank, has_forked) = (survey.rank(true), survey.has_forked(is_current));
         if has_forked || rank.is_lt() || (rank.is_eq() && local.leader.is_some()) {
-            return Action::End(Ending::Conflict(survey.rivals(has_forked)));
+            return Action::End(Ending::Conflict(Conflict {
+                rivals: survey.rivals(has_forked),
+                has_diverged: false,
+            }));
         }
         if rank.is_eq() {
             return Action::Wait(survey.choice(&survey.rivals(false)));

@@ -18,12 +18,19 @@ pub(crate) struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    /// The responders with data. An unlisted one counts only in this member's own cluster.
+    /// The responders with data that concern this member. An outdated list may name members of a
+    /// cluster that has nothing to do with it.
     pub(crate) fn others(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
         self.round.iter().filter_map(|(name, reply)| {
             let reply = reply.as_ref().ok()?;
             let state = reply.running()?;
-            (self.listed.contains_key(name) || self.is_own(state)).then_some((reply, state))
+            let claims_this = self.is_own(state) || state.has_voter_at(self.own);
+            let counts = if self.listed.contains_key(name) {
+                claims_this || !state.is_sender_unlisted || self.local.has_voter_at(&reply.from)
+            } else {
+                claims_this && self.local.fence != Some(Fence::Moved)
+            };
+            counts.then_some((reply, state))
         })
     }
 
@@ -52,7 +59,9 @@ impl<'a> Survey<'a> {
         let supersedes = |other: &Running| {
             other.origin == Some(self.local.cluster)
                 && other.leader.is_some()
-                && (self.has_majority(other) || self.local.fence == Some(Fence::Moved))
+                && (self.local.fence == Some(Fence::Moved)
+                    || (self.has_majority(other)
+                        && (overlaps(other, self.local) || !self.local.has_voter(self.own.id))))
         };
         let is_superseded = self.local.leader.is_none() && self.foreign().any(supersedes);
         let reason = "the cluster was restored or recovered without this member";
@@ -101,10 +110,13 @@ impl<'a> Survey<'a> {
     }
 
     pub(crate) fn is_rival(&self, other: &Running) -> bool {
-        !self.is_own(other) || other.is_ahead_of(self.local)
+        let has_diverged = |it: &Running| it.fence == Some(Fence::Diverged);
+        !self.is_own(other)
+            || other.is_ahead_of(self.local)
+            || (has_diverged(self.local) && !has_diverged(other))
     }
 
-    /// The members of other clusters, and after a fork those that are ahead.
+    /// The members of other clusters, and after a fork the rivals in this one.
     pub(crate) fn rivals(&self, has_forked: bool) -> Listed {
         let rivals =
             self.others().filter(|it| self.is_rival(it.1) && (has_forked || !self.is_own(it.1)));
@@ -149,9 +161,13 @@ impl<'a> Survey<'a> {
     }
 
     fn is_majority(&self, matches: impl Fn(&Running) -> bool) -> bool {
-        let listed = self.others().filter(|it| self.listed.contains_key(&it.0.from.name));
-        let all = listed.map(|it| it.1).chain([self.local]);
-        2 * all.filter(|it| matches(it)).count() > self.listed.len() + 1
+        let is_unlisted =
+            |reply: &Reply| !self.listed.values().any(|urls| reply.from.has_url_in(urls));
+        let unlisted = self
+            .others()
+            .filter(|it| is_unlisted(it.0) && !self.listed.contains_key(&it.0.from.name));
+        let all = self.others().map(|it| it.1).chain([self.local]);
+        2 * all.filter(|it| matches(it)).count() > self.listed.len() + 1 + unlisted.count()
     }
 }
 
@@ -161,9 +177,7 @@ fn has_replaced(new: &Running, old: &Running) -> bool {
 
 /// Whether `cluster` has served at an address of `other`.
 fn overlaps(cluster: &Running, other: &Running) -> bool {
-    let is_shared =
-        |voter: &Identity| other.voters.iter().any(|it| voter.has_url_in(&it.peer_urls));
-    cluster.is_established && cluster.voters.iter().any(is_shared)
+    cluster.is_established && cluster.voters.iter().any(|it| other.has_voter_at(it))
 }
 
 fn names_and_ids<'a>(members: impl Iterator<Item = &'a Identity>) -> (String, String) {

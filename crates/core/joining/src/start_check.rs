@@ -9,12 +9,12 @@ use types::{ClusterId, LogIndex, Term};
 
 use crate::lost_majority::recovery_choices;
 use crate::protocol::{Fence, Hello, Identity, Listed, Plan, Reply, Round, Running, Verdict};
-use crate::resident::{Action, Ending, Precautions, Resident};
+use crate::resident::{Action, Conflict, Ending, Precautions, Resident};
 use crate::rivals::Survey;
 
 /// How long a start waits for listed members that the data does not know, and for rivals to stop.
 const GRACE: Duration = Duration::from_secs(5);
-/// How long a sole voter listens for members that neither its data nor its list has.
+/// How long a start that looks fine waits for a late reply, or a sole voter for an unlisted member.
 const LISTEN_TIME: Duration = Duration::from_millis(750);
 
 /// What a member's files say about its cluster.
@@ -52,14 +52,15 @@ pub fn copy_reason(url: &str, remedy: &str) -> String {
 
 /// The state of a member that has opened its data.
 pub struct StartCheck {
-    /// The members whose history has stopped this one. The caller keeps them durable.
-    pub rivals: Listed,
+    /// The caller keeps this durable.
+    pub conflict: Conflict,
     resident: Resident,
     stored: Stored,
     /// The members that raft would contact, and this one.
     members: Vec<Identity>,
     plan: Option<Plan>,
     is_moved: bool,
+    has_original: bool,
     /// Why it had to wait after the last round.
     reason: Option<String>,
 }
@@ -75,25 +76,36 @@ impl StartCheck {
         stored: Stored,
         peers: &[Member],
         plan: Option<Plan>,
-        rivals: Listed,
+        conflict: Conflict,
     ) -> Self {
         let members: Vec<_> =
             stored.logged.members.values().chain(peers).map(Identity::of).collect();
         let Resident { own, listed, .. } = &resident;
+        let is_learner =
+            |it: &Identity| stored.logged.learners().any(|learner| learner.id == it.id);
         let is_in_place = |it: &Identity| {
-            it.has_url_in(&own.peer_urls) || listed.values().any(|urls| it.has_url_in(urls))
+            it.has_url_in(&own.peer_urls)
+                || (!is_learner(it) && listed.values().any(|urls| it.has_url_in(urls)))
         };
         let has_peers = members.iter().any(|it| it.id != own.id) || !listed.is_empty();
         let is_moved = has_peers
             && !members.is_empty()
             && !members.iter().any(is_in_place)
             && !Bug::CopyTrusted.is_on();
-        Self { rivals, resident, stored, members, plan, is_moved, reason: None }
+        Self {
+            conflict,
+            has_original: false,
+            resident,
+            stored,
+            members,
+            plan,
+            is_moved,
+            reason: None,
+        }
     }
 
     /// Responds to another member.
     pub fn reply(&mut self, hello: &Hello) -> Reply {
-        self.resident.hear(hello, &self.stored.logged);
         let mut state = self.describe(&self.stored.committed);
         state.verdict = if state.fence.is_some() {
             let name = &self.resident.own.name;
@@ -101,22 +113,31 @@ impl StartCheck {
         } else {
             state.removed.contains(&hello.from.id).then_some(Verdict::Removed)
         };
-        Reply { plan: self.plan.clone(), ..Reply::of(&self.resident.own, &state) }
+        Reply { plan: self.plan.clone(), ..self.resident.reply(hello, &self.stored.logged, state) }
     }
 
     /// Returns the next hello, and its receivers.
     pub fn begin_round(&mut self) -> (Hello, Listed) {
+        // A member that lists nobody and whose original is gone may have moved alone.
+        if self.is_moved
+            && self.resident.listed.is_empty()
+            && self.reason.is_some()
+            && !self.has_original
+        {
+            self.members.iter().for_each(|it| self.resident.ask_next(it));
+        }
         let (hello, listed) = self.resident.begin_round();
-        (hello, self.rivals.clone().into_iter().chain(listed).collect())
+        (hello, self.conflict.rivals.clone().into_iter().chain(listed).collect())
     }
 
-    /// Whether a round need not wait for further replies, because this one has a leader for the
+    /// Returns how long the first round still waits for others after this reply, if that has the
     /// stored membership.
     #[must_use]
-    pub fn is_confirmed_by(&self, reply: &Reply) -> bool {
-        let local = self.describe(&self.stored.logged);
-        let agrees = |it: &Running| it.cluster == local.cluster && it.voters == local.voters;
-        local.fence.is_none() && reply.active().is_some_and(|it| it.leader.is_some() && agrees(it))
+    pub fn patience(&self, reply: &Reply) -> Option<Duration> {
+        let (local, other) = (self.describe(&self.stored.logged), reply.active()?);
+        let agrees = other.cluster == local.cluster && other.voters == local.voters;
+        let patience = if other.leader.is_some() { Duration::ZERO } else { LISTEN_TIME };
+        (agrees && local.fence.is_none() && self.reason.is_none()).then_some(patience)
     }
 
     /// Returns the URLs whose [`Occupant`] the decision needs. A copy of a whole cluster asks only
@@ -134,9 +155,24 @@ impl StartCheck {
 
     /// Ends a round. `waited` is the time from the beginning of the first round to that of this one.
     pub fn decide(&mut self, round: &Round, occupant: Occupant, waited: Duration) -> Action {
+        self.has_original |= matches!(occupant, Occupant::Original(_));
         self.is_moved &= occupant != Occupant::Own && self.confirmations(round).is_empty();
         let local = self.describe(&self.stored.logged);
         let survey = self.resident.survey(&local, round);
+        // A restore derives the IDs from the flags, so an old `--set-aside` can name it again.
+        let is_new_restore = local.origin.is_some() && local.committed_term.0 <= 1;
+        let is_unopposed =
+            survey.others().all(|it| survey.is_own(it.1) && it.1.committed_term.0 <= 1);
+        if self.resident.discarded().is_some()
+            && is_new_restore
+            && is_unopposed
+            && self.plan.is_none()
+        {
+            return Action::Wait(
+                "--set-aside names this member, which has just been restored; remove that flag"
+                    .to_owned(),
+            );
+        }
         if let Some(ending) = self.resident.discarded().or_else(|| survey.obsolescence()) {
             return Action::End(ending);
         }
@@ -146,13 +182,15 @@ impl StartCheck {
         {
             return Action::End(Ending::Copy(url));
         }
-        self.rivals.retain(|name, _| is_still_rival(&survey, name));
-        let (rank, has_forked) = (survey.rank(false), survey.has_forked(false));
+        self.conflict.rivals.retain(|name, _| is_still_rival(&survey, name));
+        let (rank, has_forked) =
+            (survey.rank(false), survey.has_forked(false) || self.conflict.has_diverged);
         if rank.is_lt() || has_forked || (self.is_moved && survey.foreign().next().is_some()) {
-            self.rivals.extend(survey.rivals(has_forked));
+            self.conflict.rivals.extend(survey.rivals(has_forked));
         }
-        let action = if !self.rivals.is_empty() {
-            Action::Wait(survey.choice(&self.rivals))
+        self.conflict.has_diverged &= !self.conflict.rivals.is_empty();
+        let action = if !self.conflict.rivals.is_empty() {
+            Action::Wait(survey.choice(&self.conflict.rivals))
         } else if rank.is_eq() {
             Action::Wait(survey.choice(&survey.rivals(false)))
         } else if self.is_moved {
@@ -193,7 +231,7 @@ impl StartCheck {
                 return Action::Wait(Self::STARTING.to_owned());
             }
         }
-        Action::Run(precautions(survey))
+        Action::Run(precautions(survey, &self.stored.logged))
     }
 
     fn moved_reason(&self, survey: &Survey<'_>) -> String {
@@ -203,13 +241,24 @@ impl StartCheck {
             "the data belongs to a cluster at other addresses ({}), so it was copied or moved. If it was not, \
              correct --initial-cluster. To continue here as a new cluster, restart one member: {}",
             Vec::from_iter(urls).join(", "),
-            recovery_choices(survey.others().map(|it| it.0).chain([&own]))
+            recovery_choices(
+                survey
+                    .others()
+                    .filter(|it| it.1.fence == Some(Fence::Moved))
+                    .map(|it| it.0)
+                    .chain([&own])
+            )
         )
     }
 
-    /// This member's entry in the lists of the active members of its cluster.
+    /// This member's entry in the lists of the active members of its cluster, if they can help
+    /// it to a quorum.
     fn confirmations<'a>(&self, round: &'a Round) -> Vec<&'a Identity> {
-        let states = round.values().flatten().filter_map(Reply::active);
+        let helps = |it: &Running, id| it.has_voter(id) || it.voters.len() == 1;
+        let states = round
+            .values()
+            .flatten()
+            .filter_map(|reply| reply.active().filter(|it| helps(it, reply.from.id)));
         let voters = states
             .filter(|it| it.cluster == self.stored.logged.cluster_id)
             .flat_map(|it| &it.voters);
@@ -217,28 +266,30 @@ impl StartCheck {
     }
 
     fn describe(&self, membership: &Membership) -> Running {
-        let conflict = (!self.rivals.is_empty()).then_some(Fence::Conflict);
+        let kind = if self.conflict.has_diverged { Fence::Diverged } else { Fence::Conflict };
+        let conflict = (!self.conflict.rivals.is_empty()).then_some(kind);
         let fence = self.is_moved.then_some(Fence::Moved).or(conflict);
         Running { fence, ..Running::of(membership, self.stored.origin, self.stored.position) }
     }
 }
 
-fn precautions(survey: &Survey<'_>) -> Precautions {
+fn precautions(survey: &Survey<'_>, membership: &Membership) -> Precautions {
     let Survey { own, local, .. } = *survey;
     let peers = || {
         survey.active().filter(|it| survey.is_own(it.1) && !local.removed.contains(&it.0.from.id))
     };
     // Only a voter can bring its entries back, by winning an election.
-    let voters = peers().filter(|(it, state)| state.has_voter(it.from.id));
-    let committed =
-        voters.map(|(_, it)| (it.committed_term, it.committed)).max().unwrap_or_default();
-    let present =
-        peers().map(|it| it.0.from.id).chain([own.id]).filter(|id| local.has_voter(*id)).count();
-    let is_partial = present < local.voters.len() && 2 * present > local.voters.len();
-    let skips_terms = is_partial
+    let voters = || peers().filter(|(it, state)| state.has_voter(it.from.id));
+    let position = |it: &Running| (it.committed_term, it.committed);
+    let committed = voters().map(|it| position(it.1)).fold(position(local), Ord::max);
+    let is_covered =
+        |id| id == own.id || peers().any(|it| it.0.from.id == id && position(it.1) <= committed);
+    let own_reply = Reply::of(own, local);
+    let skips_terms = !membership.members.keys().copied().all(is_covered)
         && local.has_voter(own.id)
+        && local.has_quorum_in(peers().map(|it| it.0).chain([&own_reply]))
         && local.committed_term.0 > 1
-        && peers().all(|it| it.1.leader.is_none());
+        && voters().all(|it| it.1.leader.is_none());
     if Bug::OldVolumeTrusted.is_on() {
         Precautions::default()
     } else {

@@ -37,6 +37,7 @@ fn reply(name: &str, state: &str) -> Result<Reply, String> {
         voters: voters(),
         leader,
         verdict,
+        is_established: state == "successor",
         removed: (state == "removed").then_some(NodeId(1)).into_iter().collect(),
         ..Running::of(
             &Membership::new(ClusterId(cluster)),
@@ -98,7 +99,8 @@ fn data_is_given_up_only_on_evidence() {
         ("data", "other cluster", "other cluster", "End(Conflict"),
         ("data", "successor", "successor", "End(SetAside"),
         ("data", "successor", "down", "End(Conflict"),
-        ("data", "successor", "data", "Run"),
+        ("data", "other cluster", "data", "Run"),
+        ("data", "successor", "data", "End(Conflict"),
         ("data", "removed", "down", "End(Removed"),
         ("removed", "data", "down", "Run"),
         ("removed", "other cluster", "down", "End(Removed"),
@@ -136,5 +138,23 @@ fn a_leader_replaces_only_a_namesake_that_is_gone() {
             next_change(&membership, &identity(9, name, host), &present, silent_for)
         );
         assert!(found.starts_with(expected), "{found}, not {expected}");
+    }
+}
+
+#[test]
+fn a_drill_on_the_machines_of_retired_members_takes_no_data() {
+    let listed = voters().into_iter().map(|it| (it.name, it.peer_urls)).collect();
+    let resident = Resident::new(voters().remove(0), listed, Orders::default());
+    let mut local = reply("a", "data").unwrap().running().unwrap().clone();
+    let drill = local.voters.split_off(1);
+    for (is_sender_unlisted, expected) in [(true, "Run"), (false, "End(Conflict")] {
+        let mut round = round("successor", "successor");
+        for reply in round.values_mut().flatten() {
+            let state = reply.running().unwrap().clone();
+            reply.state =
+                State::Running(Running { voters: drill.clone(), is_sender_unlisted, ..state });
+        }
+        let found = format!("{:?}", resident.diagnose(&local, &round, false));
+        assert!(found.starts_with(expected), "{found}");
     }
 }

@@ -23,6 +23,7 @@ use runtime::boot::Booted;
 use runtime::boot::volume::{Volume, VolumeState};
 use runtime::hello::JoinKey;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 use types::NodeId;
 
 use crate::error::StartError;
@@ -179,21 +180,22 @@ impl Automatic {
         ))
     }
 
-    /// Sends a hello to all receivers. A reply that `is_enough` ends the round early.
+    /// Sends a hello to all receivers. After a reply, `patience` may limit the wait for the others.
     async fn round(
         &self,
         hello: &Hello,
         receivers: &Listed,
-        is_enough: impl Fn(&Reply) -> bool,
+        patience: impl Fn(&Reply) -> Option<Duration>,
     ) -> Round {
         let send = async |(name, urls): (&String, &Vec<_>)| {
             (name.clone(), self.key.send(&self.client, urls, hello).await)
         };
         let mut replies: FuturesUnordered<_> = receivers.iter().map(send).collect();
         let mut round = Round::new();
-        while !round.values().flatten().any(&is_enough)
-            && let Some((name, reply)) = replies.next().await
-        {
+        let limit = |round: &Round| {
+            round.values().flatten().filter_map(&patience).min().unwrap_or(Duration::MAX)
+        };
+        while let Ok(Some((name, reply))) = timeout(limit(&round), replies.next()).await {
             round.insert(name, reply);
         }
         round

@@ -153,6 +153,7 @@ async fn serve(config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit, St
     drop(dns);
     let was_member = v2_default.found == Found::Fresh || handle.leadership().leader.is_some();
     let ending = ending.or((exit == Exit::Removed).then_some(Ending::Removed));
+    let ending = runtime::hello::divergence(&handle).or(ending);
     let Some((automatic, ending)) = automatic.as_ref().zip(ending) else { return Ok(exit) };
     tokio::select! {
         biased;

@@ -23,7 +23,7 @@ impl Driver {
         if !admit::admits(&self.local(), &message) {
             return self.learn_from_refused(&message);
         }
-        if message.message_type == raftpb::MessageType::App
+        if matches!(message.message_type, raftpb::MessageType::App | raftpb::MessageType::Snap)
             && (self.conflicts_with_committed(&message)
                 || (!message.entries.is_empty() && self.is_apply_far_behind()))
         {
@@ -110,11 +110,17 @@ impl Driver {
     /// the last copy.
     fn conflicts_with_committed(&mut self, message: &Message) -> bool {
         let (raft, log) = (&self.node.raft, &self.node.raft.raft_log);
-        let anchor = std::iter::once((message.index, message.log_term));
+        let snapshot = message.snapshot.as_ref().map(|it| &it.metadata).filter(|it| it.index > 0);
+        let anchor = std::iter::once(
+            snapshot.map_or((message.index, message.log_term), |it| (it.index, it.term)),
+        );
         let entries = message.entries.iter().map(|entry| (entry.index, entry.term));
         let differs = |&(index, term): &(u64, u64)| {
-            // Term 0 stands for compacted entries.
-            log.term(index).is_ok_and(|own| own != 0 && own != term)
+            match log.term(index) {
+                // A compacted entry has no later term than the entries after it.
+                Ok(0) | Err(_) => term > log.last_term(),
+                Ok(own) => own != term,
+            }
         };
         let committed = anchor.chain(entries).take_while(|&(index, _)| index <= log.committed);
         let first = committed.into_iter().find(differs).filter(|_| message.term >= raft.term);

@@ -31,21 +31,19 @@ pub(crate) fn contradicted(
     (local, leader): (NodeId, NodeId),
     (first, last): (LogIndex, LogIndex),
 ) -> String {
-    let replace = how_to_replace(options, membership, local);
-    let keep = if options.policies.is_automatic {
-        let others = membership.members.keys().filter(|id| **id != local).map(NodeId::to_string);
-        format!(
-            "restart all with --set-aside={} --recover-from={local}",
-            Vec::from_iter(others).join(",")
-        )
-    } else {
-        "stop the others and start it with --force-new-cluster".to_owned()
-    };
-    format!(
+    let cause = format!(
         "the other members have lost committed log entries: {first} to {last} of member {local} \
          differ from those of its leader {leader}. This member may hold the only copy, so its \
-         data directory is left as it is. To continue with its data, {keep}; \
-         to continue without its data, {replace}"
+         data directory is left as it is"
+    );
+    // With `auto`, the next start names the remedies.
+    if options.policies.is_automatic {
+        return cause;
+    }
+    let replace = manual_replacement(membership, local);
+    format!(
+        "{cause}. To continue with its data, stop the others and start it with \
+         --force-new-cluster; to continue without its data, {replace}"
     )
 }
 

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use disk::{Disk, OpenMode, Paths};
-use joining::{Ending, Identity, Listed, Plan, Resident, Source, StartCheck};
+use joining::{Conflict, Ending, Identity, Plan, Resident, Source, StartCheck};
 use membership::Member;
 use serde::{Deserialize, Serialize};
 use types::NodeId;
@@ -39,9 +39,9 @@ pub struct VolumeState {
     /// Whether that recovery may do without the log.
     #[serde(default)]
     pub is_damaged: bool,
-    /// The members with a conflicting history, which keep this one from starting.
-    #[serde(default, skip_serializing_if = "Listed::is_empty")]
-    pub rivals: Listed,
+    /// The members with another history, which keep this one from starting.
+    #[serde(default)]
+    pub conflict: Conflict,
 }
 
 impl VolumeState {
@@ -58,7 +58,7 @@ impl VolumeState {
         if peers.is_empty() && !booted.machine.membership().members.contains_key(&resident.own.id) {
             peers.extend(plan.iter().flat_map(|it| &it.members).map(Identity::to_member));
         }
-        StartCheck::new(resident, booted.stored.clone(), peers, plan, self.rivals)
+        StartCheck::new(resident, booted.stored.clone(), peers, plan, self.conflict)
     }
 
     /// Returns what [`super::open`] needs to create the log, unless the plan restores one.
@@ -130,9 +130,9 @@ impl Volume {
         if state.unused_id.take().is_some() { self.save(&state) } else { Ok(()) }
     }
 
-    /// Stores [`VolumeState::rivals`].
-    pub fn set_rivals(&self, rivals: Listed) -> io::Result<()> {
-        self.save(&VolumeState { rivals, ..self.state()? })
+    /// Stores [`VolumeState::conflict`].
+    pub fn set_conflict(&self, conflict: Conflict) -> io::Result<()> {
+        self.save(&VolumeState { conflict, ..self.state()? })
     }
 
     /// Prepares the start that follows an ending. The member's files must be closed.
@@ -146,7 +146,7 @@ impl Volume {
                 is_damaged: ending == Ending::Salvage,
                 ..VolumeState::default()
             }),
-            Ending::Conflict(rivals) => self.set_rivals(rivals),
+            Ending::Conflict(conflict) => self.set_conflict(conflict),
             Ending::Copy(_) => Ok(()),
         }
     }

@@ -1,6 +1,6 @@
 //! What a running member tells its peers about itself and its cluster.
 
-use joining::{Hello, Identity, Presence, Running, Verdict};
+use joining::{Conflict, Ending, Hello, Identity, Presence, Running, Verdict};
 use types::{ClusterId, NodeId};
 
 use crate::message::{Message, ToDuties};
@@ -29,6 +29,15 @@ pub fn respond(shared: &Shared, host: &dyn Host, Hello { from, is_empty }: &Hell
     let origin = shared.state.origin(membership.cluster_id).map(|it| ClusterId(it.source));
     let leader = view.leader.and_then(|id| membership.members.get(&id)).map(Identity::of);
     Running { leader, verdict, ..Running::of(&membership, origin, committed) }
+}
+
+/// Returns the ending of a member that has stopped because its log contradicts its leader's.
+#[must_use]
+pub fn divergence(shared: &Shared) -> Option<Ending> {
+    let membership = shared.summary.membership();
+    let others = membership.voters().filter(|it| it.id != shared.local);
+    let rivals = others.map(|it| (it.name.clone(), it.peer_urls.clone())).collect();
+    shared.raft.has_diverged().then_some(Ending::Conflict(Conflict { rivals, has_diverged: true }))
 }
 
 /// Describes a member whose transport is connected to these members.

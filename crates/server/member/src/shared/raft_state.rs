@@ -48,6 +48,8 @@ pub struct RaftState {
     log_bytes: AtomicU64,
     disk_lagged: AtomicBool,
     details: Mutex<Details>,
+    /// Whether a leader has contradicted committed entries, which stops the member.
+    has_diverged: AtomicBool,
     pub(crate) leases: LoggedLeases,
     pub(crate) sole_member: SoleMember,
     pub(crate) stall_detector: StallDetector,
@@ -78,10 +80,19 @@ impl RaftState {
             log_bytes: AtomicU64::default(),
             disk_lagged: AtomicBool::default(),
             details: Mutex::new(details),
+            has_diverged: AtomicBool::default(),
             leases: LoggedLeases::default(),
             sole_member: SoleMember::default(),
             stall_detector: StallDetector::new(clock.now()),
         }
+    }
+
+    pub(crate) fn set_diverged(&self) {
+        self.has_diverged.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn has_diverged(&self) -> bool {
+        self.has_diverged.load(Ordering::Acquire)
     }
 
     /// Returns the term and its leader.

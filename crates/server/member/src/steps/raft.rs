@@ -346,6 +346,7 @@ impl Raft {
                     lost_log::report_regained(self.shared.local, last);
                 }
                 Effect::CommittedConflict { leader, first, last } => {
+                    self.shared.raft.set_diverged();
                     let membership = self.shared.summary.membership();
                     let members = (self.shared.local, leader);
                     return Err(Fault(lost_log::contradicted(

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use aws_lc_rs::hmac;
 use http::{Method, StatusCode};
-use joining::{Hello, Plan, Presence, Reply, Resident, Running, State};
+use joining::{Ending, Hello, Plan, Presence, Reply, Resident, Running};
 use member::requests::hello;
 use peers::PeerReply;
 use peers::client::{Call, Client};
@@ -117,10 +117,15 @@ impl Responder {
 
     /// Replies to an authorised sender.
     pub(crate) fn reply(&self, handle: &Handle, hello: &Hello) -> Reply {
-        let (state, mut resident) = (State::Running(describe(handle, hello)), self.resident());
-        resident.hear(hello, &handle.membership());
-        Reply { from: resident.own.clone(), plan: self.plan.clone(), state }
+        let reply = self.resident().reply(hello, &handle.membership(), describe(handle, hello));
+        Reply { plan: self.plan.clone(), ..reply }
     }
+}
+
+/// Returns the ending of a member that has stopped because its log contradicts its leader's.
+#[must_use]
+pub fn divergence(handle: &Handle) -> Option<Ending> {
+    hello::divergence(&handle.inner().shared)
 }
 
 /// Describes the cluster to the sender of a hello.

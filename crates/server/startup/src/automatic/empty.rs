@@ -30,7 +30,7 @@ impl Automatic {
         let earliest = Instant::now() + LISTEN_TIME;
         loop {
             let (hello, receivers) = lock(&newcomer).begin_round();
-            let round = self.round(&hello, &receivers, |_| false).await;
+            let round = self.round(&hello, &receivers, |_| None).await;
             let decision = lock(&newcomer).decide(&round);
             let plan = match decision {
                 Decision::Follow(plan) => Ok(plan),

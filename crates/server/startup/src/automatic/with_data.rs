@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use joining::{Action, Damaged, Ending, Listed, Orders, Presence, Reply, Resident, State};
+use joining::{Action, Damaged, Ending, Orders, Presence, Reply, Resident, State};
 use membership::Member;
 use runtime::boot::Booted;
 use runtime::hello::{self, Responder};
@@ -29,7 +29,7 @@ impl Automatic {
     ) -> Result<Option<Ending>, StartError> {
         let (resident, search) = (self.resident(booted.metadata.node_id), Search::new(booted));
         let state = self.volume.state().map_err(volume_error)?;
-        let (mut saved, began) = (state.rivals.clone(), Instant::now());
+        let (mut saved, began) = (state.conflict.clone(), Instant::now());
         let check = Arc::new(Mutex::new(state.into_check(resident, booted, known)));
         let replying = Arc::clone(&check);
         let _peers = self.serve_peers(
@@ -39,13 +39,13 @@ impl Automatic {
         )?;
         loop {
             let (waited, (hello, receivers)) = (began.elapsed(), lock(&check).begin_round());
-            let round = self.round(&hello, &receivers, |it| lock(&check).is_confirmed_by(it)).await;
+            let round = self.round(&hello, &receivers, |it| lock(&check).patience(it)).await;
             let urls = lock(&check).own_urls(&round);
             let occupant = search.occupant(&self.client, urls).await;
             let action = lock(&check).decide(&round, occupant, waited);
-            let rivals: Listed = lock(&check).rivals.clone();
-            if std::mem::replace(&mut saved, rivals.clone()) != rivals {
-                self.volume.set_rivals(rivals).map_err(volume_error)?;
+            let conflict = lock(&check).conflict.clone();
+            if std::mem::replace(&mut saved, conflict.clone()) != conflict {
+                self.volume.set_conflict(conflict).map_err(volume_error)?;
             }
             match action {
                 Action::Run(precautions) => {
@@ -68,19 +68,20 @@ impl Automatic {
         ports: &[PeerPort],
     ) -> Result<Option<Ending>, StartError> {
         let (id, _) = self.volume.identify(rand::random()).map_err(volume_error)?;
-        let salvageable = self.blocking(restore::salvageable).await.ok().filter(|index| *index > 0);
-        let mut damaged = Damaged { resident: self.resident(id), error, salvageable };
-        let (reply, (hello, receivers)) = (damaged.reply(), damaged.resident.begin_round());
+        let salvageable = self.blocking(restore::salvageable).await.unwrap_or(0);
+        let damaged = Arc::new(Mutex::new(Damaged::new(self.resident(id), &error, salvageable)));
+        let replying = Arc::clone(&damaged);
         let _peers = self.serve_peers(
             ports,
             move || Presence { id, ..Presence::default() },
-            move |_| reply.clone(),
+            move |hello| lock(&replying).reply(hello),
         )?;
         loop {
-            let round = self.round(&hello, &receivers, |_| false).await;
+            let (hello, receivers) = lock(&damaged).begin_round();
+            let round = self.round(&hello, &receivers, |_| None).await;
             let has_data = |it: &&Reply| matches!(it.state, State::Running(_));
             let count = round.values().flatten().filter(has_data).count();
-            match damaged.decide(&round) {
+            match lock(&damaged).decide(&round) {
                 Action::End(ending) => return Ok(Some(ending)),
                 Action::Wait(reason) if count <= *helpers => self.reason.set(&reason),
                 Action::Wait(_) | Action::Run(_) => {
@@ -120,7 +121,7 @@ impl Automatic {
                 || responder.resident().has_doubts(&handle.membership(), &connected)
             {
                 let (hello, receivers) = responder.resident().begin_round();
-                let round = self.round(&hello, &receivers, |_| false).await;
+                let round = self.round(&hello, &receivers, |_| None).await;
                 let local = || hello::describe(&handle, &hello);
                 let seems_behind = responder.resident().seems_behind(&local(), &round);
                 let is_current = seems_behind && handle.linearize().await.is_ok();

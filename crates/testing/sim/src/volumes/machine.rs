@@ -114,7 +114,7 @@ impl Sites {
                 self.open(index)
             }
             Phase::Damaged(mut damaged, peers) => {
-                let round = self.round(index, damaged.resident.begin_round());
+                let round = self.round(index, damaged.begin_round());
                 self.act(index, damaged.decide(&round), Phase::Damaged(damaged, peers))
             }
         };
@@ -197,12 +197,9 @@ impl Sites {
             Err(error) => {
                 machine.own.id = volume.identify(self.rng.random())?.0;
                 let found = Found::salvage(&options.disk, Path::new("/data"));
-                let salvageable = found.ok().map(|it| it.last_index).filter(|it| *it > 0);
-                let damaged = Damaged {
-                    resident: machine.resident(),
-                    error: error.damage().ok_or(error)?,
-                    salvageable,
-                };
+                let salvageable = found.map_or(0, |it| it.last_index);
+                let damaged =
+                    Damaged::new(machine.resident(), &error.damage().ok_or(error)?, salvageable);
                 return Ok(Phase::Damaged(Box::new(damaged), helpers.running.len()));
             }
         };
@@ -216,15 +213,16 @@ impl Sites {
     fn check(&mut self, index: usize, mut checking: Box<Checking>) -> Started {
         let Checking { check, began_us, .. } = &mut *checking;
         let mut round = self.round(index, check.begin_round());
-        if let Some(first) =
-            round.iter().find(|it| it.1.as_ref().is_ok_and(|it| check.is_confirmed_by(it)))
+        if let Some(first) = round
+            .iter()
+            .find(|it| it.1.as_ref().is_ok_and(|it| check.patience(it) == Some(Duration::ZERO)))
         {
             round = [(first.0.clone(), first.1.clone())].into();
         }
         let occupant = self.occupant(index, check.own_urls(&round));
         let action = check.decide(&round, occupant, Duration::from_micros(self.now_us - *began_us));
         let machine = &self.machines[index];
-        volume(&machine.disk).set_rivals(check.rivals.clone())?;
+        volume(&machine.disk).set_conflict(check.conflict.clone())?;
         let Action::Run(precautions) = action else {
             return self.act(index, action, Phase::Checking(checking));
         };

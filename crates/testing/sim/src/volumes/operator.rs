@@ -119,31 +119,24 @@ impl Sites {
     /// Gives all machines one of the flags that any of them names, and restarts them.
     fn apply_remedy(&mut self, site: usize) -> Checked {
         let machines = self.site(site);
-        let reasons = machines.iter().map(|it| &self.machines[*it].reason);
-        // A tab keeps the two flags of one remedy together.
-        let reasons: Vec<_> = reasons
-            .map(|it| it.replace(" --recover", "\t--recover").replace("with\t", "with "))
-            .collect();
-        let words = reasons.iter().flat_map(|it| it.split([' ', '.', ';']));
+        let words = machines.iter().flat_map(|it| self.machines[*it].reason.split([' ', '.', ';']));
         let remedies: Vec<_> =
-            words.filter(|it| it.starts_with("--") && it.contains('=')).collect();
-        let Some(remedy) = remedies.choose(&mut self.rng) else {
+            words.filter_map(|it| it.strip_prefix("--")?.split_once('=')).collect();
+        let Some((flag, ids)) = remedies.choose(&mut self.rng) else {
             return Err(self.stuck(site, "nobody names a remedy"));
         };
-        self.log(format!("remedy: {remedy}"));
+        let ids: Vec<_> =
+            ids.split(',').filter_map(|it| u64::from_str_radix(it, 16).ok().map(NodeId)).collect();
+        let is_recovery = *flag == "recover-from";
+        self.log(format!("remedy: {flag} {ids:x?}"));
+        self.stats.add(if is_recovery { "remedy: recover" } else { "remedy: set aside" }, 1);
         self.acknowledged[site] = 0;
-        for (flag, ids) in remedy.split('\t').filter_map(|it| it.split_once('=')) {
-            let ids =
-                || ids.split(',').filter_map(|it| u64::from_str_radix(it, 16).ok().map(NodeId));
-            let is_recovery = flag == "--recover-from";
-            self.stats.add(if is_recovery { "remedy: recover" } else { "remedy: set aside" }, 1);
-            for &index in &machines {
-                let orders = &mut self.machines[index].orders;
-                if is_recovery {
-                    orders.recover_from = ids().next()
-                } else {
-                    orders.set_aside = ids().collect()
-                }
+        for &index in &machines {
+            let orders = &mut self.machines[index].orders;
+            if is_recovery {
+                orders.recover_from = ids.first().copied();
+            } else {
+                orders.set_aside.clone_from(&ids);
             }
         }
         self.restart(&machines);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use backend::View;
 use consensus::Input;
-use joining::{Action, Ending, Hello, Listed, Occupant, Presence, Reply, Round, State};
+use joining::{Action, Ending, Hello, Listed, Occupant, Presence, Reply, Round};
 use member::boot::repair::Peers;
 use member::message::{Message, Peer, Question, ToPeers};
 use member::requests::hello;
@@ -15,7 +15,7 @@ use proto::raftpb;
 use types::NodeId;
 
 use super::machine::{Phase, Running};
-use super::{Checked, SECOND_US, Sites};
+use super::{Checked, Sites};
 use crate::Violation;
 use crate::members::EPOCH_US;
 use crate::process::Task;
@@ -69,8 +69,8 @@ impl Sites {
     pub(super) fn run_process(&mut self, index: usize) -> Checked {
         let (machine, mut outgoing) = (&mut self.machines[index], Vec::new());
         if let Some(Err(fault)) = machine.running().map(|it| it.work(self.now_us, &mut outgoing)) {
-            machine.stop_until(self.now_us + 30 * SECOND_US);
-            self.report(index, fault);
+            let ending = machine.running().and_then(|it| hello::divergence(it.shared()));
+            self.end(index, ending.ok_or_else(|| Violation::new("fault", fault))?);
         }
         for message in outgoing {
             let Some(Running { addresses, .. }) = self.machines[index].running() else { break };
@@ -90,6 +90,10 @@ impl Sites {
             }
         }
         Ok(())
+    }
+
+    fn end(&mut self, index: usize, ending: Ending) {
+        drop(self.act(index, Action::End(ending), Phase::Down).expect("the disk works"));
     }
 
     fn deliver(
@@ -116,9 +120,7 @@ impl Sites {
         }
         let receiver = self.machines[to].running().expect("a peer runs");
         if receiver.shared().summary.membership().removed.contains(&own.id) {
-            drop(
-                self.act(from, Action::End(Ending::Removed), Phase::Down).expect("the disk works"),
-            );
+            self.end(from, Ending::Removed);
             return Ok(());
         }
         if let Some((view, snapshot)) = database.zip(message.snapshot.as_ref()) {
@@ -160,15 +162,14 @@ impl Sites {
             let reply = match self.reach(from, &urls).map(|to| &mut self.machines[to].phase) {
                 None | Some(Phase::Down) => Err("timeout".to_owned()),
                 Some(Phase::Empty(newcomer)) => Ok(newcomer.reply(&hello)),
-                Some(Phase::Damaged(damaged, _)) => Ok(damaged.reply()),
+                Some(Phase::Damaged(damaged, _)) => Ok(damaged.reply(&hello)),
                 Some(Phase::Checking(checking)) => Ok(checking.check.reply(&hello)),
                 Some(Phase::Running(running)) => {
-                    running.resident.hear(&hello, &running.shared().summary.membership());
-                    let state = State::Running(running.describe(&hello));
+                    let (membership, state) =
+                        (running.shared().summary.membership(), running.describe(&hello));
                     Ok(Reply {
-                        from: running.resident.own.clone(),
                         plan: running.plan.clone(),
-                        state,
+                        ..running.resident.reply(&hello, &membership, state)
                     })
                 }
             };

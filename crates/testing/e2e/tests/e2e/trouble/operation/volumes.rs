@@ -109,12 +109,17 @@ fn a_copy_stays_out_while_its_original_runs() {
 #[test]
 fn a_volume_from_before_the_cluster_grew_rejoins() {
     let mut cluster = grown("grown");
-    let spec = cluster.specs()[0].clone();
+    let (spec, short_list) = (cluster.specs()[0].clone(), cluster.member(0).spec().clone());
     cluster.member_mut(0).kill9();
     put_back(&spec, &spec);
     *cluster.member_mut(0) = spec.spawn();
     assert_whole(&cluster, "");
     assert!(spec.data_dir().join("auto/retired-1").exists());
+    // Without its log too, it finds the members that it does not list.
+    cluster.member_mut(0).terminate();
+    fs::remove_dir_all(spec.data_dir().join("member/wal")).expect("remove");
+    *cluster.member_mut(0) = short_list.spawn();
+    assert_whole(&cluster, "");
 }
 
 #[test]
@@ -187,4 +192,32 @@ fn a_retired_member_stays_out_if_it_is_unlisted_or_told_to() {
         assert_serves_nobody(cluster.member(number), &format!("--{flag} to join"));
     }
     assert_eq!(etcdctl(cluster.member(0), "member list").lines().count(), 1);
+}
+
+#[test]
+fn a_standby_keeps_the_writes_that_its_sole_voter_has_lost() {
+    let mut cluster = start("standby", 2, |spec| {
+        let is_standby = spec.setting("name") == Some("m1");
+        spec.set("learner-serves-clients", is_standby.to_string())
+    });
+    back_up(cluster.member_mut(0));
+    etcdctl(cluster.member(0), "put kept yes");
+    assert_whole(&cluster, "");
+    cluster.member_mut(0).terminate();
+    put_back(&cluster.specs()[0], &cluster.specs()[0]);
+    respawn(cluster.member_mut(0));
+    assert_serves_nobody(cluster.member(1), "different histories");
+}
+
+#[test]
+fn a_member_that_lists_only_itself_can_move() {
+    let mut cluster = start("moving", 3, |spec| spec);
+    etcdctl(cluster.member(0), "put kept yes");
+    let moved = cluster.specs()[2].clone().member(
+        "m2",
+        cluster.addresses().claim(),
+        cluster.directory().path(),
+    );
+    restart_as(&mut cluster, 2, &moved);
+    assert_whole(&cluster, "");
 }
