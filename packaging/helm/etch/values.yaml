@@ -10,6 +10,7 @@ image:
   repository: etch
   tag: ""                  # default: the chart's appVersion
   digest: ""               # replaces the tag
+  version: ""              # the release of etch in an image with a digest or your own tag, such as 0.5.0
   pullPolicy: IfNotPresent
   pullSecrets: []          # names
 
@@ -57,7 +58,7 @@ archive:
 
 # If all volumes are empty, the members restore this file.
 startFromSnapshot:
-  enabled: false
+  # enabled: true          # has no default: set it with the other two
   existingClaim: ""        # all pods mount it
   snapshotFilename: ""
 

@@ -14,7 +14,8 @@ securityContext: {{ include "etch.securityContext" (list . .Values.podSecurityCo
 serviceAccountName: {{ quote . }}
 {{- end }}
 {{- $pullSecrets := list }}
-{{- range list .Values.image.pullSecrets (.Values.global).imagePullSecrets ((.Values.volumePermissions).image).pullSecrets }}
+{{- $inherited := and (include "etch.hasKnownParent" .) (.Values.global).imagePullSecrets | default list }}
+{{- range list .Values.image.pullSecrets $inherited ((.Values.volumePermissions).image).pullSecrets }}
   {{- range . }}{{ $pullSecrets = append $pullSecrets (and (kindIs "map" .) .name | default .) }}{{ end }}
 {{- end }}
 {{- with uniq $pullSecrets }}
@@ -36,10 +37,12 @@ image: {{ list .registry .repository | compact | join "/" }}{{ if .digest }}@{{ 
 imagePullPolicy: {{ .pullPolicy }}
 {{- end }}
 
-{{/* The release of etch in the image, or nothing if unknown. A tag such as 3.5.33 names a version of etcd. */}}
+{{/* The release of etch in the image, or nothing if unknown. A tag counts only if it names a release that this chart knows. */}}
 {{- define "etch.imageVersion" -}}
-{{- with .Values.image.tag | default (ternary .Chart.AppVersion "" (empty .Values.image.digest)) -}}
-{{ if eq . $.Chart.AppVersion }}{{ . }}{{ else }}{{ regexFind `(^v?|-etch\.)0\.\d+\.\d+$` . | trimPrefix "-etch." }}{{ end }}
+{{- $image := .Values.image -}}
+{{- $named := $image.tag | default .Chart.AppVersion | regexFind `(^v?|-etch\.)\d{1,3}\.\d{1,3}\.\d{1,3}$` | trimPrefix "-etch." -}}
+{{- if $image.version }}{{ $image.version }}
+{{- else if and $named (not $image.digest) (semverCompare (print "0.4.0 - " .Chart.AppVersion) $named) }}{{ $named }}
 {{- end -}}
 {{- end }}
 
@@ -66,7 +69,8 @@ gets the variable, unless the variable is known not to work.
 */}}
 {{- $rbac := .Values.auth.rbac }}
 {{- $stored := lookup "v1" "Secret" .Release.Namespace (include "etch.passwordSecret" .) | dig "data" $rbac.existingSecretPasswordKey "" | b64dec }}
-{{- if or (include "etch.imageVersion" . | default "0.4.0" | semverCompare ">=0.5.0-0") ($rbac.rootPassword | default $stored | hasSuffix "\n") }}
+{{- $password := and (not $rbac.existingSecret) $rbac.rootPassword | default $stored }}
+{{- if or (include "etch.imageVersion" . | default "0.4.0" | semverCompare ">=0.5.0-0") (hasSuffix "\n" $password) }}
 - {name: ETCDCTL_PASSWORD_FILE, value: /etc/etcd/root-password}
 {{- else }}
 - name: ETCDCTL_PASSWORD

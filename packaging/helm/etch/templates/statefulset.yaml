@@ -179,7 +179,7 @@ spec:
         - {name: archive, persistentVolumeClaim: {claimName: {{ . }}}}
         {{- end }}
         {{- if (.Values.startFromSnapshot).enabled }}
-        - {name: snapshot, persistentVolumeClaim: {claimName: {{ .Values.startFromSnapshot.existingClaim }}}}
+        - {name: snapshot, persistentVolumeClaim: {claimName: {{ quote .Values.startFromSnapshot.existingClaim }}}}
         {{- end }}
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}

@@ -25,13 +25,17 @@
     {{- fail (printf "archive.%s needs archive.url" $restore) }}
   {{- else if and $restore .recipient (not .identitySecret) }}
     {{- fail (printf "archive.%s needs archive.identitySecret for an encrypted archive" $restore) }}
+  {{- else if and .restoreTime (toDate "2006-01-02T15:04:05Z07:00" .restoreTime).IsZero }}
+    {{- fail (printf "archive.restoreTime: %s is not a valid time" .restoreTime) }}
   {{- else if and (hasPrefix "file:" .url) (not (or .existingClaim $.Values.extraVolumeMounts)) }}
     {{- fail "an archive in a directory needs archive.existingClaim" }}
   {{- end }}
 {{- end }}
 {{- $snapshot := .Values.startFromSnapshot | default dict }}
 {{- $selectsFromArchive := or .Values.archive.restoreTime .Values.archive.restoreHistory }}
-{{- if and $snapshot.enabled (not (and $snapshot.existingClaim $snapshot.snapshotFilename)) }}
+{{- if and (or $snapshot.existingClaim $snapshot.snapshotFilename) (not (hasKey $snapshot "enabled")) }}
+  {{- fail "set startFromSnapshot.enabled: true restores the snapshot, false ignores it" }}
+{{- else if and $snapshot.enabled (not (and $snapshot.existingClaim $snapshot.snapshotFilename)) }}
   {{- fail "startFromSnapshot needs existingClaim and snapshotFilename" }}
 {{- else if and $snapshot.enabled $selectsFromArchive }}
   {{- fail "set startFromSnapshot, or archive.restoreTime and archive.restoreHistory, not both" }}
@@ -39,7 +43,7 @@
   {{- fail "startFromSnapshot and archive need separate claims" }}
 {{- end }}
 {{- if and (or $snapshot.enabled $selectsFromArchive .Values.setAside .Values.auth.rbac.resetPassword) (include "etch.imageVersion" . | default "0.5.0" | semverCompare "<0.5.0-0") }}
-  {{- fail "setAside, startFromSnapshot, resetPassword, restoreTime and restoreHistory need the image of etch 0.5 or newer" }}
+  {{- fail "setAside, startFromSnapshot, resetPassword, restoreTime and restoreHistory need the image of etch 0.5 or newer: if it is one, set image.version" }}
 {{- end }}
 {{- if gt (include "etch.podCount" . | int) 9 }}
   {{- fail "replicaCount and retiringCount add up to more than 9" }}
