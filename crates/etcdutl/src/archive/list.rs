@@ -34,7 +34,7 @@ fn run(call: &Call) -> Result<(), Stop> {
             to,
             base.revision.to_string(),
             end.revision.to_string(),
-            origin.labels.describe() + if origin.labels.is_rejected() { "; rejected" } else { "" },
+            archive.origin(origin),
         ]
     };
     let rows: Vec<_> = archive.spans().into_iter().map(row).collect();
@@ -42,7 +42,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         return Err(archive.explain(archive::Error::Empty));
     }
     archive.warn_of_gap();
-    if archive::tips(&archive.histories).len() > 1 {
+    if archive::tips(&archive.histories).len() != 1 {
         cli::note(
             "warning: several histories may have the newest state; `etcdutl archive choose` settles that",
         );

@@ -80,24 +80,12 @@ impl HttpService for Service {
         request: HttpRequest,
     ) -> BoxFuture<'b, Result<HttpResponse, HttpError>> {
         Box::pin(async move {
-            let is_listing = request.uri().query().is_some_and(|it| it.contains("list-type=2"));
             // Downloads run many at a time, and so delay each other on a slow link.
-            let is_download = request.method() == "GET" && !is_listing;
-            let response = if is_download {
+            if request.method() == "GET" && !is_listing(&request) {
                 self.send(request).await
             } else {
                 self.send_hedged(request).await
-            };
-            let (head, body) = response?.into_parts();
-            if head.status.is_success() || head.status.is_server_error() {
-                self.connector.is_server_known.store(true, Ordering::Relaxed);
             }
-            let mut body =
-                HttpResponseBody::new(Download { body, timer: Box::pin(sleep(IDLE_TIMEOUT)) });
-            if is_listing {
-                body = without_invalid_names(&String::from_utf8_lossy(&body.bytes().await?)).into();
-            }
-            Ok(HttpResponse::from_parts(head, body))
         })
     }
 }
@@ -124,7 +112,25 @@ impl Service {
         response
     }
 
-    async fn send(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    /// Reads the whole response, unless it is a download.
+    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let is_listing = is_listing(&request);
+        let is_get = request.method() == "GET";
+        let (head, body) = self.upload(request).await?.into_parts();
+        if head.status.is_success() || head.status.is_server_error() {
+            self.connector.is_server_known.store(true, Ordering::Relaxed);
+        }
+        let mut body =
+            HttpResponseBody::new(Download { body, timer: Box::pin(sleep(IDLE_TIMEOUT)) });
+        if is_listing {
+            body = without_invalid_names(&String::from_utf8_lossy(&body.bytes().await?)).into();
+        } else if !is_get {
+            body = body.bytes().await?.into();
+        }
+        Ok(HttpResponse::from_parts(head, body))
+    }
+
+    async fn upload(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let progress = Arc::new(Notify::new());
         let buffered_chunks = request.body().content_length().min(BUFFERED_BYTES_MAX) / CHUNK_BYTES;
         if buffered_chunks > 0 {
@@ -173,6 +179,10 @@ impl Body for Download {
         ready!(self.timer.as_mut().poll(context));
         Poll::Ready(Some(Err(stalled(IDLE_TIMEOUT))))
     }
+}
+
+fn is_listing(request: &HttpRequest) -> bool {
+    request.uri().query().is_some_and(|it| it.contains("list-type=2"))
 }
 
 fn stalled(timeout: Duration) -> HttpError {

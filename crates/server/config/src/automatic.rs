@@ -97,15 +97,15 @@ impl Automatic {
                 settings.mistake(config).map(|text| format!("--initial-cluster-state=auto {text}"));
             return mistake.map_or(Ok(settings), |text| Err(ConfigError::Verify(text)));
         }
+        if let Some(flag) = settings.restore_flag() {
+            return Err(ConfigError::Verify(format!("{flag} needs --initial-cluster-state=auto")));
+        }
         let names = [
             "join-secret-file",
             "recover-from",
             "set-aside",
             "rejoin-after-removal",
-            "restore-snapshot",
             "archive-restore",
-            "archive-restore-time",
-            "archive-restore-history",
             "archive-identity-file",
         ];
         for name in names.into_iter().filter(|name| reader.is_given(name)) {

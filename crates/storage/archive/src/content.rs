@@ -3,7 +3,7 @@
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use prost::Message as _;
-use proto::entry::delimited_fields;
+use proto::entry::{EntryPayload, decode_payload, delimited_fields};
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::raftpb::{Entry, EntryType};
 use proto::stamp::{self, Author, Stamp};
@@ -26,7 +26,7 @@ pub struct Segment {
 }
 
 /// Records that the writer had applied all entries up to an index by a given time.
-#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+#[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Seen {
     /// The index.
     #[prost(uint64, tag = "1")]
@@ -34,12 +34,26 @@ pub struct Seen {
     /// The time, by the writer's clock.
     #[prost(uint64, tag = "2")]
     pub unix_ms: u64,
-    /// By how many milliseconds that clock was behind those of most members; `None` if unknown.
-    #[prost(uint64, optional, tag = "3")]
-    pub behind_ms: Option<u64>,
-    /// By at least how many milliseconds the slowest member's clock was behind those of most.
-    #[prost(uint64, tag = "4")]
-    pub slowest_behind_ms: u64,
+    /// By how many milliseconds that clock was behind the members' median; `None` if unknown.
+    #[prost(sint64, optional, tag = "3")]
+    pub behind_ms: Option<i64>,
+    /// If the clocks were split evenly: by how many milliseconds the other half was ahead.
+    #[prost(sint64, tag = "4")]
+    pub doubt_ms: i64,
+    /// The members whose clocks differed from the median.
+    #[prost(message, repeated, tag = "5")]
+    pub skews: Vec<Skew>,
+}
+
+/// The error of one member's clock.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Skew {
+    /// The low 16 bits of the member's ID, with which the IDs of its requests begin.
+    #[prost(uint64, tag = "1")]
+    pub member: u64,
+    /// By how many milliseconds the clock was behind; negative if it was ahead.
+    #[prost(sint64, tag = "2")]
+    pub behind_ms: i64,
 }
 
 /// A log entry without its index.
@@ -84,6 +98,16 @@ impl ArchivedEntry {
             hash.update(bytes);
         }
         hash.finish().as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
+    }
+
+    /// Returns the member that stamped it, as in [`Skew::member`].
+    pub(crate) fn proposer(&self) -> Option<u64> {
+        let id = match decode_payload(&self.data).ok()? {
+            EntryPayload::Empty => return None,
+            EntryPayload::V2(request) => request.id,
+            EntryPayload::V3(request) => request.header.as_ref().map_or(request.id, |it| it.id),
+        };
+        Some(id >> 48)
     }
 
     /// Returns the time in its stamp.

@@ -12,6 +12,9 @@ use crate::catalog::list;
 use crate::names::{HistoryId, exact, numbers};
 use crate::store::{Store, StoreError};
 
+/// Limit for the addresses of one history. When no member is at any of them, a new history begins.
+const ADDRESSES_MAX: usize = 256;
+
 /// One fact about a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Label {
@@ -19,22 +22,28 @@ pub enum Label {
     Began(u64),
     /// It has the same log as another history, at least up to this index.
     Follows(HistoryId, u64),
-    /// Its cluster was restored from a snapshot of another cluster at this index, or has moved
-    /// to other addresses.
+    /// Its cluster was restored from a snapshot of another cluster at this index.
     Restored(ClusterId, u64),
-    /// Its cluster was recovered from a member of another cluster at this index.
+    /// Its cluster was recovered from a member of another cluster at this index, or has moved to
+    /// other addresses.
     Recovered(ClusterId, u64),
     /// It is encrypted to the keys with this [fingerprint](crate::Sealer::fingerprint), from this
     /// index on.
     Keys(u64, u64),
-    /// A member of its cluster has run at [this address](Self::address).
-    Address(u64),
+    /// A member of its cluster runs at [this address](Self::address), which was vacated this many
+    /// times before.
+    Address(u64, u64),
+    /// Cancels the [`Self::Address`] with the same numbers.
+    Vacated(u64, u64),
     /// While its cluster is idle, a mark is written at this interval, in milliseconds.
     Interval(u64),
-    /// The operator's choice with this number was for this history.
-    Chosen(u64),
     /// The operator's choice with this number was against this history.
     Rejected(u64),
+    /// The operator's choice with this number was for a successor. This history ended at this time,
+    /// and counts as rejected if it is written again.
+    Superseded(u64, u64),
+    /// The operator's choice with this number was for this history's log.
+    Chosen(u64),
 }
 
 /// All labels of a history.
@@ -59,9 +68,9 @@ pub struct Origin {
 }
 
 impl Label {
-    /// Returns the label for one of a member's peer URLs. The scheme does not count.
+    /// Returns the hash of one of a member's peer URLs. The scheme does not count.
     #[must_use]
-    pub fn address(peer_url: &str, client_urls: &[String]) -> Self {
+    pub fn address(peer_url: &str, client_urls: &[String]) -> u64 {
         let add = |hash, url: &str| {
             crc32c::crc32c_append(hash, url.rsplit("://").next().unwrap_or(url).as_bytes())
         };
@@ -70,7 +79,7 @@ impl Label {
             .iter()
             .any(|it| peer_url.ends_with(it));
         let client_url = client_urls.iter().min().filter(|_| is_default);
-        Self::Address(add(add(0, peer_url), client_url.map_or("", String::as_str)).into())
+        add(add(0, peer_url), client_url.map_or("", String::as_str)).into()
     }
 
     fn parse(name: &str) -> Option<Self> {
@@ -85,7 +94,11 @@ impl Label {
             "restored" => Self::Restored(ClusterId(pair?[0]), pair?[1]),
             "recovered" => Self::Recovered(ClusterId(pair?[0]), pair?[1]),
             "keys" => Self::Keys(pair?[0], pair?[1]),
-            "address" => Self::Address(numbers(rest, [16])?[0]),
+            "address" => Self::Address(pair?[0], pair?[1]),
+            "vacated" => Self::Vacated(pair?[0], pair?[1]),
+            "superseded" => {
+                numbers(rest, [10, 10]).map(|[number, ms]| Self::Superseded(number, ms))?
+            }
             "interval" => Self::Interval(numbers(rest, [10])?[0]),
             "chosen" => Self::Chosen(numbers(rest, [10])?[0]),
             "rejected" => Self::Rejected(numbers(rest, [10])?[0]),
@@ -102,7 +115,9 @@ impl fmt::Display for Label {
             Self::Follows(history, index) => write!(f, "follows-{history}-{index}"),
             Self::Restored(cluster, index) => write!(f, "restored-{:016x}-{index}", cluster.0),
             Self::Recovered(cluster, index) => write!(f, "recovered-{:016x}-{index}", cluster.0),
-            Self::Address(hash) => write!(f, "address-{hash:08x}"),
+            Self::Address(hash, count) => write!(f, "address-{hash:08x}-{count}"),
+            Self::Vacated(hash, count) => write!(f, "vacated-{hash:08x}-{count}"),
+            Self::Superseded(number, ms) => write!(f, "superseded-{number}-{ms}"),
             Self::Interval(ms) => write!(f, "interval-{ms}"),
             Self::Chosen(number) => write!(f, "chosen-{number}"),
             Self::Rejected(number) => write!(f, "rejected-{number}"),
@@ -145,25 +160,49 @@ impl Labels {
         self.followed().any(|(history, index)| history == other && end <= index)
     }
 
-    /// Returns the labels that are addresses. etch 0.4 and earlier wrote none.
-    pub fn addresses(&self) -> impl Iterator<Item = &Label> {
-        self.0.iter().filter(|label| matches!(label, Label::Address(_)))
+    /// Returns where the members ran last. etch 0.4 and earlier recorded no addresses.
+    pub fn addresses(&self) -> impl Iterator<Item = u64> {
+        self.0.iter().filter_map(|label| match *label {
+            Label::Address(hash, count) if !self.0.contains(&Label::Vacated(hash, count)) => {
+                Some(hash)
+            }
+            _ => None,
+        })
     }
 
-    /// Whether the operator has chosen another history over this one.
+    /// Returns the labels to add, so that [`Self::addresses`] returns `current`.
     #[must_use]
-    pub fn is_rejected(&self) -> bool {
-        self.last_choice().1
-    }
-
-    /// Returns the number of the operator's last choice, and whether it rejected the history.
-    pub(crate) fn last_choice(&self) -> (u64, bool) {
-        let choices = self.0.iter().filter_map(|label| match *label {
-            Label::Chosen(number) => Some((number, false)),
-            Label::Rejected(number) => Some((number, true)),
+    pub fn address_changes(&self, current: &[u64]) -> Vec<Label> {
+        let count = |hash| {
+            let counts = self.0.iter().filter_map(|label| match *label {
+                Label::Vacated(other, count) if other == hash => Some(count.saturating_add(1)),
+                _ => None,
+            });
+            counts.max().unwrap_or(0)
+        };
+        let used = self.0.iter().filter(|it| matches!(it, Label::Address(..))).count();
+        let added = current.iter().map(|hash| Label::Address(*hash, count(*hash)));
+        let added =
+            added.filter(|it| !self.0.contains(it)).take(ADDRESSES_MAX.saturating_sub(used));
+        let vacated = self.0.iter().filter_map(|label| match *label {
+            Label::Address(hash, count) if !current.contains(&hash) => {
+                Some(Label::Vacated(hash, count))
+            }
             _ => None,
         });
-        choices.max().unwrap_or_default()
+        added.chain(vacated.filter(|it| !self.0.contains(it))).collect()
+    }
+
+    /// Returns the number and the label of the operator's last choice. [`Label::Chosen`] wins a tie.
+    #[must_use]
+    pub fn last_choice(&self) -> Option<(u64, Label)> {
+        let choices = self.0.iter().filter_map(|label| match *label {
+            Label::Chosen(number) | Label::Rejected(number) | Label::Superseded(number, _) => {
+                Some((number, *label))
+            }
+            _ => None,
+        });
+        choices.max()
     }
 
     /// Describes where the history came from.

@@ -2,8 +2,10 @@
 //!
 //! Invariants: a history *succeeds* another only if it began with all of the other's data. It
 //!             *replaces* another only if it was restored at the other's address after that one
-//!             had ended. In all other cases, the operator must choose between them.
+//!             had ended. In all other cases, the operator must choose between them. Only
+//!             another choice lets a history at other addresses take the place of a chosen one.
 
+use authors::CLOCK_SKEW_MS;
 use bytes::Bytes;
 use planted::Bug;
 
@@ -18,7 +20,7 @@ const IDLE_INTERVAL_MS: u64 = 10_000;
 /// Returns the restorable histories that are neither rejected nor superseded by a restorable one.
 #[must_use]
 pub fn tips(histories: &[History]) -> Vec<&History> {
-    let mut tips: Vec<&History> = eligible(histories).filter(|it| it.has_base()).collect();
+    let mut tips: Vec<&History> = candidates(histories).filter(|it| it.has_base()).collect();
     if Bug::NewestHistoryWins.is_on() {
         return tips.into_iter().max_by_key(|it| it.end.until_ms).into_iter().collect();
     }
@@ -50,6 +52,9 @@ pub fn rivals(store: &dyn Store, own: HistoryId) -> Result<Vec<HistoryId>, Store
     let mut rivals = tips(&histories);
     if matches!(*rivals, [only] if has_same_log(own, only, &histories)) {
         rivals.clear();
+    } else if rivals.is_empty() {
+        // The chosen history is gone.
+        rivals.extend(&histories);
     }
     // An unattended restore also refuses while another history has writes but no base.
     rivals.extend(broken(&histories).into_iter().filter(|it| !it.has_base()));
@@ -66,31 +71,68 @@ pub fn choose(
     chosen: &History,
     histories: &[History],
 ) -> Result<Vec<HistoryId>, StoreError> {
-    let number = histories.iter().map(|it| it.labels.last_choice().0).max().unwrap_or(0) + 1;
-    let superseded = superseded(chosen, histories);
-    let (kept, rejected): (Vec<_>, Vec<_>) = histories.iter().partition(|it| {
-        it.id == chosen.id
-            || superseded.iter().any(|old| old.id == it.id)
-            || closure(it, histories, follows).iter().any(|old| old.id == chosen.id)
+    let last = histories.iter().filter_map(|it| it.labels.last_choice()).max();
+    let number = last.map_or(1, |(number, _)| number.saturating_add(1));
+    let past = closure(chosen, histories, |later, earlier| {
+        !is_rejected(earlier, histories) && (succeeds(later, earlier) || replaces(later, earlier))
     });
-    for history in kept.iter().filter(|it| it.labels.is_rejected()) {
-        store.put(&history.id.label(&Label::Chosen(number)), Bytes::new())?;
+    let mut rejected = Vec::new();
+    store.put(&chosen.id.label(&Label::Chosen(number)), Bytes::new())?;
+    for history in histories.iter().filter(|it| it.id != chosen.id) {
+        let label = if closure(history, histories, follows).iter().any(|it| it.id == chosen.id) {
+            Label::Chosen(number)
+        } else if past.iter().any(|it| it.id == history.id) {
+            Label::Superseded(number, history.end.until_ms)
+        } else {
+            rejected.push(history.id);
+            Label::Rejected(number)
+        };
+        store.put(&history.id.label(&label), Bytes::new())?;
     }
-    for history in &rejected {
-        store.put(&history.id.label(&Label::Rejected(number)), Bytes::new())?;
-    }
-    Ok(rejected.iter().map(|it| it.id).collect())
+    Ok(rejected)
 }
 
-/// Leaves out the rejected histories, unless there are no others, as with `--history`.
-fn eligible(histories: &[History]) -> impl Iterator<Item = &History> {
-    let are_all_rejected = histories.iter().all(|it| it.labels.is_rejected());
-    histories.iter().filter(move |it| are_all_rejected || !it.labels.is_rejected())
+/// Whether the operator's choice excludes a history. The only one, as with `--history`, is never
+/// rejected.
+#[must_use]
+pub fn is_rejected(history: &History, histories: &[History]) -> bool {
+    match history.labels.last_choice() {
+        _ if histories.len() == 1 => false,
+        Some((_, Label::Chosen(_))) => false,
+        Some((_, Label::Superseded(_, until_ms))) => history.end.until_ms > until_ms,
+        Some(_) => true,
+        // A later drill: it began elsewhere, and the chosen history went on.
+        None => histories.iter().filter(|it| is_chosen(it)).any(|chosen| {
+            chosen.end.until_ms.saturating_sub(CLOCK_SKEW_MS) > history.id.unix_ms
+                && !shares_address(history, chosen)
+                && !has_same_log(history, chosen, histories)
+        }),
+    }
+}
+
+fn is_chosen(history: &History) -> bool {
+    matches!(history.labels.last_choice(), Some((_, Label::Chosen(_))))
+}
+
+fn shares_address(one: &History, other: &History) -> bool {
+    one.labels.addresses().any(|address| other.labels.addresses().any(|it| it == address))
+}
+
+/// Returns the histories that are not rejected.
+pub(crate) fn eligible(histories: &[History]) -> impl Iterator<Item = &History> {
+    histories.iter().filter(|it| !is_rejected(it, histories))
+}
+
+/// Returns the histories that the operator's choice allows to have the newest state.
+fn candidates(histories: &[History]) -> impl Iterator<Item = &History> {
+    eligible(histories)
+        .filter(|it| histories.len() == 1 || is_chosen(it) || it.labels.last_choice().is_none())
 }
 
 fn superseded<'a>(history: &'a History, histories: &'a [History]) -> Vec<&'a History> {
     closure(history, histories, |later, earlier| {
-        succeeds(later, earlier) || replaces(later, earlier)
+        let inherits = if is_chosen(earlier) { follows } else { succeeds };
+        (inherits(later, earlier) || replaces(later, earlier)) && !is_rejected(earlier, histories)
     })
 }
 
@@ -107,7 +149,8 @@ pub(crate) fn has_same_log(one: &History, other: &History, histories: &[History]
 }
 
 /// Whether `history` began while a history of another log was being written, as a drill does.
-pub(crate) fn began_beside_another(history: &History, histories: &[History]) -> bool {
+#[must_use]
+pub fn began_beside_another(history: &History, histories: &[History]) -> bool {
     eligible(histories).any(|other| {
         (other.id.unix_ms..other.end.until_ms).contains(&history.id.unix_ms)
             && other.has_base()
@@ -122,7 +165,7 @@ fn restorable_index(history: &History) -> u64 {
 fn closure<'a>(
     start: &'a History,
     histories: &'a [History],
-    leads_to: fn(&History, &History) -> bool,
+    leads_to: impl Fn(&History, &History) -> bool,
 ) -> Vec<&'a History> {
     let mut unreached: Vec<&History> =
         histories.iter().rev().filter(|it| it.id != start.id).collect();
@@ -155,7 +198,7 @@ fn succeeds(later: &History, earlier: &History) -> bool {
         return first >= Some((end.revision, end.index));
     }
     let has_all = |cluster, index| cluster == earlier.id.cluster && index >= end.index;
-    // At other addresses, it may be a drill until the original has missed a mark.
+    // At other addresses, a restored snapshot may be a drill until the original has missed a mark.
     let interval_ms =
         earlier.labels.0.iter().fold(IDLE_INTERVAL_MS, |longest, label| match label {
             Label::Interval(ms) => longest.max(*ms),
@@ -163,11 +206,8 @@ fn succeeds(later: &History, earlier: &History) -> bool {
         });
     let is_original_gone =
         replaces(later, earlier) || later.end.until_ms >= end.until_ms + interval_ms * 3 / 2;
-    let is_from_etch_0_4 = later.labels.addresses().next().is_none();
     labels.iter().any(|label| match *label {
-        Label::Recovered(cluster, index) => {
-            has_all(cluster, index) && (is_original_gone || is_from_etch_0_4)
-        }
+        Label::Recovered(cluster, index) => has_all(cluster, index),
         Label::Restored(cluster, index) => has_all(cluster, index) && is_original_gone,
         _ => false,
     })
@@ -181,7 +221,7 @@ fn replaces(later: &History, earlier: &History) -> bool {
     };
     earlier.end.until_ms.max(earlier.id.unix_ms) <= later.id.unix_ms
         && later.labels.0.iter().any(is_new_origin)
-        && later.labels.addresses().any(|address| earlier.labels.0.contains(address))
+        && shares_address(later, earlier)
 }
 
 /// Returns the histories whose newest writes cannot be restored, even from a successor.
@@ -190,5 +230,5 @@ pub fn broken(histories: &[History]) -> Vec<&History> {
     let succeeded: Vec<_> =
         tips(histories).into_iter().flat_map(|tip| superseded(tip, histories)).collect();
     let is_current = |history: &&History| succeeded.iter().all(|it| it.id != history.id);
-    eligible(histories).filter(|it| it.out_of_reach().is_some()).filter(is_current).collect()
+    candidates(histories).filter(|it| it.out_of_reach().is_some()).filter(is_current).collect()
 }

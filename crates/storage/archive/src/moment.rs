@@ -11,13 +11,15 @@ use std::ops::{ControlFlow, Range};
 use authors::{CLOCK_SKEW_MS, TimeSearch};
 
 use crate::catalog::{History, RestorableRange};
-use crate::content::{Seen, Segment};
+use crate::content::{ArchivedEntry, Seen, Segment};
 use crate::error::Error;
 use crate::names::{Seal, SegmentId};
 use crate::reader::Reader;
 
 /// How many segments on each side of the result must have been read.
 const MARGIN: usize = 16;
+/// The precision with which the writer compares clocks, in milliseconds.
+const PRECISION_MS: u64 = 2_000;
 
 /// The entry that was the newest at a time.
 pub(crate) struct Moment {
@@ -39,9 +41,11 @@ struct Window {
     /// The first entry that is stamped before the target time, but that the writer saw long after
     /// that time.
     first_disputed: Option<u64>,
-    /// The first entry that is stamped after the target time, and well after the writer saw it,
-    /// with no third clock to tell which of the two is wrong.
-    first_undecided: Option<u64>,
+    /// The first and last entry that only half of the clocks put before the target time.
+    undecided: Option<(u64, u64)>,
+    has_skew: bool,
+    /// By how much the writer's clock was behind at the last entry.
+    behind_last_ms: i64,
     /// The most by which the writer's clock is known to have been behind.
     behind_max_ms: u64,
     unreadable: Vec<(SegmentId, Error)>,
@@ -67,9 +71,13 @@ pub(crate) fn find(
     loop {
         let start = chain[..range.start].last().map_or(span.base.index, |(id, _)| id.end.index);
         let mut window = Window::read(reader, history, &chain[range.clone()], start, unix_ms)?;
+        if window.behind_last_ms <= 0 && !may_reach(history, span, unix_ms) {
+            return Err(Error::NotCovered);
+        }
         // The last mark may be the only sign that the clock has jumped back.
         if range.end == chain.len() && history.marks.iter().any(|it| it.index == span.end.index) {
-            window.search.add(span.end.index + 1, span.end.until_ms.max(unix_ms + 1));
+            let until_ms = span.end.until_ms.saturating_add_signed(window.behind_last_ms.max(0));
+            window.search.add(span.end.index + 1, until_ms.max(unix_ms + 1));
         }
         let at = position(window.best());
         if join(range.clone(), around(at, MARGIN)) == range {
@@ -77,6 +85,28 @@ pub(crate) fn find(
         }
         range = join(around(at, range.len()), range);
     }
+}
+
+/// Whether a span has times on both sides of `unix_ms`, in case those at its ends are wrong.
+pub(crate) fn may_reach(history: &History, span: &RestorableRange, unix_ms: u64) -> bool {
+    let times =
+        || history.after(span.base.index).map(|(id, _)| id.end.until_ms).filter(|it| *it > 0);
+    times().chain([span.base.unix_ms]).any(|it| it <= unix_ms)
+        && times().chain([span.end.until_ms]).any(|it| it >= unix_ms)
+}
+
+/// Returns an entry's stamp without the measured error of the clock that made it.
+fn corrected_stamp(entry: &ArchivedEntry, seen: &Seen, seen_ms: u64) -> Option<u64> {
+    let stamp = entry.unix_ms()?;
+    let skew = seen.skews.iter().find(|it| Some(it.member) == entry.proposer());
+    let corrected = stamp.saturating_add_signed(skew.map_or(0, |it| it.behind_ms));
+    // The clock may have been set right since it was measured.
+    let is_still_wrong = if corrected < stamp {
+        stamp > seen_ms
+    } else {
+        corrected.saturating_sub(PRECISION_MS) <= seen_ms
+    };
+    Some(if is_still_wrong { corrected } else { stamp })
 }
 
 impl Window {
@@ -95,7 +125,9 @@ impl Window {
             last_late: 0,
             ignored_stamps: 0,
             first_disputed: None,
-            first_undecided: None,
+            undecided: None,
+            has_skew: false,
+            behind_last_ms: 0,
             behind_max_ms: 0,
             unreadable: Vec::new(),
         };
@@ -112,26 +144,27 @@ impl Window {
 
     /// An entry without a credible stamp counts if the writer had seen it by the target time.
     fn add(&mut self, first: u64, segment: &Segment) {
+        let never = Seen { unix_ms: u64::MAX, ..Seen::default() };
         let mut seen = segment.seen.iter().peekable();
         for (index, entry) in (first..).zip(&segment.entries).filter(|it| it.0 > self.reached) {
             while seen.next_if(|seen| seen.index < index).is_some() {}
-            let seen = seen.peek().map_or(Seen { unix_ms: u64::MAX, ..Seen::default() }, |it| **it);
-            let behind_ms = seen.behind_ms.unwrap_or(0);
-            self.behind_max_ms = self.behind_max_ms.max(behind_ms);
-            let seen_ms = seen.unix_ms.saturating_add(behind_ms);
-            // A stamp that is not ahead of a slow clock is taken to come from that clock.
-            let corrected = |stamp: u64| {
-                let times = [behind_ms, seen.slowest_behind_ms].map(|it| stamp.saturating_add(it));
-                times.into_iter().filter(|it| *it <= seen_ms).fold(stamp, u64::max)
-            };
-            let mut stamp = entry.unix_ms().map(corrected);
+            let seen = seen.peek().copied().unwrap_or(&never);
+            self.behind_last_ms = seen.behind_ms.unwrap_or(0);
+            self.behind_max_ms =
+                self.behind_max_ms.max(self.behind_last_ms.try_into().unwrap_or(0));
+            self.has_skew |= self.behind_last_ms != 0 || !seen.skews.is_empty();
+            let seen_ms = seen.unix_ms.saturating_add_signed(self.behind_last_ms);
+            let mut stamp = corrected_stamp(entry, seen, seen_ms);
             self.ignored_stamps += u64::from(stamp != entry.unix_ms());
             let from_future = stamp.take_if(|stamp| stamp.saturating_sub(CLOCK_SKEW_MS) > seen_ms);
             self.ignored_stamps += u64::from(from_future.is_some());
-            if from_future > Some(self.unix_ms) && seen.behind_ms.is_none() {
-                self.first_undecided.get_or_insert(index);
-            }
             let unix_ms = stamp.unwrap_or(seen_ms);
+            let other_ms = unix_ms.saturating_add_signed(seen.doubt_ms);
+            if other_ms.abs_diff(unix_ms) > CLOCK_SKEW_MS
+                && (other_ms > self.unix_ms) != (unix_ms > self.unix_ms)
+            {
+                self.undecided.get_or_insert((index, index)).1 = index;
+            }
             if unix_ms > self.unix_ms {
                 self.last_late = index;
             } else if seen_ms > self.unix_ms + CLOCK_SKEW_MS {
@@ -160,19 +193,20 @@ impl Window {
         if let Some(rival) = self.search.rival() {
             return Err(Error::UnclearTime(index.min(rival), index.max(rival)));
         }
-        if let Some(first) = self.first_undecided.filter(|first| *first <= index) {
-            return Err(Error::UnclearTime(first - 1, index));
+        if let Some((first, last)) = self.undecided {
+            return Err(Error::UnclearTime(first - 1, last));
         }
+        let until_ms = span.end.until_ms.saturating_add_signed(self.behind_last_ms);
         let base_ms = span.base.unix_ms.saturating_add(self.behind_max_ms);
         let has_earlier = index > span.base.index || base_ms <= self.unix_ms;
-        let has_later = self.last_late > index || span.end.until_ms >= self.unix_ms;
+        let has_later = self.last_late > index || until_ms >= self.unix_ms;
         if !has_earlier || !has_later {
             return Err(Error::NotCovered);
         }
         let is_disputed = self.first_disputed.is_some_and(|first| first <= index);
         let wrong_times = wrong_names
             .max(self.search.contradictions() + self.ignored_stamps)
-            .max((is_disputed || self.behind_max_ms > 0).into());
+            .max((is_disputed || self.has_skew).into());
         Ok(Moment { index, wrong_times })
     }
 }

@@ -10,8 +10,8 @@ use crate::catalog::{Base, History, RestorableRange};
 use crate::content::{Head, Part};
 use crate::digest::Digest;
 use crate::error::Error;
-use crate::lineage::{began_beside_another, has_same_log, tips};
-use crate::moment;
+use crate::lineage::{began_beside_another, eligible, has_same_log, tips};
+use crate::moment::{self, may_reach};
 use crate::names::{BaseId, HistoryId, Mark, Seal, SegmentId};
 use crate::reader::{FORKED, Reader};
 
@@ -40,23 +40,25 @@ impl Target {
 
     /// Returns the only span that the target can mean.
     fn locate(self, histories: &[History]) -> Result<(&History, RestorableRange), Error> {
-        let tips = tips(histories);
-        let tip = *tips.first().ok_or(Error::Empty)?;
+        if !histories.iter().any(History::has_base) {
+            return Err(Error::Empty);
+        }
         if self == Self::End {
-            let span = tip.spans().pop().filter(|_| tips.len() == 1);
-            return span.map(|span| (tip, span)).ok_or(Error::Ambiguous);
+            let [tip] = *tips(histories) else { return Err(Error::Ambiguous) };
+            return tip.spans().pop().map(|span| (tip, span)).ok_or(Error::Empty);
         }
         let spans =
-            histories.iter().flat_map(|it| it.spans().into_iter().map(move |span| (it, span)));
-        let (mut found, others): (Vec<_>, Vec<_>) = spans.partition(|(_, span)| self.is_in(span));
+            eligible(histories).flat_map(|it| it.spans().into_iter().map(move |span| (it, span)));
+        let (mut found, mut others): (Vec<_>, Vec<_>) =
+            spans.partition(|(_, span)| self.is_in(span));
         if let (Self::Time(unix_ms), []) = (self, &*found) {
-            found = others
-                .into_iter()
-                .filter(|(history, span)| may_reach(history, span, unix_ms))
-                .collect();
-        }
-        if found.iter().any(|(history, _)| !history.labels.is_rejected()) {
-            found.retain(|(history, _)| !history.labels.is_rejected());
+            found
+                .extend(others.extract_if(.., |(history, span)| may_reach(history, span, unix_ms)));
+            if found.is_empty() {
+                // The names of a slow writer end too early. Only its segments tell.
+                others.retain(|(_, span)| span.end.until_ms < unix_ms);
+                found.extend(others.into_iter().max_by_key(|(_, span)| span.end.until_ms));
+            }
         }
         found.sort_by_key(|(_, span)| (span.end.index, span.history));
         let (history, span) = found.pop().ok_or(Error::NotCovered)?;
@@ -78,14 +80,6 @@ impl Target {
             _ => Ok((history, span)),
         }
     }
-}
-
-/// Whether a span has times on both sides of `unix_ms`, in case those at its ends are wrong.
-fn may_reach(history: &History, span: &RestorableRange, unix_ms: u64) -> bool {
-    let times =
-        || history.after(span.base.index).map(|(id, _)| id.end.until_ms).filter(|it| *it > 0);
-    times().chain([span.base.unix_ms]).any(|it| it <= unix_ms)
-        && times().chain([span.end.until_ms]).any(|it| it >= unix_ms)
 }
 
 /// The objects that lead to one state.

@@ -1,3 +1,5 @@
+mod choices;
+
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -77,8 +79,8 @@ struct Archive {
     stamps: BTreeMap<u64, u64>,
     /// At these entries, the only member's clock is wrong by so many seconds.
     jump: Option<(RangeInclusive<u64>, i64)>,
-    /// What the writer knows about its clock.
-    behind_ms: Option<u64>,
+    /// What the writer knows about the clocks. Member 0 proposes all entries.
+    clocks: Seen,
 }
 
 impl Archive {
@@ -125,12 +127,7 @@ impl Archive {
         let id = SegmentId { first, end, link: self.entry(index).link(index), group: first / 20 };
         let segment = Segment {
             previous: self.entry(first - 1).link(first - 1),
-            seen: vec![Seen {
-                index,
-                unix_ms: end.until_ms,
-                behind_ms: self.behind_ms,
-                slowest_behind_ms: 0,
-            }],
+            seen: vec![Seen { index, unix_ms: end.until_ms, ..self.clocks.clone() }],
             entries: indexes.map(|index| self.entry(index)).collect(),
         };
         self.put(self.sealer.segment(history, &id, &segment));
@@ -138,6 +135,11 @@ impl Archive {
 
     fn label(&self, history: &HistoryId, label: Label) {
         self.store.put(&history.label(&label), Bytes::new()).unwrap();
+    }
+
+    fn idle_until(&self, second: u64) {
+        let mark = Mark { index: 50, until_ms: second * 1_000, revision: 50 };
+        self.store.put(&HISTORY.mark(&mark), Bytes::new()).unwrap();
     }
 
     /// Lets the base at an index pass the retention.
@@ -204,22 +206,56 @@ fn each_target_gets_the_nearest_base_and_the_entries_up_to_it() {
 #[test]
 fn entries_without_a_credible_stamp_go_by_the_writers_clock() {
     let stamps = BTreeMap::from([(41, 3_641), (44, 0), (45, 0)]);
-    let archive = Archive { stamps, behind_ms: Some(0), ..Archive::default() }.usual();
+    let archive = Archive { stamps, ..Archive::default() }.usual();
     for (unix_ms, last) in [(41_500, 40), (42_000, 42), (45_400, 43), (45_500, 45)] {
         assert_eq!(archive.restore(Target::Time(unix_ms)), Ok((30, last)), "{unix_ms}");
     }
 }
 
 #[test]
-fn a_slow_writer_is_corrected_by_most_clocks_or_else_the_time_is_unclear() {
-    for (stamps, behind_ms, expected) in [
-        (vec![], Some(9_000), Ok((30, 35))),
-        (vec![(35, 35), (40, 40)], Some(9_000), Ok((30, 35))),
-        (vec![(40, 40)], None, Err(Error::UnclearTime(39, 44))),
+fn only_the_stamps_of_a_wrong_clock_are_corrected_up_to_the_end() {
+    for writer in [0, -9, 9] {
+        for proposer in [0, -9, -3, 9] {
+            for bystander in [-2, 2] {
+                let skews = [(1, bystander), (0, proposer)]
+                    .map(|(member, off)| Skew { member, behind_ms: off * -1_000 });
+                let archive = Archive {
+                    stamps: (10..=50_u64)
+                        .map(|it| (it, it.saturating_add_signed(proposer)))
+                        .collect(),
+                    jump: Some((10..=50, writer)),
+                    clocks: Seen {
+                        behind_ms: Some(writer * -1_000),
+                        skews: skews.into(),
+                        ..Seen::default()
+                    },
+                    ..Archive::default()
+                }
+                .usual();
+                for second in 30..=52 {
+                    let expected =
+                        if second > 50 { Err(Error::NotCovered) } else { Ok((30, second)) };
+                    let restored = archive.restore(Target::Time(second * 1_000 + 200));
+                    assert_eq!(restored, expected, "{writer} {proposer} {bystander}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn two_clocks_that_disagree_make_only_the_times_near_a_write_unclear() {
+    for (doubt_ms, unix_ms, expected) in [
+        (9_000, 45_000, Err(Error::UnclearTime(36, 45))),
+        (-9_000, 35_000, Err(Error::UnclearTime(35, 44))),
+        (9_000, 60_000, Ok((30, 50))),
+        (-9_000, 51_000, Ok((30, 50))),
+        (2_000, 45_000, Ok((30, 45))),
     ] {
-        let (stamps, jump) = (stamps.into_iter().collect(), Some((10..=50, -9)));
-        let archive = Archive { stamps, jump, behind_ms, ..Archive::default() }.usual();
-        assert_eq!(archive.restore(Target::Time(35_700)), expected);
+        let archive =
+            Archive { clocks: Seen { doubt_ms, ..Seen::default() }, ..Archive::default() }.usual();
+        archive.idle_until(70);
+        assert_eq!(archive.restore(Target::Time(unix_ms)), expected);
     }
 }
 
@@ -300,15 +336,19 @@ fn a_restore_in_place_wins_a_drill_does_not_and_a_choice_settles_both() {
         (Restored(cluster, 5), 1, 60, 99, false),
         (Began(1), 1, 60, 99, false),
         (Restored(cluster, 20), 2, 60, 99, false),
-        (Recovered(cluster, 50), 2, 60, 70, false),
-        (Recovered(cluster, 50), 2, 60, 99, true),
+        (Recovered(cluster, 50), 2, 60, 61, true),
+        (Recovered(cluster, 50), 2, 40, 99, false),
+        (Restored(cluster, 50), 2, 60, 70, false),
+        (Restored(cluster, 50), 2, 60, 99, true),
     ] {
         let archive = Archive::default().usual();
         let (store, second) = (&*archive.store, HistoryId { unix_ms: began * 1_000, ..HISTORY });
-        for label in [Began(1), Restored(cluster, 5), Address(1), Interval(20_000)] {
+        for label in [Began(1), Restored(cluster, 5), Address(1, 0), Interval(20_000)] {
             archive.label(&HISTORY, label);
         }
-        [Began(1), origin, Address(address)].into_iter().for_each(|it| archive.label(&second, it));
+        [Began(1), origin, Address(address, 0)]
+            .into_iter()
+            .for_each(|it| archive.label(&second, it));
         archive.base(&second, 60);
         archive.segment(&second, 61..=last);
         let check = |winner: Option<usize>| {

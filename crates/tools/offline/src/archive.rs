@@ -171,10 +171,17 @@ impl Archive {
             Error::Empty => stop.with_hint("no base is complete yet; `etcdctl archive status` says why"),
             Error::NotCovered => stop.with_hints(self.describe()).with_hint("without a time or revision, `etcdutl archive restore` takes the newest state"),
             Error::Ambiguous => stop.with_hints(self.describe()).with_hint("choose one with --history; `etcdutl archive choose` records the choice"),
-            Error::UnclearTime(..) => stop.with_hint("choose a revision instead; `etcdctl history --from` shows the changes in their true order. `etcdutl archive restore` also takes an entry, with --to-index"),
+            Error::UnclearTime(..) => stop.with_hint("choose a revision instead; `etcdctl history --from` shows the changes in their true order. `etcdutl archive restore` takes --to-revision, or an entry with --to-index"),
             Error::Damaged { .. } => stop.with_hint("`etcdutl archive verify` lists all such objects; states before them, and from the next base on, can still be restored"),
             Error::Store(_) => stop.with_hint("check the store; if retention deleted the object in the meantime, run the command again"),
         }
+    }
+
+    /// Describes where a history came from, and whether it is rejected.
+    #[must_use]
+    pub fn origin(&self, history: &History) -> String {
+        let is_rejected = archive::is_rejected(history, &self.histories);
+        history.labels.describe() + if is_rejected { "; rejected" } else { "" }
     }
 
     /// Returns a line for each of the newest spans.
@@ -191,7 +198,7 @@ impl Archive {
                     "history {history} has {from} to {to}, revisions {} to {}; {}",
                     base.revision,
                     end.revision,
-                    origin.labels.describe()
+                    self.origin(origin)
                 )
             };
         spans[spans.len().saturating_sub(SHOWN_SPANS_MAX)..].iter().map(line).collect()

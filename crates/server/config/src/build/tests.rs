@@ -320,3 +320,18 @@ fn hosts_and_origins() {
         assert!(error.contains(&expected), "{error}");
     }
 }
+
+#[test]
+fn a_restore_flag_without_automatic_membership_is_an_error() {
+    for flag in [
+        "--restore-snapshot s.db",
+        "--archive-restore-time 2026-12-24T17:59:00Z",
+        "--archive-restore-history 1798368133840-5839cb9ac115cd42-9221fb8b",
+    ] {
+        for state in ["", "--initial-cluster-state existing"] {
+            let error = run(&format!("{flag} {state}"), &[]).unwrap_err().to_string();
+            assert!(error.contains("needs --initial-cluster-state=auto"), "{error}");
+        }
+    }
+    config_of("--archive-restore auto");
+}

@@ -77,6 +77,7 @@ fn archived_state(config: &Config, all: &[History]) -> Result<RestorePoint> {
     let target = settings.restore_unix_ms.map_or(Target::End, Target::Time);
     let plan = archive::Plan::new(&reader, histories, target).map_err(|error| match error {
         archive::Error::Ambiguous => format!("several histories are candidates; set --archive-restore-history to one of {newest}"),
+        archive::Error::UnclearTime(..) => format!("{error}. Write a file with `etcdutl archive restore --to-revision`, and use --restore-snapshot instead"),
         _ if target == Target::End => format!("{error}. To start empty, set only --archive-restore=never"),
         _ => format!("{error}. Choose another --archive-restore-time; `etcdutl archive list` shows the ranges"),
     })?;
@@ -101,16 +102,24 @@ fn archived_state(config: &Config, all: &[History]) -> Result<RestorePoint> {
 /// Returns what all restores have in common. Fails if a flag asks for a state from which an
 /// archived cluster has already started, because the flag was then probably left set.
 fn restore_point(config: &Config, histories: &[History], origin: Label) -> Result<RestorePoint> {
+    let client_urls = texts(&config.advertise_client_urls);
+    let peer_urls = texts(&config.initial_advertise_peer_urls);
+    let is_own = |address| peer_urls.iter().any(|url| Label::address(url, &client_urls) == address);
+    let is_drill = |it: &History| {
+        archive::is_rejected(it, histories)
+            || (archive::began_beside_another(it, histories) && !it.labels.addresses().any(is_own))
+    };
     if let Some(flag) = config.automatic.restore_flag()
-        && let Some(History { id, .. }) =
-            histories.iter().rfind(|it| it.has_base() && it.labels.0.contains(&origin))
+        && let Some(History { id, .. }) = histories
+            .iter()
+            .rfind(|it| it.has_base() && it.labels.0.contains(&origin) && !is_drill(it))
     {
         let message = format!(
             "the state that {flag} names was restored before, and history {id} has newer data"
         );
         if config.automatic.restore != ArchiveRestore::Never {
             let remedy = "To restore the newest state, remove that flag and set --archive-restore=auto; \
-                to go back again, add --archive-restore=never";
+                if that history is a drill, or to go back again, add --archive-restore=never";
             return Err(format!("{message}. {remedy}").into());
         }
         tracing::warn!("{message}; going back again because of --archive-restore=never");

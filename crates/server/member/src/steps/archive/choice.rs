@@ -18,8 +18,6 @@ use crate::steps::handles::ArchiveHandles;
 const CANDIDATES_MAX: usize = 32;
 /// How many overlapping segments of a history are compared with the log.
 const OVERLAPS_MAX: usize = 8;
-/// Limit for the addresses of one history. When no member is at any of them, a new history begins.
-const ADDRESSES_MAX: usize = 256;
 const NEEDS_RECIPIENT: &str = "the archive is encrypted, but this member has no --archive-recipient; \
     set it, or use another --archive-url for an archive without encryption";
 
@@ -129,26 +127,34 @@ impl Chooser {
                 // This may be a copy whose original is alive. Following the original's history
                 // would hide it from restores, and let this member's retention delete it.
                 if choice.tail.last.is_none() {
-                    choice.add(Label::Restored(self.cluster, end));
+                    choice.add(Label::Recovered(self.cluster, end));
                 }
             } else if id != choice.id
                 && !choice.labels.follows(id, end)
                 && !choice.was_forced_from(end)
             {
                 choice.add(Label::Follows(id, goal.index));
+                // The operator's choice must outlive the retention of that history.
+                let followed = candidates.iter().find(|it| it.id == id);
+                if let Some((_, label)) = followed.and_then(|it| it.labels.last_choice())
+                    && furthest.is_none_or(|it| it.id == id)
+                    && !matches!(label, Label::Superseded(..))
+                {
+                    choice.add(label);
+                }
             }
         }
         let interval = self.options.pace.idle_interval();
         if interval > ArchivePace::default().idle_interval() {
             choice.add(Label::Interval(millis(interval)));
         }
-        self.new_addresses(&choice.labels).into_iter().for_each(|label| choice.add(label));
+        choice.labels.address_changes(&addresses).into_iter().for_each(|label| choice.add(label));
         Ok(choice)
     }
 
-    /// Labels the history that is being written with the addresses of members that have joined.
+    /// Labels the current history with the addresses of members that have joined or left.
     pub(super) fn store_addresses(&mut self, store: &dyn Store) -> Result<(), StoreError> {
-        let new = self.own.as_ref().map(|(_, labels)| self.new_addresses(labels));
+        let new = self.own.as_ref().map(|(_, labels)| labels.address_changes(&self.addresses()));
         let Some(((id, labels), new)) = self.own.as_mut().zip(new) else { return Ok(()) };
         for label in new {
             store.put(&id.label(&label), Bytes::new())?;
@@ -157,13 +163,8 @@ impl Chooser {
         Ok(())
     }
 
-    fn new_addresses(&self, labels: &Labels) -> Vec<Label> {
-        let room = ADDRESSES_MAX.saturating_sub(labels.addresses().count());
-        self.addresses().into_iter().filter(|it| !labels.0.contains(it)).take(room).collect()
-    }
-
     /// Returns where the members run.
-    fn addresses(&self) -> Vec<Label> {
+    fn addresses(&self) -> Vec<u64> {
         let mut members = self.shared.state.read().machine.membership().members.clone();
         if let Some(own) = members.get_mut(&self.shared.local) {
             own.client_urls.clone_from(&self.options.client_urls);
@@ -178,15 +179,14 @@ impl Chooser {
     }
 
     /// Whether a history was written at one of these addresses.
-    fn is_here(&self, candidate: &Candidate, addresses: &[Label], all: &[Candidate]) -> bool {
-        let has_address =
-            |it: &Candidate| addresses.iter().any(|label| it.labels.0.contains(label));
-        if candidate.labels.addresses().next().is_some() {
+    fn is_here(&self, candidate: &Candidate, addresses: &[u64], all: &[Candidate]) -> bool {
+        let has_address = |it: &Candidate| it.labels.addresses().any(|it| addresses.contains(&it));
+        if candidate.labels.0.iter().any(|it| matches!(it, Label::Address(..))) {
             return has_address(candidate)
                 || self.own.as_ref().is_some_and(|it| it.0 == candidate.id);
         }
         // etch 0.4 recorded no addresses. After the first start elsewhere, only a label shows the move.
-        let moved = Label::Restored(self.cluster, candidate.tail.index());
+        let moved = Label::Recovered(self.cluster, candidate.tail.index());
         let is_alone = self.shared.state.read().machine.membership().members.len() == 1;
         let has_moved = (self.options.has_moved && is_alone)
             || all.iter().any(|it| has_address(it) && it.labels.0.contains(&moved));

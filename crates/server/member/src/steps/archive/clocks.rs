@@ -1,9 +1,11 @@
 //! Compares the writer's wall clock with those of the other members, so that a restore to a time
-//! includes no later write because a clock was behind.
+//! can correct the stamps of a wrong clock.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-use archive::Seen;
+use archive::{Seen, Skew};
+use types::NodeId;
 
 use crate::clock::millis;
 use crate::message::{PeerArchive, Question};
@@ -11,19 +13,21 @@ use crate::options::archive::ArchivePace;
 use crate::steps::asker::{Asker, Round};
 use crate::steps::handles::ArchiveHandles;
 
-/// A clock counts as right if it is behind by fewer milliseconds.
+/// A clock counts as right if it is off by fewer milliseconds.
 const TOLERANCE_MS: u64 = 1_000;
 
 #[derive(Default)]
 pub(super) struct Clocks {
     polled_at: Option<Instant>,
     poll: Option<Round<PeerArchive>>,
-    /// A time that most of at least three clocks had reached at an instant.
+    /// The median of the clocks at an instant.
     median: Option<(u64, Instant)>,
-    /// By at least how many milliseconds the slowest clock was behind that time.
-    slowest_behind_ms: u64,
-    /// Whether the last poll had too few members to ask. Their releases may not be known yet.
-    lacked_peers: bool,
+    /// By how much this member's clock was behind then.
+    behind_ms: i64,
+    /// The same for each member that was asked last.
+    peers: BTreeMap<NodeId, i64>,
+    /// See [`Seen::doubt_ms`].
+    doubt_ms: i64,
 }
 
 impl Clocks {
@@ -32,50 +36,105 @@ impl Clocks {
         let now = shared.clock.now();
         if let Some(responses) = self.poll.as_mut().and_then(Round::take_answers) {
             self.poll = None;
-            let peers = responses.iter().filter_map(|(_, response)| (*response)?.unix_ms);
-            let mut times = Vec::from_iter(peers.chain([shared.clock.unix_ms()]));
-            times.sort_unstable();
-            // A response that has waited, as during a slow upload, makes its clock seem slow.
-            let waited = now - self.polled_at.unwrap_or(now);
-            if times.len() < 3 {
-                self.median = None;
-            } else if waited < 2 * pace.backoff {
-                let median_ms = times[(times.len() - 1) / 2];
-                self.median = Some((median_ms, now));
-                // Each reading and `waited` are rounded down.
-                self.slowest_behind_ms = (median_ms - times[0]).saturating_sub(millis(waited) + 3);
+            let times = Vec::from_iter(
+                responses.iter().filter_map(|(id, it)| Some((*id, (*it)?.unix_ms?))),
+            );
+            // A response that has waited, as during a slow upload, says little about its clock.
+            if !times.is_empty() && self.polled_at.is_some_and(|at| now < at + 2 * pace.backoff) {
+                self.compare(&times, shared.clock.unix_ms(), now);
             }
         }
-        let is_due =
-            self.lacked_peers || self.polled_at.is_none_or(|at| at + pace.poll_interval <= now);
-        if self.poll.is_none() && is_due {
+        let is_due = self.polled_at.is_none_or(|at| at + pace.poll_interval <= now);
+        // The releases of the other members may not have been known at the last poll.
+        if self.poll.is_none() && (is_due || self.peers.len() < 2) {
             let mut peers = shared.state.read().machine.membership().members.clone();
             peers.retain(|id, _| {
                 *id != shared.local && shared.releases.of(*id).is_some_and(|it| it.archives())
             });
-            self.lacked_peers = peers.len() < 2;
-            if self.lacked_peers {
-                self.median = None;
-                return;
+            if peers.is_empty() {
+                *self = Self::default();
+            } else if is_due || peers.len() > self.peers.len() {
+                self.peers = peers
+                    .keys()
+                    .map(|id| (*id, self.peers.get(id).copied().unwrap_or(0)))
+                    .collect();
+                self.poll =
+                    Some(asker.ask_each(peers.into_values(), pace.backoff / 2, Question::Archive));
+                self.polled_at = Some(now);
             }
-            self.poll =
-                Some(asker.ask_each(peers.into_values(), pace.backoff / 2, Question::Archive));
-            self.polled_at = Some(now);
         }
     }
 
+    fn compare(&mut self, times: &[(NodeId, u64)], unix_ms: u64, now: Instant) {
+        // Each clock was read at some point during the poll. Assume the smallest difference.
+        let asked_ms = unix_ms.saturating_sub(millis(now - self.polled_at.unwrap_or(now)));
+        let ahead = |time: u64| time.wrapping_sub(time.clamp(asked_ms, unix_ms)).cast_signed();
+        let mut votes = Vec::from_iter(times.iter().map(|it| ahead(it.1)).chain([0]));
+        if votes.len() % 2 == 0 && self.doubt_ms == 0 {
+            // The last majority breaks a tie.
+            votes.extend(self.behind_median(unix_ms, now));
+        }
+        votes.sort_unstable();
+        let mut middle = [votes[(votes.len() - 1) / 2], votes[votes.len() / 2]];
+        middle.sort_by_key(|it| it.unsigned_abs());
+        let [median, other] = middle;
+        self.median = Some((unix_ms.saturating_add_signed(median), now));
+        self.behind_ms = median;
+        self.doubt_ms = significant(other.saturating_sub(median));
+        self.peers.extend(
+            times.iter().map(|(id, time)| (*id, significant(median.saturating_sub(ahead(*time))))),
+        );
+    }
+
+    fn behind_median(&self, unix_ms: u64, now: Instant) -> Option<i64> {
+        let (median_ms, at) = self.median?;
+        Some(median_ms.saturating_add(millis(now - at)).wrapping_sub(unix_ms).cast_signed())
+    }
+
     /// Returns the record for an entry that is seen now, when the wall clock shows `unix_ms`.
-    pub(super) fn seen(&self, index: u64, unix_ms: u64, now: Instant) -> Seen {
-        let Some((median_ms, at)) = self.median else {
-            return Seen { index, unix_ms, ..Seen::default() };
-        };
-        let behind_ms = median_ms.saturating_add(millis(now - at)).saturating_sub(unix_ms);
-        let significant = |ms| if ms < TOLERANCE_MS { 0 } else { ms };
-        Seen {
-            index,
-            unix_ms,
-            behind_ms: Some(significant(behind_ms)),
-            slowest_behind_ms: significant(self.slowest_behind_ms),
+    pub(super) fn seen(&self, local: NodeId, index: u64, unix_ms: u64, now: Instant) -> Seen {
+        // A jump forward may be real: the monotonic clock stops while a machine is suspended.
+        let behind_ms =
+            self.behind_median(unix_ms, now).map(|it| significant(it.max(self.behind_ms.min(0))));
+        let all =
+            self.peers.iter().map(|(id, ms)| (*id, *ms)).chain(behind_ms.map(|ms| (local, ms)));
+        let all = all.map(|(id, behind_ms)| Skew { member: id.0 & 0xffff, behind_ms });
+        let is_unique =
+            |skew: &Skew| all.clone().filter(|it| it.member == skew.member).count() == 1;
+        // Two members may share those bits. Their stamps then get only a warning.
+        let skews = all.clone().filter(|it| it.behind_ms != 0);
+        let skews = skews.map(|it| if is_unique(&it) { it } else { Skew { behind_ms: 0, ..it } });
+        Seen { index, unix_ms, behind_ms, doubt_ms: self.doubt_ms, skews: skews.collect() }
+    }
+}
+
+fn significant(ms: i64) -> i64 {
+    if ms.unsigned_abs() < TOLERANCE_MS { 0 } else { ms }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_majority_decides_between_two_clocks() {
+        let now = Instant::now();
+        // The true time is second 100. Member 3 is right, and responds at most once.
+        for (own, peer, had_third, expected) in [
+            (80, 100, true, (20_000, 0, vec![(1, 20_000)])),
+            (120, 100, true, (-20_000, 0, vec![(1, -20_000)])),
+            (100, 160, true, (0, 0, vec![(2, -60_000)])),
+            (80, 100, false, (0, 20_000, vec![(2, -20_000)])),
+            (100, 100, false, (0, 0, vec![])),
+        ] {
+            let times = [(NodeId(2), peer * 1_000), (NodeId(3), 100_000)];
+            let mut clocks = Clocks::default();
+            for count in [1 + usize::from(had_third), 1, 1] {
+                clocks.compare(&times[..count], own * 1_000, now);
+                let seen = clocks.seen(NodeId(1), 1, own * 1_000, now);
+                let skews = Vec::from_iter(seen.skews.iter().map(|it| (it.member, it.behind_ms)));
+                assert_eq!((seen.behind_ms.unwrap(), seen.doubt_ms, skews), expected);
+            }
         }
     }
 }

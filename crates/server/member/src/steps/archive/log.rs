@@ -92,14 +92,14 @@ impl Log {
         self.seen.drain(..self.seen.partition_point(|(seen, _)| seen.index < first));
         let within = self.seen.partition_point(|(seen, _)| seen.index <= last);
         // Include the first timestamp after the range, which covers the range's last entries.
-        let mut times: Vec<Seen> = self.seen.iter().take(within + 1).map(|it| it.0).collect();
+        let mut times: Vec<Seen> =
+            self.seen.iter().take(within + 1).map(|it| it.0.clone()).collect();
         if times.last().is_none_or(|seen| seen.index < last) {
             times.push(self.seen_now(last));
         }
         // A new writer sees its first entries before the other members have told their times.
-        let now = self.seen_now(last);
         for seen in times.iter_mut().filter(|seen| seen.behind_ms.is_none()) {
-            *seen = Seen { index: seen.index, unix_ms: seen.unix_ms, ..now };
+            *seen = Seen { unix_ms: seen.unix_ms, ..self.seen_now(seen.index) };
         }
         (times, self.seen.range(..within).next_back().map(|(_, revision)| *revision))
     }
@@ -144,7 +144,12 @@ impl Log {
     }
 
     fn seen_now(&self, index: u64) -> Seen {
-        self.clocks.seen(index, self.shared.clock.unix_ms(), self.shared.clock.now())
+        self.clocks.seen(
+            self.shared.local,
+            index,
+            self.shared.clock.unix_ms(),
+            self.shared.clock.now(),
+        )
     }
 
     fn entry(&mut self, index: u64, goal: &Goal) -> Option<Entry> {

@@ -20,6 +20,19 @@ fn a_recovered_copy_leaves_the_history_of_its_idle_original_alone() {
     check("cp -r ../m0.etcd copied && etcdutl recover copied --data-dir ../copy.etcd");
 }
 
+#[test]
+fn a_moved_member_is_restored_without_a_choice() {
+    let mut site = Site::archiving("moved", &[Program::Ours], |spec| spec);
+    site.wait_archived();
+    site.restart(|spec| {
+        let url = spec.setting("advertise-client-urls").expect("a URL").to_owned();
+        spec.set("initial-advertise-peer-urls", url)
+    });
+    site.ok("etcdctl put /k moved");
+    site.wait_archived();
+    assert_eq!(site.ok("ls $dir | wc -l; etcdctl get /k --from $ARCHIVE"), "2\n/k\nmoved\n");
+}
+
 fn check(make_copy: &str) {
     let mut site = Site::archiving("copies", &[Program::Ours], |spec| spec);
     site.ok("etcdctl put /k real");
@@ -46,6 +59,8 @@ fn check(make_copy: &str) {
     site.ok("oldest=$(ls -d $dir/*/bases/* | tail -1)");
     site.wait_for("copy put /k copy; ls $oldest", "No such file");
     assert_eq!(site.ok(objects), before);
+    // Only the original's next object shows that it has not moved.
+    site.wait_for("etcdctl lease grant 1000; restore", "several histories");
     site.fails("restore", &["several histories", "archive choose"]);
 
     // A base makes the writer compare the histories at once.

@@ -1,4 +1,4 @@
-//! An upload that hangs is repeated soon, and one that is only slow is left alone.
+//! A request that hangs is repeated soon, and one that is only slow is left alone.
 
 use std::time::{Duration, Instant};
 
@@ -31,4 +31,16 @@ fn a_slow_large_upload_finishes_and_is_repeated_only_until_the_speed_is_known() 
         assert!((1..=attempts_max).contains(&s3.state().parts_begun));
     }
     assert!(metric(&site, "etcd_archive_failures_total") < 1.0);
+}
+
+#[test]
+fn a_listing_that_stalls_after_its_headers_is_repeated_soon() {
+    let s3 = MockS3::start();
+    s3.state().mood = Mood::Distant(Duration::ZERO);
+    s3.state().stalls_listing = true;
+    let mut site = site("s3-stalled", &s3.url, &[]);
+    let began = Instant::now();
+    site.wait_archived();
+    assert!(began.elapsed() < Duration::from_secs(25), "{:?}", began.elapsed());
+    assert!(!s3.state().stalls_listing);
 }

@@ -37,6 +37,8 @@ pub(super) struct State {
     pub(super) required: Option<(&'static str, &'static str)>,
     /// The next upload of a segment is left unanswered.
     pub(super) hangs_once: bool,
+    /// The next listing gets only its headers.
+    pub(super) stalls_listing: bool,
     /// The number of uploads of parts that have begun.
     pub(super) parts_begun: u64,
     requests: u64,
@@ -119,11 +121,15 @@ fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> 
         _ => (200, state.objects.remove(name).map(|_| Vec::new()).unwrap_or_default()),
     };
     let is_lost = is_flaky && state.requests.is_multiple_of(if method == "PUT" { 3 } else { 47 });
+    let stalls = target.contains("list-type=2") && std::mem::take(&mut state.stalls_listing);
     drop(state);
     let head = format!(
         "HTTP/1.1 {status} -\r\ncontent-length: {}\r\netag: \"1\"\r\nlast-modified: {TIME}\r\n\r\n",
         body.len()
     );
+    if stalls {
+        return stream.get_mut().write_all(head.as_bytes()).ok();
+    }
     let response = (!is_lost).then(|| [head.as_bytes(), &body].concat())?;
     let (piece, delay) = pace(response.len());
     response

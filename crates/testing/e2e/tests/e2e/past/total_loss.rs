@@ -107,3 +107,23 @@ fn a_recovery_from_a_lagging_survivor_replaces_the_old_history() {
     }
     site.assert_restored("old");
 }
+
+#[test]
+fn a_drill_of_the_same_state_does_not_block_its_restore() {
+    let mut site = site("loss-drill");
+    site.ok("via $M0 get /k && via $M0 snapshot save s.db && etcdutl snapshot restore s.db --data-dir ../drill.etcd");
+    let addresses = e2e::Addresses::new();
+    let spec = Etcd::builder(Program::Ours).member(
+        "drill",
+        addresses.claim(),
+        site.cluster.directory().path(),
+    );
+    let mut drill = spec.set("archive-url", site.ok("printf %s $ARCHIVE")).start();
+    site.ok(&format!("retry via {} archive base", drill.client_url()));
+    drill.kill9();
+    site.wait_archived();
+    let file = site.ok("echo $PWD/s.db");
+    site.lose_all(&[("restore-snapshot", &file)]);
+    site.cluster.member_mut(0).wait_ready(TIMEOUT);
+    assert_eq!(site.ok("retry via $M0 get /k"), "/k\nold\n");
+}
