@@ -1,7 +1,7 @@
 # The values that APISIX, Milvus and Mayastor set for Bitnami's chart. Checks add those that identify one of them.
 etcd:
   enabled: true
-  image: {registry: docker.io, repository: bitnami/etcd, tag: other}
+  image: {registry: registry.example.com, repository: bitnami/etcd, tag: other}
   auth:
     rbac: {create: false}
     token: {enabled: false}

@@ -86,7 +86,7 @@ persistence:
 # For storage that ignores fsGroup: an init container, as root, gives the volume to runAsUser.
 volumePermissions:
   enabled: false
-  image: {}                # with the keys of image; needs chown. Default: docker.io/library/busybox:1.37
+  image: {}                # with the keys of image; needs chown. Default: busybox:1.37
 
 service:
   type: ClusterIP

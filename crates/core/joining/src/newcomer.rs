@@ -36,6 +36,9 @@ pub struct Newcomer {
     pub obstacle: Option<String>,
     /// Whether it has `--archive-url`.
     pub has_archive: bool,
+    /// `--set-aside`, until none of these members is found to be active. Joining them would keep the
+    /// history that the operator wants to discard.
+    pub discarded: Vec<NodeId>,
     listed: Listed,
     /// Members with data that have sent a hello but are not in `--initial-cluster`.
     unlisted: Listed,
@@ -60,6 +63,7 @@ impl Newcomer {
             plan,
             obstacle,
             has_archive,
+            discarded: Vec::new(),
             listed,
             unlisted,
             is_standby,
@@ -94,7 +98,7 @@ impl Newcomer {
         if let Some(Identity { name, peer_urls, .. }) = self.leader.take() {
             receivers.entry(name).or_insert(peer_urls);
         }
-        (Hello { from: self.own.clone(), is_empty: true }, receivers)
+        (Hello { from: self.own.clone(), is_empty: self.discarded.is_empty() }, receivers)
     }
 
     /// Ends a round. It must have an entry for each receiver.
@@ -102,6 +106,15 @@ impl Newcomer {
         let replies = || round.values().flatten();
         let running = || replies().filter_map(Reply::running);
         self.leader = running().find_map(|it| it.leader.clone());
+        if let Some(it) =
+            replies().find(|it| it.active().is_some() && self.discarded.contains(&it.from.id))
+        {
+            return Decision::Wait(format!(
+                "--set-aside also names {}; restart that member too",
+                it.from.name
+            ));
+        }
+        self.discarded.clear();
         if running().any(|it| it.verdict == Some(Verdict::Removed)) {
             return Decision::ChangeId;
         }

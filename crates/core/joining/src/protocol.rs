@@ -47,7 +47,7 @@ impl Identity {
 pub struct Hello {
     /// The sender.
     pub from: Identity,
-    /// Whether the sender has no data.
+    /// Whether the sender has no data, and wants to join.
     pub is_empty: bool,
 }
 

@@ -60,6 +60,8 @@ pub struct StartCheck {
     members: Vec<Identity>,
     plan: Option<Plan>,
     is_moved: bool,
+    /// The label of the member whose volume this is, if the flags describe another of its cluster.
+    owner: Option<String>,
     has_original: bool,
     /// Why it had to wait after the last round.
     reason: Option<String>,
@@ -87,6 +89,9 @@ impl StartCheck {
             it.has_url_in(&own.peer_urls)
                 || (!is_learner(it) && listed.values().any(|urls| it.has_url_in(urls)))
         };
+        let has_flags = |it: &Member| it.name == own.name && own.has_url_in(&it.peer_urls);
+        let is_swapped = stored.logged.members.values().any(|it| it.id != own.id && has_flags(it));
+        let owner = stored.logged.members.get(&own.id).filter(|_| is_swapped).map(Member::label);
         let has_peers = members.iter().any(|it| it.id != own.id) || !listed.is_empty();
         let is_moved = has_peers
             && !members.is_empty()
@@ -95,6 +100,7 @@ impl StartCheck {
         Self {
             conflict,
             has_original: false,
+            owner,
             resident,
             stored,
             members,
@@ -153,12 +159,28 @@ impl StartCheck {
         own.flat_map(|it| it.peer_urls.clone()).collect()
     }
 
+    /// Returns the URLs of the stored members that no hello reaches. They may know further URLs of
+    /// this member, if a copy has taken an address that its original has left.
+    #[must_use]
+    pub fn unlisted_urls(&self, round: &Round) -> Vec<String> {
+        let Resident { own, listed, .. } = &self.resident;
+        let is_led =
+            round.values().flatten().filter_map(Reply::active).any(|it| it.leader.is_some());
+        let is_unlisted =
+            |it: &&Identity| it.id != own.id && !listed.values().any(|urls| it.has_url_in(urls));
+        let unlisted =
+            self.members.iter().filter(|_| !self.is_moved && !is_led).filter(is_unlisted);
+        unlisted.flat_map(|it| it.peer_urls.clone()).collect()
+    }
+
     /// Ends a round. `waited` is the time from the beginning of the first round to that of this one.
     pub fn decide(&mut self, round: &Round, occupant: Occupant, waited: Duration) -> Action {
         self.has_original |= matches!(occupant, Occupant::Original(_));
+        self.owner.take_if(|_| occupant == Occupant::Own);
         self.is_moved &= occupant != Occupant::Own && self.confirmations(round).is_empty();
         let local = self.describe(&self.stored.logged);
-        let survey = self.resident.survey(&local, round);
+        let (survey, is_moved) =
+            (self.resident.survey(&local, round), local.fence == Some(Fence::Moved));
         // A restore derives the IDs from the flags, so an old `--set-aside` can name it again.
         let is_new_restore = local.origin.is_some() && local.committed_term.0 <= 1;
         let is_unopposed =
@@ -177,7 +199,7 @@ impl StartCheck {
             return Action::End(ending);
         }
         if let Occupant::Original(url) = occupant
-            && !self.is_moved
+            && !is_moved
             && !Bug::CopyTrusted.is_on()
         {
             return Action::End(Ending::Copy(url));
@@ -185,7 +207,7 @@ impl StartCheck {
         self.conflict.rivals.retain(|name, _| is_still_rival(&survey, name));
         let (rank, has_forked) =
             (survey.rank(false), survey.has_forked(false) || self.conflict.has_diverged);
-        if rank.is_lt() || has_forked || (self.is_moved && survey.foreign().next().is_some()) {
+        if rank.is_lt() || has_forked || (is_moved && survey.foreign().next().is_some()) {
             self.conflict.rivals.extend(survey.rivals(has_forked));
         }
         self.conflict.has_diverged &= !self.conflict.rivals.is_empty();
@@ -193,6 +215,8 @@ impl StartCheck {
             Action::Wait(survey.choice(&self.conflict.rivals))
         } else if rank.is_eq() {
             Action::Wait(survey.choice(&survey.rivals(false)))
+        } else if let Some(owner) = &self.owner {
+            self.swapped(&survey, owner)
         } else if self.is_moved {
             self.resident.recover_or_wait(Ending::Recover, &self.moved_reason(&survey))
         } else {
@@ -234,20 +258,29 @@ impl StartCheck {
         Action::Run(precautions(survey, &self.stored.logged))
     }
 
+    fn swapped(&self, survey: &Survey<'_>, owner: &str) -> Action {
+        let reason = format!(
+            "this volume belongs to member {owner}. Give each member its own volume, or restart"
+        );
+        if survey.active().any(|(it, state)| state.has_voter(it.from.id)) {
+            let others = survey.others().filter(|it| it.1.fence == Some(Fence::Moved));
+            let others: String = others.map(|it| format!(",{}", it.0.from.id)).collect();
+            Action::Wait(format!("{reason} with --set-aside={}{others}", survey.own.id))
+        } else {
+            self.resident.recover_or_wait(
+                Ending::Recover,
+                &format!("{reason} one member: {}", moved_choices(survey)),
+            )
+        }
+    }
+
     fn moved_reason(&self, survey: &Survey<'_>) -> String {
-        let own = Reply::of(survey.own, survey.local);
         let urls: BTreeSet<_> = self.members.iter().flat_map(|it| &it.peer_urls).cloned().collect();
         format!(
             "the data belongs to a cluster at other addresses ({}), so it was copied or moved. If it was not, \
              correct --initial-cluster. To continue here as a new cluster, restart one member: {}",
             Vec::from_iter(urls).join(", "),
-            recovery_choices(
-                survey
-                    .others()
-                    .filter(|it| it.1.fence == Some(Fence::Moved))
-                    .map(|it| it.0)
-                    .chain([&own])
-            )
+            moved_choices(survey)
         )
     }
 
@@ -268,9 +301,15 @@ impl StartCheck {
     fn describe(&self, membership: &Membership) -> Running {
         let kind = if self.conflict.has_diverged { Fence::Diverged } else { Fence::Conflict };
         let conflict = (!self.conflict.rivals.is_empty()).then_some(kind);
-        let fence = self.is_moved.then_some(Fence::Moved).or(conflict);
+        let fence = (self.is_moved || self.owner.is_some()).then_some(Fence::Moved).or(conflict);
         Running { fence, ..Running::of(membership, self.stored.origin, self.stored.position) }
     }
+}
+
+fn moved_choices(survey: &Survey<'_>) -> String {
+    let own = Reply::of(survey.own, survey.local);
+    let others = survey.others().filter(|it| it.1.fence == Some(Fence::Moved));
+    recovery_choices(others.map(|it| it.0).chain([&own]))
 }
 
 fn precautions(survey: &Survey<'_>, membership: &Membership) -> Precautions {
@@ -288,7 +327,6 @@ fn precautions(survey: &Survey<'_>, membership: &Membership) -> Precautions {
     let skips_terms = !membership.members.keys().copied().all(is_covered)
         && local.has_voter(own.id)
         && local.has_quorum_in(peers().map(|it| it.0).chain([&own_reply]))
-        && local.committed_term.0 > 1
         && voters().all(|it| it.1.leader.is_none());
     if Bug::OldVolumeTrusted.is_on() {
         Precautions::default()

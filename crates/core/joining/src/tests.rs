@@ -158,3 +158,13 @@ fn a_drill_on_the_machines_of_retired_members_takes_no_data() {
         assert!(found.starts_with(expected), "{found}");
     }
 }
+
+#[test]
+fn a_member_that_was_set_aside_does_not_rejoin_others_that_will_be() {
+    let mut local = newcomer("a", 3, false);
+    local.discarded = vec![NodeId(1), NodeId(2)];
+    for (b, asks_to_join) in [("data", false), ("empty", true)] {
+        local.decide(&round(b, "data"));
+        assert_eq!(local.begin_round().0.is_empty, asks_to_join);
+    }
+}

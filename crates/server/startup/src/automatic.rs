@@ -91,6 +91,8 @@ impl Automatic {
                 }
             }
         };
+        // If it stays out, the others must not wait for timeouts.
+        let _peers = interim::serve_peers(peers, Presence::default, |_| None)?;
         self.conclude(ending, false, &[]).await.map(ControlFlow::Break)
     }
 
@@ -163,7 +165,7 @@ impl Automatic {
             Ending::Copy(url) => {
                 return Some(joining::copy_reason(
                     url,
-                    "give it new peer URLs and a new --initial-cluster",
+                    "give it an --initial-cluster with no address that the original has had",
                 ));
             }
             Ending::Removed if !self.listed.contains_key(&self.config.name) => {

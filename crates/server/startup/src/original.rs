@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use config::Config;
+use config::url::texts;
 use futures_util::future::join_all;
 use http::StatusCode;
 use joining::{Occupant, Presence};
@@ -20,6 +21,8 @@ use crate::ports::{ClientPort, PeerPort};
 
 /// A member that cannot reach its own URL starts this much later.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// For a URL that is not in the flags, where a copy is likely, and its original may be far away.
+const FOREIGN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A starting process that looks for another with its ID.
 #[derive(Clone, Copy)]
@@ -43,21 +46,32 @@ impl Search {
         Presence { id: self.id, nonce: self.nonce, ..Presence::default() }
     }
 
+    /// Returns the URLs that the members at `peers` have for this member.
+    pub(crate) async fn urls_known_at(self, client: &Client, peers: &[String]) -> Vec<String> {
+        let lists = join_all(peers.chunks(1).map(|url| client.get_members(url, TIMEOUT))).await;
+        let members =
+            lists.into_iter().flatten().filter(|it| it.0 == self.cluster).flat_map(|it| it.1);
+        members.filter(|it| it.id == self.id).flat_map(|it| it.peer_urls).collect()
+    }
+
     pub(crate) async fn occupant(
         self,
+        config: &Config,
         client: &Client,
         urls: impl IntoIterator<Item = String>,
     ) -> Occupant {
-        let found = join_all(urls.into_iter().map(|url| self.ask(client, url))).await;
+        let found = join_all(urls.into_iter().map(|url| self.ask(config, client, url))).await;
         found.into_iter().flatten().max().unwrap_or(Occupant::Nobody)
     }
 
-    async fn ask(self, client: &Client, url: String) -> Option<Occupant> {
-        let response = client.call(&url, Call::get(PRESENCE_PATH), TIMEOUT).await.ok()?;
+    async fn ask(self, config: &Config, client: &Client, url: String) -> Option<Occupant> {
+        let is_advertised = texts(&config.initial_advertise_peer_urls).contains(&url);
+        let timeout = if is_advertised { TIMEOUT } else { FOREIGN_TIMEOUT };
+        let response = client.call(&url, Call::get(PRESENCE_PATH), timeout).await.ok()?;
         if response.status == StatusCode::NOT_FOUND {
             // Go's etcd and etch before 0.4 tell only whose URL this is.
             let (cluster, members) =
-                client.get_members(std::slice::from_ref(&url), TIMEOUT).await.ok()?;
+                client.get_members(std::slice::from_ref(&url), timeout).await.ok()?;
             let is_own = members.iter().any(|it| it.id == self.id && it.peer_urls.contains(&url));
             return (cluster == self.cluster && is_own).then_some(Occupant::Original(url));
         }
@@ -80,14 +94,16 @@ pub(crate) async fn hold_back_copy(
 ) -> Result<(), StartError> {
     let (search, members) =
         (Search::new(booted), || booted.stored.logged.members.values().chain(known));
-    let listens_at = config::url::texts(&config.listen_peer_urls);
+    let listens_at = texts(&config.listen_peer_urls);
     let own = members().filter(|it| it.id == search.id).flat_map(|it| it.peer_urls.clone());
     let urls: Vec<_> = own.filter(|url| !listens_at.contains(url)).collect();
     if urls.is_empty() || booted.found == Found::Fresh || members().all(|it| it.id == search.id) {
         return Ok(());
     }
     let _peers = interim::serve_peers(peers, move || search.presence(), |_| None)?;
-    let Occupant::Original(url) = search.occupant(client, urls).await else { return Ok(()) };
+    let Occupant::Original(url) = search.occupant(config, client, urls).await else {
+        return Ok(());
+    };
     let reason = Reason::new();
     let _probes = interim::serve_clients(clients, &reason)?;
     reason.set(&joining::copy_reason(

@@ -43,7 +43,7 @@ spec:
       {{- if (.Values.volumePermissions).enabled }}
       {{- $owner := include "etch.securityContext" (list . .Values.containerSecurityContext) | fromJson }}
       {{- $user := required "volumePermissions needs containerSecurityContext.runAsUser, and no platformAssignsUser" $owner.runAsUser }}
-      {{- $busybox := dict "registry" "docker.io" "repository" "library/busybox" "tag" "1.37" "pullPolicy" "IfNotPresent" }}
+      {{- $busybox := dict "registry" "" "repository" "busybox" "tag" "1.37" "pullPolicy" "IfNotPresent" }}
       initContainers:
         - name: volume-permissions
           {{- include "etch.image" (mergeOverwrite $busybox (.Values.volumePermissions.image | default dict)) | nindent 10 }}

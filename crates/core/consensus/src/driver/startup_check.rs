@@ -120,6 +120,7 @@ pub(super) struct StartupCheck {
     given_up: Option<LogEnd>,
     /// A lower bound for the log of any leader, known from before the start.
     expected: LogEnd,
+    skips_terms_when_admitted: bool,
 }
 
 impl StartupCheck {
@@ -141,6 +142,7 @@ impl StartupCheck {
             missing: None,
             given_up: None,
             expected: LogEnd::default(),
+            skips_terms_when_admitted: false,
         }
     }
 
@@ -186,6 +188,15 @@ impl Driver {
     /// Raises the term of a member that has just started by a random amount. If a majority with old
     /// data used a term a second time, raft would take its entries for those of the first time.
     pub fn skip_terms(&mut self) {
+        // Term 1 marks a restored member that is not admitted yet.
+        if self.term().0 > 1 {
+            self.raise_term();
+        } else {
+            self.startup_check.skips_terms_when_admitted = true;
+        }
+    }
+
+    fn raise_term(&mut self) {
         let count = u64::from_be_bytes(self.startup_check.run_id) % SKIPPED_TERMS_MAX;
         self.node.raft.become_follower(self.term().0 + 1 + count, raft::INVALID_ID);
     }
@@ -213,6 +224,9 @@ impl Driver {
 
     pub(super) fn become_active(&mut self) {
         self.startup_check.is_passive = false;
+        if std::mem::take(&mut self.startup_check.skips_terms_when_admitted) {
+            self.raise_term();
+        }
     }
 
     pub(super) fn is_passive(&self) -> bool {
@@ -240,6 +254,9 @@ impl Driver {
         self.startup_check.ticks += 1;
         self.startup_check.has_asked = false;
         self.run_startup_check();
+        if self.is_passive() {
+            return;
+        }
         self.depose_leader_if_outdated();
         // This member must not vote or become a candidate in a term that the other members had
         // already reached before it was started.

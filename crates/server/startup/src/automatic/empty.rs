@@ -82,6 +82,7 @@ impl Automatic {
             self.config.learner_serves_clients,
         );
         newcomer.has_archive = self.config.archive.is_some();
+        newcomer.discarded = self.orders().set_aside;
         Ok(newcomer)
     }
 

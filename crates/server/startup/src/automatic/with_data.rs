@@ -40,8 +40,10 @@ impl Automatic {
         loop {
             let (waited, (hello, receivers)) = (began.elapsed(), lock(&check).begin_round());
             let round = self.round(&hello, &receivers, |it| lock(&check).patience(it)).await;
-            let urls = lock(&check).own_urls(&round);
-            let occupant = search.occupant(&self.client, urls).await;
+            let mut urls = lock(&check).own_urls(&round);
+            let unlisted = lock(&check).unlisted_urls(&round);
+            urls.extend(search.urls_known_at(&self.client, &unlisted).await);
+            let occupant = search.occupant(&self.config, &self.client, urls).await;
             let action = lock(&check).decide(&round, occupant, waited);
             let conflict = lock(&check).conflict.clone();
             if std::mem::replace(&mut saved, conflict.clone()) != conflict {
@@ -137,11 +139,14 @@ impl Automatic {
     }
 
     fn resident(&self, id: NodeId) -> Resident {
+        Resident::new(self.identity(id), self.listed.clone(), self.orders())
+    }
+
+    pub(super) fn orders(&self) -> Orders {
         let flags = &self.config.automatic;
-        let orders = Orders {
+        Orders {
             recover_from: flags.recover_from.map(NodeId),
             set_aside: flags.set_aside.iter().copied().map(NodeId).collect(),
-        };
-        Resident::new(self.identity(id), self.listed.clone(), orders)
+        }
     }
 }

@@ -25,12 +25,13 @@ impl Sites {
             (0..self.rng.random_range(1..8)).try_for_each(|_| self.probe(ORIGINAL).map(drop))?;
             let (backup, count) =
                 (backups.choose(&mut self.rng).expect("one was added"), self.machines.len());
-            match self.rng.random_range(0..12) {
+            match self.rng.random_range(0..13) {
                 kind if count == 1 && kind < 8 || count == 3 && kind == 0 => self.grow(count + 2),
                 0..5 => self.roll_back(backup),
                 5 => self.start_majority(),
                 6 => self.copy(backup, false),
                 9 => self.copy(backup, true),
+                12 if count > 1 => self.swap(),
                 10 => self.relocate(),
                 _ => self.damage(),
             }?;
@@ -142,6 +143,19 @@ impl Sites {
             *machine = Machine::new(ORIGINAL, number, self.now_us, machine.disk.clone());
         }
         self.list(ORIGINAL);
+        self.heal(ORIGINAL).map(drop)
+    }
+
+    /// Passes the volumes of some machines on to the next.
+    fn swap(&mut self) -> Checked {
+        let victims = Vec::from_iter(0..self.rng.random_range(2..=self.machines.len()));
+        self.begin("fault: swap", &victims);
+        self.advance(SECOND_US)?;
+        self.restart(&victims);
+        let disks = Vec::from_iter(victims.iter().map(|it| self.machines[*it].disk.clone()));
+        for &index in &victims {
+            self.machines[index].disk = disks[(index + 1) % disks.len()].clone();
+        }
         self.heal(ORIGINAL).map(drop)
     }
 

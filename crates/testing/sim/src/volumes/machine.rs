@@ -130,12 +130,10 @@ impl Sites {
             let (id, plan) = volume.identify(self.rng.random())?;
             machine.own.id = id;
             machine.due_us += 2 * SECOND_US;
-            return Ok(Phase::Empty(Box::new(Newcomer::new(
-                machine.own.clone(),
-                plan,
-                machine.listed.clone(),
-                false,
-            ))));
+            let mut newcomer =
+                Newcomer::new(machine.own.clone(), plan, machine.listed.clone(), false);
+            newcomer.discarded.clone_from(&machine.orders.set_aside);
+            return Ok(Phase::Empty(Box::new(newcomer)));
         }
         let (state, disk, path) = (volume.state()?, machine.disk.disk(), Path::new("/data"));
         if state.is_recovering {

@@ -210,14 +210,41 @@ fn a_standby_keeps_the_writes_that_its_sole_voter_has_lost() {
 }
 
 #[test]
-fn a_member_that_lists_only_itself_can_move() {
+fn a_member_that_lists_only_itself_can_move_and_its_old_copy_stays_out() {
     let mut cluster = start("moving", 3, |spec| spec);
     etcdctl(cluster.member(0), "put kept yes");
-    let moved = cluster.specs()[2].clone().member(
-        "m2",
-        cluster.addresses().claim(),
-        cluster.directory().path(),
-    );
+    back_up(cluster.member_mut(2));
+    let (old, directory) = (cluster.specs()[2].clone(), cluster.directory().path().to_owned());
+    let moved = old.clone().member("m2", cluster.addresses().claim(), &directory);
     restart_as(&mut cluster, 2, &moved);
+    cluster.member(2).wait_log("announced new peer URLs", TIMEOUT);
     assert_whole(&cluster, "");
+    let copy = old.clone().member("copy", cluster.hosts()[2], &directory);
+    put_back(&old, &copy);
+    assert_serves_nobody(&copy.spawn(), "is a copy");
+}
+
+#[test]
+fn a_member_that_missed_a_second_restore_with_the_same_ids_stops() {
+    let mut cluster = start("restored", 3, |spec| spec);
+    let file = cluster.directory().path().join("snapshot.db");
+    for count in [3, 2] {
+        assert_works(cluster.members());
+        etcdctl(cluster.member(0), &format!("snapshot save {}", file.display()));
+        for member in cluster.members_mut() {
+            member.terminate();
+        }
+        for member in &mut cluster.members_mut()[..count] {
+            fs::remove_dir_all(member.spec().data_dir()).expect("remove");
+            let flags = ["name", "data-dir", "initial-cluster", "initial-advertise-peer-urls"];
+            let flags =
+                flags.map(|it| format!("--{it}={}", member.spec().setting(it).expect("a value")));
+            etcdctl(member, &format!("snapshot restore {} {}", file.display(), flags.join(" ")));
+            respawn(member);
+        }
+    }
+    assert_works(&cluster.members()[..2]);
+    respawn(cluster.member_mut(2));
+    let conflicts = |it: &Etcd| it.log().contains("different histories");
+    eventually("a conflict", TIMEOUT, || cluster.members().iter().any(conflicts).then_some(()));
 }
