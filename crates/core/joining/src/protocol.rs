@@ -121,6 +121,9 @@ pub struct Running {
     /// The term of the entry `committed`; 0 if unknown.
     #[serde(default)]
     pub committed_term: Term,
+    /// Whether the membership includes all changes up to that entry. Not sent.
+    #[serde(skip)]
+    pub is_applied: bool,
     /// The former members.
     #[serde(default)]
     pub removed: BTreeSet<NodeId>,
@@ -151,6 +154,7 @@ impl Running {
             leader: None,
             committed,
             committed_term,
+            is_applied: true,
             verdict: None,
             removed: membership.removed.clone(),
             is_established: published.count() > 1,

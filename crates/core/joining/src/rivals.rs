@@ -105,8 +105,14 @@ impl<'a> Survey<'a> {
         };
         // If each side has changes of its own, the one with most listed members continues.
         let is_majority = self.is_majority(|it| !self.is_rival(it));
-        (is_current || self.others().any(|it| is_fenced_ally(it.1)))
-            && self.ahead().any(|it| !(is_majority && self.local.is_ahead_of(it.1)))
+        // The leader of a later term had all earlier changes.
+        let has_passed = |it: &Running| {
+            self.local.is_applied && (1..self.local.committed_term.0).contains(&it.committed_term.0)
+        };
+        let is_certain = is_current || self.others().any(|it| is_fenced_ally(it.1));
+        self.ahead().any(|(_, it)| {
+            (is_certain || has_passed(it)) && !(is_majority && self.local.is_ahead_of(it))
+        })
     }
 
     pub(crate) fn is_rival(&self, other: &Running) -> bool {

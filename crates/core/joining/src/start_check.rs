@@ -320,7 +320,10 @@ fn precautions(survey: &Survey<'_>, membership: &Membership) -> Precautions {
     // Only a voter can bring its entries back, by winning an election.
     let voters = || peers().filter(|(it, state)| state.has_voter(it.from.id));
     let position = |it: &Running| (it.committed_term, it.committed);
-    let committed = voters().map(|it| position(it.1)).fold(position(local), Ord::max);
+    let committed = voters()
+        .filter(|it| !local.is_ahead_of(it.1))
+        .map(|it| position(it.1))
+        .fold(position(local), Ord::max);
     let is_covered =
         |id| id == own.id || peers().any(|it| it.0.from.id == id && position(it.1) <= committed);
     let own_reply = Reply::of(own, local);

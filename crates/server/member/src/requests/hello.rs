@@ -9,6 +9,7 @@ use crate::{Host, Shared};
 /// Responds to a hello. If the sender has no data, a leader also starts admitting it to the
 /// cluster.
 pub fn respond(shared: &Shared, host: &dyn Host, Hello { from, is_empty }: &Hello) -> Running {
+    let applied = shared.raft.status().map(|it| it.applied);
     let (membership, view) = (shared.summary.membership(), shared.raft.view());
     let member = membership.members.get(&from.id);
     // An old copy of a volume may hold an ID that has been used since, or that was added for other URLs.
@@ -28,7 +29,12 @@ pub fn respond(shared: &Shared, host: &dyn Host, Hello { from, is_empty }: &Hell
     let committed = shared.raft.status().map(|it| (it.commit_term, it.commit)).unwrap_or_default();
     let origin = shared.state.origin(membership.cluster_id).map(|it| ClusterId(it.source));
     let leader = view.leader.and_then(|id| membership.members.get(&id)).map(Identity::of);
-    Running { leader, verdict, ..Running::of(&membership, origin, committed) }
+    Running {
+        leader,
+        verdict,
+        is_applied: applied >= Some(committed.1),
+        ..Running::of(&membership, origin, committed)
+    }
 }
 
 /// Returns the ending of a member that has stopped because its log contradicts its leader's.
