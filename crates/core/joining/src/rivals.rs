@@ -4,6 +4,7 @@
 use std::cmp::Ordering;
 
 use planted::Bug;
+use types::LogIndex;
 
 use crate::protocol::{Fence, Identity, Listed, Reply, Round, Running, Verdict};
 use crate::resident::Ending;
@@ -91,6 +92,13 @@ impl<'a> Survey<'a> {
             strength(self.local).cmp(&strength(other)).then(by_descent)
         };
         self.foreign().map(rank).min().unwrap_or(Ordering::Greater)
+    }
+
+    /// Whether this cluster has no leader, and the one that it replaced has entries after `index`.
+    /// The operator may then have gone back to that one.
+    pub(crate) fn has_origin_continued(&self, index: LogIndex) -> bool {
+        !self.has_leader(self.local)
+            && self.others().any(|(_, it)| has_replaced(self.local, it) && it.committed > index)
     }
 
     /// Whether this member's side has continued from an old state. `is_current` tells that a quorum

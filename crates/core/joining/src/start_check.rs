@@ -28,6 +28,8 @@ pub struct Stored {
     pub logged: Membership,
     /// The cluster from which this one was restored or recovered.
     pub origin: Option<ClusterId>,
+    /// The last entry of that cluster that this one has.
+    pub origin_index: LogIndex,
 }
 
 /// Who responds at the URLs that the cluster has for a starting member.
@@ -213,7 +215,7 @@ impl StartCheck {
         self.conflict.has_diverged &= !self.conflict.rivals.is_empty();
         let action = if !self.conflict.rivals.is_empty() {
             Action::Wait(survey.choice(&self.conflict.rivals))
-        } else if rank.is_eq() {
+        } else if rank.is_eq() || survey.has_origin_continued(self.stored.origin_index) {
             Action::Wait(survey.choice(&survey.rivals(false)))
         } else if let Some(owner) = &self.owner {
             self.swapped(&survey, owner)

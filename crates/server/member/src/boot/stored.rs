@@ -29,6 +29,7 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
         position: (Term(term), LogIndex(index)),
         committed,
         logged,
+        origin_index: LogIndex(origin.as_ref().map_or(0, |it| it.index)),
         origin: origin.map(|it| ClusterId(it.source)),
     }
 }
