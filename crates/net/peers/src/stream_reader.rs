@@ -94,7 +94,10 @@ pub(crate) async fn run(core: Arc<PeerCore>, kind: StreamKind) {
             logged = None;
         } else {
             let has_stopped = core.activity.has_just_stopped(Instant::now().into_std());
-            let is_expected = ended.is_refusal() && (core.shared.is_starting() || has_stopped);
+            let is_checking =
+                matches!(ended, Ended::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. });
+            let is_expected =
+                (ended.is_refusal() || is_checking) && (core.shared.is_starting() || has_stopped);
             log_down(&core, kind, Down { reason: with_causes(&ended), is_expected }, &mut logged);
         }
         sleep_until(started + interval).await;

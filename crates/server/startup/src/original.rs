@@ -2,11 +2,13 @@
 //!
 //! Source:     docs/decisions/0076-members-check-their-data.md.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use config::Config;
 use config::url::texts;
 use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use http::StatusCode;
 use joining::{Occupant, Presence};
 use membership::Member;
@@ -46,12 +48,19 @@ impl Search {
         Presence { id: self.id, nonce: self.nonce, ..Presence::default() }
     }
 
-    /// Returns the URLs that the members at `peers` have for this member.
+    /// Returns this member's URLs, as the first of `peers` to respond has them. The original may have
+    /// moved since the copy was made.
     pub(crate) async fn urls_known_at(self, client: &Client, peers: &[String]) -> Vec<String> {
-        let lists = join_all(peers.chunks(1).map(|url| client.get_members(url, TIMEOUT))).await;
-        let members =
-            lists.into_iter().flatten().filter(|it| it.0 == self.cluster).flat_map(|it| it.1);
-        members.filter(|it| it.id == self.id).flat_map(|it| it.peer_urls).collect()
+        let mut lists: FuturesUnordered<_> =
+            peers.chunks(1).map(|url| client.get_members(url, TIMEOUT)).collect();
+        while let Some(list) = lists.next().await {
+            let mut members =
+                list.into_iter().filter(|it| it.0 == self.cluster).flat_map(|it| it.1);
+            if let Some(own) = members.find(|it| it.id == self.id) {
+                return own.peer_urls;
+            }
+        }
+        Vec::new()
     }
 
     pub(crate) async fn occupant(
@@ -92,15 +101,20 @@ pub(crate) async fn hold_back_copy(
     (booted, known): &(Booted, Vec<Member>),
     (peers, clients): (&[PeerPort], &[ClientPort]),
 ) -> Result<(), StartError> {
-    let (search, members) =
-        (Search::new(booted), || booted.stored.logged.members.values().chain(known));
-    let listens_at = texts(&config.listen_peer_urls);
-    let own = members().filter(|it| it.id == search.id).flat_map(|it| it.peer_urls.clone());
-    let urls: Vec<_> = own.filter(|url| !listens_at.contains(url)).collect();
-    if urls.is_empty() || booted.found == Found::Fresh || members().all(|it| it.id == search.id) {
+    let search = Search::new(booted);
+    let urls_of = |is_own| {
+        let members = booted.stored.logged.members.values().chain(known);
+        members.filter(move |it| (it.id == search.id) == is_own).flat_map(|it| it.peer_urls.clone())
+    };
+    let others: Vec<_> = urls_of(false).collect();
+    if others.is_empty() || booted.found == Found::Fresh {
         return Ok(());
     }
     let _peers = interim::serve_peers(peers, move || search.presence(), |_| None)?;
+    let (current, listens_at) =
+        (search.urls_known_at(client, &others).await, texts(&config.listen_peer_urls));
+    let urls: BTreeSet<_> =
+        urls_of(true).chain(current).filter(|url| !listens_at.contains(url)).collect();
     let Occupant::Original(url) = search.occupant(config, client, urls).await else {
         return Ok(());
     };

@@ -221,7 +221,12 @@ fn a_member_that_lists_only_itself_can_move_and_its_old_copy_stays_out() {
     assert_whole(&cluster, "");
     let copy = old.clone().member("copy", cluster.hosts()[2], &directory);
     put_back(&old, &copy);
-    assert_serves_nobody(&copy.spawn(), "is a copy");
+    for state in ["auto", "existing"] {
+        assert_serves_nobody(
+            &copy.clone().set("initial-cluster-state", state).spawn(),
+            "is a copy",
+        );
+    }
 }
 
 #[test]
