@@ -49,7 +49,10 @@ impl Node {
         let raft = &handle.inner().shared.raft;
         let (committed, timeout) = (raft.committed(), handle.options().timing.election_timeout());
         let queries = membership.voters().filter(|it| it.id != handle.local()).filter_map(|it| {
-            let since = handle.transport().active_since(it.id)?;
+            // A member that has just restarted opens its streams before this one dials it again.
+            let has_returned = handle.transport().has_streams(it.id);
+            let since =
+                handle.transport().active_since(it.id).or(has_returned.then(Instant::now))?;
             let peer = Peer { id: it.id, urls: it.peer_urls.clone(), timeout };
             Some(async move {
                 let presence = tokio::time::timeout(timeout, presence_at(handle, &peer)).await;
