@@ -38,8 +38,13 @@ impl Node {
                 Err(_) => {}
             }
         }
+        let has_moved = self.handle.leader().is_some_and(|leader| leader != local);
         self.pass_on_late_proposals().await;
-        tracing::info!(%local, "leadership transfer finished");
+        if has_moved {
+            tracing::info!(%local, "leadership transfer finished");
+        } else {
+            tracing::warn!(%local, %target, "leadership transfer failed");
+        }
     }
 
     /// Chooses among the connected voters. A transfer blocks writes until its target has caught up,
