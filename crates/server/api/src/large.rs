@@ -17,6 +17,9 @@ use types::limits::RESPONSE_CHUNK_BYTES;
 use crate::error::Result;
 use crate::messages::{PREFIX_BYTES, prefix};
 
+/// Smaller parts are sent together, because clients close a connection with too many tiny frames.
+const CHUNK_MIN_BYTES: usize = 16 << 10;
+
 /// A part of a response. Parts come in the order of the field numbers.
 #[derive(Debug)]
 pub enum Part {
@@ -54,20 +57,25 @@ impl LargeResponse {
         if let Some(prefix) = self.prefix.take() {
             return Some(Bytes::copy_from_slice(&prefix));
         }
-        let mut head = Vec::new();
-        match self.parts.next()? {
-            Part::Fields(encoded) | Part::Items(_, encoded) => {
-                // The JSON gateway skips this call, because it allocates its chunks later.
-                self.memory.iter().for_each(|memory| memory.allocated());
-                return Some(self.chunk(encoded));
+        let mut chunk = Vec::new();
+        while chunk.len() < CHUNK_MIN_BYTES
+            && let Some(part) = self.parts.next()
+        {
+            match part {
+                Part::Fields(encoded) | Part::Items(_, encoded) if chunk.is_empty() => {
+                    chunk = encoded
+                }
+                Part::Fields(encoded) | Part::Items(_, encoded) => chunk.extend(encoded),
+                Part::Open(field, length) => {
+                    encode_key(field, WireType::LengthDelimited, &mut chunk);
+                    encode_varint(length as u64, &mut chunk);
+                }
+                Part::Close => {}
             }
-            Part::Open(field, length) => {
-                encode_key(field, WireType::LengthDelimited, &mut head);
-                encode_varint(length as u64, &mut head);
-            }
-            Part::Close => {}
         }
-        Some(head.into())
+        // The JSON gateway skips this call, because it allocates its chunks later.
+        self.memory.iter().for_each(|memory| memory.allocated());
+        (!chunk.is_empty()).then(|| self.chunk(chunk))
     }
 
     /// Lets the transport report progress, and learn that it must reset the stream.
@@ -153,6 +161,7 @@ mod tests {
         let chunks: Vec<Bytes> = from_fn(|| large.next_framed()).collect();
         assert!(chunks[1..].concat() == response.encode_to_vec());
         assert!(chunks.iter().all(|chunk| chunk.len() < 2 * RESPONSE_CHUNK_BYTES));
+        assert!(chunks[1..].iter().rev().skip(1).all(|chunk| chunk.len() >= CHUNK_MIN_BYTES));
     }
 
     #[test]
