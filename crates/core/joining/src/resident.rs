@@ -55,7 +55,7 @@ pub enum Ending {
     Copy(String),
 }
 
-/// What keeps a member from starting, unless it has no rivals.
+/// A recorded conflict of histories. The member does not start while `rivals` has entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Conflict {
     /// The members with another history.

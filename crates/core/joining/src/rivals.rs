@@ -69,7 +69,7 @@ impl<'a> Survey<'a> {
         is_removed.then_some(Ending::Removed).or(is_superseded.then_some(Ending::SetAside(reason)))
     }
 
-    /// Ranks this member's cluster against the strongest other one. Both come to the same result.
+    /// Ranks this member's cluster against the strongest other one. `Less` means that it must stop.
     pub(crate) fn rank(&self, is_running: bool) -> Ordering {
         let rank = |other: &'a Running| {
             if has_replaced(other, self.local) {
@@ -113,7 +113,7 @@ impl<'a> Survey<'a> {
         };
         // If each side has changes of its own, the one with most listed members continues.
         let is_majority = self.is_majority(|it| !self.is_rival(it));
-        // The leader of a later term had all earlier changes.
+        // Without a fork, whoever has committed in a later term has all earlier membership changes.
         let has_passed = |it: &Running| {
             self.local.is_applied && (1..self.local.committed_term.0).contains(&it.committed_term.0)
         };

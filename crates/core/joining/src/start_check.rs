@@ -138,14 +138,14 @@ impl StartCheck {
         (hello, self.conflict.rivals.clone().into_iter().chain(listed).collect())
     }
 
-    /// Returns how long the first round still waits for others after this reply, if that has the
-    /// stored membership.
+    /// Returns how much longer the first round waits for other replies, once this reply has confirmed
+    /// the stored membership. `None` leaves the usual timeout.
     #[must_use]
-    pub fn patience(&self, reply: &Reply) -> Option<Duration> {
+    pub fn wait_limit(&self, reply: &Reply) -> Option<Duration> {
         let (local, other) = (self.describe(&self.stored.logged), reply.active()?);
         let agrees = other.cluster == local.cluster && other.voters == local.voters;
-        let patience = if other.leader.is_some() { Duration::ZERO } else { LISTEN_TIME };
-        (agrees && local.fence.is_none() && self.reason.is_none()).then_some(patience)
+        let wait_limit = if other.leader.is_some() { Duration::ZERO } else { LISTEN_TIME };
+        (agrees && local.fence.is_none() && self.reason.is_none()).then_some(wait_limit)
     }
 
     /// Returns the URLs whose [`Occupant`] the decision needs. A copy of a whole cluster asks only

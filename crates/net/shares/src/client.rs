@@ -182,8 +182,8 @@ impl Client {
                 Err(_) if check % REPORT_CHECKS == 0 => self.report(resource, Outcome::Delayed),
                 Err(_) => {}
             }
-            // Try again: memory can become free without any grant being released, and the first
-            // request of the queue may wait for a slow client, which this one need not.
+            // Try again, because memory can become free without any grant being released. This
+            // request may also fit while the head of the queue does not.
             pool::change(self.pool(resource), |_| {});
             let retry = || self.pool(resource).take(self, demand, true);
             let grant = granted.try_recv().ok().or_else(retry);

@@ -182,12 +182,12 @@ impl Automatic {
         ))
     }
 
-    /// Sends a hello to all receivers. After a reply, `patience` may limit the wait for the others.
+    /// Sends a hello to all receivers. After a reply, `wait_limit` may limit the wait for the others.
     async fn round(
         &self,
         hello: &Hello,
         receivers: &Listed,
-        patience: impl Fn(&Reply) -> Option<Duration>,
+        wait_limit: impl Fn(&Reply) -> Option<Duration>,
     ) -> Round {
         let send = async |(name, urls): (&String, &Vec<_>)| {
             (name.clone(), self.key.send(&self.client, urls, hello).await)
@@ -195,7 +195,7 @@ impl Automatic {
         let mut replies: FuturesUnordered<_> = receivers.iter().map(send).collect();
         let mut round = Round::new();
         let limit = |round: &Round| {
-            round.values().flatten().filter_map(&patience).min().unwrap_or(Duration::MAX)
+            round.values().flatten().filter_map(&wait_limit).min().unwrap_or(Duration::MAX)
         };
         while let Ok(Some((name, reply))) = timeout(limit(&round), replies.next()).await {
             round.insert(name, reply);

@@ -39,7 +39,7 @@ impl Automatic {
         )?;
         loop {
             let (waited, (hello, receivers)) = (began.elapsed(), lock(&check).begin_round());
-            let round = self.round(&hello, &receivers, |it| lock(&check).patience(it)).await;
+            let round = self.round(&hello, &receivers, |it| lock(&check).wait_limit(it)).await;
             let mut urls = lock(&check).own_urls(&round);
             let unlisted = lock(&check).unlisted_urls(&round);
             urls.extend(search.urls_known_at(&self.client, &unlisted).await);

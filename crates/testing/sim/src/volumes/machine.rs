@@ -213,7 +213,7 @@ impl Sites {
         let mut round = self.round(index, check.begin_round());
         if let Some(first) = round
             .iter()
-            .find(|it| it.1.as_ref().is_ok_and(|it| check.patience(it) == Some(Duration::ZERO)))
+            .find(|it| it.1.as_ref().is_ok_and(|it| check.wait_limit(it) == Some(Duration::ZERO)))
         {
             round = [(first.0.clone(), first.1.clone())].into();
         }

@@ -11,7 +11,7 @@ use crate::process::poll_once;
 use crate::requests::{Answer, Request};
 
 /// How long the operator waits for the cluster to heal by itself.
-const PATIENCE_US: u64 = 25 * SECOND_US;
+const HEAL_TIMEOUT_US: u64 = 25 * SECOND_US;
 const REMEDIES_MAX: usize = 4;
 const REQUEST_STEPS: usize = 12;
 
@@ -20,7 +20,7 @@ impl Sites {
     /// they name. Returns whether it needed any.
     pub(super) fn heal(&mut self, site: usize) -> Checked<bool> {
         for remedies in 0..=REMEDIES_MAX {
-            let deadline_us = self.now_us + PATIENCE_US;
+            let deadline_us = self.now_us + HEAL_TIMEOUT_US;
             while self.now_us < deadline_us {
                 if self.probe(site)? == self.site(site).len() && self.is_whole(site)? {
                     return Ok(remedies > 0);

@@ -19,7 +19,7 @@ fn put_back(source: &Spec, member: &Spec) {
     copy_tree(&source.data_dir().with_extension("old"), &member.data_dir());
 }
 
-/// Restarts all members with the first value that one of them names for a flag.
+/// Reads the suggested value of `flag` from `/readyz` of member `number`, and restarts all with it.
 #[track_caller]
 fn follow_advice(cluster: &mut Cluster, number: usize, flag: &str) {
     let advice = wait_readyz(cluster.member(number), &format!("--{flag}="));
