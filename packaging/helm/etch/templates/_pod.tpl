@@ -68,9 +68,10 @@ Only the file may end in a newline, but etcdctl 0.4 cannot read it. So an image 
 gets the variable, unless the variable is known not to work.
 */}}
 {{- $rbac := .Values.auth.rbac }}
-{{- $stored := lookup "v1" "Secret" .Release.Namespace (include "etch.passwordSecret" .) | dig "data" $rbac.existingSecretPasswordKey "" | b64dec }}
+{{- $stored := lookup "v1" "Secret" .Release.Namespace (include "etch.passwordSecret" .) | dig "data" (toString $rbac.existingSecretPasswordKey) "" | b64dec }}
 {{- $password := and (not $rbac.existingSecret) $rbac.rootPassword | default $stored }}
-{{- if or (include "etch.imageVersion" . | default "0.4.0" | semverCompare ">=0.5.0-0") (hasSuffix "\n" $password) }}
+{{- $version := .Values.image.version | default (or .Values.image.tag .Values.image.digest | empty | ternary .Chart.AppVersion "0.4.0") }}
+{{- if or ($version | semverCompare ">=0.5.0-0") (hasSuffix "\n" $password) }}
 - {name: ETCDCTL_PASSWORD_FILE, value: /etc/etcd/root-password}
 {{- else }}
 - name: ETCDCTL_PASSWORD

@@ -9,8 +9,10 @@
 apiVersion: v1
 kind: ConfigMap
 {{ include "etch.metadata" (list . "-cluster") }}
-data:
-  ETCD_INITIAL_CLUSTER: {{ $members }}
+data: {{- include "etch.clusterVariables" . }}
+
+{{- define "etch.clusterVariables" }}
+  ETCD_INITIAL_CLUSTER: {{ include "etch.members" (list . (include "etch.podCount" .)) }}
   {{- if .Values.archive.url }}
   ETCD_ARCHIVE_RESTORE: {{ .Values.archive.restore }}
   {{- end }}
@@ -32,3 +34,4 @@ data:
   {{- if .Values.auth.rbac.resetPassword }}
   ETCD_ROOT_PASSWORD_RESET: "true"
   {{- end }}
+{{- end }}

@@ -1,8 +1,8 @@
 {{- /*
 Removes the members beyond replicaCount before their pods stop. A ConfigMap first overrides the
 member list, so that a removed member that restarts stays out. Helm deletes it after the last hook,
-also if one fails, and then writes the new list. The job runs again afterwards, for a pod that
-started in that instant.
+also if one fails. The last hook writes the new list, so that the old one never applies again. The
+job runs once more afterwards, for pods of the chart 0.4, which do not read the override.
 
 An upgrade runs it only when scaling down, so that others need no quorum. A rollback uses the hook
 as it was stored, when the later size was unknown. So it always runs it, with all possible names.
@@ -30,6 +30,16 @@ kind: ConfigMap
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 data:
   ETCD_INITIAL_CLUSTER: {{ include "etch.members" (list . (ternary $running $countMax $scalesDown)) }}
+---
+apiVersion: v1
+kind: ConfigMap
+{{ include "etch.metadata" (list . "-cluster" (dict "app.kubernetes.io/managed-by" .Release.Service)) }}
+  annotations:
+    helm.sh/hook: pre-rollback{{ if $scalesDown }},pre-upgrade{{ end }}
+    helm.sh/hook-weight: "1000"
+    meta.helm.sh/release-name: {{ quote .Release.Name }}
+    meta.helm.sh/release-namespace: {{ quote .Release.Namespace }}
+data: {{- include "etch.clusterVariables" . }}
 {{- end }}
 {{- if lt $count $countMax }}
 ---
