@@ -54,7 +54,13 @@ impl Damaged {
             .for_each(|it| self.resident.ask_next(it));
         let led = || replies().filter(|it| it.active().is_some_and(|it| it.leader.is_some()));
         let is_healthy = led().filter_map(Reply::active).any(|it| it.has_quorum_in(led()));
-        let replaced = is_healthy.then_some(Ending::SetAside("the data is damaged"));
+        // The ID may be unreadable, so a removal shows only in the names and URLs of the members.
+        let is_removed = led().filter_map(Reply::active).all(|it| it.is_sender_unknown);
+        let replaced = is_healthy.then_some(if is_removed {
+            Ending::Removed
+        } else {
+            Ending::SetAside("the data is damaged")
+        });
         if let Some(ending) = replaced.or(self.resident.discarded()) {
             return Action::End(ending);
         }
