@@ -18,6 +18,7 @@ mod causes;
 mod ids;
 mod key_range;
 mod revision;
+mod term_jumps;
 
 pub use bucket::{Bucket, Op};
 pub use causes::with_causes;
@@ -25,4 +26,5 @@ pub use error::EtcdError;
 pub use ids::{ClusterId, LeaseId, LogIndex, NodeId, RequestId, Term};
 pub use key_range::KeyRange;
 pub use revision::{RevKey, Revision};
+pub use term_jumps::TermJumps;
 pub use v2_error::{V2Code, V2Error};

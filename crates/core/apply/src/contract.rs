@@ -292,6 +292,8 @@ pub struct Frozen {
     pub term: Term,
     /// Revision of the key-value store.
     pub revision: Revision,
+    /// Lets the receiver of a snapshot check that it continues its own log.
+    pub term_jumps: types::TermJumps,
     /// The v2 tree, which also contains the members.
     pub v2: v2store::Store,
     /// The configuration of raft.

@@ -16,13 +16,13 @@ use mvcc::History;
 use proto::entry::{EntryPayload, decode_payload};
 use proto::etcdserverpb::{AlarmMember, InternalRaftRequest};
 use proto::raftpb::{ConfState, Entry, EntryType};
-use types::{EtcdError, LogIndex, Op, RequestId, Revision, Term};
+use types::{EtcdError, LogIndex, Op, RequestId, Revision, Term, TermJumps};
 
 use crate::alarms::Alarms;
 use crate::cluster::{Cluster, Effect, Stage};
 use crate::contract::{Applied, Fault, Frozen, Local, Reply, Response, Settings};
 use crate::kind::RequestKind;
-use crate::position::{V2Position, meta_ops};
+use crate::position::{V2Position, meta_ops, term_jumps_op};
 use crate::request::Request;
 use crate::v2;
 
@@ -56,6 +56,7 @@ pub struct Machine {
     /// The last entry whose v2 changes are in the state. During a replay, it may be ahead of the
     /// last replayed entry.
     pub(crate) v2_applied: Position,
+    pub(crate) term_jumps: TermJumps,
     pub(crate) storage_bytes: i64,
     /// The result of an unfinished delete, held back until its reply is complete.
     pub(crate) held: Option<Box<Applied>>,
@@ -110,7 +111,7 @@ impl Machine {
 
     /// Returns the rows that must be part of every commit to the database: the index and term of
     /// the last entry in the database, the position of the v2 rows, the state of the v2 history,
-    /// and the newest stamps.
+    /// the term jumps, and the newest stamps.
     #[must_use]
     pub fn meta_ops(&self) -> Vec<Op> {
         let v2 = V2Position {
@@ -121,6 +122,7 @@ impl Machine {
         };
         let mut ops = meta_ops(self.consistent.index, self.consistent.term, v2);
         ops.push(self.v2_events.state_op(&self.v2));
+        ops.extend(term_jumps_op(self.consistent, &self.term_jumps));
         ops.extend(self.authors.open_rows());
         ops
     }
@@ -136,6 +138,7 @@ impl Machine {
             index: self.consistent.index,
             term: self.consistent.term,
             revision: self.kv.current_revision(),
+            term_jumps: self.term_jumps.clone(),
             v2: self.v2.clone(),
             conf_state: self.conf_state.clone(),
             membership: self.cluster.members().clone(),
@@ -314,6 +317,9 @@ impl Machine {
     /// Records that an entry was applied.
     pub(crate) fn finish(&mut self, stage: Stage, applied: &mut Applied) {
         let position = Position { index: applied.index, term: applied.term };
+        if stage == Stage::New {
+            self.term_jumps.record(position.index, self.applied.term, position.term);
+        }
         self.applied = position;
         // At the end of a replay, the index stays the same and only the term is set. The term is
         // missing in a database written by Go etcd 3.4.

@@ -1,15 +1,16 @@
 //! The database rows that record the last log entry whose changes are in the database.
 //!
-//! Owns:       `meta/consistent_index`, `meta/term` and `etchV2Meta/position`.
+//! Owns:       `meta/consistent_index`, `meta/term`, `etchV2Meta/position` and `etchV2Meta/termJumps`.
 //! Uses:       `types`.
 //! Never:      decides which rows are trusted; `restore` does that.
 //! Invariants: a row is read exactly as it was written, or it is refused.
 //! Source:     internals/disk-formats.md; docs/format/engine-rows.md.
 
 use bytes::Bytes;
-use types::{Bucket, ClusterId, LogIndex, Op, Term};
+use types::{Bucket, ClusterId, LogIndex, Op, Term, TermJumps};
 
 use crate::contract::{Fault, Source};
+use crate::machine::Position;
 
 /// Key of the row with the index of the last log entry in the database, in the bucket `meta`.
 pub(crate) const CONSISTENT_INDEX: &[u8] = b"consistent_index";
@@ -23,6 +24,8 @@ pub(crate) const CONF_STATE: &[u8] = b"confState";
 pub(crate) const STORAGE_VERSION: &[u8] = b"storageVersion";
 /// Key of the row that records the last log entry in the v2 rows, in the bucket `etchV2Meta`.
 pub(crate) const V2_POSITION: &[u8] = b"position";
+/// Key of the row with the log's term jumps, in the bucket `etchV2Meta`.
+const TERM_JUMPS: &[u8] = b"termJumps";
 
 /// Version number of the format of the v2 rows and of the row with their position.
 const FORMAT: u8 = 1;
@@ -79,6 +82,22 @@ pub(crate) fn meta_ops(index: LogIndex, term: Term, v2: V2Position) -> Vec<Op> {
         Op::put(Bucket::Meta, CONSISTENT_INDEX, index.0.to_be_bytes().to_vec()),
         Op::put(Bucket::Meta, TERM, term.0.to_be_bytes().to_vec()),
     ]
+}
+
+/// Returns the row with the term jumps, if there are any.
+pub(crate) fn term_jumps_op(last: Position, jumps: &TermJumps) -> Option<Op> {
+    let jumps = Some(jumps.encode()).filter(|it| !it.is_empty())?;
+    Some(Op::put(Bucket::V2Meta, TERM_JUMPS, [term_jumps_prefix(last), jumps].concat()))
+}
+
+/// Reads that row. It is ignored if another program, such as a restore, has changed the position.
+pub(crate) fn read_term_jumps(source: &dyn Source, last: Position) -> Result<TermJumps, Fault> {
+    let row = source.get(Bucket::V2Meta, TERM_JUMPS)?.unwrap_or_default();
+    Ok(TermJumps::decode(row.strip_prefix(&*term_jumps_prefix(last)).unwrap_or_default()))
+}
+
+fn term_jumps_prefix(last: Position) -> Vec<u8> {
+    [last.index.0, last.term.0].map(u64::to_be_bytes).concat()
 }
 
 /// Reads a row that contains a big-endian number. Returns `None` when the row is missing.

@@ -23,6 +23,7 @@ use crate::contract::{Fault, Restored, Settings, SnapshotBase, Source};
 use crate::machine::{Machine, Position};
 use crate::position::{
     CONF_STATE, CONSISTENT_INDEX, STORAGE_VERSION, TERM, bad_row, lease_key, read_number,
+    read_term_jumps,
 };
 use crate::stamps::StampRows;
 use crate::v2::{self, StoredTree};
@@ -92,6 +93,7 @@ impl Machine {
             applied: replay_from,
             consistent,
             v2_applied: if trust.v2 { consistent } else { replay_from },
+            term_jumps: read_term_jumps(source, consistent)?,
             storage_bytes: 0,
             settings,
         };

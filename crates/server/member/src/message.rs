@@ -88,8 +88,8 @@ pub enum ToRaft {
         /// Whether raft waits for this. Otherwise it may read the message when it next runs.
         urgent: bool,
     },
-    /// A snapshot for a follower, and the database that belongs to it.
-    Snapshot(Snapshot, Arc<dyn View>),
+    /// A snapshot for a follower, with its database and the term jumps of its log.
+    Snapshot(Snapshot, Arc<dyn View>, types::TermJumps),
     /// Pass this on as [`ToLog::SnapshotRecord`], after the commit index: startup ignores a record
     /// above the commit index in the log.
     SnapshotRecord(Box<WalSnapshot>),

@@ -123,8 +123,14 @@ impl Driver {
             }
         };
         let committed = anchor.chain(entries).take_while(|&(index, _)| index <= log.committed);
-        let first = committed.into_iter().find(differs).filter(|_| message.term >= raft.term);
-        let Some((first, _)) = first else { return false };
+        // A snapshot beyond the commit index shows a difference only through its term jumps.
+        let excluded = snapshot.and_then(|_| {
+            let term = Term(log.term(log.committed).ok()?);
+            let jumps = types::TermJumps::decode(&message.context);
+            jumps.excludes(LogIndex(log.committed), term).then_some(log.committed)
+        });
+        let first = committed.into_iter().find(differs).map(|it| it.0).or(excluded);
+        let Some(first) = first.filter(|_| message.term >= raft.term) else { return false };
         self.effects.push(Effect::CommittedConflict {
             leader: NodeId(message.from),
             first: LogIndex(first),

@@ -46,8 +46,8 @@ pub struct Raft {
     unrecorded_since: Option<Instant>,
     /// The record of a snapshot, until the commit index is on its way to the log.
     snapshot_record: Option<WalSnapshot>,
-    /// Index and database of the snapshot that raft was given since the last run.
-    offered: Option<(LogIndex, Arc<dyn View>)>,
+    /// Index, database and term jumps of the snapshot that raft was given since the last run.
+    offered: Option<(LogIndex, Arc<dyn View>, types::TermJumps)>,
     /// When the leader last changed or was lost. Cleared once all proposals made before that have
     /// been answered.
     leader_changed_at: Option<Instant>,
@@ -79,9 +79,9 @@ impl Step for Raft {
                 self.shared.raft.leases.applied(index);
                 Input::Applied(index)
             }
-            ToRaft::Snapshot(snapshot, view) => {
+            ToRaft::Snapshot(snapshot, view, jumps) => {
                 self.log_keeper.made(clock.now());
-                self.offered = Some((LogIndex(snapshot.metadata.index), view));
+                self.offered = Some((LogIndex(snapshot.metadata.index), view, jumps));
                 Input::SnapshotReady(snapshot)
             }
             ToRaft::SnapshotRecord(record) => {
@@ -401,13 +401,15 @@ impl Raft {
         host.send(CaptureFor::Follower.into());
     }
 
-    fn send_snapshot(&mut self, message: raftpb::Message, host: &dyn Host) {
+    fn send_snapshot(&mut self, mut message: raftpb::Message, host: &dyn Host) {
         let to = NodeId(message.to);
         self.log_keeper.sending(to, self.shared.clock.now());
         let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
         let is_allowed = self.release_filter.allows_snapshot(&self.shared, to);
         match &self.offered {
-            Some((offered, view)) if *offered == LogIndex(index) && is_allowed => {
+            Some((offered, view, jumps)) if *offered == LogIndex(index) && is_allowed => {
+                // Go's etcd ignores the context of this message.
+                message.context = jumps.encode().into();
                 tracing::info!(%to, index, bytes = view.image_len(), "sending snapshot");
                 host.send(Message::Peers(ToPeers::Snapshot(Box::new(message), Arc::clone(view))));
             }

@@ -111,7 +111,11 @@ impl Step for Snapshots {
             Some(ToSnapshots::ForFollower(frozen, view)) => {
                 // Corruption must not spread to the follower.
                 view.check().map_err(Fault::during("send snapshot"))?;
-                host.send(Message::Raft(ToRaft::Snapshot(raft_snapshot(&frozen), view)));
+                host.send(Message::Raft(ToRaft::Snapshot(
+                    raft_snapshot(&frozen),
+                    view,
+                    frozen.term_jumps,
+                )));
             }
             Some(ToSnapshots::Installed(index)) => self.newest = self.newest.max(index),
         }

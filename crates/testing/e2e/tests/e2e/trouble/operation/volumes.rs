@@ -138,6 +138,26 @@ fn an_old_volume_that_served_alone_stops_when_the_others_return() {
 }
 
 #[test]
+fn the_snapshot_of_an_old_majority_does_not_replace_newer_data() {
+    let mut cluster = start("overtaken", 3, |spec| {
+        spec.set("snapshot-count", "5").set("snapshot-catchup-entries", "1")
+    });
+    cluster.members_mut()[..2].iter_mut().for_each(back_up);
+    etcdctl(cluster.member(2), "put kept yes");
+    cluster.members_mut().iter_mut().rev().for_each(|it| _ = it.terminate());
+    cluster.specs()[..2].iter().for_each(|spec| put_back(spec, spec));
+    // After the second start, only the database still tells where the logs have diverged.
+    for _ in 0..2 {
+        cluster.members_mut()[..2].iter_mut().for_each(Etcd::kill9);
+        cluster.members_mut()[..2].iter_mut().for_each(respawn);
+        wait_readyz(cluster.member(0), "ok");
+        (0..20).for_each(|_| drop(etcdctl(cluster.member(0), "put kept no")));
+    }
+    respawn(cluster.member_mut(2));
+    assert_serves_nobody(cluster.member(2), "different histories");
+}
+
+#[test]
 fn an_old_majority_does_not_revive_a_recovered_cluster() {
     let mut cluster = start("revived", 3, |spec| spec);
     cluster.members_mut()[..2].iter_mut().for_each(back_up);
@@ -189,6 +209,10 @@ fn a_retired_member_stays_out_if_it_is_unlisted_or_told_to() {
     {
         let spec = cluster.specs()[number].clone().set(flag, value);
         restart_as(&mut cluster, number, &spec);
+        assert_serves_nobody(cluster.member(number), &format!("--{flag} to join"));
+        cluster.member_mut(number).kill9();
+        fs::remove_dir_all(spec.data_dir().join("member/wal")).expect("remove");
+        respawn(cluster.member_mut(number));
         assert_serves_nobody(cluster.member(number), &format!("--{flag} to join"));
     }
     assert_eq!(etcdctl(cluster.member(0), "member list").lines().count(), 1);
