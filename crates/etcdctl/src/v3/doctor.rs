@@ -63,7 +63,7 @@ async fn report(call: &Call) -> Result<Option<Severity>, Stop> {
     let session = Session::open(session::with_environment(call)?).await?;
     let client = &session.client;
     let began = Instant::now();
-    let (cluster, members) = match survey::survey(client, Depth::Thorough).await {
+    let (cluster, members) = match survey::thorough(client).await {
         Ok(surveyed) => surveyed,
         Err(error) => {
             let Some(cluster) = survey::leaderless(client).await else {

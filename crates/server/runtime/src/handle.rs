@@ -86,6 +86,8 @@ pub(crate) struct Inner {
     certificates: OnceLock<Lister>,
     pub(crate) load_counter: OnceLock<LoadCounter>,
     pub(crate) syncs: SyncReadings,
+    /// Held while a status request reads the archive, so that a hung store blocks only one thread.
+    pub(crate) archive_check: Arc<tokio::sync::Mutex<()>>,
     obstacle: watch::Sender<Option<String>>,
     is_starting: AtomicBool,
     cluster_id: ClusterId,
@@ -118,6 +120,7 @@ impl Handle {
             certificates: OnceLock::new(),
             load_counter: OnceLock::new(),
             syncs: SyncReadings::new(),
+            archive_check: Arc::default(),
             cluster_id,
             v2_watchers: Arc::default(),
             published,

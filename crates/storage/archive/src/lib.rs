@@ -44,7 +44,9 @@ pub use digest::{Digest, delete_old_digests};
 pub use directory::DirectoryStore;
 pub use error::Error;
 pub use label::{Label, Labels, Origin};
-pub use lineage::{ancestors, began_beside_another, broken, choose, is_rejected, rivals, tips};
+pub use lineage::{
+    ancestors, began_beside_another, broken, choose, is_rejected, rivals, settling_time, tips,
+};
 pub use location::Location;
 pub use names::{BaseId, HistoryId, Mark, SegmentId};
 pub use object::{Object, Sealer};

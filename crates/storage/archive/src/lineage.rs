@@ -5,6 +5,8 @@
 //!             had ended. In all other cases, the operator must choose between them. Only
 //!             another choice lets a history at other addresses take the place of a chosen one.
 
+use std::time::Duration;
+
 use authors::CLOCK_SKEW_MS;
 use bytes::Bytes;
 use planted::Bug;
@@ -16,6 +18,7 @@ use crate::store::{Store, StoreError};
 
 /// An idle cluster writes a mark at this interval, in milliseconds, unless a label names another.
 const IDLE_INTERVAL_MS: u64 = 10_000;
+const SETTLING_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Returns the restorable histories that are neither rejected nor superseded by a restorable one.
 #[must_use]
@@ -199,18 +202,40 @@ fn succeeds(later: &History, earlier: &History) -> bool {
     }
     let has_all = |cluster, index| cluster == earlier.id.cluster && index >= end.index;
     // At other addresses, a restored snapshot may be a drill until the original has missed a mark.
-    let interval_ms =
-        earlier.labels.0.iter().fold(IDLE_INTERVAL_MS, |longest, label| match label {
-            Label::Interval(ms) => longest.max(*ms),
-            _ => longest,
-        });
     let is_original_gone =
-        replaces(later, earlier) || later.end.until_ms >= end.until_ms + interval_ms * 3 / 2;
+        replaces(later, earlier) || later.end.until_ms >= next_mark_deadline_ms(earlier);
     labels.iter().any(|label| match *label {
         Label::Recovered(cluster, index) => has_all(cluster, index),
         Label::Restored(cluster, index) => has_all(cluster, index) && is_original_gone,
         _ => false,
     })
+}
+
+/// The time by which a history that is still being written has another mark.
+fn next_mark_deadline_ms(history: &History) -> u64 {
+    let interval_ms =
+        history.labels.0.iter().fold(IDLE_INTERVAL_MS, |longest, label| match label {
+            Label::Interval(ms) => longest.max(*ms),
+            _ => longest,
+        });
+    history.end.until_ms.saturating_add(interval_ms.saturating_mul(3) / 2)
+}
+
+/// Returns how long a restore must wait before it lists the archive again, at most a minute. The
+/// newest history has then just succeeded one at other addresses, whose cluster may only be idle.
+#[must_use]
+pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
+    let [tip] = *tips(histories) else { return None };
+    let may_be_original = |it: &&History| {
+        !is_chosen(tip)
+            && it.labels.addresses().next().is_some()
+            && !shares_address(tip, it)
+            && !has_same_log(tip, it, histories)
+    };
+    let originals = superseded(tip, histories).into_iter().filter(may_be_original);
+    let deadline_ms = originals.map(next_mark_deadline_ms).max()?;
+    let left_ms = deadline_ms.checked_sub(now_ms.max(tip.end.until_ms))?;
+    Some(Duration::from_millis(left_ms).min(SETTLING_TIME_MAX))
 }
 
 fn replaces(later: &History, earlier: &History) -> bool {

@@ -61,6 +61,14 @@ impl Archive {
                     failed(format_args!("the archive has no history {wanted:?}")).with_hints(spans)
                 );
             }
+        } else if let Some(time) =
+            archive::settling_time(&archive.histories, Clock::local().now_ms().cast_unsigned())
+        {
+            note(&format!(
+                "the newest history may be a drill; waiting {time:.0?} to see whether its original is still running"
+            ));
+            std::thread::sleep(time);
+            return Self::list(url, archive.reader.identities);
         }
         Ok(archive)
     }

@@ -34,11 +34,21 @@ pub(crate) async fn examine(client: &Client, depth: Depth) -> Result<MembersResp
     Ok(survey(client, depth).await?.0)
 }
 
+/// Like [`survey`], but also makes the archive's writer check its store.
+pub(super) async fn thorough(client: &Client) -> Result<(MembersResponse, Vec<Client>), Error> {
+    let (cluster, members) = survey(client, Depth::Thorough).await?;
+    if let Some(reported) = cluster.members.iter().find_map(|it| it.archive.as_ref()) {
+        let statuses = join_all(members.iter().map(Client::archive_status)).await;
+        if statuses.iter().flatten().flatten().any(|it| it.is_writer && it.error != reported.error)
+        {
+            return survey(client, Depth::Thorough).await;
+        }
+    }
+    Ok((cluster, members))
+}
+
 /// Like [`examine`], but also returns a client for each etch member that has responded.
-pub(super) async fn survey(
-    client: &Client,
-    depth: Depth,
-) -> Result<(MembersResponse, Vec<Client>), Error> {
+async fn survey(client: &Client, depth: Depth) -> Result<(MembersResponse, Vec<Client>), Error> {
     client.authenticate().await?;
     let client = &client.with_time_limit(Some(client.dial_timeout()));
     let has_timed_out = times_out(client, depth).await;

@@ -15,6 +15,7 @@ pub(crate) async fn status(
     _: ArchiveStatusRequest,
 ) -> Result<ArchiveStatusResponse> {
     let handle = call.handle();
+    handle.refresh_archive_status().await;
     let status = handle.archive_status().unwrap_or_default();
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     Ok(ArchiveStatusResponse {

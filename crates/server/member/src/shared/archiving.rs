@@ -135,6 +135,18 @@ impl Archiving {
         }
     }
 
+    /// Checks now whether a restore would take this member's history, and updates the status.
+    /// Blocks on the store.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub fn check_rivals(&self, store: &dyn archive::Store) -> Result<(), StoreError> {
+        let Some(own) = self.progress().history else { return Ok(()) };
+        let rivals = archive::rivals(store, own)?;
+        self.progress().note_rivals(own, rivals);
+        Ok(())
+    }
+
     /// Requests a base snapshot of the current state or a later one. The `Bases` step must then be
     /// run. The channel closes if this member stops writing its history.
     ///

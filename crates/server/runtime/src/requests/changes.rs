@@ -2,6 +2,8 @@
 //!
 //! Never:      holds the lock on the replicated state for more than one step of a search.
 
+use std::sync::Arc;
+
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -123,6 +125,27 @@ impl Handle {
     #[must_use]
     pub fn archive_status(&self) -> Option<ArchiveStatus> {
         self.options().archive.as_ref().map(|_| self.inner().shared.archiving.status())
+    }
+
+    /// Checks the archive for competing histories. If the store fails or takes more than 3 s, the
+    /// status keeps the result of the last periodic check, which also reports such failures.
+    pub async fn refresh_archive_status(&self) {
+        const TIMEOUT: Duration = Duration::from_secs(3);
+        let Some(store) = self.options().archive.as_ref().map(|it| Arc::clone(&it.store)) else {
+            return;
+        };
+        let shared = Arc::clone(&self.inner().shared);
+        let check = async {
+            let guard = Arc::clone(&self.inner().archive_check).lock_owned().await;
+            let (done, finished) = tokio::sync::oneshot::channel::<()>();
+            // Unlike a blocking task, a thread cannot delay the shutdown.
+            drop(std::thread::Builder::new().name("archive-status".to_owned()).spawn(move || {
+                let _held = (guard, done);
+                drop(shared.archiving.check_rivals(&*store));
+            }));
+            finished.await
+        };
+        let _ = tokio::time::timeout(TIMEOUT, check).await;
     }
 
     /// Writes a base of this member's current state to the archive. It has no timeout.

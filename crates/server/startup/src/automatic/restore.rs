@@ -54,7 +54,16 @@ pub(super) fn choose_source(config: &Config) -> Result<Source> {
                 restart with --archive-restore=auto to restore it, or with --archive-restore=never to start empty".into());
         }
     }
-    let point = archived_state(config, &list(config)?);
+    let mut histories = list(config)?;
+    if let Some(time) = archive::settling_time(&histories, now_ms()) {
+        tracing::info!(
+            ?time,
+            "the newest history may be a drill; waiting to see whether its original is still running"
+        );
+        std::thread::sleep(time);
+        histories = list(config)?;
+    }
+    let point = archived_state(config, &histories);
     Ok(Source::Archive(point.map_err(|error| format!("cannot restore the archive: {error}"))?))
 }
 

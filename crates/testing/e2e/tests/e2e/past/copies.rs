@@ -59,16 +59,17 @@ fn check(make_copy: &str) {
     site.ok("oldest=$(ls -d $dir/*/bases/* | tail -1)");
     site.wait_for("copy put /k copy; ls $oldest", "No such file");
     assert_eq!(site.ok(objects), before);
-    // Only the original's next object shows that it has not moved.
-    site.wait_for("etcdctl lease grant 1000; restore", "several histories");
+    // Without addresses, only the original's next object shows that it has not moved.
+    if make_copy.contains("address") {
+        site.wait_for("etcdctl lease grant 1000; restore", "several histories");
+    }
     site.fails("restore", &["several histories", "archive choose"]);
 
-    // A base makes the writer compare the histories at once.
-    site.fails("etcdctl archive base; etcdctl archive status", &["archive choose"]);
+    site.fails("etcdctl archive status", &["archive choose"]);
     assert!(site.run("etcdctl doctor -w json").stdout.contains("archive-ambiguous"));
     assert!(metric(&site, "etcd_archive_is_broken") > 0.0);
     site.fails("etcdutl archive choose $ARCHIVE --history none", &["must name a history"]);
     site.ok("etcdutl archive choose $ARCHIVE --history $first && copy put /k later && copy archive base");
-    site.ok("etcdctl archive base && etcdctl archive status");
+    site.ok("etcdctl archive status");
     assert_eq!(site.ok("etcdctl get /k --from $ARCHIVE"), "/k\nreal\n");
 }
