@@ -1,7 +1,7 @@
 //! A member whose files can be neither opened nor repaired. It keeps them until the cluster works
 //! without it, because they may be the last copy.
 
-use types::LogIndex;
+use types::{LogIndex, NodeId};
 
 use crate::lost_majority::LostMajority;
 use crate::newcomer::failures;
@@ -14,19 +14,21 @@ const LISTEN_ROUNDS: u32 = 6;
 /// The state of such a member.
 pub struct Damaged {
     resident: Resident,
+    last_id: Option<NodeId>,
     description: String,
     salvageable: Option<LogIndex>,
     rounds: u32,
 }
 
 impl Damaged {
-    /// Creates the state. `resident` has a new ID, because the old one may be unreadable.
+    /// Creates the state. `resident` has a new ID, because `last_id` may be unknown.
     /// `salvageable` is the last entry that a recovery would have, or 0.
     #[must_use]
-    pub fn new(resident: Resident, error: &str, salvageable: u64) -> Self {
+    pub fn new(resident: Resident, last_id: Option<NodeId>, error: &str, salvageable: u64) -> Self {
         let salvageable = (salvageable > 0).then_some(LogIndex(salvageable));
         Self {
             resident,
+            last_id,
             description: format!("the data is damaged ({error})"),
             salvageable,
             rounds: 0,
@@ -54,13 +56,12 @@ impl Damaged {
             .for_each(|it| self.resident.ask_next(it));
         let led = || replies().filter(|it| it.active().is_some_and(|it| it.leader.is_some()));
         let is_healthy = led().filter_map(Reply::active).any(|it| it.has_quorum_in(led()));
-        // The ID may be unreadable, so a removal shows only in the names and URLs of the members.
-        let is_removed = led().filter_map(Reply::active).all(|it| it.is_sender_unknown);
-        let replaced = is_healthy.then_some(if is_removed {
-            Ending::Removed
-        } else {
-            Ending::SetAside("the data is damaged")
-        });
+        let is_removed = self
+            .last_id
+            .is_some_and(|id| led().filter_map(Reply::active).any(|it| it.removed.contains(&id)));
+        let ending =
+            if is_removed { Ending::Removed } else { Ending::SetAside("the data is damaged") };
+        let replaced = is_healthy.then_some(ending);
         if let Some(ending) = replaced.or(self.resident.discarded()) {
             return Action::End(ending);
         }

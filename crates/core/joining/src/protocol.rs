@@ -133,9 +133,6 @@ pub struct Running {
     /// Whether the responder's `--initial-cluster` lacks the sender.
     #[serde(default)]
     pub is_sender_unlisted: bool,
-    /// Whether no voter or learner has the name or a URL of the sender.
-    #[serde(default)]
-    pub is_sender_unknown: bool,
     /// Why the responder stays out of the cluster, if it does.
     #[serde(default)]
     pub fence: Option<Fence>,
@@ -162,7 +159,6 @@ impl Running {
             removed: membership.removed.clone(),
             is_established: published.count() > 1,
             is_sender_unlisted: false,
-            is_sender_unknown: false,
             fence: None,
         }
     }

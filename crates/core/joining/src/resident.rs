@@ -101,14 +101,7 @@ impl Resident {
         }
         let is_listed = self.listed.contains_key(&from.name)
             || self.listed.values().any(|urls| from.has_url_in(urls));
-        let is_sender_unknown = membership
-            .members
-            .values()
-            .all(|it| it.name != from.name && !from.has_url_in(&it.peer_urls));
-        Reply::of(
-            &self.own,
-            &Running { is_sender_unlisted: !is_listed, is_sender_unknown, ..state },
-        )
+        Reply::of(&self.own, &Running { is_sender_unlisted: !is_listed, ..state })
     }
 
     /// Adds a member to the next round.

@@ -126,6 +126,7 @@ pub(crate) struct Call {
     pub(crate) api: Arc<Api>,
     pub(crate) caller: Caller,
     pub(crate) checks: Checks,
+    pub(crate) deadline: Option<tokio::time::Instant>,
     /// What a read has reserved for its response.
     pub(crate) memory: Option<Box<Grant>>,
     has_proposed: bool,
@@ -135,6 +136,7 @@ impl Clone for Call {
     fn clone(&self) -> Self {
         Self {
             checks: self.checks.clone(),
+            deadline: self.deadline,
             ..Self::new(Arc::clone(&self.api), self.caller.clone())
         }
     }
@@ -142,7 +144,14 @@ impl Clone for Call {
 
 impl Call {
     pub(crate) fn new(api: Arc<Api>, caller: Caller) -> Self {
-        Self { api, caller, checks: Checks::default(), memory: None, has_proposed: false }
+        Self {
+            api,
+            caller,
+            checks: Checks::default(),
+            deadline: None,
+            memory: None,
+            has_proposed: false,
+        }
     }
 
     pub(crate) fn parties(&self) -> Parties<'_> {

@@ -69,7 +69,6 @@ pub struct Api {
 pub struct PendingCall {
     call: Call,
     method: &'static Method,
-    deadline: Option<Instant>,
     requests: Requests,
     audited: Option<Box<Noted>>,
 }
@@ -150,13 +149,9 @@ impl Api {
             .audit
             .as_ref()
             .map(|_| Box::new(Noted { keys: Vec::new(), error: Some(UNANSWERED.into()) }));
-        PendingCall {
-            call: Call::new(Arc::clone(self), caller),
-            method,
-            deadline,
-            requests,
-            audited,
-        }
+        let mut call = Call::new(Arc::clone(self), caller);
+        call.deadline = deadline;
+        PendingCall { call, method, requests, audited }
     }
 }
 
@@ -169,7 +164,7 @@ impl PendingCall {
     #[inline]
     pub fn answer(mut self) -> impl Future<Output = Result<Answer>> {
         async move {
-            let deadline = self.deadline;
+            let deadline = self.call.deadline;
             let answer = {
                 let answer = pin!(self.run());
                 match deadline {
@@ -187,7 +182,7 @@ impl PendingCall {
     }
 
     async fn run(&mut self) -> Result<Answer> {
-        let Self { call, method, deadline, requests, audited } = self;
+        let Self { call, method, requests, audited } = self;
         let mut note = |request: &Bytes| {
             audited.iter_mut().for_each(|it| it.keys = request_keys::of(method, request))
         };
@@ -237,7 +232,7 @@ impl PendingCall {
         };
         let meter = StreamMeter::new(call, method);
         let sent = Box::new(move |bytes| meter.count(0, 0, bytes));
-        let interrupt = interrupted(call.handle().clone(), call.caller.needs_leader, *deadline);
+        let interrupt = interrupted(call.handle().clone(), call.caller.needs_leader, call.deadline);
         Ok(Answer::Many(Responses::new(batches, Box::pin(interrupt), sent)))
     }
 }

@@ -18,8 +18,8 @@ as it was stored, when the later size was unknown. So it always runs it, with al
 {{- $scalesDown := lt (include "etch.podCount" . | int) $running }}
 {{- /* An interrupted Helm leaves the ConfigMap behind. Running it as a hook again deletes it. */}}
 {{- $leftOver := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-retire") }}
-{{- /* Only a cluster lists kinds. The output of `helm template` may be applied with its hooks, and this one must not stay. */}}
-{{- if .Capabilities.APIVersions.Has "v1/ConfigMap" }}
+{{- /* Argo CD and `helm template` must not see these hooks. A lookup of a list tells them from Helm, which may always list secrets. */}}
+{{- if or $running (lookup "v1" "Secret" .Release.Namespace "") }}
 ---
 apiVersion: v1
 kind: ConfigMap

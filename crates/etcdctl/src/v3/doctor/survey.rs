@@ -38,7 +38,10 @@ pub(crate) async fn examine(client: &Client, depth: Depth) -> Result<MembersResp
 pub(super) async fn thorough(client: &Client) -> Result<(MembersResponse, Vec<Client>), Error> {
     let (cluster, members) = survey(client, Depth::Thorough).await?;
     if let Some(reported) = cluster.members.iter().find_map(|it| it.archive.as_ref()) {
-        let statuses = join_all(members.iter().map(Client::archive_status)).await;
+        let ask = async |it: &Client| {
+            it.with_time_limit(Some(EXAMINATION_TIMEOUT)).archive_status().await
+        };
+        let statuses = join_all(members.iter().map(ask)).await;
         if statuses.iter().flatten().flatten().any(|it| it.is_writer && it.error != reported.error)
         {
             return survey(client, Depth::Thorough).await;

@@ -1,22 +1,32 @@
 //! The `etch.Archive` service.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use proto::etch::{
     ArchiveBaseRequest, ArchiveBaseResponse, ArchiveStatusRequest, ArchiveStatusResponse,
 };
+use tokio::time::Instant;
 use types::error::GrpcCode;
 
 use crate::call::Call;
 use crate::error::{Error, Result};
+
+/// How long a status waits for the store. It takes at most half of the time that its client allows.
+const STORE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn status(
     call: &mut Call,
     _: ArchiveStatusRequest,
 ) -> Result<ArchiveStatusResponse> {
     let handle = call.handle();
-    handle.refresh_archive_status().await;
-    let status = handle.archive_status().unwrap_or_default();
+    let allowed = call.deadline.map_or(Duration::MAX, |at| (at - Instant::now()) / 2);
+    let is_checked = handle.refresh_archive_status(allowed.min(STORE_TIMEOUT)).await;
+    let mut status = handle.archive_status().unwrap_or_default();
+    if !is_checked && status.error.is_empty() {
+        status.error =
+            "could not list the store just now, so a new competing history would go unnoticed"
+                .to_owned();
+    }
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     Ok(ArchiveStatusResponse {
         url: handle.options().archive.as_ref().map(|it| it.url.clone()).unwrap_or_default(),

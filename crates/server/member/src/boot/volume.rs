@@ -32,6 +32,9 @@ pub struct Volume {
 pub struct VolumeState {
     /// The ID that an empty member has chosen; `None` once raft may have used it.
     pub unused_id: Option<NodeId>,
+    /// The ID in the data when that was last opened.
+    #[serde(default)]
+    pub last_id: Option<NodeId>,
     /// How the member starts or has started.
     pub plan: Option<Plan>,
     /// Whether the next start creates a single-member cluster from the data.
@@ -116,11 +119,12 @@ impl Volume {
     /// Returns the ID and the plan of an empty member. If no unused ID is stored, `random` becomes
     /// the ID.
     pub fn identify(&self, random: u64) -> io::Result<(NodeId, Option<Plan>)> {
-        if let VolumeState { unused_id: Some(id), plan, .. } = self.state()? {
+        let VolumeState { unused_id, last_id, plan, .. } = self.state()?;
+        if let Some(id) = unused_id {
             return Ok((id, plan));
         }
         let id = NodeId(random.max(1));
-        self.save(&VolumeState { unused_id: Some(id), ..VolumeState::default() })?;
+        self.save(&VolumeState { unused_id: Some(id), last_id, ..VolumeState::default() })?;
         Ok((id, None))
     }
 

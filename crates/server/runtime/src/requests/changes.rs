@@ -127,25 +127,22 @@ impl Handle {
         self.options().archive.as_ref().map(|_| self.inner().shared.archiving.status())
     }
 
-    /// Checks the archive for competing histories. If the store fails or takes more than 3 s, the
-    /// status keeps the result of the last periodic check, which also reports such failures.
-    pub async fn refresh_archive_status(&self) {
-        const TIMEOUT: Duration = Duration::from_secs(3);
-        let Some(store) = self.options().archive.as_ref().map(|it| Arc::clone(&it.store)) else {
-            return;
-        };
-        let shared = Arc::clone(&self.inner().shared);
+    /// Checks the archive for competing histories, and returns whether the store has responded
+    /// in time. If not, the status keeps the result of the last check.
+    pub async fn refresh_archive_status(&self, timeout: Duration) -> bool {
+        let Some(archive) = &self.options().archive else { return true };
+        let (store, shared) = (Arc::clone(&archive.store), Arc::clone(&self.inner().shared));
         let check = async {
             let guard = Arc::clone(&self.inner().archive_check).lock_owned().await;
-            let (done, finished) = tokio::sync::oneshot::channel::<()>();
+            let (sender, result) = tokio::sync::oneshot::channel();
             // Unlike a blocking task, a thread cannot delay the shutdown.
             drop(std::thread::Builder::new().name("archive-status".to_owned()).spawn(move || {
-                let _held = (guard, done);
-                drop(shared.archiving.check_rivals(&*store));
+                let _guard = guard;
+                sender.send(shared.archiving.check_rivals(&*store))
             }));
-            finished.await
+            result.await
         };
-        let _ = tokio::time::timeout(TIMEOUT, check).await;
+        matches!(tokio::time::timeout(timeout, check).await, Ok(Ok(Ok(()))))
     }
 
     /// Writes a base of this member's current state to the archive. It has no timeout.

@@ -55,7 +55,9 @@ pub(super) fn choose_source(config: &Config) -> Result<Source> {
         }
     }
     let mut histories = list(config)?;
-    if let Some(time) = archive::settling_time(&histories, now_ms()) {
+    if settings.restore_history.is_none()
+        && let Some(time) = archive::settling_time(&histories, now_ms())
+    {
         tracing::info!(
             ?time,
             "the newest history may be a drill; waiting to see whether its original is still running"

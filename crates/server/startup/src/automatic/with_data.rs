@@ -28,7 +28,10 @@ impl Automatic {
         ports: &[PeerPort],
     ) -> Result<Option<Ending>, StartError> {
         let (resident, search) = (self.resident(booted.metadata.node_id), Search::new(booted));
-        let state = self.volume.state().map_err(volume_error)?;
+        let mut state = self.volume.state().map_err(volume_error)?;
+        if state.last_id.replace(resident.own.id) != Some(resident.own.id) {
+            self.volume.save(&state).map_err(volume_error)?;
+        }
         let (mut saved, began) = (state.conflict.clone(), Instant::now());
         let check = Arc::new(Mutex::new(state.into_check(resident, booted, known)));
         let replying = Arc::clone(&check);
@@ -71,7 +74,9 @@ impl Automatic {
     ) -> Result<Option<Ending>, StartError> {
         let (id, _) = self.volume.identify(rand::random()).map_err(volume_error)?;
         let salvageable = self.blocking(restore::salvageable).await.unwrap_or(0);
-        let damaged = Arc::new(Mutex::new(Damaged::new(self.resident(id), &error, salvageable)));
+        let last_id = self.volume.state().map_err(volume_error)?.last_id;
+        let damaged = Damaged::new(self.resident(id), last_id, &error, salvageable);
+        let damaged = Arc::new(Mutex::new(damaged));
         let replying = Arc::clone(&damaged);
         let _peers = self.serve_peers(
             ports,

@@ -196,8 +196,12 @@ impl Sites {
                 machine.own.id = volume.identify(self.rng.random())?.0;
                 let found = Found::salvage(&options.disk, Path::new("/data"));
                 let salvageable = found.map_or(0, |it| it.last_index);
-                let damaged =
-                    Damaged::new(machine.resident(), &error.damage().ok_or(error)?, salvageable);
+                let damaged = Damaged::new(
+                    machine.resident(),
+                    None,
+                    &error.damage().ok_or(error)?,
+                    salvageable,
+                );
                 return Ok(Phase::Damaged(Box::new(damaged), helpers.running.len()));
             }
         };
