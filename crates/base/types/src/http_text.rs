@@ -12,6 +12,3 @@ pub fn unknown_host(host: &str) -> String {
          This requirement has been added to help prevent \"DNS Rebinding\" attacks (CVE-2018-5702).\n"
     )
 }
-
-/// The reply of the JSON gateway, while auth is on, to a client whose certificate has a name.
-pub const GATEWAY_COMMON_NAME: &str = "CommonName of client sending a request against gateway will be ignored and not used as expected";

@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime};
 
 use config::observability::LogRotation;
 use serde_json::{Map, Value, json};
-use startup::{Audit, Audited, Subject};
+use startup::{Audit, Audited, KeySubject, Subjects};
 
 use super::output::Output;
 use super::{FLUSH_LIMIT, rotation, timestamp};
@@ -47,8 +47,9 @@ impl AuditLog {
 }
 
 impl Audit for AuditLog {
-    fn record(&self, &Audited { author, method, keys, error }: &Audited<'_>) {
-        let key = |(key, end): &Subject| match [text(key), text(end)] {
+    fn record(&self, &Audited { author, method, subjects, error }: &Audited<'_>) {
+        let Subjects { keys, user, role, lease, member, peer_urls, revision } = subjects;
+        let key = |(key, end): &KeySubject| match [text(key), text(end)] {
             [key, end] if end.is_empty() => json!(key),
             range => json!(range),
         };
@@ -60,6 +61,16 @@ impl Audit for AuditLog {
             ("method", Some(json!(text(method.as_bytes())))),
             ("keys", (!keys.is_empty()).then(|| keys.iter().take(KEYS_MAX).map(key).collect())),
             ("more_keys", keys.len().checked_sub(KEYS_MAX + 1).map(|more| json!(more + 1))),
+            ("target_user", user.as_ref().map(|name| json!(text(name)))),
+            ("role", role.as_ref().map(|name| json!(text(name)))),
+            ("lease", lease.map(|id| json!(format!("{:016x}", id.0)))),
+            ("member", member.map(|id| json!(id.to_string()))),
+            (
+                "peer_urls",
+                (!peer_urls.is_empty())
+                    .then(|| peer_urls.iter().take(KEYS_MAX).map(|it| text(it)).collect()),
+            ),
+            ("revision", revision.map(Value::from)),
             ("error", error.map(|error| json!(text(error.as_bytes())))),
         ];
         let line: Map<_, _> = fields

@@ -2,7 +2,7 @@
 
 use proto::stamp::Author;
 
-use crate::request_keys::Subject;
+use crate::subjects::Subjects;
 
 /// The outcome of a request that was abandoned before it got a response. It may have taken effect.
 pub const UNANSWERED: &str = "ended without an answer";
@@ -14,8 +14,8 @@ pub struct Audited<'a> {
     pub author: Author<'a>,
     /// The name of its method.
     pub method: &'a str,
-    /// Its keys, or the name of the user or role that it is about.
-    pub keys: &'a [Subject],
+    /// What it is about.
+    pub subjects: &'a Subjects,
     /// Why it failed.
     pub error: Option<&'a str>,
 }

@@ -15,6 +15,8 @@ use types::{EtcdError, Revision};
 
 use crate::dispatch::Api;
 use crate::error::Error;
+use crate::services::login;
+use crate::subjects::Subjects;
 use crate::{credentials, reply};
 
 /// Number of the field `header` in an `InternalRaftRequest`.
@@ -22,7 +24,7 @@ const HEADER_FIELD: u32 = 100;
 /// Size in bytes of that field without the name of the user.
 const HEADER_MAX_BYTES: usize = 32;
 /// How many times a write is proposed again because users or roles changed while it was in flight.
-const RETRIES_MAX: usize = 8;
+const RETRIES_MAX: usize = 64;
 
 /// A client's credentials, address and call options.
 #[derive(Clone, Debug, Default)]
@@ -35,6 +37,9 @@ pub struct Caller {
     pub certificate_names: Option<Arc<[String]>>,
     /// The same names, for recording authors even where they do not authenticate a user.
     pub shown_names: Option<Arc<[String]>>,
+    /// Whether a proxy or a browser presents the certificate on behalf of somebody else. It then
+    /// identifies no v3 user.
+    pub is_relayed: bool,
     /// Whether the metadata `etch-cause` is `revert`.
     pub is_revert: bool,
     /// The client's address, or `None` on a Unix socket.
@@ -47,7 +52,7 @@ pub struct Caller {
     pub v2: V2Access,
 }
 
-/// Who may use the v2 store while it has no auth of its own.
+/// Who may use the v2 store, apart from the users of v2 auth.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum V2Access {
     /// Nobody: the v2 API is off, which also shuts out the users of v2 auth.
@@ -84,9 +89,9 @@ impl Caller {
     }
 }
 
-/// A call's member and client, for permission checks.
+/// A call's member, its client, and the user whose password that has sent, for permission checks.
 #[derive(Clone, Copy)]
-pub(crate) struct Parties<'a>(&'a Api, &'a Caller);
+pub(crate) struct Parties<'a>(&'a Api, &'a Caller, Option<&'a User>);
 
 impl access::Context for Parties<'_> {
     fn auth_revision(self) -> Option<u64> {
@@ -94,14 +99,28 @@ impl access::Context for Parties<'_> {
     }
 
     fn identify(self, revision: u64) -> Result<Option<User>, EtcdError> {
-        let Self(api, caller) = self;
+        let Self(api, caller, by_password) = self;
+        if let Some(user) = by_password {
+            let password = self.password(&user.name).filter(|it| it.since <= user.revision);
+            return password
+                .map(|_| Some(User { revision, ..user.clone() }))
+                .ok_or(EtcdError::AuthFailed);
+        }
         if let Some(token) = caller.token() {
             let user = api.options.tokens.user(&api.handle, token, revision);
             user.iter().for_each(|user| shares::Client::set_current_user(&user.name));
             return user.map(Some).ok_or(EtcdError::InvalidAuthToken);
         }
-        let name = caller.certificate_names.as_ref().and_then(|names| names.first());
+        let name = caller
+            .certificate_names
+            .as_ref()
+            .filter(|_| !caller.is_relayed)
+            .and_then(|names| names.first());
         Ok(name.map(|name| User { name: name.as_str().into(), revision }))
+    }
+
+    fn password(self, name: &str) -> Option<access::Password> {
+        self.0.handle.password(name)
     }
 
     fn with_authorizer(
@@ -129,6 +148,9 @@ pub(crate) struct Call {
     pub(crate) deadline: Option<tokio::time::Instant>,
     /// What a read has reserved for its response.
     pub(crate) memory: Option<Box<Grant>>,
+    /// What the audit log will say about the call, if that is on.
+    pub(crate) subjects: Option<Box<Subjects>>,
+    by_password: Option<Box<User>>,
     has_proposed: bool,
 }
 
@@ -137,6 +159,7 @@ impl Clone for Call {
         Self {
             checks: self.checks.clone(),
             deadline: self.deadline,
+            by_password: self.by_password.clone(),
             ..Self::new(Arc::clone(&self.api), self.caller.clone())
         }
     }
@@ -150,12 +173,14 @@ impl Call {
             checks: Checks::default(),
             deadline: None,
             memory: None,
+            subjects: None,
+            by_password: None,
             has_proposed: false,
         }
     }
 
     pub(crate) fn parties(&self) -> Parties<'_> {
-        Parties(&self.api, &self.caller)
+        Parties(&self.api, &self.caller, self.by_password.as_deref())
     }
 
     pub(crate) fn handle(&self) -> &Handle {
@@ -190,17 +215,33 @@ impl Call {
         Ok(())
     }
 
+    /// Lets a name and a password in `authorization` identify the user, as plain HTTP routes do.
+    pub(crate) async fn accept_password(&mut self) -> Result<(), Error> {
+        let login = self.caller.name_and_password();
+        if let Some((name, password)) = login.filter(|_| self.handle().auth_revision().is_some()) {
+            let revision = login::verify_password(self, &name, &password).await?.revision;
+            self.by_password = Some(Box::new(User { name: name.into(), revision }));
+        }
+        Ok(())
+    }
+
+    /// Checks one renewal of a keep-alive stream.
+    pub(crate) async fn authorize_renewal(&mut self, lease: types::LeaseId) -> Verdict {
+        self.checks.authorize_renewal(Parties(&self.api, &self.caller, None), lease).await
+    }
+
     /// Identifies the user and checks a permission.
     pub(crate) fn authorize(
         &mut self,
         check: impl Fn(&Authorizer<'_>) -> Verdict,
     ) -> impl Future<Output = Verdict> {
-        self.checks.authorize(Parties(&self.api, &self.caller), check)
+        self.checks.authorize(Parties(&self.api, &self.caller, self.by_password.as_deref()), check)
     }
 
     /// Repeats the check after a read if users or roles have changed meanwhile.
     pub(crate) fn reauthorize(&mut self, check: impl Fn(&Authorizer<'_>) -> Verdict) -> Verdict {
-        self.checks.reauthorize(Parties(&self.api, &self.caller), check)
+        self.checks
+            .reauthorize(Parties(&self.api, &self.caller, self.by_password.as_deref()), check)
     }
 
     /// Checks the user's current permissions during a long call, whose token may have expired.
@@ -236,7 +277,11 @@ impl Call {
             {
                 return outcome;
             }
-            self.checks.refresh_user(Parties(&self.api, &self.caller))?;
+            self.checks.refresh_user(Parties(
+                &self.api,
+                &self.caller,
+                self.by_password.as_deref(),
+            ))?;
             encoded = data[..length].to_vec();
             retries += 1;
         }

@@ -8,21 +8,23 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use runtime::{Handle, Trail};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use types::{EtcdError, limits};
 
 use crate::audit::{Audit, Audited, UNANSWERED};
 use crate::call::{Call, Caller};
 use crate::error::{Error, Result};
+use crate::interruption::interrupted;
 use crate::messages::{Answer, Requests, Responses};
-use crate::method::{Access, Handler, Method, OnLearner};
+use crate::method::{Access, Handler, Method, OnLearner, Shape};
 use crate::passwords::{self, Passwords};
-use crate::request_keys::{self, Subject};
-use crate::root;
 use crate::services::browse::Browsing;
-use crate::services::load::{Load, StreamMeter, count_call, load_counter};
+use crate::services::load::{Load, count_call, load_counter};
 use crate::services::snapshot::SnapshotSlots;
+use crate::stream_meter::StreamMeter;
+use crate::subjects::{Subject, Subjects};
 use crate::tokens::TokenIssuer;
+use crate::v2_admission::require_highest_root;
 
 /// Settings of the services. The default has the defaults of the flags.
 pub struct Options {
@@ -70,12 +72,7 @@ pub struct PendingCall {
     call: Call,
     method: &'static Method,
     requests: Requests,
-    audited: Option<Box<Noted>>,
-}
-
-/// What is known about a call for the audit log.
-struct Noted {
-    keys: Vec<Subject>,
+    /// The error for the audit log.
     error: Option<Cow<'static, str>>,
 }
 
@@ -83,15 +80,19 @@ struct Noted {
 impl Drop for PendingCall {
     #[inline]
     fn drop(&mut self) {
-        if let (Some(audited), Some(audit)) = (&self.audited, &self.call.api.options.audit) {
-            let (keys, error) = (&audited.keys, audited.error.as_deref());
-            audit.record(&Audited {
-                author: self.call.author(),
-                method: self.method.name,
-                keys,
-                error,
-            });
+        let Self { call, method, error, .. } = self;
+        let (Some(mut subjects), Some(audit)) = (call.subjects.take(), call.api.audit()) else {
+            return;
+        };
+        match method.subjects {
+            [Subject::Local] => subjects.member = Some(call.handle().local()),
+            [Subject::Caller] => {
+                subjects.user = call.checks.user().map(|it| it.name.to_string().into())
+            }
+            _ => {}
         }
+        let (author, error) = (call.author(), error.as_deref());
+        audit.record(&Audited { author, method: method.name, subjects: &subjects, error });
     }
 }
 
@@ -144,14 +145,9 @@ impl Api {
         deadline: Option<Instant>,
         requests: Requests,
     ) -> PendingCall {
-        let audited = self
-            .options
-            .audit
-            .as_ref()
-            .map(|_| Box::new(Noted { keys: Vec::new(), error: Some(UNANSWERED.into()) }));
         let mut call = Call::new(Arc::clone(self), caller);
-        call.deadline = deadline;
-        PendingCall { call, method, requests, audited }
+        (call.deadline, call.subjects) = (deadline, self.audit().map(|_| Box::default()));
+        PendingCall { call, method, requests, error: Some(UNANSWERED.into()) }
     }
 }
 
@@ -174,18 +170,27 @@ impl PendingCall {
                         .unwrap_or_else(|_| Err(Error::deadline_exceeded())),
                 }
             };
-            if let Some(audited) = &mut self.audited {
-                audited.error = answer.as_ref().err().map(|error| error.message.clone());
-            }
+            self.note_outcome(&answer);
             answer
         }
     }
 
+    #[inline]
+    fn note_outcome(&mut self, answer: &Result<Answer>) {
+        self.error = answer.as_ref().err().map(|error| error.message.clone());
+    }
+
     async fn run(&mut self) -> Result<Answer> {
-        let Self { call, method, requests, audited } = self;
-        let mut note = |request: &Bytes| {
-            audited.iter_mut().for_each(|it| it.keys = request_keys::of(method, request))
+        let Self { call, method, requests, .. } = self;
+        // The request is read before the checks, so that a slow one cannot outlast its credentials,
+        // and so that a rejected one has its subjects. Its errors come after theirs.
+        let request = match method.handler {
+            Handler::BidiStream(_) => Ok(Bytes::new()),
+            _ => requests.first().await.map(|it| without_share_if_open_ended(method, it)),
         };
+        if let (Some(subjects), Ok(request)) = (&mut call.subjects, &request) {
+            **subjects = Subjects::of(method.subjects, request);
+        }
         if method.on_learner == OnLearner::Refused && call.handle().is_restricted_learner() {
             return Err(EtcdError::NotSupportedForLearner.into());
         }
@@ -199,11 +204,17 @@ impl PendingCall {
             return Err(EtcdError::NoLeader.into());
         }
         check_access(call, method.access).await?;
+        let (request, mut access) = (request?, method.access);
+        // An open stream remembers its user. The handler rejects any other client in etcd's way.
+        if access == Access::Keys
+            && method.shape() != Shape::Unary
+            && call.authorize(|may| may.login()).await.is_err()
+        {
+            access = Access::Anyone;
+        }
         let batches = match method.handler {
             Handler::Unary(handler) | Handler::Waiting(handler) => {
-                let request = without_share_if_open_ended(method, requests.first().await?);
                 Trail::note_request(request.len());
-                note(&request);
                 // A large request keeps its share of the memory for as long as it exists.
                 let is_large = request.len() > limits::REQUEST_SMALL_BYTES;
                 let kept = (is_large || call.api.load.is_on()).then(|| request.clone());
@@ -217,22 +228,21 @@ impl PendingCall {
                 return answer;
             }
             Handler::ServerStream(handler) => {
-                let request = without_share_if_open_ended(method, requests.first().await?);
-                note(&request);
                 if call.api.load.is_on() {
                     count_call(call, method, &request, None);
                 }
                 handler(call.clone(), request).await?
             }
             Handler::BidiStream(handler) => {
-                let meter = StreamMeter::new(call, method);
+                let mut meter = StreamMeter::new(call, method);
                 let counted = requests.take_all().inspect_ok(move |it| meter.receive(it));
                 handler(call.clone(), counted.boxed())
             }
         };
         let meter = StreamMeter::new(call, method);
         let sent = Box::new(move |bytes| meter.count(0, 0, bytes));
-        let interrupt = interrupted(call.handle().clone(), call.caller.needs_leader, call.deadline);
+        let call = call.clone();
+        let interrupt = async move { interrupted(&call, access, call.deadline).await };
         Ok(Answer::Many(Responses::new(batches, Box::pin(interrupt), sent)))
     }
 }
@@ -255,7 +265,7 @@ async fn check_access(call: &mut Call, access: Access) -> Result<()> {
         Access::User => Ok(call.authorize(|may| may.login()).await?),
         Access::MemberList => check_member_list(call).await,
         Access::Root => Ok(call.authorize(|may| may.root()).await?),
-        Access::RootOfBoth => Box::pin(root::require_both(call)).await,
+        Access::HighestRoot => Box::pin(require_highest_root(call)).await,
     }
 }
 
@@ -276,19 +286,4 @@ async fn check_member_list(call: &mut Call) -> Result<()> {
         });
     }
     Ok(verdict?)
-}
-
-/// Completes when the server must end an open-ended call, with the error for the client.
-pub(crate) async fn interrupted(
-    handle: Handle,
-    needs_leader: bool,
-    deadline: Option<Instant>,
-) -> Error {
-    tokio::select! {
-        () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
-            Error::deadline_exceeded()
-        }
-        () = handle.leader_lost(), if needs_leader => EtcdError::NoLeader.into(),
-        () = handle.streams_closing() => EtcdError::Stopped.into(),
-    }
 }

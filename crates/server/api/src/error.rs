@@ -27,6 +27,13 @@ impl Error {
         Self::new(GrpcCode::PermissionDenied, grpc_text::NEEDS_LOGIN)
     }
 
+    /// Returns the end of a stream whose client must log in again, if `error` means that. Only this
+    /// code makes clients reopen their watches.
+    pub(crate) fn logged_out(error: EtcdError) -> Option<Self> {
+        matches!(error, EtcdError::InvalidAuthToken | EtcdError::UserEmpty)
+            .then(|| Self::new(GrpcCode::Unavailable, error.text()))
+    }
+
     pub(crate) fn deadline_exceeded() -> Self {
         Self::new(GrpcCode::DeadlineExceeded, grpc_text::DEADLINE_EXCEEDED)
     }

@@ -27,6 +27,9 @@ pub struct Claims {
     pub revision: u64,
     /// The user who has logged in.
     pub username: String,
+    /// A digest of the user's password hash at the login. Only etch sets and reads it.
+    #[serde(rename = "etch-login", skip_serializing_if = "Option::is_none")]
+    pub fingerprint: Option<String>,
 }
 
 impl Claims {
@@ -69,7 +72,13 @@ mod tests {
     use super::*;
 
     fn claims() -> Claims {
-        Claims { exp: Some(20), nbf: Some(10), revision: 7, username: "a\"b".to_owned() }
+        Claims {
+            exp: Some(20),
+            nbf: Some(10),
+            revision: 7,
+            username: "a\"b".to_owned(),
+            fingerprint: None,
+        }
     }
 
     fn pair(algorithm: &'static rcgen::SignatureAlgorithm) -> (Vec<u8>, Vec<u8>) {

@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use crate::call::Call;
 use crate::error::Result;
 use crate::messages::{Answer, Batch, Stream};
+use crate::subjects::Subject;
 
 /// One method of the API.
 #[derive(Debug)]
@@ -18,6 +19,7 @@ pub struct Method {
     pub gateway_paths: &'static [&'static str],
     pub(crate) access: Access,
     pub(crate) on_learner: OnLearner,
+    pub(crate) subjects: &'static [Subject],
     pub(crate) handler: Handler,
 }
 
@@ -45,8 +47,8 @@ pub(crate) enum Access {
     /// Any user, or anyone with `--auth-open-member-list`.
     MemberList,
     Root,
-    /// A client with the role `root` in each of the two APIs whose auth is on.
-    RootOfBoth,
+    /// Like `Root`, but needs v2's role `root` while only v2 auth is on.
+    HighestRoot,
 }
 
 /// How a learner answers a call.

@@ -30,8 +30,12 @@ impl Api {
                 pb::AuthUserChangePasswordRequest { name: root(), password, ..Default::default() };
             users::change_password(&mut call(), change).await?;
         }
-        // The role may exist, and auth works without it.
-        drop(users::add_role(&mut call(), pb::AuthRoleAddRequest { name: root() }).await);
+        if let Err(error) =
+            users::add_role(&mut call(), pb::AuthRoleAddRequest { name: root() }).await
+            && error != EtcdError::RoleAlreadyExist.into()
+        {
+            return Err(error);
+        }
         users::grant_role(&mut call(), pb::AuthUserGrantRoleRequest { user: root(), role: root() })
             .await?;
         users::enable(&mut call(), pb::AuthEnableRequest {}).await.map(drop)

@@ -6,10 +6,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use runtime::Handle;
 use runtime::access::User;
+use sha2::{Digest as _, Sha256};
 use types::EtcdError;
 use types::limits::CREDENTIALS_REMEMBERED_MAX;
 
 use crate::jwt::{Claims, Keys};
+use crate::services::login::Verified;
 
 /// The tokens that a member issues and accepts, `--auth-token`.
 pub enum TokenIssuer {
@@ -47,10 +49,10 @@ impl TokenIssuer {
                 Some(User { name: handle.token_user(secret)?, revision })
             }
             Self::Jwt(issuer) => {
-                let claims = issuer
-                    .current()
-                    .claims(token)
-                    .filter(|claims| claims.is_valid_at(now().as_secs()))?;
+                let claims = issuer.current().claims(token).filter(|claims| {
+                    claims.is_valid_at(now().as_secs())
+                        && has_current_password(handle, claims, revision)
+                })?;
                 Some(User { name: claims.username.as_str().into(), revision: claims.revision })
             }
         }
@@ -78,10 +80,16 @@ impl JwtIssuer {
     pub(crate) async fn issue(
         self: Arc<Self>,
         name: &str,
-        revision: u64,
+        Verified { hash, revision }: &Verified,
     ) -> Result<String, EtcdError> {
         let exp = Some((now() + self.ttl).as_secs());
-        let claims = Claims { exp, nbf: None, revision, username: name.to_owned() };
+        let claims = Claims {
+            exp,
+            nbf: None,
+            revision: *revision,
+            username: name.to_owned(),
+            fingerprint: Some(fingerprint(hash)),
+        };
         let signed = tokio::task::spawn_blocking(move || self.current().keys.issue(&claims)).await;
         signed.map_err(|_| EtcdError::Stopped)?.ok_or(EtcdError::VerifyOnly)
     }
@@ -105,6 +113,25 @@ impl Generation {
         verified.insert(token.into(), Arc::clone(&claims));
         Some(claims)
     }
+}
+
+/// Whether the token's user exists, and has the same password as at the login.
+fn has_current_password(handle: &Handle, claims: &Claims, revision: u64) -> bool {
+    handle.password(&claims.username).is_some_and(|password| match &claims.fingerprint {
+        // Other issuers may name a future revision, so that their tokens never become outdated.
+        None => password.since <= claims.revision,
+        // Neither test suffices: `since` begins anew at a restart, and each member of etcd 3.4 has
+        // stored a hash of its own.
+        Some(claimed) => {
+            (password.since..=revision).contains(&claims.revision)
+                || *claimed == fingerprint(&password.hash)
+        }
+    })
+}
+
+/// This reveals nothing about the password, because the hash includes a secret salt.
+fn fingerprint(hash: &[u8]) -> String {
+    Sha256::digest(hash)[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn now() -> Duration {

@@ -21,6 +21,8 @@ pub struct AuthSettings {
     pub bcrypt_cost: u32,
     /// `--auth-open-member-list`.
     pub is_member_list_open: bool,
+    /// `--gateway-cert-auth`.
+    pub gateway_cert_auth: bool,
     /// `--root-password-file`.
     pub root_password_file: Option<PathBuf>,
     /// `--root-password-reset`.

@@ -244,7 +244,12 @@ impl Reader<'_> {
         if resets_root_password && root_password_file.is_none() {
             return verify("--root-password-reset needs --root-password-file");
         }
+        let gateway_cert_auth = self.switch("gateway-cert-auth")?;
+        if gateway_cert_auth && !self.switch("client-cert-auth")? {
+            return verify("--gateway-cert-auth needs --client-cert-auth");
+        }
         Ok(AuthSettings {
+            gateway_cert_auth,
             tokens: auth::token_type(self.text("auth-token"), notes).or_else(verify)?,
             token_ttl: Duration::from_secs(self.unsigned_or_default("auth-token-ttl")?),
             bcrypt_cost: auth::bcrypt_cost(self.unsigned("bcrypt-cost")?, notes),

@@ -26,7 +26,7 @@ use httpserver::{ClientProbe, DrainedBody, RequestBody};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use types::error::GrpcCode;
-use types::{EtcdError, grpc_text, http_text};
+use types::{EtcdError, grpc_text};
 
 use crate::grpc::{Grpc, metadata, preamble};
 use crate::http::reply::{self, Reply};
@@ -39,27 +39,6 @@ const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-con
 /// Returns the part of a path that names the method, if the path belongs to the gateway.
 pub(crate) fn method_path(path: &str) -> Option<&str> {
     path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))
-}
-
-/// Like [`respond`], but as etcd does under `/v3`: the name in a certificate does not identify a
-/// user, and is refused while auth is on.
-pub(crate) async fn respond_without_names(
-    grpc: &Grpc,
-    access: &Access,
-    mut caller: Caller,
-    parts: Parts,
-    body: DrainedBody<RequestBody>,
-) -> Response<ReplyBody> {
-    let names = caller.certificate_names.take();
-    let has_name = names.is_some_and(|names| names.first().is_some_and(|name| !name.is_empty()));
-    if has_name
-        && grpc.api.handle().auth_revision().is_some()
-        && matches!(preflight(&parts), Preflight::Route(_))
-    {
-        let reply = reply::error(StatusCode::BAD_REQUEST, http_text::GATEWAY_COMMON_NAME);
-        return reply::finish(&parts.method, reply).map(ReplyBody::from);
-    }
-    respond(grpc, access, caller, parts, body).await
 }
 
 /// Answers a request whose path belongs to the gateway.

@@ -23,4 +23,4 @@ mod upload;
 pub use self::console::{ConsoleDns, ConsoleOptions};
 pub use client_names::ClientNames;
 pub use httpserver::{Limits, RequestBody};
-pub use router::{Router, Scope, Security, serve_connection};
+pub use router::{ROUTES, Router, Scope, Security, serve_connection};

@@ -8,8 +8,9 @@ use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll};
 
 use ::http::request::Parts;
-use ::http::{HeaderMap, Method, Request, Response, StatusCode, header};
-use api::{Caller, V2Access};
+use ::http::{HeaderMap, Request, Response, StatusCode, header};
+use api::audit::Audited;
+use api::{Caller, Subjects, V2Access};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::stream::{BoxStream, StreamExt as _};
@@ -25,10 +26,24 @@ use tokio::sync::watch;
 use crate::client_names::ClientNames;
 use crate::console::{self, ConsoleOptions, Route, Visitor};
 use crate::grpc::{Accepted, Grpc, Outgoing};
-use crate::http::{self, HttpContext};
+use crate::http::{self, HttpContext, Preflight};
 use crate::json_gateway;
-use crate::slow_request::V2Write;
 use crate::v2http;
+
+/// The beginnings of all HTTP paths that a client port serves. Any other path is not found, so tests
+/// of credentials can rely on this list.
+pub const ROUTES: &[&str] = &[
+    "/v2",
+    "/v3",
+    "/console",
+    http::targets::PATH,
+    "/metrics",
+    "/debug/vars",
+    "/health",
+    "/livez",
+    "/readyz",
+    "/version",
+];
 
 /// The body of a response.
 pub enum ReplyBody {
@@ -263,15 +278,19 @@ impl Router {
         Caller { certificate_names, shown_names, address: self.remote, v2, ..Caller::default() }
     }
 
-    /// Adds the client's address and certificate names to the request, for checking its
-    /// credentials.
-    fn name_client(&self, parts: &mut Parts) {
-        if let Some(remote) = self.remote {
-            parts.extensions.insert(v2http::ClientAddress(remote.ip()));
-        }
-        if let Some(names) = self.caller().certificate_names {
-            parts.extensions.insert(ClientNames(names));
-        }
+    /// Like [`Self::caller`], for a request that a proxy or a browser may have sent.
+    fn http_caller(&self, parts: &Parts) -> Caller {
+        let caller = self.caller();
+        let is_relayed = caller.certificate_names.is_some()
+            && (http::is_proxied(parts) || http::is_from_other_origin(parts));
+        Caller { is_relayed, ..caller }
+    }
+
+    /// Returns the caller of the JSON gateway, which gives a relayed certificate no v2 user either.
+    fn gateway_caller(&self, parts: &Parts, accepts_names: bool) -> Caller {
+        let mut caller = self.http_caller(parts);
+        caller.certificate_names.take_if(|_| caller.is_relayed || !accepts_names);
+        caller
     }
 
     async fn answer_plain(&self, request: Request<RequestBody>) -> Response<ReplyBody> {
@@ -322,10 +341,25 @@ impl Router {
         let connection = (self.scope, &self.security, self.remote);
         let visitor = Visitor::of(&self.handle, (&self.context, options), connection, &parts);
         let mut reply = match console::route(options, &visitor, &mut parts) {
-            Route::Done(reply) => reply.map(ReplyBody::from),
+            Route::Done(reply) => {
+                if let Some(audit) =
+                    self.grpc.api.audit().filter(|_| reply.status() == StatusCode::FORBIDDEN)
+                {
+                    audit.record(&Audited {
+                        author: self.caller().author(None),
+                        method: &format!("{} {}", parts.method, parts.uri.path()),
+                        subjects: &Subjects::default(),
+                        error: Some(&reply.status().to_string()),
+                    });
+                }
+                reply.map(ReplyBody::from)
+            }
             Route::V2 => self.answer_http(parts, body).await,
             Route::V3 => {
-                let caller = Caller { needs_login: visitor.closed.is_some(), ..self.caller() };
+                let caller = Caller {
+                    needs_login: visitor.closed.is_some(),
+                    ..self.gateway_caller(&parts, true)
+                };
                 json_gateway::respond(&self.grpc, &self.context.access, caller, parts, body).await
             }
         };
@@ -343,73 +377,36 @@ impl Router {
     ) -> Response<ReplyBody> {
         let path = parts.uri.path();
         if path == "/v2" || path.starts_with("/v2/") {
-            return self.answer_v2(parts, body).await;
+            return v2http::respond(
+                &self.grpc,
+                &self.context,
+                self.http_caller(&parts),
+                parts,
+                body,
+            )
+            .await;
+        }
+        if let Preflight::Route(path) = http::preflight(&parts)
+            && !ROUTES.iter().any(|route| path.starts_with(route))
+        {
+            return http::reply::finish(&parts.method, http::reply::not_found())
+                .map(ReplyBody::from);
         }
         if self.context.gateway_enabled && json_gateway::method_path(path).is_some() {
-            let access = &self.context.access;
+            let caller = self.gateway_caller(&parts, self.context.gateway_cert_auth);
             let reply =
-                json_gateway::respond_without_names(&self.grpc, access, self.caller(), parts, body);
+                json_gateway::respond(&self.grpc, &self.context.access, caller, parts, body);
             return Box::pin(reply).await;
         }
         drop(body);
         if path == http::targets::PATH {
             let reply =
-                Box::pin(http::targets::respond(&self.grpc.api, self.caller(), &parts)).await;
+                Box::pin(http::targets::respond(&self.grpc.api, self.http_caller(&parts), &parts))
+                    .await;
             return http::reply::finish(&parts.method, reply).map(ReplyBody::from);
         }
         let reply = Box::pin(http::respond(&self.handle, &self.context, parts)).await;
         reply.map(ReplyBody::from)
-    }
-
-    async fn answer_v2(
-        &self,
-        mut parts: Parts,
-        body: DrainedBody<RequestBody>,
-    ) -> Response<ReplyBody> {
-        let has_auth = self.handle.is_v2_auth_on();
-        // If v2 is open, anyone could have enabled v2 auth, so v2 auth alone cannot protect
-        // membership changes.
-        let is_guarded = || {
-            if self.context.v2_needs_v3_root {
-                !has_auth
-            } else {
-                v2http::changes_members(&self.context, &parts)
-            }
-        };
-        let needs_root = self.handle.auth_revision().is_some() && is_guarded();
-        // The name can be recorded before the password is verified, because a request with a wrong
-        // password changes nothing.
-        let login = parts.headers.get(header::AUTHORIZATION).filter(|_| has_auth || needs_root);
-        let user = login.and_then(|it| api::credentials::parse(it.as_bytes()));
-        let (user, caller) = (user.map(|(name, _)| http::path::text(name)), self.caller());
-        let author = caller.author(user.as_deref());
-        let mut counted = v2http::Counted::begin(&self.grpc.api, author, &parts);
-        if has_auth {
-            self.name_client(&mut parts);
-        }
-        if needs_root
-            && parts.method != Method::OPTIONS
-            && let Err(error) = Box::pin(self.require_v3_root(&parts.headers)).await
-        {
-            let reply =
-                v2http::refuse_without_root(&self.context, &parts, &error).map(ReplyBody::from);
-            counted.iter_mut().for_each(|counted| counted.answered(&reply));
-            return reply;
-        }
-        let write = V2Write::begin(&parts.method, self.remote, self.grpc.observers.slow);
-        let reply = pin!(v2http::respond(&self.handle, &self.context, (parts, &author), body));
-        let reply = match &write {
-            Some(write) => write.trail.follow(reply).await,
-            None => reply.await,
-        };
-        counted.iter_mut().for_each(|counted| counted.answered(&reply));
-        reply
-    }
-
-    async fn require_v3_root(&self, headers: &HeaderMap) -> Result<(), api::Error> {
-        let authorization = headers.get(header::AUTHORIZATION);
-        let authorization = authorization.map(|value| Bytes::copy_from_slice(value.as_bytes()));
-        self.grpc.api.require_root(Caller { authorization, ..self.caller() }).await
     }
 }
 

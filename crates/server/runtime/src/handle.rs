@@ -303,6 +303,18 @@ impl Handle {
         self.inner.shared.logins.auth_revision()
     }
 
+    /// Returns the password of a v3 user that exists.
+    #[must_use]
+    pub fn password(&self, name: &str) -> Option<requests::access::Password> {
+        self.inner.shared.logins.password(name)
+    }
+
+    /// Returns a receiver that is notified of each change of v2's or v3's auth.
+    #[must_use]
+    pub fn auth_changes(&self) -> watch::Receiver<()> {
+        self.inner.shared.logins.changes()
+    }
+
     /// Returns the user of the simple token with this random part, and extends its lifetime.
     #[must_use]
     pub fn token_user(&self, secret: &str) -> Option<Arc<str>> {

@@ -38,8 +38,8 @@ mod serving;
 mod shutdown;
 mod waiting;
 
-pub use api::Subject;
 pub use api::audit::{Audit, Audited};
+pub use api::{KeySubject, Subjects};
 pub use bootstrap::ServiceError;
 pub use check::{check_cluster, check_listeners};
 pub use error::StartError;

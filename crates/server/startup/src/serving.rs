@@ -78,6 +78,14 @@ impl Serving<'_> {
             self.enable_auth(password).await;
             self.check_root_password(password).await;
         }
+        if config.enable_v2 == Some(true)
+            && handle.auth_revision().is_some()
+            && !handle.is_v2_auth_on()
+        {
+            tracing::warn!(
+                "v3 auth is on, but --enable-v2=true opens the v2 keys to everybody; remove that flag, or set up v2 auth"
+            );
+        }
         drop(probes);
         if let Some(dns) = dns {
             dns.answer_from(handle);
@@ -143,6 +151,7 @@ pub(crate) fn router_of(
     let mut context = HttpContext::new(handle, true);
     context.v2_needs_v3_root = config.enable_v2.is_none();
     context.gateway_enabled = config.enable_grpc_gateway;
+    context.gateway_cert_auth = config.auth.gateway_cert_auth;
     context.console = config.console.is_enabled.then(|| console_options(config));
     context.access =
         Access { hosts: config.serving.hosts.clone(), origins: config.serving.origins.clone() };

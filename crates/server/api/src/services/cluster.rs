@@ -15,6 +15,7 @@ pub(crate) async fn add(
     check_peer_urls(&request.peer_urls)?;
     let (member, members) =
         call.handle().add_member(&request.peer_urls, request.is_learner, Rule::Quorum).await?;
+    call.subjects.iter_mut().for_each(|it| it.member = Some(member.id));
     Ok(pb::MemberAddResponse {
         header: Some(call.header(Revision::ZERO)),
         member: Some(message(&member)),

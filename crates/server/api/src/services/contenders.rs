@@ -22,8 +22,9 @@ use types::{EtcdError, KeyRange, Revision};
 
 use super::{kv, lease};
 use crate::call::Call;
-use crate::dispatch::interrupted;
 use crate::error::{Error, Result};
+use crate::interruption::interrupted;
+use crate::method::Access;
 
 /// TTL of the lease that a contender without a lease gets.
 const DEFAULT_TTL_SECONDS: i64 = 60;
@@ -144,7 +145,7 @@ async fn wait(call: &Call, contender: &Contender, queue: &pb::RangeRequest) -> R
         watchers.into_iter().for_each(|spec| stream.create(0, spec, revision + 1));
         tokio::select! {
             events = next_events(&stream) => drop(events?),
-            error = Box::pin(interrupted(handle.clone(), call.caller.needs_leader, None)) => {
+            error = Box::pin(interrupted(call, Access::Keys, None)) => {
                 return Err(error);
             }
         }

@@ -20,6 +20,7 @@ pub(crate) async fn grant(
     while request.id == 0 {
         request.id = call.handle().next_id().0.cast_signed() & i64::MAX;
     }
+    call.subjects.iter_mut().for_each(|it| it.lease = Some(LeaseId(request.id)));
     let done = call.propose(|entry| entry.lease_grant = Some(request)).await?;
     let Applied::LeaseGrant { id: LeaseId(id), ttl } = done.response else {
         return Err(reply::mismatch(&done.response));

@@ -9,7 +9,7 @@ mod tally;
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -17,19 +17,16 @@ use futures_util::future::join_all;
 use proto::etch::{
     ClusterTopResponse, HeldBackClient, HeldBackResponse, MemberTop, TopRequest, TopResponse,
 };
-use proto::stamp::Author;
-use runtime::access::Context as _;
 use runtime::{Handle, LoadCounter};
 use types::EtcdError;
 use types::error::GrpcCode;
 
-use crate::audit::Audited;
 use crate::call::Call;
 use crate::dispatch::Api;
 use crate::error::{Error, Result};
 use crate::messages::Answer;
 use crate::method::Method;
-use crate::request_keys;
+use crate::subjects::Subjects;
 use tally::Tally;
 
 /// Maximum number of concurrent `Top` calls; further ones are refused.
@@ -189,61 +186,9 @@ pub(crate) fn count_call(call: &Call, method: &Method, request: &Bytes, answer: 
         user: author.name,
         address: author.address,
         method: method.name,
-        key: request_keys::of(method, request).first().map_or(&[], |(key, _)| key),
+        key: Subjects::of(method.subjects, request).keys.first().map_or(&[], |(key, _)| key),
         requests: 1,
         received_bytes: request.len() as u64,
         sent_bytes: sent_bytes as u64,
     });
-}
-
-/// Counts the messages of a streaming call. They have no prefix: one stream serves many watchers.
-pub(crate) struct StreamMeter {
-    call: Call,
-    method: &'static Method,
-    /// The user, who is looked up only when it is needed.
-    user: OnceLock<Option<Arc<str>>>,
-}
-
-impl StreamMeter {
-    pub(crate) fn new(call: &Call, method: &'static Method) -> Self {
-        Self { call: call.clone(), method, user: OnceLock::new() }
-    }
-
-    #[inline]
-    pub(crate) fn count(&self, requests: u64, received_bytes: usize, sent_bytes: usize) {
-        if self.call.api.load.is_on() {
-            let (received_bytes, sent_bytes) = (received_bytes as u64, sent_bytes as u64);
-            self.count_now(Traffic { requests, received_bytes, sent_bytes, ..Traffic::default() });
-        }
-    }
-
-    /// Counts a request, and records it in the audit log if it names keys.
-    #[inline]
-    pub(crate) fn receive(&self, request: &Bytes) {
-        self.count(1, request.len(), 0);
-        if let Some(audit) = &self.call.api.options.audit
-            && let keys @ [_, ..] = &request_keys::of(self.method, request)[..]
-        {
-            audit.record(&Audited {
-                author: self.author(),
-                method: self.method.name,
-                keys,
-                error: None,
-            });
-        }
-    }
-
-    #[cold]
-    fn count_now(&self, traffic: Traffic<'_>) {
-        let Author { name: user, address, .. } = self.author();
-        self.call.api.load.count(&Traffic { user, address, method: self.method.name, ..traffic });
-    }
-
-    fn author(&self) -> Author<'_> {
-        let user = self.user.get_or_init(|| {
-            let parties = self.call.parties();
-            Some(parties.identify(parties.auth_revision()?).ok()??.name)
-        });
-        self.call.caller.author(user.as_deref())
-    }
 }

@@ -23,7 +23,7 @@ const PREVIOUS_INDEX_FROM: [u16; 3] = [3, 5, 3];
 
 /// The stored hash that a password has matched, and the auth revision at which it was read.
 pub(crate) struct Verified {
-    hash: Bytes,
+    pub(crate) hash: Bytes,
     pub(crate) revision: u64,
 }
 
@@ -34,14 +34,16 @@ pub(crate) async fn authenticate(
     let pb::AuthenticateRequest { name, password } = request;
     call.handle().linearize().await?;
     loop {
-        let verified = verify_password(call, &name, password.as_bytes()).await?;
+        let checked = verify_password(call, &name, password.as_bytes()).await?;
+        // bcrypt is slow, and a JWT with the earlier auth revision could be outdated already.
+        let verified = stored_hash(call, &name).await?;
         let token = match &call.api.options.tokens {
             TokenIssuer::None => return Err(EtcdError::AuthFailed.into()),
             TokenIssuer::Simple => issue_simple(call, &name).await?,
-            TokenIssuer::Jwt(issuer) => Arc::clone(issuer).issue(&name, verified.revision).await?,
+            TokenIssuer::Jwt(issuer) => Arc::clone(issuer).issue(&name, &verified).await?,
         };
         // If the password has changed meanwhile, nobody learns this token.
-        if stored_hash(call, &name).await?.hash == verified.hash {
+        if stored_hash(call, &name).await?.hash == checked.hash {
             return Ok(pb::AuthenticateResponse { header: Some(call.current_header()), token });
         }
     }

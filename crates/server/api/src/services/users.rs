@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use proto::etcdserverpb as pb;
 use proto::etch::{ChangePasswordRequest, ChangePasswordResponse};
-use runtime::Release;
+use runtime::{ProposeReply, Release};
 use types::EtcdError;
 use types::error::GrpcCode;
 
@@ -22,7 +22,7 @@ const PASSWORD_MAX_BYTES: usize = 72;
 macro_rules! changes {
     ($($handler:ident: $field:ident($request:ident) -> $response:ident;)*) => {$(
         pub(crate) async fn $handler(call: &mut Call, request: pb::$request) -> Result<pb::$response> {
-            let done = call.propose(|entry| entry.$field = Some(request)).await?;
+            let done = propose(call, |entry| entry.$field = Some(request)).await?;
             Ok(pb::$response { header: Some(call.header_of(&done)) })
         }
     )*};
@@ -52,7 +52,7 @@ pub(crate) async fn add_user(
         request.hashed_password = hash(call, &request.password).await?;
         request.password = password_for_3_4(call, request.password);
     }
-    let done = call.propose(|entry| entry.auth_user_add = Some(request)).await?;
+    let done = propose(call, |entry| entry.auth_user_add = Some(request)).await?;
     Ok(pb::AuthUserAddResponse { header: Some(call.header_of(&done)) })
 }
 
@@ -65,7 +65,7 @@ pub(crate) async fn change_password(
         request.hashed_password = hash(call, &request.password).await?;
         request.password = password_for_3_4(call, request.password);
     }
-    let done = call.propose(|entry| entry.auth_user_change_password = Some(request)).await?;
+    let done = propose(call, |entry| entry.auth_user_change_password = Some(request)).await?;
     Ok(pb::AuthUserChangePasswordResponse { header: Some(call.header_of(&done)) })
 }
 
@@ -83,7 +83,7 @@ pub(crate) async fn change_own(
     let hashed_password = hash(call, &request.new_password).await?;
     // An administrator may have reset the password meanwhile.
     call.handle().linearize().await?;
-    if call.handle().auth_revision() != Some(verified.revision) {
+    if call.handle().password(&name).is_none_or(|it| it.hash != verified.hash) {
         return Err(EtcdError::AuthOldRevision.into());
     }
     let mut root = call_as_root(&call.api, call.caller.address).await?;
@@ -103,6 +103,19 @@ pub(crate) async fn call_as_root(
     let mut call = Call::new(Arc::clone(api), root);
     call.authorize(|may| may.root()).await?;
     Ok(call)
+}
+
+/// Proposes a change. Apply checks the caller's role but not the token, and this member may lag
+/// behind the password change that has revoked it.
+async fn propose(
+    call: &mut Call,
+    fill: impl FnOnce(&mut pb::InternalRaftRequest),
+) -> Result<ProposeReply> {
+    if call.checks.user().is_some() {
+        call.handle().linearize().await?;
+        call.reauthorize(|may| may.root())?;
+    }
+    Ok(call.propose(fill).await?)
 }
 
 async fn hash(call: &Call, password: &str) -> std::result::Result<String, EtcdError> {

@@ -260,6 +260,7 @@ impl Session {
             Delivery::Send => self.encode(item, String::new(), batch),
             Delivery::Skip => Ok(()),
             Delivery::Revoke { id, revision, error } => {
+                Error::logged_out(error).map_or(Ok(()), Err)?;
                 self.stream.cancel(id);
                 let cancel_reason = refusal_text(Refusal::Denied(error));
                 self.encode(WatchItem::Canceled { id, revision }, cancel_reason, batch)

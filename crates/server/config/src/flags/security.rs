@@ -173,6 +173,13 @@ pub(super) static SECURITY: &[Flag] = &[
         "Let clients list the members without a login while v3 auth is on.",
     ),
     shown(
+        "gateway-cert-auth",
+        Kind::Bool,
+        "false",
+        Group::Security,
+        "With --client-cert-auth: the certificate's name is the user of JSON requests too.",
+    ),
+    shown(
         "bcrypt-cost",
         Kind::Unsigned,
         "10",

@@ -3,18 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
+use ::http::header;
 use ::http::request::Parts;
-use ::http::{Version, header};
 use config::console::Label;
 use runtime::Handle;
 use serde::Serialize;
 
-use crate::http::{HttpContext, authority_of};
+use crate::http::{HttpContext, is_proxied};
 use crate::router::{Scope, Security};
-
-/// Headers that only a proxy adds.
-const PROXY_HEADERS: [&str; 6] =
-    ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip"];
 
 /// The settings of the console.
 #[derive(Clone, Debug, Default)]
@@ -122,20 +118,6 @@ impl Visitor {
             writes_v3: writes(has_v3_auth),
         }
     }
-}
-
-/// Whether a request shows any sign of a reverse proxy. A bare `proxy_pass` adds no header, but
-/// speaks HTTP/1.0 and replaces the host, which then differs from that of the browser's page.
-fn is_proxied(parts: &Parts) -> bool {
-    let mut pages =
-        [header::ORIGIN, header::REFERER].into_iter().filter_map(|it| parts.headers.get(it));
-    let is_host_replaced = pages.any(|url| {
-        let authority = url.to_str().ok().and_then(|url| url.split('/').nth(2));
-        authority.is_none_or(|it| !it.eq_ignore_ascii_case(authority_of(parts)))
-    });
-    is_host_replaced
-        || parts.version == Version::HTTP_10
-        || PROXY_HEADERS.iter().any(|name| parts.headers.contains_key(*name))
 }
 
 /// Returns the host that a request names, unless it names several or something that is not a host.

@@ -5,9 +5,20 @@
 use std::collections::BTreeSet;
 
 use ::http::request::Parts;
-use ::http::{HeaderMap, HeaderValue, StatusCode, header};
+use ::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
 
 use super::reply::{self, CORS, Reply};
+
+/// Headers that only a proxy adds.
+const PROXY_HEADERS: [&str; 7] = [
+    "forwarded",
+    "via",
+    "x-etcd-proxy",
+    "x-forwarded-for",
+    "x-forwarded-host",
+    "x-forwarded-proto",
+    "x-real-ip",
+];
 
 /// The hosts and origins that HTTP requests may name; gRPC is not affected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,13 +83,27 @@ pub(crate) fn is_from_other_origin(parts: &Parts) -> bool {
     })
 }
 
+/// Whether a request shows any sign of a reverse proxy. A bare `proxy_pass` adds no header, but
+/// speaks HTTP/1.0 and replaces the host, which then differs from that of the browser's page.
+pub(crate) fn is_proxied(parts: &Parts) -> bool {
+    let mut pages =
+        [header::ORIGIN, header::REFERER].into_iter().filter_map(|it| parts.headers.get(it));
+    let is_host_replaced = pages.any(|url| {
+        let authority = url.to_str().ok().and_then(|url| url.split('/').nth(2));
+        authority.is_none_or(|it| !it.eq_ignore_ascii_case(authority_of(parts)))
+    });
+    is_host_replaced
+        || parts.version == Version::HTTP_10
+        || PROXY_HEADERS.iter().any(|name| parts.headers.contains_key(*name))
+}
+
 /// Returns the host that a request names, without the port.
 fn host_of(parts: &Parts) -> &str {
     without_port(authority_of(parts))
 }
 
 /// Returns the host and port that a request names.
-pub(crate) fn authority_of(parts: &Parts) -> &str {
+fn authority_of(parts: &Parts) -> &str {
     let named = parts.headers.get(header::HOST).and_then(|value| value.to_str().ok());
     // As in Go, the URI's authority takes precedence over the `Host` header.
     parts.uri.authority().map(|authority| authority.as_str()).or(named).unwrap_or_default()

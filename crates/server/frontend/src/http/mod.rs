@@ -35,7 +35,7 @@ use self::member::Member;
 use self::reply::Reply;
 
 pub use self::access::Access;
-pub(crate) use self::access::{authority_of, is_from_other_origin};
+pub(crate) use self::access::{is_from_other_origin, is_proxied};
 pub use self::metrics::{Families, Metrics};
 
 /// The configuration and the shared state of the HTTP endpoints.
@@ -43,7 +43,7 @@ pub use self::metrics::{Families, Metrics};
 pub struct HttpContext {
     /// Whether `/v2` is served.
     pub v2_enabled: bool,
-    /// Whether v2 requests need the role `root` of v3 auth while that is on and v2 auth is off.
+    /// Whether v2 requests need v3's role `root` or a v2 user while v3 auth is on.
     pub v2_needs_v3_root: bool,
     /// Whether `/v3` is served, `--enable-grpc-gateway`.
     pub gateway_enabled: bool,
@@ -58,6 +58,8 @@ pub struct HttpContext {
     /// Whether clients authenticate with the name in their certificate, `--client-cert-auth`. If
     /// the server has only a CA file, it verifies certificates but ignores their names.
     pub client_cert_auth: bool,
+    /// Whether that also applies under `/v3`, `--gateway-cert-auth`.
+    pub gateway_cert_auth: bool,
     /// Caches and limits for checking the passwords of v2 clients.
     pub v2_auth: Arc<Auth>,
     /// Counters of the gRPC services on the same port.
@@ -81,6 +83,7 @@ impl HttpContext {
             metrics: Arc::new(Metrics::new()),
             access: Access::default(),
             client_cert_auth: false,
+            gateway_cert_auth: false,
             v2_auth: Arc::default(),
             call_stats: None,
         }

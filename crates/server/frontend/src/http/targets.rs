@@ -75,7 +75,16 @@ pub(crate) async fn respond(api: &Arc<Api>, caller: Caller, parts: &Parts) -> Re
             instances.iter().filter(|it| it.has_tags(&tags)).map(|it| group(it).to_string());
         format!("[{}]\n", groups.collect::<Vec<_>>().join(","))
     };
-    match api.with_instances(Caller { authorization, ..caller }, layout, service, format).await {
+    match api
+        .with_instances(
+            &format!("GET {PATH}"),
+            Caller { authorization, ..caller },
+            layout,
+            service,
+            format,
+        )
+        .await
+    {
         Ok(body) => reply::json(StatusCode::OK, body),
         Err(error) => reply::error(status(&error), &error.message),
     }

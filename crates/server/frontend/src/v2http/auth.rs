@@ -34,8 +34,8 @@ use crate::http::member::Member;
 use crate::http::path;
 use crate::http::reply::{self, Reply};
 
-pub(super) use self::access::check_key;
 pub(crate) use self::access::check_root;
+pub(super) use self::access::{check_key, is_any_auth_on};
 
 /// The client's address. Requests whose credentials must be checked carry it in their extensions.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@
 use ::http::request::Parts;
 use ::http::{Response, StatusCode, Uri, header};
 use api::audit::{Audited, UNANSWERED};
-use api::{Api, Traffic};
+use api::{Api, Subjects, Traffic};
 use bytes::Bytes;
 use http_body::Body;
 use proto::stamp::Author;
@@ -62,11 +62,11 @@ impl Drop for Counted<'_> {
                 (!it.is_success()).then(|| it.to_string())
             });
             // The query may contain a key's value.
-            let keys = &[(Bytes::copy_from_slice(path.as_bytes()), Bytes::new())];
+            let keys = vec![(Bytes::copy_from_slice(path.as_bytes()), Bytes::new())];
             audit.record(&Audited {
                 author: self.author,
                 method: &self.method,
-                keys,
+                subjects: &Subjects { keys, ..Subjects::default() },
                 error: error.as_deref(),
             });
         }

@@ -20,7 +20,7 @@ use super::auth;
 use super::counted::EstimatedBytes;
 use super::form::Form;
 use super::request::{self, KeysRequest};
-use super::watch::WatchBody;
+use super::watch::{WatchBody, Watched};
 use super::{Answer, ETCD_INDEX, RAFT_INDEX, RAFT_TERM, set_cluster_id};
 use crate::http::member::Member;
 use crate::http::reply::{self, Reply};
@@ -92,7 +92,7 @@ where
     let allowed = match parsed {
         // The permission checks are boxed, so that the futures of requests stay small while auth is
         // disabled.
-        Ok(parsed) if member.is_v2_auth_on() => {
+        Ok(parsed) if auth::is_any_auth_on(member, parts) => {
             let (writes, recursive) = (operation == Operation::Write, parsed.request.recursive);
             let access = KeyAccess { key, writes, recursive };
             let check = auth::check_key(member, &context.v2_auth, parts, access);
@@ -102,7 +102,14 @@ where
     };
     let mut reply = match allowed {
         Ok(parsed) => {
-            carry_out(member, &context.metrics, (parts, author), operation, parsed, began).await
+            let recursive = parsed.request.recursive;
+            let mut answer =
+                carry_out(member, &context.metrics, (parts, author), operation, parsed, began)
+                    .await;
+            if let Answer::Streamed(reply) = &mut answer {
+                reply.extensions_mut().insert(Watched { key: key.to_owned(), recursive });
+            }
+            answer
         }
         Err(error) => error_reply(&error).into(),
     };

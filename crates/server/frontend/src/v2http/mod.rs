@@ -10,6 +10,7 @@
 
 mod auth;
 mod counted;
+mod entrance;
 pub(crate) mod form;
 mod keys;
 mod members;
@@ -24,9 +25,7 @@ use ::http::{HeaderMap, HeaderName, HeaderValue, Response};
 use bytes::Bytes;
 use http_body::Body;
 use proto::stamp::Author;
-use runtime::Handle;
-use types::error::GrpcCode;
-use types::{ClusterId, V2Code, V2Error};
+use types::ClusterId;
 
 use crate::http::member::Member;
 use crate::http::reply::{self, Reply};
@@ -35,7 +34,7 @@ use crate::router::ReplyBody;
 
 use self::auth::check_root;
 pub use self::auth::{Auth, ClientAddress};
-pub(crate) use self::counted::Counted;
+pub(crate) use self::entrance::respond;
 pub(crate) use self::stats::{FollowerStats, OwnStats};
 pub use self::watch::{WatchAborted, WatchBody};
 
@@ -74,51 +73,6 @@ impl Answer {
             }
         }
     }
-}
-
-/// Answers a request for `/v2` or a path under it. Key changes are attributed to this author.
-pub async fn respond<B>(
-    handle: &Handle,
-    context: &HttpContext,
-    (parts, author): (Parts, &Author<'_>),
-    body: B,
-) -> Response<ReplyBody>
-where
-    B: Body<Data = Bytes> + Unpin + Send,
-{
-    match answer(handle, context, (&parts, author), body).await {
-        Answer::Whole(reply) => reply.map(ReplyBody::from),
-        Answer::Streamed(reply) => reply,
-    }
-}
-
-/// Whether a request adds, updates or removes a member. The members also hold the v3 store, so v3
-/// auth guards them even if the v2 keys are open.
-pub(crate) fn changes_members(context: &HttpContext, parts: &Parts) -> bool {
-    context.v2_enabled
-        && matches!(parts.method, Method::POST | Method::PUT | Method::DELETE)
-        && matches!(preflight(parts), Preflight::Route(path)
-            if matches!(Resource::of(&path), Some(Resource::Members(_))))
-}
-
-/// Returns the reply to a client that has not authenticated with the v3 role `root`.
-pub(crate) fn refuse_without_root(
-    context: &HttpContext,
-    parts: &Parts,
-    error: &api::Error,
-) -> Reply {
-    let error = if error.code == GrpcCode::Unavailable {
-        V2Error::new(V2Code::RaftInternal, error.to_string(), 0)
-    } else if changes_members(context, parts) {
-        let cause =
-            "v3 auth is on: authenticate as a v3 user with role root to change the membership";
-        V2Error::new(V2Code::Unauthorized, cause.to_owned(), 0)
-    } else {
-        let cause = "v3 auth is on: authenticate as a v3 user with role root, or start with \
-            --enable-v2=true to open the v2 keys to everybody";
-        V2Error::new(V2Code::Unauthorized, cause.to_owned(), 0)
-    };
-    reply::finish(&parts.method, keys::error_reply(&error))
 }
 
 async fn answer<M, B>(

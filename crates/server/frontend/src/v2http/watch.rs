@@ -3,20 +3,56 @@
 //! Owns:       [`WatchBody`], which keeps a watcher registered while its client is connected.
 //! Uses:       `runtime::V2Events`.
 //! Never:      ends a watch by a timeout. A watch lasts until its event occurs, its client
-//!             disconnects or the server stops.
+//!             disconnects or loses its permission, or the server stops.
 //! Invariants: the body has one line per event. If events may be missing, the body ends in an
 //!             error, so that the client sees an incomplete chunked body, as when etcd stops.
 //! Source:     etcd 3.4's v2 API.
 
-use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http_body::{Body, Frame};
 use httpserver::ClientProbe;
 use runtime::{V2Events, V2Next};
 use shares::Grant;
+use tokio::sync::watch;
+
+/// The keys of a watch, in the extensions of its response.
+#[derive(Clone)]
+pub(super) struct Watched {
+    pub(super) key: String,
+    pub(super) recursive: bool,
+}
+
+/// Tells whether the client may still read these keys.
+type Check = Box<dyn Fn() -> BoxFuture<'static, bool> + Send>;
+
+/// The events of a watch, as far as its client may see them.
+struct Source {
+    events: V2Events,
+    guard: Option<(watch::Receiver<()>, Check)>,
+}
+
+impl Source {
+    async fn next(&mut self) -> V2Next {
+        let Some((changes, check)) = &mut self.guard else { return self.events.next().await };
+        let mut next = std::pin::pin!(self.events.next());
+        loop {
+            let (next, has_changed) = tokio::select! {
+                next = &mut next => (Some(next), changes.borrow_and_update().has_changed()),
+                Ok(()) = changes.changed() => (None, true),
+            };
+            if has_changed && !check().await {
+                return V2Next::Cut;
+            }
+            if let Some(next) = next {
+                return next;
+            }
+        }
+    }
+}
 
 /// The events of a v2 watch, each as one line of JSON.
 pub struct WatchBody {
@@ -28,7 +64,8 @@ pub struct WatchBody {
 }
 
 enum State {
-    Waiting(Pin<Box<dyn Future<Output = (V2Next, V2Events)> + Send>>),
+    Idle(Box<Source>),
+    Waiting(BoxFuture<'static, (V2Next, Box<Source>)>),
     Over,
 }
 
@@ -43,7 +80,19 @@ impl WatchBody {
         client: Option<ClientProbe>,
         memory: Option<Grant>,
     ) -> Self {
-        Self { state: wait(events), client, _memory: memory.map(Box::new) }
+        Self {
+            state: State::Idle(Box::new(Source { events, guard: None })),
+            client,
+            _memory: memory.map(Box::new),
+        }
+    }
+
+    /// Repeats `check` after each change of auth. Call this before the body is polled.
+    pub(super) fn guard(&mut self, mut changes: watch::Receiver<()>, check: Check) {
+        let State::Idle(source) = &mut self.state else { unreachable!("the watch has begun") };
+        // There may have been a change since the request was checked.
+        changes.mark_changed();
+        source.guard = Some((changes, check));
     }
 
     /// Ready if the client has disconnected. Must be called while there is no event to send.
@@ -55,10 +104,6 @@ impl WatchBody {
     }
 }
 
-fn wait(mut events: V2Events) -> State {
-    State::Waiting(Box::pin(async move { (events.next().await, events) }))
-}
-
 impl Body for WatchBody {
     type Data = Bytes;
     type Error = WatchAborted;
@@ -67,15 +112,22 @@ impl Body for WatchBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, WatchAborted>>> {
+        self.state = match std::mem::replace(&mut self.state, State::Over) {
+            State::Idle(mut source) => {
+                State::Waiting(Box::pin(async move { (source.next().await, source) }))
+            }
+            state => state,
+        };
         let State::Waiting(next) = &mut self.state else { return Poll::Ready(None) };
-        let Poll::Ready((next, events)) = next.as_mut().poll(context) else {
+        let Poll::Ready((next, source)) = next.as_mut().poll(context) else {
             ready!(self.poll_client(context));
             self.state = State::Over;
             return Poll::Ready(None);
         };
         Poll::Ready(match next {
             V2Next::Event(notice) => {
-                self.state = if events.is_over() { State::Over } else { wait(events) };
+                self.state =
+                    if source.events.is_over() { State::Over } else { State::Idle(source) };
                 Some(Ok(Frame::data(notice.body())))
             }
             V2Next::End => {

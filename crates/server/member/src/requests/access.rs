@@ -14,6 +14,7 @@ use auth::{Authorizer, Identity};
 use planted::Bug;
 use types::{EtcdError, LeaseId, Revision};
 
+pub use crate::shared::logins::Password;
 use crate::watch::WatchItem;
 
 /// The result of a check.
@@ -39,6 +40,9 @@ pub trait Context: Copy {
     /// # Errors
     /// `InvalidAuthToken`.
     fn identify(self, revision: u64) -> Result<Option<User>, EtcdError>;
+
+    /// Returns the password of a user that exists.
+    fn password(self, name: &str) -> Option<Password>;
 
     /// Calls `check` with a user's permissions.
     ///
@@ -106,26 +110,54 @@ impl Checks {
     }
 
     /// Checks the user's current permissions during a long call, whose token may have expired.
+    /// After the user was deleted or got a new password, the credentials must be valid again.
     pub fn still_may(
         &self,
         context: impl Context,
         check: impl FnOnce(&Authorizer<'_>) -> Verdict,
     ) -> Verdict {
         let Some(revision) = context.auth_revision() else { return Ok(()) };
-        let user = match &self.user {
+        let is_unchanged = |user: &&User| {
+            self.checked_at == Some(revision)
+                || context.password(&user.name).is_some_and(|it| Some(it.since) <= self.checked_at)
+        };
+        let user = match self.user.as_ref().filter(is_unchanged) {
             Some(user) => Some(user.clone()),
             None => context.identify(revision)?,
         };
         check_as(context, user.map(|user| User { revision: u64::MAX, ..user }).as_ref(), check)
     }
 
-    /// Identifies the user again, without a check.
+    /// Identifies the user again, without a check. Credentials that were up to date during this
+    /// call do not become outdated through changes that leave them valid.
     pub fn refresh_user(&mut self, context: impl Context) -> Verdict {
-        self.checked_at = context.auth_revision();
-        if let Some(revision) = self.checked_at {
+        let current = context.auth_revision();
+        if let Some(revision) = current {
+            let was_up_to_date =
+                self.user.as_ref().is_some_and(|it| Some(it.revision) >= self.checked_at);
             self.user = context.identify(revision)?;
+            if let Some(user) = self.user.as_mut().filter(|_| was_up_to_date) {
+                user.revision = user.revision.max(revision);
+            }
         }
+        self.checked_at = current;
         Ok(())
+    }
+
+    /// Checks one renewal of a keep-alive stream, which outlives its token as a watch does.
+    pub async fn authorize_renewal(&mut self, context: impl Context, lease: LeaseId) -> Verdict {
+        let mut attempt = || {
+            // Each use extends the life of a simple token.
+            let _may_have_expired = self.refresh_user(context);
+            self.still_may(context, |may| may.login().and_then(|()| may.write_lease(lease)))
+        };
+        if attempt().is_ok() {
+            return Ok(());
+        }
+        // This member may lag behind a login or a grant that another member has acknowledged. A
+        // denial makes clients give up their lease, so it needs a quorum.
+        Box::pin(context.linearize()).await?;
+        attempt()
     }
 
     fn authorize_locally(
@@ -153,57 +185,6 @@ fn check_as(
 ) -> Verdict {
     let identity = user.map(|user| Identity { name: &user.name, revision: user.revision });
     context.with_authorizer(identity.unwrap_or_default(), check)
-}
-
-/// Permission checks for a lease keep-alive stream. Like a watch, the stream outlives its token,
-/// and ends when its user may no longer renew.
-#[derive(Debug)]
-pub struct RenewalChecks {
-    /// The user, once its credentials have been valid while the stream was open.
-    user: Option<User>,
-}
-
-impl RenewalChecks {
-    /// Begins the checks of a stream that has had no request yet.
-    pub fn new(context: impl Context) -> Self {
-        Self { user: logged_in(context) }
-    }
-
-    /// Checks one renewal.
-    ///
-    /// # Errors
-    /// Errors from `Context`, or the user may not write the lease's keys.
-    pub async fn authorize(&mut self, context: impl Context, lease: LeaseId) -> Verdict {
-        if self.authorize_locally(context, lease).is_ok() {
-            return Ok(());
-        }
-        // This member may lag behind a login or a grant that another member has acknowledged. A
-        // denial makes clients give up their lease, so it needs a quorum.
-        Box::pin(context.linearize()).await?;
-        self.authorize_locally(context, lease)
-    }
-
-    fn authorize_locally(&mut self, context: impl Context, lease: LeaseId) -> Verdict {
-        if self.user.is_none() {
-            self.user = logged_in(context);
-        }
-        let check = |may: &Authorizer<'_>| may.login().and_then(|()| may.write_lease(lease));
-        // The token is tried first, because each use extends the life of a simple token.
-        match (Checks::default().authorize_locally(context, &check), &self.user) {
-            (Err(EtcdError::InvalidAuthToken | EtcdError::AuthOldRevision), Some(user)) => {
-                let user = User { revision: u64::MAX, ..user.clone() };
-                // `key_sets` fails for a deleted user, even if the lease has no keys.
-                check_as(context, Some(&user), |may| may.key_sets().and_then(|_| check(may)))
-            }
-            (verdict, _) => verdict,
-        }
-    }
-}
-
-/// Returns the user if the credentials are valid and not older than the current auth revision.
-fn logged_in(context: impl Context) -> Option<User> {
-    let revision = context.auth_revision()?;
-    context.identify(revision).ok()?.filter(|user| user.revision >= revision)
 }
 
 /// Permission checks for the events that a watch stream sends.

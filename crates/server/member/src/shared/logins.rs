@@ -7,8 +7,9 @@
 //!             check, the check saw the users and roles of that revision.
 //! Source:     etcd's v3 API.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use apply::{Local, Machine};
@@ -16,6 +17,7 @@ use auth::{Authorizer, Identity, Tokens};
 use bytes::Bytes;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
+use tokio::sync::watch;
 use types::RequestId;
 
 use crate::clock::{Stopwatch, millis};
@@ -27,17 +29,34 @@ pub struct Logins {
     /// The auth revision, or 0 while auth is off.
     revision: AtomicU64,
     permissions: RwLock<Permissions>,
+    changes: watch::Sender<()>,
+}
+
+/// A user's current password.
+#[derive(Clone, Debug)]
+pub struct Password {
+    /// Its bcrypt hash; empty for a user without a password.
+    pub hash: Bytes,
+    /// The first auth revision at which this process has seen the user with that hash.
+    pub since: u64,
 }
 
 /// What a permission check reads.
 struct Permissions {
     store: auth::Store,
     leases: lease::SharedTable,
+    passwords: BTreeMap<Bytes, Password>,
 }
 
 impl Permissions {
-    fn of(machine: &Machine) -> Self {
-        Self { store: machine.auth().clone(), leases: machine.shared_leases() }
+    fn of(machine: &Machine, previous: &BTreeMap<Bytes, Password>) -> Self {
+        let store = machine.auth().clone();
+        let passwords = store.users().map(|user| {
+            let unchanged = previous.get(&user.name).filter(|it| it.hash == user.password);
+            let since = unchanged.map_or(store.revision(), |it| it.since);
+            (user.name.clone(), Password { hash: user.password.clone(), since })
+        });
+        Self { passwords: passwords.collect(), store, leases: machine.shared_leases() }
     }
 }
 
@@ -45,7 +64,8 @@ impl Logins {
     pub(crate) fn new(machine: &Machine, token_ttl: Duration, stopwatch: Stopwatch) -> Self {
         let tokens = Mutex::new(Tokens::new(millis(token_ttl)));
         let revision = AtomicU64::new(revision_of(machine.auth()));
-        Self { stopwatch, tokens, revision, permissions: Permissions::of(machine).into() }
+        let permissions = Permissions::of(machine, &BTreeMap::new()).into();
+        Self { stopwatch, tokens, revision, permissions, changes: watch::Sender::default() }
     }
 
     /// Calls `check` with a user's permissions. Does not wait for an entry that is being applied.
@@ -54,7 +74,7 @@ impl Logins {
         identity: Identity<'_>,
         check: impl FnOnce(&Authorizer<'_>) -> R,
     ) -> R {
-        let permissions = self.permissions.read().unwrap_or_else(PoisonError::into_inner);
+        let permissions = self.read();
         check(&Authorizer::new(&permissions.store, &permissions.leases, identity))
     }
 
@@ -68,6 +88,21 @@ impl Logins {
     /// Returns the user of the simple token with this random part, and extends its lifetime.
     pub fn token_user(&self, secret: &str) -> Option<Arc<str>> {
         self.lock().user(self.stopwatch.now_ms(), secret)
+    }
+
+    /// Returns the password of a user that exists.
+    pub fn password(&self, name: &str) -> Option<Password> {
+        self.read().passwords.get(name.as_bytes()).cloned()
+    }
+
+    /// Returns a receiver that is notified of each change of v2's or v3's auth, before watchers get
+    /// any later event.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    pub(crate) fn notify(&self) {
+        self.changes.send_replace(());
     }
 
     /// Encodes a request of the member itself, which has the permissions of `root`.
@@ -108,10 +143,16 @@ impl Logins {
     }
 
     fn publish(&self, machine: &Machine) {
-        let copy = Permissions::of(machine);
+        let copy = Permissions::of(machine, &self.read().passwords);
         let mut permissions = self.permissions.write().unwrap_or_else(PoisonError::into_inner);
         *permissions = copy;
         self.revision.store(revision_of(machine.auth()), Ordering::Release);
+        drop(permissions);
+        self.notify();
+    }
+
+    fn read(&self) -> RwLockReadGuard<'_, Permissions> {
+        self.permissions.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, Tokens> {

@@ -75,8 +75,13 @@ pub(super) fn read_http2(bytes: &[u8]) -> Option<()> {
 }
 
 pub(super) fn headers() -> Vec<Vec<u8>> {
-    let claims =
-        api::jwt::Claims { exp: Some(9), nbf: None, revision: 1, username: "u".to_owned() };
+    let claims = api::jwt::Claims {
+        exp: Some(9),
+        nbf: None,
+        revision: 1,
+        username: "u".to_owned(),
+        fingerprint: None,
+    };
     texts(&[
         "application/x-www-form-urlencoded; charset=\"utf\\\"8\"; a=b",
         "Basic cm9vdDpwdw==",

@@ -3,7 +3,7 @@
 use std::task::Poll;
 
 use auth::{Authorizer, Identity};
-use member::requests::access::{Checks, Context, Delivery, User, Verdict, WatchChecks};
+use member::requests::access::{Checks, Context, Delivery, Password, User, Verdict, WatchChecks};
 use member::{WatchItem, WatchStream};
 use mvcc::watch::{Refusal, WatchSpec};
 use types::{EtcdError, KeyRange, Revision};
@@ -23,6 +23,10 @@ impl Context for &Service {
 
     fn identify(self, revision: u64) -> Result<Option<User>, EtcdError> {
         Ok(Some(User { name: USER.into(), revision }))
+    }
+
+    fn password(self, name: &str) -> Option<Password> {
+        self.shared.logins.password(name)
     }
 
     fn with_authorizer(

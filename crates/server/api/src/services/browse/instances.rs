@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use auth::{Authorizer, Identity};
 use browse::{Entry, PageSize, Span, View};
 use registry::{Instance, Layout, STATUS_PREFIX, State, Zone};
 use runtime::Handle;
@@ -11,11 +10,12 @@ use types::EtcdError;
 use types::error::GrpcCode;
 
 use super::keys::Locked;
-use super::rights::{Rights, spans};
+use super::rights::Rights;
+use crate::audit::Audited;
 use crate::call::{Call, Caller};
 use crate::dispatch::Api;
 use crate::error::{Error, Result};
-use crate::services::login;
+use crate::subjects::Subjects;
 
 /// Maximum size of the keys and values that one request reads: about 150,000 usual instances.
 const READ_MAX_BYTES: usize = 16 << 20;
@@ -27,25 +27,30 @@ pub type InstanceCounts = BTreeMap<String, [usize; State::ALL.len()]>;
 impl Api {
     /// Passes the healthy instances of a service (empty for all) that the client may read to
     /// `format`, on a worker thread. The client may send a password, a token or a certificate.
+    /// `method` names the request in the audit log.
     ///
     /// # Errors
     /// Those of a login and of a linearizable read; the client may read none of the keys; or they
     /// have more than 16 MiB.
     pub async fn with_instances(
         self: &Arc<Self>,
+        method: &str,
         caller: Caller,
         layout: Layout,
         service: String,
         format: impl FnOnce(Vec<Instance>) -> String + Send + 'static,
     ) -> Result<String> {
-        self.handle.linearize().await?;
-        let readable = readable(&mut Call::new(Arc::clone(self), caller)).await?;
         let (from, until) = layout.range(&service);
-        let span = Span { from: from.into(), until: Some(until.into()) };
-        if !readable.iter().any(|it| it.overlap(&span).is_some()) {
-            return Err(EtcdError::PermissionDenied.into());
+        let span = Span { from: from.clone().into(), until: Some(until.clone().into()) };
+        let mut call = Call::new(Arc::clone(self), caller);
+        let readable = readable(&mut call, &span).await;
+        if let Some(audit) = self.audit() {
+            let subjects =
+                &Subjects { keys: vec![(from.into(), until.into())], ..Subjects::default() };
+            let error = readable.as_ref().err().map(|error| &*error.message);
+            audit.record(&Audited { author: call.author(), method, subjects, error });
         }
-        let mut reader = Reader::new(&self.handle, readable);
+        let mut reader = Reader::new(&self.handle, readable?);
         let read = move || {
             let mut found = Vec::new();
             reader.each(span, |key, value| found.extend(layout.read(&service, key, value)))?;
@@ -55,14 +60,15 @@ impl Api {
     }
 }
 
-async fn readable(call: &mut Call) -> Result<Vec<Span>> {
-    let login = call.caller.name_and_password().filter(|_| call.handle().auth_revision().is_some());
-    let Some((name, password)) = login else { return Ok(Rights::of(call, false).await?.readable) };
-    let revision = login::verify_password(call, &name, &password).await?.revision;
-    let of = |may: &Authorizer<'_>| {
-        Ok(may.key_sets()?.map_or_else(|| vec![Span::below(b"")], |[read, _]| spans(read)))
-    };
-    call.handle().with_authorizer(Identity { name: &name, revision }, of)
+async fn readable(call: &mut Call, wanted: &Span) -> Result<Vec<Span>> {
+    call.handle().linearize().await?;
+    call.accept_password().await?;
+    let rights = Rights::of(call, false).await?;
+    if rights.may_read_part_of(wanted) {
+        Ok(rights.readable)
+    } else {
+        Err(EtcdError::PermissionDenied.into())
+    }
 }
 
 /// Counts the instances of the services that `etcdctl service` has registered, in this member's

@@ -13,7 +13,7 @@ use v2auth::{GUEST, KeyAccess, Permissions};
 use super::{catch_up, number};
 use crate::call::{Call, V2Access};
 use crate::error::{Error, Result};
-use crate::v2_users;
+use crate::{V2Action, V2Admission, v2_users};
 
 /// The rights of a client in one store.
 #[derive(Clone, Debug, PartialEq)]
@@ -77,12 +77,10 @@ impl Rights {
         if call.caller.v2 == V2Access::Off {
             return Err(Error::new(GrpcCode::FailedPrecondition, grpc_text::V2_IS_OFF));
         }
+        if V2Admission::new(&call.api, call.caller.clone(), V2Action::Use).check().await? {
+            return Ok(Self::unlimited(true));
+        }
         if !call.handle().is_v2_auth_on() {
-            let has_v3_auth = call.handle().auth_revision().is_some();
-            if has_v3_auth && call.caller.v2 == V2Access::ForV3Root {
-                call.api.require_root(call.caller.clone()).await?;
-                return Ok(Self::unlimited(true));
-            }
             if call.caller.needs_login {
                 return Err(Error::needs_login());
             }
@@ -113,7 +111,7 @@ impl Rights {
     }
 }
 
-pub(super) fn spans(keys: &KeySet) -> Vec<Span> {
+fn spans(keys: &KeySet) -> Vec<Span> {
     let span = |(from, until): (&[u8], Option<&[u8]>)| Span {
         from: from.to_vec(),
         until: until.map(<[u8]>::to_vec),

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use lease::RenewalQueue;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
-use runtime::access::RenewalChecks;
 use tokio::time::sleep;
 use types::LeaseId;
 
@@ -20,7 +19,6 @@ pub(crate) fn keep_alive(
     requests: Stream<LeaseKeepAliveRequest>,
 ) -> Stream<LeaseKeepAliveResponse> {
     let renewals = Renewals {
-        checks: RenewalChecks::new(call.parties()),
         call,
         requests,
         end: None,
@@ -36,7 +34,6 @@ pub(crate) fn keep_alive(
 
 struct Renewals {
     call: Call,
-    checks: RenewalChecks,
     requests: Stream<LeaseKeepAliveRequest>,
     /// How the stream ends once the queued renewals have their responses.
     end: Option<Result<()>>,
@@ -87,7 +84,7 @@ impl Renewals {
         match request {
             Some(Ok(request)) => {
                 let id = LeaseId(request.id);
-                match self.checks.authorize(self.call.parties(), id).await {
+                match self.call.authorize_renewal(id).await {
                     Ok(()) => self.queue.push(self.now_ms(), id),
                     Err(denial) => self.end = Some(Err(denial.into())),
                 }

@@ -1,12 +1,9 @@
 //! Decides whether a v2 request is permitted.
-//!
-//! The permission of a watch is checked only when the watch is registered. As in etcd, the watch
-//! continues when auth is enabled later or its user loses a role.
 
 use ::http::header;
 use ::http::request::Parts;
 use api::passwords::Busy;
-use api::{credentials, v2_users};
+use api::{V2Admission, credentials, v2_users};
 use types::{EtcdError, V2Code, V2Error};
 use v2auth::{AuthError, GUEST, KeyAccess, User};
 
@@ -19,6 +16,8 @@ use crate::http::reply::Reply;
 
 /// Who sends a request.
 enum Caller {
+    /// v3's `root`, or any client that v3 auth admits while v2 auth is off.
+    Unrestricted,
     /// A user identified by password or certificate.
     User(User),
     /// A client without credentials.
@@ -27,8 +26,12 @@ enum Caller {
     Nobody,
 }
 
-/// Checks whether the client may access a key, and returns an error if not. Must be called only
-/// while auth is enabled.
+/// Whether [`check_key`] can fail.
+pub(in crate::v2http) fn is_any_auth_on(member: &impl Member, parts: &Parts) -> bool {
+    member.is_v2_auth_on() || parts.extensions.get().is_some_and(V2Admission::applies)
+}
+
+/// Checks whether the client may access a key, and returns an error if not.
 pub(in crate::v2http) async fn check_key(
     member: &impl Member,
     auth: &Auth,
@@ -43,6 +46,7 @@ pub(in crate::v2http) async fn check_key(
         Ok(Caller::Guest) => {
             allows(member, vec![GUEST], KeyAccess { recursive: false, ..access }).await
         }
+        Ok(Caller::Unrestricted) => true,
         Ok(Caller::Nobody) => false,
         Err(Busy) => {
             let text = EtcdError::RequestTooManyRequests.text();
@@ -71,10 +75,8 @@ pub(super) async fn require_root(
     auth: &Auth,
     parts: &Parts,
 ) -> Result<(), Failure> {
-    if !member.is_v2_auth_on() {
-        return Ok(());
-    }
     match caller(member, auth, parts).await? {
+        Caller::Unrestricted => Ok(()),
         Caller::User(user) if user.is_root() => Ok(()),
         Caller::User(_) | Caller::Guest | Caller::Nobody => Err(AuthError::Unauthorized.into()),
     }
@@ -92,6 +94,16 @@ async fn allows(member: &impl Member, roles: Vec<&str>, access: KeyAccess<'_>) -
 }
 
 async fn caller(member: &impl Member, auth: &Auth, parts: &Parts) -> Result<Caller, Busy> {
+    // The entrance has made this check, but before the body arrived or the watch began to wait.
+    let verdict = match parts.extensions.get::<V2Admission>() {
+        Some(admission) => Box::pin(admission.clone().check()).await,
+        None => Ok(false),
+    };
+    match verdict {
+        Ok(false) if member.is_v2_auth_on() => {}
+        Ok(_) => return Ok(Caller::Unrestricted),
+        Err(_) => return Ok(Caller::Nobody),
+    }
     let shown = parts.headers.get(header::AUTHORIZATION).map(|value| value.as_bytes());
     let Some(shown) = shown.filter(|shown| !shown.is_empty()) else {
         let Some(names) = parts.extensions.get::<ClientNames>() else { return Ok(Caller::Guest) };

@@ -37,10 +37,15 @@ impl Apply {
                 changes_cluster |= concerns_cluster(&local);
                 self.act_on(local, term, host);
             }
-            if applied.v2_events.iter().any(|event| &*event.node.key == v2auth::paths::ENABLED) {
+            if applied
+                .v2_events
+                .iter()
+                .any(|event| event.node.key.starts_with(v2auth::paths::SPACE))
+            {
                 // The client may rely on auth checks as soon as it has the reply.
                 let state = &self.shared.state;
                 state.copy_flags(self.shared.local, &state.read().machine);
+                self.shared.logins.notify();
             }
             if Bug::DuplicateV2.is_on_sometimes() {
                 self.v2_watchers.notify(applied.v2_events.iter().cloned().zip(&applied.v2_removed));

@@ -1,0 +1,196 @@
+//! Finds what an encoded request is about, for the audit log and for `top`.
+//!
+//! Never:      returns a value or a password.
+
+use bytes::Bytes;
+use prost::Message as _;
+use prost::encoding::{self, DecodeContext, WireType};
+use proto::etcdserverpb::TxnRequest;
+use proto::etcdserverpb::request_op::Request;
+use types::{LeaseId, NodeId};
+
+/// A key and its range end. The range end is empty for a single key or a name.
+pub type KeySubject = (Bytes, Bytes);
+
+/// What a request is about.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Subjects {
+    /// Its keys. A request about a user or a role has that name first.
+    pub keys: Vec<KeySubject>,
+    /// The user that it concerns, who need not be the caller.
+    pub user: Option<Bytes>,
+    /// Its role.
+    pub role: Option<Bytes>,
+    /// Its lease.
+    pub lease: Option<LeaseId>,
+    /// Its member.
+    pub member: Option<NodeId>,
+    /// The peer URLs that it gives that member.
+    pub peer_urls: Vec<Bytes>,
+    /// The revision that it compacts.
+    pub revision: Option<i64>,
+}
+
+/// Where a method's request has a subject. Each number is that of a protobuf field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Subject {
+    /// The method concerns the whole cluster, or lists all of something.
+    Cluster,
+    /// The member that serves the call.
+    Local,
+    /// The calling user.
+    Caller,
+    Key(u32),
+    /// A key, with its range end in the next field.
+    Range(u32),
+    Prefix(u32),
+    /// A key, which is a prefix if the next field is true.
+    KeyOrPrefix(u32),
+    Txn,
+    User(u32),
+    Role(u32),
+    Lease(u32),
+    Member(u32),
+    PeerUrls(u32),
+    Revision(u32),
+    /// Subjects within a nested message.
+    In(u32, &'static [Self]),
+}
+
+impl Subjects {
+    /// Reads a request, up to its first malformed field.
+    pub(crate) fn of(column: &[Subject], request: &Bytes) -> Self {
+        let mut subjects = Self::default();
+        subjects.add(column, request);
+        subjects
+    }
+
+    fn add(&mut self, column: &[Subject], request: &Bytes) {
+        // As in the decoder, the last of several values counts, and nested messages are merged.
+        let texts = |tag| values(request, tag, encoding::bytes::merge);
+        let text = |tag| -> Bytes { texts(tag).last().unwrap_or_default() };
+        let number =
+            |tag| values(request, tag, encoding::uint64::merge).last().filter(|it| *it != 0);
+        for &subject in column {
+            match subject {
+                Subject::Cluster | Subject::Local | Subject::Caller => {}
+                Subject::KeyOrPrefix(tag) if number(tag + 1).is_some() => {
+                    self.keys.push(below(text(tag)))
+                }
+                Subject::Key(tag) | Subject::KeyOrPrefix(tag) => {
+                    self.keys.push((text(tag), Bytes::new()))
+                }
+                Subject::Range(tag) => self.keys.push((text(tag), text(tag + 1))),
+                Subject::Prefix(tag) => self.keys.push(below(text(tag))),
+                Subject::Txn => {
+                    self.keys = of_txn(TxnRequest::decode(request.clone()).unwrap_or_default())
+                }
+                Subject::User(tag) => self.user = Some(text(tag)),
+                Subject::Role(tag) => self.role = Some(text(tag)),
+                Subject::Lease(tag) => self.lease = number(tag).map(|id| LeaseId(id.cast_signed())),
+                Subject::Member(tag) => self.member = number(tag).map(NodeId),
+                Subject::PeerUrls(tag) => self.peer_urls = texts(tag).collect(),
+                Subject::Revision(tag) => self.revision = number(tag).map(u64::cast_signed),
+                Subject::In(tag, inner) if texts(tag).next().is_some() => {
+                    self.add(inner, &texts(tag).flatten().collect());
+                }
+                Subject::In(..) => {}
+            }
+            if let (Subject::User(tag) | Subject::Role(tag), []) = (subject, &*self.keys) {
+                self.keys.push((text(tag), Bytes::new()));
+            }
+        }
+    }
+}
+
+type Merge<T> = fn(WireType, &mut T, &mut Bytes, DecodeContext) -> Result<(), prost::DecodeError>;
+
+/// Returns the values of one field of a message.
+fn values<T: Default>(message: &Bytes, wanted: u32, merge: Merge<T>) -> impl Iterator<Item = T> {
+    let mut rest = message.clone();
+    std::iter::from_fn(move || {
+        while !rest.is_empty() {
+            let (tag, wire_type) = encoding::decode_key(&mut rest).ok()?;
+            if tag == wanted {
+                let mut value = T::default();
+                return merge(wire_type, &mut value, &mut rest, DecodeContext::default())
+                    .ok()
+                    .map(|()| value);
+            }
+            encoding::skip_field(wire_type, tag, &mut rest, DecodeContext::default()).ok()?;
+        }
+        None
+    })
+}
+
+fn below(prefix: Bytes) -> KeySubject {
+    let end = browse::Span::below(&prefix).until.unwrap_or_else(|| vec![0]);
+    (prefix, end.into())
+}
+
+/// The decoder limits the nesting depth of transactions.
+fn of_txn(txn: TxnRequest) -> Vec<KeySubject> {
+    let mut keys: Vec<_> = txn.compare.into_iter().map(|it| (it.key, it.range_end)).collect();
+    for request in txn.success.into_iter().chain(txn.failure).filter_map(|it| it.request) {
+        match request {
+            Request::RequestRange(range) => keys.push((range.key, range.range_end)),
+            Request::RequestPut(put) => keys.push((put.key, Bytes::new())),
+            Request::RequestDeleteRange(delete) => keys.push((delete.key, delete.range_end)),
+            Request::RequestTxn(inner) => keys.extend(of_txn(inner)),
+        }
+    }
+    keys.dedup();
+    keys
+}
+
+#[cfg(test)]
+mod tests {
+    use prost_reflect::MessageDescriptor;
+
+    use super::Subject::{self, *};
+    use crate::{METHODS, descriptors};
+
+    /// Checks each field of a message against the column. A `LeaderKey`'s name is part of its key.
+    fn check(message: &MessageDescriptor, column: &[Subject]) {
+        let mut unused: Vec<_> =
+            column.iter().filter(|it| !matches!(it, Cluster | Local | Caller | Txn)).collect();
+        for field in message.fields() {
+            let tag = field.number();
+            let allowed = match field.name() {
+                "key" => vec![Key(tag), Range(tag), KeyOrPrefix(tag)],
+                "range_end" => vec![Range(tag - 1)],
+                "is_prefix" => vec![KeyOrPrefix(tag - 1)],
+                "prefix" => vec![Prefix(tag)],
+                "name" if message.name() != "LeaderKey" => vec![Key(tag), User(tag), Role(tag)],
+                "user" => vec![User(tag)],
+                "role" => vec![Role(tag)],
+                "lease" => vec![Lease(tag)],
+                "ID" | "id" | "targetID" | "memberID" => vec![Lease(tag), Member(tag)],
+                "peerURLs" => vec![PeerUrls(tag)],
+                "revision" if message.name() == "CompactionRequest" => vec![Revision(tag)],
+                "leader" | "perm" | "create_request" => {
+                    let Some(&In(_, inner)) = column.last() else {
+                        panic!("{}", field.full_name())
+                    };
+                    check(field.kind().as_message().unwrap(), inner);
+                    vec![In(tag, inner)]
+                }
+                _ => continue,
+            };
+            assert!(column.iter().any(|it| allowed.contains(it)), "{}", field.full_name());
+            unused.retain(|it| !allowed.contains(it));
+        }
+        assert!(unused.is_empty(), "{}: {unused:?}", message.name());
+    }
+
+    #[test]
+    fn each_row_names_exactly_the_fields_that_hold_a_subject() {
+        for row in METHODS {
+            let Some(service) = descriptors().get_service_by_name(row.service) else { continue };
+            check(
+                &service.methods().find(|it| it.name() == row.name).unwrap().input(),
+                row.subjects,
+            );
+        }
+    }
+}

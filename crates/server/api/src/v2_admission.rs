@@ -1,0 +1,124 @@
+//! What v3 auth requires of a client of the v2 store, before v2's own permissions apply.
+//!
+//! Invariants: enabling auth in one API leaves no way in through the other. v3's `root` may do
+//!             everything in v2, but v2's `root` has no rights in v3.
+
+use std::sync::Arc;
+
+use auth::Identity;
+use types::error::GrpcCode;
+use types::{EtcdError, grpc_text};
+
+use crate::call::{Call, Caller, V2Access};
+use crate::dispatch::Api;
+use crate::error::{Error, Result};
+use crate::v2_users;
+
+/// What a v2 request does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum V2Action {
+    /// It reads anything, or writes keys.
+    Use,
+    /// It changes v2's users or roles, or switches v2 auth.
+    ChangeAuth,
+    /// It changes the members, which also hold the v3 store.
+    ChangeMembers,
+}
+
+/// The v3 check of one v2 request.
+#[derive(Clone)]
+pub struct V2Admission {
+    call: Call,
+    action: V2Action,
+    is_root: bool,
+}
+
+impl V2Admission {
+    /// Prepares the check. The caller may have a password, a token or a certificate.
+    #[must_use]
+    pub fn new(api: &Arc<Api>, caller: Caller, action: V2Action) -> Self {
+        Self { call: Call::new(Arc::clone(api), caller), action, is_root: false }
+    }
+
+    /// The client.
+    #[must_use]
+    pub fn caller(&self) -> &Caller {
+        &self.call.caller
+    }
+
+    /// The v3 user that a check has identified.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        self.call.checks.user().map(|user| &*user.name)
+    }
+
+    /// Whether v3 auth is on. Otherwise [`Self::check`] does nothing.
+    #[must_use]
+    pub fn applies(&self) -> bool {
+        self.call.handle().auth_revision().is_some()
+    }
+
+    /// Returns whether the client has v3's role `root`, and so needs no v2 permissions. Like an open
+    /// stream, a repeated check outlives the client's token.
+    ///
+    /// # Errors
+    /// Those of a login and of a call that needs this role.
+    pub async fn check(&mut self) -> Result<bool> {
+        let is_still_root = self.is_root && self.call.still_may(|may| may.root()).is_ok();
+        self.is_root = self.applies() && (is_still_root || self.identify().await?);
+        Ok(self.is_root)
+    }
+
+    async fn identify(&mut self) -> Result<bool> {
+        let call = &mut self.call;
+        let (is_open, has_v2_auth) =
+            (call.caller.v2 == V2Access::Open, call.handle().is_v2_auth_on());
+        match self.action {
+            _ if call.caller.v2 == V2Access::Off => return Ok(false),
+            V2Action::Use if is_open && !has_v2_auth => return Ok(false),
+            V2Action::Use | V2Action::ChangeAuth if has_v2_auth => {}
+            _ => return require_root(call).await.map(|()| true),
+        }
+        let user = v2_users::identify(call).await?;
+        if !user.as_ref().is_some_and(v2auth::User::is_root) && claims_root(call) {
+            match require_root(call).await {
+                Ok(()) => return Ok(true),
+                Err(error) if user.is_none() => return Err(error),
+                Err(_) => {}
+            }
+        }
+        // v2 auth begins with a role that lets guests do everything.
+        if user.is_some() || is_open { Ok(false) } else { Err(EtcdError::AuthFailed.into()) }
+    }
+}
+
+/// Spares v2's users the cost of a v3 check that must fail.
+fn claims_root(call: &Call) -> bool {
+    match call.caller.name_and_password() {
+        Some((name, _)) => call
+            .handle()
+            .with_authorizer(Identity { name: &name, revision: 0 }, |may| may.root())
+            .is_ok(),
+        // This member may not have applied the login of an unknown token yet.
+        None => {
+            matches!(call.still_may(|may| may.root()), Ok(()) | Err(EtcdError::InvalidAuthToken))
+        }
+    }
+}
+
+async fn require_root(call: &mut Call) -> Result<()> {
+    call.accept_password().await?;
+    Ok(call.authorize(|may| may.root()).await?)
+}
+
+/// Requires v3's role `root`, or that of v2 while only v2 auth is on.
+pub(crate) async fn require_highest_root(call: &mut Call) -> Result<()> {
+    call.authorize(|may| may.root()).await?;
+    if call.checks.user().is_none()
+        && call.handle().is_v2_auth_on()
+        && !v2_users::identify(call).await?.is_some_and(|user| user.is_root())
+    {
+        return Err(Error::new(GrpcCode::PermissionDenied, grpc_text::SNAPSHOT_NEEDS_V2_ROOT));
+    }
+    Ok(())
+}

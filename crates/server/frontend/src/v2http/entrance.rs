@@ -1,0 +1,142 @@
+//! What surrounds every v2 request: the check of v3 auth, the author, and the audit record.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use ::http::request::Parts;
+use ::http::{HeaderValue, Method, Request, Response, header};
+use api::{Caller, V2Action, V2Admission};
+use bytes::Bytes;
+use httpserver::{DrainedBody, RequestBody};
+use runtime::Handle;
+use types::error::GrpcCode;
+use types::{V2Code, V2Error};
+use v2auth::KeyAccess;
+
+use super::auth::{self, Auth, ClientAddress};
+use super::counted::Counted;
+use super::watch::Watched;
+use super::{Answer, Resource, answer, keys};
+use crate::ClientNames;
+use crate::grpc::Grpc;
+use crate::http::{HttpContext, Preflight, path, preflight, reply};
+use crate::router::ReplyBody;
+use crate::slow_request::V2Write;
+
+/// Responds to a request for `/v2` or a path under it.
+pub(crate) async fn respond(
+    grpc: &Grpc,
+    context: &HttpContext,
+    mut caller: Caller,
+    mut parts: Parts,
+    body: DrainedBody<RequestBody>,
+) -> Response<ReplyBody> {
+    let (handle, action) = (grpc.api.handle(), action_of(&parts));
+    let authorization = parts.headers.get(header::AUTHORIZATION).filter(|it| !it.is_empty());
+    caller.authorization = authorization.map(|it| Bytes::copy_from_slice(it.as_bytes()));
+    let mut admission = V2Admission::new(&grpc.api, caller.clone(), action);
+    let is_checked = admission.applies() && parts.method != Method::OPTIONS;
+    let verdict = if is_checked { Box::pin(admission.check()).await } else { Ok(false) };
+    // A claimed name can be recorded, because a request with a wrong password changes nothing.
+    let login =
+        caller.authorization.as_ref().filter(|_| handle.is_v2_auth_on() || verdict != Ok(false));
+    let user = login.and_then(|it| match api::credentials::parse(it) {
+        Some((name, _)) => Some(path::text(name)),
+        None => admission.user().map(str::to_owned),
+    });
+    let author = caller.author(user.as_deref());
+    let mut counted = Counted::begin(&grpc.api, author, &parts);
+    attach(&mut parts, admission);
+    let answer = if let Err(error) = verdict {
+        let error = refusal(handle, action, &error);
+        reply::finish(&parts.method, keys::error_reply(&error)).into()
+    } else {
+        let write = V2Write::begin(&parts.method, caller.address, grpc.observers.slow);
+        let answer = pin!(answer(handle, context, (&parts, &author), body));
+        match &write {
+            Some(write) => write.trail.follow(answer).await,
+            None => answer.await,
+        }
+    };
+    let mut reply = match answer {
+        Answer::Whole(reply) => reply.map(ReplyBody::from),
+        Answer::Streamed(reply) => reply,
+    };
+    if let (Some(watched), ReplyBody::Watch(body)) =
+        (reply.extensions_mut().remove(), reply.body_mut())
+        && let Some(admission) = parts.extensions.remove()
+    {
+        let watch = Arc::new(OpenWatch {
+            handle: handle.clone(),
+            auth: Arc::clone(&context.v2_auth),
+            admission,
+            watched,
+        });
+        body.guard(
+            handle.auth_changes(),
+            Box::new(move || Box::pin(Arc::clone(&watch).is_permitted())),
+        );
+    }
+    counted.iter_mut().for_each(|counted| counted.answered(&reply));
+    reply
+}
+
+fn action_of(parts: &Parts) -> V2Action {
+    if parts.method.is_safe() || parts.uri.path().starts_with("/v2/keys") {
+        return V2Action::Use;
+    }
+    let Preflight::Route(path) = preflight(parts) else { return V2Action::Use };
+    match Resource::of(&path) {
+        Some(Resource::Members(_)) => V2Action::ChangeMembers,
+        Some(Resource::Auth(_)) => V2Action::ChangeAuth,
+        _ => V2Action::Use,
+    }
+}
+
+/// Adds what the permission checks need to know about the client.
+fn attach(parts: &mut Parts, admission: V2Admission) {
+    let caller = admission.caller();
+    if let Some(address) = caller.address.filter(|_| caller.authorization.is_some()) {
+        parts.extensions.insert(ClientAddress(address.ip()));
+    }
+    if let Some(names) = caller.certificate_names.clone() {
+        parts.extensions.insert(ClientNames(names));
+    }
+    parts.extensions.insert(admission);
+}
+
+fn refusal(handle: &Handle, action: V2Action, error: &api::Error) -> V2Error {
+    if matches!(error.code, GrpcCode::Unavailable | GrpcCode::ResourceExhausted) {
+        return V2Error::new(V2Code::RaftInternal, error.to_string(), 0);
+    }
+    let remedy = match action {
+        V2Action::ChangeMembers => " to change the membership",
+        _ if handle.is_v2_auth_on() => " or as a v2 user; guests need --enable-v2=true",
+        V2Action::ChangeAuth => " to set up v2 auth",
+        V2Action::Use => ", or start with --enable-v2=true to open the v2 keys to everybody",
+    };
+    let cause = format!("v3 auth is on: authenticate as a v3 user with role root{remedy}");
+    V2Error::new(V2Code::Unauthorized, cause, 0)
+}
+
+/// What a watch keeps of its request. The headers would pin the connection's read buffer.
+struct OpenWatch {
+    handle: Handle,
+    auth: Arc<Auth>,
+    admission: V2Admission,
+    watched: Watched,
+}
+
+impl OpenWatch {
+    async fn is_permitted(self: Arc<Self>) -> bool {
+        let (mut parts, ()) = Request::new(()).into_parts();
+        let authorization = self.admission.caller().authorization.clone();
+        if let Some(Ok(value)) = authorization.map(HeaderValue::from_maybe_shared) {
+            parts.headers.insert(header::AUTHORIZATION, value);
+        }
+        attach(&mut parts, self.admission.clone());
+        let access =
+            KeyAccess { key: &self.watched.key, writes: false, recursive: self.watched.recursive };
+        auth::check_key(&self.handle, &self.auth, &parts, access).await.is_ok()
+    }
+}
