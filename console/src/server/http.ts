@@ -37,7 +37,7 @@ const STALE_LOGIN = /invalid auth token|user name is empty|revision of auth stor
 export const credentials = {
   v3: null as Login | null,
   v2: null as Login | null,
-  /** While v2 has no users of its own, it may ask for those of v3. */
+  /** v2 accepts the token of v3's root, and may need it. */
   sendsTokenToV2: false,
   get token(): string {
     return sessionStorage.getItem(TOKEN) ?? "";

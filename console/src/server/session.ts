@@ -169,7 +169,7 @@ async function load(): Promise<void> {
     credentials.v2 = null;
     [found, access] = await Promise.all([ask(), askAccess()]);
   }
-  credentials.sendsTokenToV2 = !found.v2?.is_auth_on;
+  credentials.sendsTokenToV2 = !found.v2?.is_auth_on || !!(found.v3.is_auth_on && found.v3.is_root);
   const next: Session = {
     v3: rightsOf(found.v3, access.writes_v3),
     v2: found.v2 ? rightsOf(found.v2, access.writes_v2) : null,

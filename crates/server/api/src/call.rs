@@ -225,6 +225,11 @@ impl Call {
         Ok(())
     }
 
+    /// Identifies the user of a watch or keep-alive stream.
+    pub(crate) async fn open_stream(&mut self) -> Verdict {
+        self.checks.open_stream(Parties(&self.api, &self.caller, None)).await
+    }
+
     /// Checks one renewal of a keep-alive stream.
     pub(crate) async fn authorize_renewal(&mut self, lease: types::LeaseId) -> Verdict {
         self.checks.authorize_renewal(Parties(&self.api, &self.caller, None), lease).await

@@ -204,14 +204,14 @@ impl PendingCall {
             return Err(EtcdError::NoLeader.into());
         }
         check_access(call, method.access).await?;
-        let (request, mut access) = (request?, method.access);
+        let (request, access) = (request?, method.access);
         // An open stream remembers its user. The handler rejects any other client in etcd's way.
-        if access == Access::Keys
-            && method.shape() != Shape::Unary
-            && call.authorize(|may| may.login()).await.is_err()
-        {
-            access = Access::Anyone;
-        }
+        let login = match (access, method.shape()) {
+            (Access::Keys, Shape::BidiStream) => call.open_stream().await,
+            (Access::Keys, Shape::ServerStream) => call.authorize(|may| may.login()).await,
+            _ => Ok(()),
+        };
+        let access = if login.is_ok() { access } else { Access::Anyone };
         let batches = match method.handler {
             Handler::Unary(handler) | Handler::Waiting(handler) => {
                 Trail::note_request(request.len());

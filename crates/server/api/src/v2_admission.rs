@@ -8,6 +8,7 @@ use std::sync::Arc;
 use auth::Identity;
 use types::error::GrpcCode;
 use types::{EtcdError, grpc_text};
+use v2auth::KeyAccess;
 
 use crate::call::{Call, Caller, V2Access};
 use crate::dispatch::Api;
@@ -87,9 +88,18 @@ impl V2Admission {
                 Err(_) => {}
             }
         }
-        // v2 auth begins with a role that lets guests do everything.
-        if user.is_some() || is_open { Ok(false) } else { Err(EtcdError::AuthFailed.into()) }
+        if user.is_none() && !is_open && has_unrestricted_guests(call).await {
+            return Err(EtcdError::AuthFailed.into());
+        }
+        Ok(false)
     }
+}
+
+/// Enabling v2 auth creates a role that lets guests read and write all keys.
+async fn has_unrestricted_guests(call: &Call) -> bool {
+    let roles = v2_users::roles(call.handle(), vec![v2auth::GUEST]).await;
+    let everything = [false, true].map(|writes| KeyAccess { key: "/", writes, recursive: true });
+    roles.iter().any(|role| everything.iter().any(|access| role.allows(*access)))
 }
 
 /// Spares v2's users the cost of a v3 check that must fail.

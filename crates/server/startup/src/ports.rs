@@ -11,7 +11,6 @@ use tls::Acceptor;
 
 use crate::error::StartError;
 use crate::listeners::{Bound, bind};
-use crate::member_options::console_options;
 use crate::peer_tls::PeerTls;
 use crate::renewal;
 use crate::secure::ListenerProtocol;
@@ -68,7 +67,7 @@ pub(crate) fn for_peers(config: &Config) -> Result<Vec<PeerPort>, StartError> {
 pub(crate) fn for_clients(config: &Config) -> Result<Vec<ClientPort>, StartError> {
     let acceptor = config.security.clients.as_ref().map(renewal::acceptor).transpose()?;
     let main = if config.listen_client_http_urls.is_empty() { Scope::All } else { Scope::Grpc };
-    let needs_certificates = console_options(config).needs_certificates;
+    let needs_certificates = config.needs_client_certificates();
     for url in
         config.console.listen_urls.iter().filter(|it| needs_certificates && !it.scheme().is_tls())
     {

@@ -123,7 +123,10 @@ impl Checks {
         };
         let user = match self.user.as_ref().filter(is_unchanged) {
             Some(user) => Some(user.clone()),
-            None => context.identify(revision)?,
+            None if self.user.is_some() => context.identify(revision)?,
+            // The call began before auth was enabled. If its certificate names no user, the client
+            // may have a password.
+            None => context.identify(revision)?.filter(|it| context.password(&it.name).is_some()),
         };
         check_as(context, user.map(|user| User { revision: u64::MAX, ..user }).as_ref(), check)
     }
@@ -141,6 +144,16 @@ impl Checks {
             }
         }
         self.checked_at = current;
+        Ok(())
+    }
+
+    /// Identifies the user of a watch or keep-alive stream. An outdated JWT is accepted, because
+    /// jetcd would give up its watchers and leases instead of logging in again.
+    pub async fn open_stream(&mut self, context: impl Context) -> Verdict {
+        self.authorize(context, |may| may.login()).await?;
+        if let (Some(user), Some(revision)) = (&mut self.user, self.checked_at) {
+            user.revision = user.revision.max(revision);
+        }
         Ok(())
     }
 

@@ -4,11 +4,12 @@
 
 mod model;
 mod renewals;
+mod two_apis;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use api::{METHODS, Method};
-use e2e::{Program, SetAtEnd, eventually, http};
+use e2e::{Program, SetAtEnd, eventually};
 use serde_json::{Value, json};
 
 use crate::calls::{self, Caller, TIMEOUT};
@@ -171,55 +172,24 @@ fn a_renewed_key_ends_the_old_tokens() {
 }
 
 #[test]
-fn v2_needs_the_root_of_v3_unless_it_was_enabled_explicitly() {
-    for (options, refused) in [(&[][..], 401), (&[("enable-v2", "true")], 200)] {
-        let cluster = calls::start("auth-v2", &[Program::Ours], options);
-        let server = cluster.member(0).client();
-        let root = Caller::new(server).enable_auth();
-        root.add_user("ann");
-        let basic = |login| format!("Basic {}", calls::expand(login).trim_matches('"'));
-        for (authorization, status) in [
-            (None, refused),
-            (Some(basic("`ann:ann-password`")), refused),
-            (Some(basic("`root:wrong`")), refused),
-            (Some(basic("`root:root-password`")), 200),
-            (root.token.clone(), 200),
-        ] {
-            let headers: Vec<_> = authorization.iter().map(|it| ("Authorization", &**it)).collect();
-            for path in ["/v2/keys/", "/v2/members", "/v2/auth/users"] {
-                let reply = http::request(server, "GET", path, &headers, "").expect("a reply");
-                assert_eq!(reply.status, status, "{path} {authorization:?}: {}", reply.body);
-            }
-        }
+fn a_jwt_outlives_other_changes_and_a_restart_but_not_its_password() {
+    let directory = e2e::TempDir::new("auth-jwt");
+    let key = directory.join("key");
+    std::fs::write(&key, "key").expect("write");
+    let jwt = format!("jwt,sign-method=HS256,priv-key={}", key.display());
+    let mut cluster = calls::start("auth-jwt", &[Program::Ours], &[("auth-token", &jwt)]);
+    let token = Caller::new(cluster.member(0).client()).enable_auth().token;
+    for (method, change, expected) in [
+        ("auth/role/add", r#"{"name":"r"}"#, None),
+        ("auth/user/changepw", r#"{"name":"root","password":"new"}"#, Some("invalid auth token")),
+    ] {
+        let address = cluster.member(0).client();
+        let root = || Caller::new(address).with_token(token.as_deref());
+        root().ok(method, change);
+        cluster.member_mut(0).terminate();
+        cluster.member_mut(0).restart();
+        assert_eq!(refusal(&root().call("auth/user/list", "{}")), expected);
     }
-}
-
-#[test]
-fn v3_auth_guards_the_members_even_if_v2_is_open() {
-    let cluster = calls::start("auth-members", &[Program::Ours], &[("enable-v2", "true")]);
-    let server = cluster.member(0).client();
-    Caller::new(server).enable_auth();
-    let status = |method, path, login, body| {
-        let basic = format!("Basic {}", calls::expand(login).trim_matches('"'));
-        let headers = [("Authorization", &*basic), ("Content-Type", "application/json")];
-        http::request(server, method, path, &headers, body).expect("a response").status
-    };
-    let changes_are_rejected = || {
-        for path in ["/v2/members", "/v2/members/1", "/v2/%6dembers/1"] {
-            for method in ["POST", "PUT", "DELETE"] {
-                assert_eq!(status(method, path, "`root:other`", "{}"), 401, "{method} {path}");
-            }
-        }
-    };
-    changes_are_rejected();
-    let response = http::request(server, "DELETE", "/v2/members/1", &[], "").expect("a response");
-    assert!(response.body.contains("root to change the members"), "{}", response.body);
-    assert_eq!(status("DELETE", "/v2/members/1", "`root:root-password`", ""), 404);
-
-    let v2_root = r#"{"user":"root","password":"other"}"#;
-    assert_eq!(status("PUT", "/v2/auth/users/root", "`root:other`", v2_root), 201);
-    assert_eq!(status("PUT", "/v2/auth/enable", "`root:other`", ""), 200);
-    changes_are_rejected();
 }
 
 #[test]

@@ -55,6 +55,36 @@ fn it_has_reads_and_refusals_but_no_values_passwords_or_tokens_and_a_key_forges_
 }
 
 #[test]
+fn it_names_members_leases_roles_and_routes_even_in_rejected_calls() {
+    let directory = TempDir::new("audit-subjects");
+    let path = directory.join("audit.log");
+    let mut site = Site::start("subjects", 1, &[("audit-log", &path.to_string_lossy())]);
+    let lease = site.ok("etcdctl lease grant 60 | cut -d' ' -f2").trim().to_owned();
+    site.ok(&format!("etcdctl lease keep-alive --once {lease} && etcdctl user add root:word"));
+    site.ok(
+        "etcdctl role add r && etcdctl role grant-permission r read a b && etcdctl auth enable",
+    );
+    site.fails("etcdctl member remove abc", &["user name is empty"]);
+    http::get(site.cluster.member(0).client(), "/etch/services/prometheus").expect("a response");
+    let _ = site.cluster.member_mut(0).terminate();
+
+    let text = std::fs::read_to_string(path).expect("the log");
+    for (method, field, value) in [
+        ("LeaseGrant", "lease", json!(lease)),
+        ("LeaseKeepAlive", "lease", json!(lease)),
+        ("UserGrantRole", "target_user", json!("root")),
+        ("UserGrantRole", "role", json!("root")),
+        ("RoleGrantPermission", "keys", json!(["r", ["a", "b"]])),
+        ("MemberRemove", "member", json!("abc")),
+        ("GET /etch/services/prometheus", "error", json!("etcdserver: user name is empty")),
+    ] {
+        let is_found =
+            text.lines().map(parse).any(|it| it["method"] == method && it[field] == value);
+        assert!(is_found, "no {method} with {field} in\n{text}");
+    }
+}
+
+#[test]
 fn a_full_disk_stops_no_request_and_is_counted() {
     let mut site = Site::start("audit-full", 1, &[("audit-log", "/dev/full")]);
     site.ok("etcdctl put /k 1 && etcdctl get /k");

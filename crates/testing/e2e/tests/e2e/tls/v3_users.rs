@@ -29,8 +29,19 @@ fn only_the_name_in_the_clients_own_certificate_is_its_user() {
         caller.with_token(root.token.as_deref()).ok("kv/put", put);
     }
     let tunnel = place.tunnel(place.secure(), Some(&ann), Alpn::Http1);
-    let reply = http::request(tunnel.entry, "POST", "/v3/kv/range", &[], "").expect("a reply");
-    assert!(reply.status == 400 && reply.body.starts_with("CommonName of client"), "{reply:?}");
+    let reply = http::request(tunnel.entry, "POST", "/v3/lease/leases", &[], "").expect("a reply");
+    assert!(reply.status == 400 && reply.body.contains("user name is empty"), "{reply:?}");
+}
+
+#[test]
+fn a_console_that_needs_no_certificate_is_reported() {
+    let place = Place::new("tls-plain-console");
+    let spec = place
+        .server(&place.identity())
+        .set("listen-client-urls", format!("https://{}", place.secure()))
+        .set("trusted-ca-file", place.authority.ca.to_string_lossy())
+        .set("listen-console-urls", format!("http://{}:2379", place.host));
+    spec.spawn().wait_log("accepts passwords without one", crate::calls::TIMEOUT);
 }
 
 #[test]
