@@ -85,7 +85,8 @@ impl Bucket {
         let mut current = self.current();
         if current.read_at.elapsed() >= RELOAD_INTERVAL {
             current.read_at = Instant::now();
-            if let Ok(Settings { keys: keys @ Some(_), ca_bundle, .. }) = Settings::current()
+            if let Ok(Settings { keys, ca_bundle, .. }) = Settings::current()
+                && let keys = keys.or_else(|| current.settings.keys.clone())
                 && let settings = (Settings { keys, ca_bundle, ..current.settings.clone() })
                 && settings != current.settings
                 && let Ok(client) =

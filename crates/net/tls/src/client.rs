@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
@@ -15,6 +16,9 @@ use crate::files;
 use crate::suites::{self, Version};
 use crate::verify::{ServerVerifier, Signatures, no_name};
 use crate::watched::Watched;
+use crate::x509::Outline;
+
+static FORBIDS_NAMES: AtomicBool = AtomicBool::new(false);
 
 /// TLS settings of a client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,10 +49,13 @@ pub enum Alpn {
     Http2,
 }
 
-/// Creates TLS connections; cheap to clone.
+/// Creates TLS connections; cheap to clone. Each one uses the latest valid certificate, key and CA
+/// files.
 #[derive(Clone)]
 pub struct Connector {
     tls: Arc<Watched<Loaded>>,
+    /// Held while checking the files, so that a slow file system occupies only one thread.
+    turn: Arc<tokio::sync::Mutex<()>>,
     name: Option<String>,
 }
 
@@ -67,7 +74,13 @@ pub fn client(settings: &ClientSettings, alpn: Alpn) -> Result<Connector, TlsErr
     let paths = [&settings.ca, &settings.cert, &settings.key].into_iter().flatten().cloned();
     let owned = settings.clone();
     let tls = Watched::new(paths.collect(), move || load(&owned, alpn))?;
-    Ok(Connector { tls: Arc::new(tls), name: settings.server_name.clone() })
+    Ok(Connector { tls: Arc::new(tls), turn: Arc::default(), name: settings.server_name.clone() })
+}
+
+/// Makes all connectors of this process treat a client certificate with a common name as invalid.
+/// A proxy calls this, so that a renewal cannot give its clients the rights of a user.
+pub fn forbid_client_names() {
+    FORBIDS_NAMES.store(true, Ordering::Relaxed);
 }
 
 fn load(settings: &ClientSettings, alpn: Alpn) -> Result<Loaded, TlsError> {
@@ -88,6 +101,13 @@ fn load(settings: &ClientSettings, alpn: Alpn) -> Result<Loaded, TlsError> {
         (None, None) => builder.with_no_client_auth(),
         (Some(cert), Some(key)) => {
             let identity = files::identity(cert, key, &provider)?;
+            if FORBIDS_NAMES.load(Ordering::Relaxed)
+                && let Some(name) =
+                    identity.cert.first().and_then(|it| Outline::parse(it)?.common_name())
+            {
+                let message = format!("cert has non empty Common Name ({name})");
+                return Err(rustls::Error::General(message).into());
+            }
             let only = rustls::sign::SingleCertAndKey::from(identity);
             builder.with_client_cert_resolver(Arc::new(only))
         }
@@ -109,10 +129,21 @@ fn load(settings: &ClientSettings, alpn: Alpn) -> Result<Loaded, TlsError> {
 }
 
 impl Connector {
-    /// Reads the files again if they have changed, on another thread.
+    /// Reads the files again if they have changed, on another thread. [`Connector::connect`] does
+    /// this itself.
     pub async fn refresh(&self) {
         let tls = Arc::clone(&self.tls);
-        drop(tokio::task::spawn_blocking(move || tls.refresh()).await);
+        match tokio::runtime::Handle::try_current() {
+            Ok(runtime) if tls.may_change() => {
+                let turn = Arc::clone(&self.turn).lock_owned().await;
+                let refresh = move || {
+                    tls.refresh();
+                    drop(turn);
+                };
+                drop(runtime.spawn_blocking(refresh).await);
+            }
+            _ => _ = tls.refresh(),
+        }
     }
 
     /// Performs a TLS handshake on a connection to `host`, which is a name or an address, with or
@@ -128,6 +159,7 @@ impl Connector {
         let host = self.name.as_deref().unwrap_or(host);
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         let name = ServerName::try_from(host.clone()).unwrap_or_else(|_| no_name());
+        self.refresh().await;
         let loaded = self.tls.value();
         let (mut config, verifier) = (loaded.config.clone(), loaded.verifier.clone());
         config.dangerous().set_certificate_verifier(Arc::new(ServerVerifier { host, ..verifier }));

@@ -20,6 +20,7 @@ use tokio_rustls::server::TlsStream;
 
 use crate::error::TlsError;
 use crate::files;
+use crate::revocable::{Revocable, Revocations};
 use crate::suites::{self, Version};
 use crate::verify::{ClientVerifier, Revoked, Signatures, revoked};
 use crate::watched::Watched;
@@ -105,7 +106,7 @@ pub struct Acceptor(Arc<Inner>);
 struct Inner {
     trust: Watched<Trust>,
     identity: Arc<Identity>,
-    revoked: Option<Arc<Watched<Revoked>>>,
+    revoked: Option<Arc<Revocations>>,
     /// Lock that is held while checking for changed files, so that many clients that connect at
     /// once do not start many threads.
     turn: tokio::sync::Mutex<()>,
@@ -120,7 +121,7 @@ struct Trust {
 /// A connection after the handshake.
 #[derive(Debug)]
 pub struct Accepted<S> {
-    /// The decrypted stream of the connection.
+    /// The decrypted stream of the connection. Serve it through [`Acceptor::until_revoked`].
     pub stream: TlsStream<S>,
     /// Common names in the chain of the client's certificate, starting with its own; `None` if
     /// clients need no certificate.
@@ -150,6 +151,9 @@ pub fn server(settings: &ServerSettings) -> Result<Acceptor, TlsError> {
     let parts = (settings.clone(), Arc::clone(&identity), revoked.clone());
     let read = move || trust(&parts.0, &parts.1, parts.2.clone());
     let trust = Watched::new(settings.trusted_ca.iter().cloned().collect(), read)?;
+    let revoked = revoked.map(Revocations::start).transpose();
+    let revoked =
+        revoked.map_err(|error| rustls::Error::General(format!("watch the CRL: {error}")))?;
     Ok(Acceptor(Arc::new(Inner { trust, identity, revoked, turn: tokio::sync::Mutex::default() })))
 }
 
@@ -243,6 +247,12 @@ impl Acceptor {
         Ok(Accepted { stream, names })
     }
 
+    /// Returns the stream of a connection. It fails within a second after the CRL lists a
+    /// certificate that the client has presented. As in Go, expiry does not end a connection.
+    pub fn until_revoked<S: Unpin>(&self, accepted: Accepted<S>) -> Revocable<S> {
+        Revocable::new(accepted.stream, self.0.revoked.as_ref())
+    }
+
     /// Checks for changed files on another thread, because the check blocks and the calling thread
     /// serves other clients.
     pub async fn refresh(&self) {
@@ -252,7 +262,7 @@ impl Acceptor {
             inner.identity.0.refresh();
             inner.trust.refresh();
             if let Some(revoked) = &inner.revoked {
-                revoked.refresh();
+                revoked.list.refresh();
             }
         });
         drop(looked.await);

@@ -21,7 +21,8 @@ pub fn certificate_expiries() -> BTreeMap<PathBuf, CertificateEnd> {
     ENDS.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-/// A value read from files, and read again when they have changed.
+/// A value read from files, and read again when they have changed. It never changes if one of them
+/// is a pipe, which can be read only once.
 pub struct Watched<T> {
     paths: Vec<PathBuf>,
     read: Box<dyn Fn() -> Result<T, String> + Send + Sync>,
@@ -43,11 +44,14 @@ impl<T> Watched<T> {
     /// # Errors
     /// Errors from `read`.
     pub fn new<E: ToString>(
-        paths: Vec<PathBuf>,
+        mut paths: Vec<PathBuf>,
         read: impl Fn() -> Result<T, E> + Send + Sync + 'static,
     ) -> Result<Self, E> {
         let (stamps, value) = (stamps(&paths).into(), Arc::new(read()?).into());
         record_ends(&paths);
+        if paths.iter().any(|path| path.metadata().is_ok_and(|it| !it.is_file())) {
+            paths.clear();
+        }
         let read = Box::new(move || read().map_err(|error| error.to_string()));
         Ok(Self { paths, read, stamps, value })
     }
@@ -56,7 +60,7 @@ impl<T> Watched<T> {
     /// are unusable, the old value stays. Blocks.
     pub fn refresh(&self) -> bool {
         let mut known = self.stamps.lock().unwrap_or_else(PoisonError::into_inner);
-        if std::mem::replace(&mut *known, stamps(&self.paths)) == *known {
+        if !self.may_change() || std::mem::replace(&mut *known, stamps(&self.paths)) == *known {
             return false;
         }
         let complete = self.paths.iter().try_for_each(|path| files::check_complete(path));
@@ -76,6 +80,10 @@ impl<T> Watched<T> {
     /// Returns the latest valid value.
     pub fn value(&self) -> Arc<T> {
         Arc::clone(&self.latest())
+    }
+
+    pub(crate) fn may_change(&self) -> bool {
+        !self.paths.is_empty()
     }
 
     fn latest(&self) -> MutexGuard<'_, Arc<T>> {

@@ -14,13 +14,9 @@ pub(crate) fn load(config: &Config) -> Result<Options, StartError> {
     let tokens = match (&config.auth.tokens, token_keys(&config.auth.tokens)?) {
         (TokenType::Jwt { ttl, private_key, public_key, .. }, Some(keys)) => {
             let issuer = JwtIssuer::new(keys.value(), *ttl);
-            let both = Arc::new((keys, Arc::clone(&issuer)));
-            crate::renewal::on_change(private_key.iter().chain(public_key), move || {
-                let both = Arc::clone(&both);
-                tokio::task::spawn_blocking(move || {
-                    both.0.refresh().then(|| both.1.renew(both.0.value()))
-                })
-            });
+            let renewed = Arc::clone(&issuer);
+            let paths = private_key.iter().chain(public_key);
+            crate::renewal::follow(paths, keys, move |keys| renewed.renew(keys));
             TokenIssuer::Jwt(issuer)
         }
         (TokenType::Simple, _) => TokenIssuer::Simple,

@@ -50,7 +50,7 @@ impl Automatic {
         config: &Config,
         options: &Options,
         client: Client,
-        key: JoinKey,
+        key: tls::Watched<JoinKey>,
     ) -> Result<Self, StartError> {
         let listed = parse_initial_cluster(&config.initial_cluster).map_err(BootstrapError::Map)?;
         Ok(Self {
@@ -58,7 +58,7 @@ impl Automatic {
             volume: Volume::new(Arc::clone(&options.disk), &config.data_dir),
             listed: listed.into_iter().map(|(name, urls)| (name, texts(&urls))).collect(),
             client,
-            key,
+            key: crate::secrets::follow_join_key(config, key),
             reason: Reason::new(),
         })
     }

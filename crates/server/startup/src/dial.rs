@@ -32,6 +32,7 @@ impl Dialer {
     /// Creates a dialer and reads the certificate files named in `settings`.
     pub(crate) fn new(settings: &ClientSettings) -> Result<Self, TlsError> {
         let tls = connector(settings)?;
+        // Expiry warnings and metrics must follow the files even while no connection is opened.
         if let Some(tls) = tls.clone() {
             let paths = [&settings.ca, &settings.cert, &settings.key].into_iter().flatten();
             renewal::on_change(paths, move || {

@@ -52,7 +52,7 @@ impl Handshake for PeerTls {
                 );
                 return None;
             }
-            Some(Box::new(accepted.stream) as BoxedIo)
+            Some(Box::new(self.acceptor.until_revoked(accepted)) as BoxedIo)
         })
     }
 }

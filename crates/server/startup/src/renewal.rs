@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use config::{Config, Security, SelfSigned};
 use frontend::http::Families;
-use tls::{Acceptor, Alpn, ServerSettings, TlsError};
+use tls::{Acceptor, Alpn, ServerSettings, TlsError, Watched};
 use tokio::sync::watch;
 
 use crate::error::StartError;
@@ -21,7 +21,7 @@ const DAY_SECONDS: f64 = 86_400.0;
 /// A warning is logged daily, starting this many days before a certificate expires.
 const WARN_DAYS: f64 = 30.0;
 
-/// The files of all TLS settings, and the key files for tokens. One thread checks them all: a check
+/// The files of all TLS settings, token keys and the join secret. One thread checks them all: a check
 /// blocks, and a task would wake several threads each time.
 static FILES: LazyLock<Files> = LazyLock::new(|| {
     if let Err(error) = std::thread::Builder::new().name("tls-files".into()).spawn(watch_files) {
@@ -118,6 +118,19 @@ pub(crate) fn acceptor(settings: &ServerSettings) -> Result<Acceptor, TlsError> 
         async move { watched.refresh().await }
     });
     Ok(acceptor)
+}
+
+/// Calls `renew` with each new value of `watched`, whose files are `paths`.
+pub(crate) fn follow<'a, T: Send + Sync + 'static>(
+    paths: impl Iterator<Item = &'a PathBuf>,
+    watched: Watched<T>,
+    renew: impl Fn(Arc<T>) + Send + Sync + 'static,
+) {
+    let refresh = Arc::new(move || watched.refresh().then(|| renew(watched.value())));
+    on_change(paths, move || {
+        let refresh = Arc::clone(&refresh);
+        tokio::task::spawn_blocking(move || refresh())
+    });
 }
 
 /// Calls `refresh` within [`INTERVAL`] of each change of the files, and occasionally without one.

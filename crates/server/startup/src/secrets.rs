@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use archive::Identities;
 use config::{Config, secret};
 use runtime::hello::JoinKey;
+use tls::Watched;
 
 use crate::error::StartError;
 
@@ -13,7 +14,7 @@ const JOIN_SECRET_BYTES: RangeInclusive<usize> = 16..=1024;
 
 pub(crate) struct Secrets {
     pub(crate) root_password: Option<String>,
-    pub(crate) join_key: JoinKey,
+    pub(crate) join_key: Watched<JoinKey>,
     pub(crate) archive_keys: Identities,
 }
 
@@ -21,16 +22,29 @@ impl Secrets {
     pub(crate) fn read(
         Config { auth, automatic, initial_cluster_token, .. }: &Config,
     ) -> Result<Self, StartError> {
-        let join_secret = read("join-secret-file", &automatic.secret_file, |text| {
-            secret::line(text, JOIN_SECRET_BYTES)
+        let path = automatic.secret_file.clone();
+        let token = initial_cluster_token.clone();
+        let join_key = Watched::new(path.iter().cloned().collect(), move || {
+            read("join-secret-file", &path, |text| secret::line(text, JOIN_SECRET_BYTES))
+                .map(|secret| JoinKey::new(&token, &secret.unwrap_or_default()))
         })?;
         Ok(Self {
             root_password: read("root-password-file", &auth.root_password_file, secret::password)?,
-            join_key: JoinKey::new(initial_cluster_token, &join_secret.unwrap_or_default()),
+            join_key,
             archive_keys: read("archive-identity-file", &automatic.identity_file, str::parse)?
                 .unwrap_or_default(),
         })
     }
+}
+
+/// Returns a key that changes with `--join-secret-file`.
+pub(crate) fn follow_join_key(config: &Config, watched: Watched<JoinKey>) -> JoinKey {
+    let key = JoinKey::clone(&watched.value());
+    if let Some(path) = &config.automatic.secret_file {
+        let key = key.clone();
+        crate::renewal::follow(std::iter::once(path), watched, move |new| key.renew(&new));
+    }
+    key
 }
 
 fn read<T>(

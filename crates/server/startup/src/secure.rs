@@ -154,10 +154,10 @@ impl<F: Frontend> Connection<F> {
         };
         let Some(accepted) = shaken else { return };
         let proved = |names| Security::Proved(ClientNames(names));
-        let security = accepted.names.map_or(Security::Encrypted, proved);
+        let security = accepted.names.clone().map_or(Security::Encrypted, proved);
         let speaks_http2 = accepted.stream.get_ref().1.alpn_protocol() == Some(b"h2");
         let client = Client { remote, security, speaks_http2, slot: self.slot };
-        let stream: Box<dyn Stream> = Box::new(accepted.stream);
+        let stream: Box<dyn Stream> = Box::new(acceptor.until_revoked(accepted));
         self.front.serve(stream, client, self.stopped).await;
     }
 }

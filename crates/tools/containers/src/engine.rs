@@ -197,7 +197,6 @@ impl Engine {
         };
         let stream = gonet::Dialer::default().connect(address).await?;
         let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
-        tls.refresh().await;
         Ok(Box::new(tls.connect(address.server_name(), stream).await?))
     }
 }

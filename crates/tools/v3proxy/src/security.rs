@@ -53,6 +53,7 @@ pub(crate) fn for_members(flags: &Flags) -> Result<tls::ClientSettings, StartErr
             "cert has non empty Common Name ({name}): every client would act as this user"
         )));
     }
+    tls::forbid_client_names();
     let skip_verify = flags.is("insecure-skip-tls-verify");
     if skip_verify {
         tracing::warn!("--insecure-skip-tls-verify: member certificates are not verified");

@@ -76,7 +76,7 @@ impl Port {
     async fn handshake(&self, stream: TcpStream, remote: SocketAddr) -> Option<Box<dyn Io>> {
         let Some(tls) = &self.tls else { return Some(Box::new(stream)) };
         let error = match timeout(self.limits.start_timeout, tls.accept(stream)).await {
-            Ok(Ok(accepted)) => return Some(Box::new(accepted.stream)),
+            Ok(Ok(accepted)) => return Some(Box::new(tls.until_revoked(accepted))),
             Ok(Err(error)) if tls::is_hang_up(&error) => {
                 tracing::debug!(%error, "remote-addr" = %remote, "client disconnected during the handshake");
                 return None;

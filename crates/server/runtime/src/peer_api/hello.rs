@@ -28,13 +28,24 @@ const TAG_BYTES: usize = 32;
 
 /// Proves that the sender of a hello has the cluster token and the secret, without revealing them.
 #[derive(Clone)]
-pub struct JoinKey(hmac::Key);
+pub struct JoinKey(Arc<Mutex<hmac::Key>>);
 
 impl JoinKey {
     /// The secret is empty if peer certificates authorise members.
     #[must_use]
     pub fn new(token: &str, secret: &str) -> Self {
-        Self(hmac::Key::new(hmac::HMAC_SHA256, format!("{token}\0{secret}").as_bytes()))
+        let key = hmac::Key::new(hmac::HMAC_SHA256, format!("{token}\0{secret}").as_bytes());
+        Self(Arc::new(Mutex::new(key)))
+    }
+
+    /// Replaces the key in all clones. The old one is no longer accepted.
+    pub fn renew(&self, new: &Self) {
+        let key = new.current();
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = key;
+    }
+
+    fn current(&self) -> hmac::Key {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Sends a hello to the first of a member's URLs that responds.
@@ -48,7 +59,7 @@ impl JoinKey {
         hello: &Hello,
     ) -> Result<Reply, String> {
         let json = serde_json::to_vec(hello).map_err(|error| error.to_string())?;
-        let body = [hmac::sign(&self.0, &json).as_ref(), &json].concat().into();
+        let body = [hmac::sign(&self.current(), &json).as_ref(), &json].concat().into();
         let call = Call { method: Method::POST, body, ..Call::get(HELLO_PATH) };
         let mut failure = String::new();
         for url in urls {
@@ -78,7 +89,7 @@ impl JoinKey {
         let refuse = |status, text: &'static str| hash::reply(status, "text/plain", text, "\n");
         let signed = body
             .split_at_checked(TAG_BYTES)
-            .filter(|(tag, json)| hmac::verify(&self.0, json, tag).is_ok());
+            .filter(|(tag, json)| hmac::verify(&self.current(), json, tag).is_ok());
         let Some((_, json)) = signed else {
             return refuse(StatusCode::FORBIDDEN, "wrong token or secret");
         };

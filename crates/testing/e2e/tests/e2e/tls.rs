@@ -10,6 +10,7 @@ mod guide;
 mod proxy;
 mod quiet;
 mod requests;
+mod rotation;
 mod tunnel;
 mod v2_users;
 mod v3_users;

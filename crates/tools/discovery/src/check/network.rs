@@ -62,10 +62,7 @@ impl Target {
         }
         let stream: Box<dyn Duplex> = match &self.tls {
             None => Box::new(plain),
-            Some(tls) => {
-                tls.refresh().await;
-                Box::new(tls.connect(address.server_name(), plain).await?)
-            }
+            Some(tls) => Box::new(tls.connect(address.server_name(), plain).await?),
         };
         match &self.protocol {
             Protocol::Tcp => Ok(()),

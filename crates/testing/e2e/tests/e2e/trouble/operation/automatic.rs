@@ -81,6 +81,22 @@ fn a_cluster_forms_only_when_all_members_respond_and_agree() {
 }
 
 #[test]
+fn the_join_secret_changes_without_a_restart() {
+    let mut cluster = start("auto-rotation", 3, |spec| spec);
+    etcdctl(cluster.member(0), "put kept yes");
+    let rotate = |member: &Etcd| {
+        let _ = with_file(member.spec().clone(), "join-secret-file", "a new secret, long enough");
+        member.wait_log("read renewed files", TIMEOUT);
+    };
+    cluster.members()[..2].iter().for_each(rotate);
+    wipe(cluster.member_mut(2));
+    respawn(cluster.member_mut(2));
+    wait_readyz(cluster.member(2), "or --join-secret-file");
+    rotate(cluster.member(2));
+    assert_whole(&cluster, "");
+}
+
+#[test]
 fn each_member_replaces_itself_with_certificates_and_auth() {
     let directory = TempDir::new("auto-ca");
     let authority = Authority::new(directory.path(), "ca");

@@ -1,0 +1,150 @@
+//! Closes open connections whose client certificate has been revoked.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::oneshot;
+use tokio_rustls::server::TlsStream;
+
+use crate::verify::Revoked;
+use crate::watched::Watched;
+use crate::x509::Certificate;
+
+/// How often open connections are checked against the CRL file.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// A CRL, and the open connections to which it applies.
+pub(crate) struct Revocations {
+    pub(crate) list: Arc<Watched<Revoked>>,
+    connections: Mutex<Vec<Connection>>,
+}
+
+struct Connection {
+    name: String,
+    serials: Vec<Vec<u8>>,
+    /// Dropping them fails reads and writes, which may wait in different tasks.
+    permits: [oneshot::Sender<()>; 2],
+}
+
+impl Revocations {
+    /// Starts a thread that checks the connections, and ends after the result is dropped.
+    pub(crate) fn start(list: Arc<Watched<Revoked>>) -> io::Result<Arc<Self>> {
+        let revocations = Arc::new(Self { list, connections: Mutex::default() });
+        let weak = Arc::downgrade(&revocations);
+        std::thread::Builder::new().name("tls-crl".into()).spawn(move || {
+            loop {
+                std::thread::sleep(INTERVAL);
+                let Some(revocations) = weak.upgrade() else { return };
+                revocations.check();
+            }
+        })?;
+        Ok(revocations)
+    }
+
+    /// Also runs if the list is unchanged, because a handshake may have overlapped the last change.
+    fn check(&self) {
+        self.list.refresh();
+        let list = self.list.value();
+        let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        connections.retain(|it| !it.permits[0].is_closed());
+        let is_revoked = |it: &mut Connection| it.serials.iter().any(|one| list.contains(one));
+        for Connection { name, .. } in connections.extract_if(.., is_revoked) {
+            tracing::warn!(common_name = name, "closing connection with a revoked certificate");
+        }
+    }
+
+    fn register(self: &Arc<Self>, chain: Vec<Certificate>) -> Registration {
+        let (read_permit, read) = oneshot::channel();
+        let (write_permit, write) = oneshot::channel();
+        self.connections.lock().unwrap_or_else(PoisonError::into_inner).push(Connection {
+            name: chain.first().map(|it| it.common_name.clone()).unwrap_or_default(),
+            serials: chain.into_iter().map(|it| it.serial).collect(),
+            permits: [read_permit, write_permit],
+        });
+        Registration { read, write, _revocations: Arc::clone(self) }
+    }
+}
+
+/// An accepted connection whose reads and writes fail once the client's certificate is revoked.
+pub struct Revocable<S> {
+    stream: TlsStream<S>,
+    /// `None` if the listener has no CRL.
+    registration: Option<Registration>,
+}
+
+struct Registration {
+    read: oneshot::Receiver<()>,
+    write: oneshot::Receiver<()>,
+    /// A connection may outlive its listener.
+    _revocations: Arc<Revocations>,
+}
+
+impl<S: Unpin> Revocable<S> {
+    pub(crate) fn new(stream: TlsStream<S>, revocations: Option<&Arc<Revocations>>) -> Self {
+        let presented = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let chain = presented.iter().filter_map(|der| Certificate::parse(der));
+        let registration = revocations.map(|it| it.register(chain.collect()));
+        Self { stream, registration }
+    }
+
+    fn writer(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut TlsStream<S>>> {
+        if let Some(registration) = &mut self.registration {
+            check(&mut registration.write, context)?;
+        }
+        Ok(Pin::new(&mut self.stream))
+    }
+}
+
+fn check(permit: &mut oneshot::Receiver<()>, context: &mut Context<'_>) -> io::Result<()> {
+    if permit.is_terminated() || Pin::new(permit).poll(context).is_ready() {
+        return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "tls: certificate revoked"));
+    }
+    Ok(())
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Revocable<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if let Some(registration) = &mut self.registration {
+            check(&mut registration.read, context)?;
+        }
+        Pin::new(&mut self.stream).poll_read(context, buffer)
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Revocable<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.writer(context)?.poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.writer(context)?.poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.writer(context)?.poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.writer(context)?.poll_shutdown(context)
+    }
+}

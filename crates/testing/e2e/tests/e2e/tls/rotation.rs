@@ -1,0 +1,163 @@
+//! Tests that revoked certificates lose their connections, and that clients use renewed ones.
+
+use std::io::{BufRead as _, BufReader};
+use std::net::TcpStream;
+
+use e2e::{Process, eventually};
+use tokio_tungstenite::tungstenite;
+
+use super::*;
+
+const LEAKED: u8 = 7;
+const VALID: u8 = 8;
+
+impl Place {
+    fn numbered(&self, name: &str, serial: u8) -> Identity {
+        self.authority.issue(name, &[], |it| {
+            it.serial_number = Some(vec![serial].into());
+            // The gRPC proxy refuses a certificate with a common name.
+            it.distinguished_name.remove(rcgen::DnType::CommonName);
+        })
+    }
+
+    fn revoke(&self, serial: u8) {
+        let past = rcgen::date_time_ymd(2020, 1, 1);
+        let list = rcgen::CertificateRevocationListParams {
+            this_update: past,
+            next_update: rcgen::date_time_ymd(4000, 1, 1),
+            crl_number: vec![serial].into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![rcgen::RevokedCertParams {
+                serial_number: vec![serial].into(),
+                revocation_time: past,
+                reason_code: None,
+                invalidity_date: None,
+            }],
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        let list = list.signed_by(self.authority.issuer()).expect("sign");
+        std::fs::write(self.directory.join("crl"), list.der()).expect("write");
+    }
+
+    fn server_with_crl(&self) -> Spec {
+        self.revoke(1);
+        self.server(&self.identity())
+            .current_dir(self.directory.path())
+            .set("trusted-ca-file", "ca.ca.pem")
+            .set("client-crl-file", "crl")
+    }
+
+    /// Starts a binary in the directory of the certificates.
+    fn spawn(&self, name: &str, program: Program, arguments: &str) -> Process {
+        let mut command = std::process::Command::new(program.path());
+        command.current_dir(self.directory.path()).env_clear().args(arguments.split(' '));
+        Process::spawn(name, command, &self.directory.join(name))
+    }
+}
+
+fn responds(connection: &mut TcpStream) -> bool {
+    connection.write_all(b"HEAD /version HTTP/1.1\r\nHost: localhost\r\n\r\n").is_ok()
+        && BufReader::new(connection).lines().map_while(Result::ok).any(|line| line.is_empty())
+}
+
+#[test]
+fn every_port_closes_only_the_revoked_connections() {
+    let place = Place::new("tls-revoked");
+    let host = place.host;
+    let _server = place
+        .server_with_crl()
+        .set("listen-peer-urls", format!("http://{host}:2380,https://{host}:2381"))
+        .set("listen-metrics-urls", format!("https://{host}:2382"))
+        .set("listen-console-urls", format!("https://{host}:2383"))
+        .set("peer-cert-file", "server.pem")
+        .set("peer-key-file", "server.key")
+        .set("peer-trusted-ca-file", "ca.ca.pem")
+        .set("peer-crl-file", "crl")
+        .start();
+    let files = "--cert-file=server.pem --key-file=server.key --trusted-ca-file=ca.ca.pem --client-crl-file=crl";
+    let v3 = format!("grpc-proxy start --endpoints={host}:2379 --listen-addr={host}:2384");
+    let v2 = format!(
+        "--proxy=on --initial-cluster=a=http://{host}:2380 --listen-client-urls=https://{host}:2385"
+    );
+    let _proxies = [("v3", v3), ("v2", v2)]
+        .map(|(name, it)| place.spawn(name, Program::Ours, &format!("{it} {files}")));
+    let clients = [place.numbered("leaked", LEAKED), place.numbered("valid", VALID)];
+    let [leaked, valid] = clients.map(|client| {
+        [SECURE_PORT, 2381, 2382, 2383, 2384, 2385].map(|port| {
+            let tunnel = place.tunnel((host, port).into(), Some(&client), Alpn::Http1);
+            eventually(&format!("port {port}"), START_TIMEOUT, || {
+                http::get(tunnel.entry, "/version").ok()
+            });
+            tunnel
+        })
+    });
+    let connect = |tunnel: &Tunnel| http::connect(tunnel.entry).expect("connect");
+    let (mut idle, _) =
+        tungstenite::client("ws://localhost/v3/watch", connect(&leaked[0])).expect("a WebSocket");
+    let [mut closed, mut kept] = [&leaked, &valid].map(|it| it.each_ref().map(connect));
+    assert_eq!(closed.each_mut().map(responds), [true; 6]);
+    place.revoke(LEAKED);
+    eventually("the revoked connections to close", HANDSHAKE_TIMEOUT, || {
+        let open = closed.each_mut().map(responds);
+        assert_eq!(kept.each_mut().map(responds), [true; 6]);
+        (open == [false; 6]).then_some(())
+    });
+    idle.get_mut().read_to_end(&mut Vec::new()).expect("the WebSocket is closed");
+    assert!(!leaked.iter().any(|it| responds(&mut connect(it))));
+}
+
+#[test]
+fn long_running_clients_reconnect_with_their_renewed_certificate() {
+    let place = Place::new("tls-renewed-clients");
+    let host = place.host;
+    let server = place.server_with_crl().start();
+    let identity = place.numbered("app", LEAKED);
+    let member = format!("--endpoints=https://{}", place.secure());
+    let v3 = format!("{member} --cacert=ca.ca.pem --cert=app.pem --key=app.key");
+    let proxy = format!("grpc-proxy start {v3} --listen-addr={host}:2384");
+    let proxy = place.spawn("proxy", Program::Ours, &proxy);
+    let watches =
+        [("v3", format!("{v3} watch k")), ("proxied", format!("--endpoints={host}:2384 watch k"))]
+            .map(|(name, arguments)| (name, place.spawn(name, Program::OurEtcdctl, &arguments)));
+    let caller = crate::calls::Caller::new(server.client());
+    let assert_seen = |value: &str| {
+        for (name, watch) in &watches {
+            eventually(&format!("{value} in {name}"), HANDSHAKE_TIMEOUT, || {
+                caller.ok("kv/put", format!(r#"{{"key":`k`,"value":`{value}`}}"#));
+                watch.log().contains(value).then_some(())
+            });
+        }
+    };
+    assert_seen("value-1");
+    identity.replace_with(&place.numbered("renewed", VALID));
+    place.revoke(LEAKED);
+    server.wait_log("closing connection with a revoked certificate", HANDSHAKE_TIMEOUT);
+    assert_seen("value-2");
+
+    // With a common name, all clients of the proxy would act as that user.
+    identity.replace_with(&place.authority.client("root"));
+    place.revoke(VALID);
+    eventually("the proxy to refuse the name", HANDSHAKE_TIMEOUT, || {
+        proxy.log().contains("non empty Common Name (root)").then_some(())
+    });
+}
+
+#[test]
+fn a_connector_uses_the_latest_valid_files() {
+    let place = Place::new("tls-connector");
+    let _server = place.server_with_crl().start();
+    let identity = place.numbered("app", LEAKED);
+    let tunnel = place.tunnel(place.secure(), Some(&identity), Alpn::Http1);
+    let works = || http::get(tunnel.entry, "/version").is_ok();
+    let renewed = place.numbered("renewed", VALID);
+    let pem = std::fs::read(&renewed.cert).expect("read");
+    // Even the complete certificate does not match the old key.
+    for length in [0, pem.len() / 2, pem.len()] {
+        std::fs::write(&identity.cert, &pem[..length]).expect("write");
+        assert!(works(), "{length}");
+    }
+    place.revoke(LEAKED);
+    assert!(!works());
+    identity.replace_with(&renewed);
+    assert!(works());
+}
