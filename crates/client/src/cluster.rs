@@ -42,6 +42,10 @@ impl Credentials {
     }
 }
 
+/// Returns a user's current password, for example from a file. It is called on the async runtime,
+/// so it must return quickly.
+pub type PasswordSource = Arc<dyn Fn() -> String + Send + Sync>;
+
 /// The settings of a [`Client`]. Start with [`Config::new`].
 pub struct Config {
     /// The endpoints to ask, in any order.
@@ -109,12 +113,19 @@ impl Client {
         let tls = Tls::new(config.tls, tls::Alpn::Http1).map_err(Error::Tls)?;
         let dialer = Dialer { timeout: config.dial_timeout, http_proxy: config.http_proxy, tls };
         let connector = Connector(Arc::new(dialer));
-        let user = config.credentials.map(|user| user.header());
-        let exchange = Exchange::new(connector, config.header_timeout, user, config.trace);
+        let exchange =
+            Exchange::new(connector, config.header_timeout, config.credentials, config.trace);
         let chosen = Chosen { endpoints: Vec::new(), first: 0 };
         let client = Self { exchange: Arc::new(exchange), chosen: Arc::new(Mutex::new(chosen)) };
         client.set_endpoints(config.endpoints)?;
         Ok(client)
+    }
+
+    /// Returns a client that gets the password for [`Config::credentials`] from `source` before each
+    /// request. With `None`, it uses the configured password.
+    #[must_use]
+    pub fn with_password_source(&self, source: Option<PasswordSource>) -> Self {
+        Self { exchange: Arc::new(self.exchange.with_password_source(source)), ..self.clone() }
     }
 
     /// The endpoints of the client, in the order in which they are tried.

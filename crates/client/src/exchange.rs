@@ -17,6 +17,7 @@ use hyper::body::Incoming;
 use hyper_util::client::legacy;
 use hyper_util::rt::TokioExecutor;
 
+use crate::cluster::{Credentials, PasswordSource};
 use crate::connect::Connector;
 use crate::curl;
 use crate::endpoint::Endpoint;
@@ -102,11 +103,13 @@ pub(crate) struct Reply {
 }
 
 /// Sends requests over a pool of connections.
+#[derive(Clone)]
 pub(crate) struct Exchange {
     connector: Connector,
     http: legacy::Client<Connector, Full<Bytes>>,
     header_timeout: Option<Duration>,
-    authorization: Option<HeaderValue>,
+    credentials: Option<Credentials>,
+    password_source: Option<PasswordSource>,
     trace: Option<fn(&str)>,
 }
 
@@ -114,23 +117,20 @@ impl Exchange {
     pub(crate) fn new(
         connector: Connector,
         header_timeout: Option<Duration>,
-        authorization: Option<HeaderValue>,
+        credentials: Option<Credentials>,
         trace: Option<fn(&str)>,
     ) -> Self {
         let http = legacy::Client::builder(TokioExecutor::new()).build(connector.clone());
-        Self { connector, http, header_timeout, authorization, trace }
+        Self { connector, http, header_timeout, credentials, password_source: None, trace }
     }
 
     /// Returns a copy of this exchange that sends no credentials and does not call `trace`.
     pub(crate) fn nameless(&self) -> Self {
-        let (connector, http) = (self.connector.clone(), self.http.clone());
-        Self {
-            connector,
-            http,
-            header_timeout: self.header_timeout,
-            authorization: None,
-            trace: None,
-        }
+        Self { credentials: None, trace: None, ..self.clone() }
+    }
+
+    pub(crate) fn with_password_source(&self, password_source: Option<PasswordSource>) -> Self {
+        Self { password_source, ..self.clone() }
     }
 
     /// Sends a request to `endpoint`, and follows redirects. The future is boxed, or else each crate
@@ -189,7 +189,11 @@ impl Exchange {
         if let Some(body) = &request.body {
             headers.insert(header::CONTENT_TYPE, body.content_type());
         }
-        if let Some(value) = self.authorization.clone().filter(|_| may_name_user) {
+        if let Some(Credentials { user, password }) =
+            self.credentials.as_ref().filter(|_| may_name_user)
+        {
+            let current = self.password_source.as_ref().map(|source| source());
+            let value = basic_auth(user, current.as_ref().unwrap_or(password));
             headers.insert(header::AUTHORIZATION, value);
         }
         let hop =

@@ -29,7 +29,7 @@ mod version;
 mod watch;
 
 pub use auth::{Access, Permissions, Role, User};
-pub use cluster::{Client, Config, Credentials, within};
+pub use cluster::{Client, Config, Credentials, PasswordSource, within};
 pub use endpoint::{Endpoint, EndpointError};
 pub use error::{Error, Failure, KeyError, Unavailable};
 pub use escape::{canonical_path, unescape};

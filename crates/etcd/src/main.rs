@@ -243,10 +243,11 @@ fn environment() -> Result<Vec<(String, String)>, ConfigError> {
     let is_ours = |name: &OsString| name.as_encoded_bytes().starts_with(b"ETCD_");
     let mut variables = Vec::new();
     for (name, value) in std::env::vars_os().filter(|(name, _)| is_ours(name)) {
-        let mut texts = text_of([name, value].iter())?.into_iter();
-        if let (Some(name), Some(value)) = (texts.next(), texts.next()) {
-            variables.push((name, value));
-        }
+        // The error omits the value, which may be a secret.
+        let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else {
+            return Err(ConfigError::Verify(format!("variable {name:?} is not UTF-8 text")));
+        };
+        variables.push((name.to_owned(), value.to_owned()));
     }
     Ok(variables)
 }

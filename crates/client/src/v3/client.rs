@@ -25,6 +25,7 @@ use super::failover::Failover;
 use super::health;
 use super::login::Login;
 use super::outage::{Outage, Reporter};
+use crate::{Credentials, PasswordSource};
 pub(super) use task::Task;
 
 /// Whether a request may be sent again if a member may already have carried it out.
@@ -64,6 +65,7 @@ pub struct Client {
     time_limit: Option<Duration>,
     response_max_bytes: usize,
     reporter: Option<Reporter>,
+    password_source: Option<PasswordSource>,
     /// Sent with each request.
     pub(super) metadata: Option<(&'static str, Arc<str>)>,
 }
@@ -94,6 +96,7 @@ impl Client {
             time_limit: None,
             response_max_bytes,
             reporter: None,
+            password_source: None,
             metadata: None,
         })
     }
@@ -116,6 +119,21 @@ impl Client {
     #[must_use]
     pub fn with_outage_report(&self, report: impl Fn(&Error) + Send + Sync + 'static) -> Self {
         Self { reporter: Some(Arc::new(report)), ..self.clone() }
+    }
+
+    /// Returns a client that gets the password for [`User::Password`] from `source` at each login.
+    /// If the cluster rejects it, the last accepted password is tried, so the source may change
+    /// before the cluster does. With `None`, the client uses the configured password.
+    #[must_use]
+    pub fn with_password_source(&self, source: Option<PasswordSource>) -> Self {
+        Self { password_source: source, ..self.clone() }
+    }
+
+    /// Returns the user's name and current password.
+    pub(super) fn credentials(&self) -> Option<Credentials> {
+        let User::Password { name, password } = self.user()? else { return None };
+        let password = self.password_source.as_ref().map_or_else(|| password.clone(), |it| it());
+        Some(Credentials { user: name.clone(), password })
     }
 
     /// Returns a client for a stream's own reads. They wait through an outage, which the stream reports.
@@ -185,15 +203,10 @@ impl Client {
     /// # Errors
     /// Fails if an endpoint is invalid.
     pub fn v2_as_user(&self) -> Result<crate::Client, crate::Error> {
-        self.v2_with(match self.user().cloned() {
-            Some(User::Password { name, password }) => {
-                Some(crate::Credentials { user: name, password })
-            }
-            Some(User::Token(_)) | None => None,
-        })
+        self.v2_with(self.credentials())
     }
 
-    fn v2_with(&self, user: Option<crate::Credentials>) -> Result<crate::Client, crate::Error> {
+    fn v2_with(&self, user: Option<Credentials>) -> Result<crate::Client, crate::Error> {
         let config = &self.shared.config;
         let endpoints = self.members.names().into_iter().map(|name| {
             let url = super::balance::url(&name, config);
@@ -204,7 +217,7 @@ impl Client {
         settings.dial_timeout = config.dial_timeout;
         settings.tls = config.tls.clone();
         settings.http_proxy = config.http_proxy.clone();
-        crate::Client::new(settings)
+        Ok(crate::Client::new(settings)?.with_password_source(self.password_source.clone()))
     }
 
     pub(super) fn login(&self) -> &Login {
@@ -293,21 +306,24 @@ impl Client {
                 request.set_timeout(deadline.saturating_duration_since(Instant::now()));
             }
             is_sent.store(true, Ordering::Relaxed);
-            Ok(self.exchange(member, method, request).await?)
+            let answer = self.exchange(&member.channel, method, request).await.map_err(Error::from);
+            // A refused write had no effect, so it may fail over if the next login fails.
+            is_sent.store(!answer.as_ref().is_err_and(Error::asks_for_token), Ordering::Relaxed);
+            answer
         };
-        self.signed(member, |_| false, send).await
+        self.signed(member, |_| None, send).await
     }
 
     /// Sends a request to one member, once. The response is read even if the caller stops polling,
     /// so that it does not occupy the window that all calls share.
     pub(super) fn exchange(
         &self,
-        member: &Member,
+        channel: &Channel,
         method: Method,
         request: Request<Bytes>,
     ) -> Task<Result<Answer, Status>> {
         let (bytes, max) = (request.get_ref().len(), self.shared.config.request_max_bytes);
-        let ready = self.ready(&member.channel);
+        let ready = self.ready(channel);
         Task::spawn(async move {
             if bytes > max {
                 let text = format!("trying to send message larger than max ({bytes} vs. {max})");

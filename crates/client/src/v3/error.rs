@@ -9,11 +9,11 @@ use tonic::{Code, Status};
 use crate::error::Failure;
 
 /// The error messages with which a member asks for a new auth token.
-pub(super) const TOKEN_TEXTS: [&str; 3] = [
-    "etcdserver: invalid auth token",
-    "etcdserver: revision of auth store is old",
-    "etcdserver: user name is empty",
-];
+pub(super) const TOKEN_TEXTS: [&str; 3] =
+    ["etcdserver: invalid auth token", TOKEN_OUTDATED, "etcdserver: user name is empty"];
+
+/// The error message if any user or role has changed since the token was issued or checked.
+pub(super) const TOKEN_OUTDATED: &str = "etcdserver: revision of auth store is old";
 
 /// The error message of a member without a leader.
 pub(super) const NO_LEADER: &str = "etcdserver: no leader";

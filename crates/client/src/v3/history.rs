@@ -7,7 +7,6 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use tonic::Code;
 
 use super::client::{Client, Repeat};
-use super::config::User;
 use super::error::Error;
 
 pub use proto::etch::{
@@ -85,9 +84,9 @@ impl Client {
 
     /// The v2 tree has its own users, who send their password with each request.
     fn for_store(&self, is_v2: bool) -> Self {
-        match self.user() {
-            Some(User::Password { name, password }) if is_v2 => {
-                let login = BASE64.encode(format!("{name}:{password}"));
+        match self.credentials() {
+            Some(crate::Credentials { user, password }) if is_v2 => {
+                let login = BASE64.encode(format!("{user}:{password}"));
                 self.with_metadata("authorization", format!("Basic {login}"))
             }
             _ => self.clone(),

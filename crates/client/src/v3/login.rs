@@ -6,31 +6,46 @@
 //! Source:     etcd's v3 API.
 
 use std::future::Future;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use proto::raw;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 use super::balance::Member;
-use super::client::{Answer, Client, Method};
+use super::client::{Client, Method};
 use super::config::User;
-use super::error::Error;
+use super::error::{Error, TOKEN_OUTDATED};
 use super::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use super::failover::Failover;
 use super::health::{self, Fitness};
+use crate::Credentials;
 
-/// How many times a request is retried with a new token. A new JWT is already stale if a user or
-/// role changes before it is used.
+/// How many times a request is retried after [`Refusal::Invalid`].
 const RENEWALS_MAX: usize = 2;
+/// How long a request is retried after [`Refusal::Outdated`], unless its own timeout is shorter.
+const OUTDATED_RETRY_TIME: Duration = Duration::from_secs(60);
+/// Each of those retries waits this much longer than the previous one.
+const OUTDATED_BACKOFF_STEP: Duration = Duration::from_millis(1);
+
+const WRONG_PASSWORD: &str = "etcdserver: authentication failed, invalid user ID or password";
 
 /// A login outlives its callers, so it needs a timeout of its own.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the result of a login is kept if all its callers were cancelled.
 const UNCLAIMED_TIME: Duration = Duration::from_secs(1);
+
+/// Why a member has refused a token.
+pub(super) enum Refusal {
+    /// It is missing, expired or revoked.
+    Invalid,
+    /// Some user or role has changed. This can happen to any number of new tokens in a row.
+    Outdated,
+}
 
 /// When a login ended, and its token, which is `None` if auth is disabled.
 type Outcome = (Instant, Result<Option<String>, Error>);
@@ -69,6 +84,8 @@ impl PendingLogin {
 /// The auth token that the clones of a client share.
 pub(super) struct Login {
     token: Mutex<Option<String>>,
+    /// The password of the last successful login.
+    accepted_password: Mutex<Option<String>>,
 }
 
 impl Login {
@@ -77,14 +94,19 @@ impl Login {
             Some(User::Token(token)) => Some(token.clone()),
             Some(User::Password { .. }) | None => None,
         };
-        Self { token: Mutex::new(token) }
+        Self { token: Mutex::new(token), accepted_password: Mutex::default() }
     }
 
     fn known(&self) -> Option<String> {
         self.token.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn keep(&self, token: String) {
+    fn accepted_password(&self) -> MutexGuard<'_, Option<String>> {
+        self.accepted_password.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn keep(&self, token: String, password: &str) {
+        *self.accepted_password() = Some(password.to_owned());
         *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(token);
     }
 
@@ -117,25 +139,44 @@ impl Client {
     }
 
     /// Calls `send` with the metadata that names the user. If the member refuses the token, logs in
-    /// again and retries. `is_refusal` recognises a refusal that arrives as a message.
+    /// again and retries. `refusal` recognises a refusal that arrives as a message.
     pub(super) async fn signed<T, F>(
         &self,
         member: &Member,
-        is_refusal: impl Fn(&T) -> bool,
+        refusal: impl Fn(&T) -> Option<Refusal>,
         send: impl Fn(MetadataMap) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let mut renewals = 0;
+        let mut outdated_since = None;
+        let mut backoff = Duration::ZERO;
         loop {
             let token = self.token(member).await?;
             let outcome = send(self.metadata(token.as_deref())?).await;
-            let is_refused = outcome.as_ref().map_or_else(Error::asks_for_token, &is_refusal);
-            if !is_refused || !self.has_password() || renewals == RENEWALS_MAX {
-                return outcome;
+            let refusal = match &outcome {
+                Ok(response) => refusal(response),
+                Err(error) if error.is_text(TOKEN_OUTDATED) => Some(Refusal::Outdated),
+                Err(error) => error.asks_for_token().then_some(Refusal::Invalid),
+            };
+            match refusal.filter(|_| self.has_password()) {
+                Some(Refusal::Invalid) if renewals < RENEWALS_MAX => renewals += 1,
+                Some(Refusal::Outdated) => {
+                    if outdated_since.get_or_insert_with(Instant::now).elapsed()
+                        > OUTDATED_RETRY_TIME
+                    {
+                        return outcome;
+                    }
+                    drop(outcome);
+                    tokio::time::sleep(backoff).await;
+                    backoff += OUTDATED_BACKOFF_STEP;
+                    if token.as_deref().is_some_and(is_simple) {
+                        continue;
+                    }
+                }
+                Some(Refusal::Invalid) | None => return outcome,
             }
-            renewals += 1;
             self.login().forget(token.as_deref());
         }
     }
@@ -150,39 +191,52 @@ impl Client {
     }
 
     async fn token(&self, member: &Member) -> Result<Option<String>, Error> {
-        let login = self.login();
-        let Some(User::Password { name, password }) = self.user() else { return Ok(login.known()) };
-        if let Some(token) = login.known() {
+        if let Some(token) = self.login().known() {
             return Ok(Some(token));
         }
-        let start = || {
-            let request = AuthenticateRequest { name: name.clone(), password: password.clone() };
-            let request = raw::encode(&request);
-            let send = move |client: &Self, member: &Member| {
-                let method = Method::Unary("/etcdserverpb.Auth/Authenticate");
-                client.exchange(member, method, Request::new(request.clone()))
-            };
-            self.clone().finish_login(send(self, member), send)
-        };
-        member.login.join(start).await
+        let Some(credentials) = self.credentials() else { return Ok(None) };
+        member.login.join(|| self.clone().log_in(member.channel.clone(), credentials)).await
+    }
+
+    async fn log_in(
+        self,
+        channel: Channel,
+        credentials: Credentials,
+    ) -> Result<Option<String>, Error> {
+        let Credentials { user, password } = credentials;
+        let previous = self.login().accepted_password().clone().filter(|it| *it != password);
+        // The cluster may not have the new password yet, or may get it between two attempts.
+        if let Some(previous) = previous {
+            for password in [&password, &previous] {
+                match self.request_token(&channel, &user, password).await {
+                    Err(error) if error.is_text(WRONG_PASSWORD) => {}
+                    outcome => return outcome,
+                }
+            }
+        }
+        self.request_token(&channel, &user, &password).await
     }
 
     /// Keeps the token in the response. If a learner has responded, asks a voting member instead.
-    async fn finish_login<F: Future<Output = Result<Answer, Status>>>(
-        self,
-        response: F,
-        send: impl Fn(&Self, &Member) -> F,
+    async fn request_token(
+        &self,
+        channel: &Channel,
+        name: &str,
+        password: &str,
     ) -> Result<Option<String>, Error> {
-        let mut answer = response.await;
+        let request = AuthenticateRequest { name: name.into(), password: password.into() };
+        let method = Method::Unary("/etcdserverpb.Auth/Authenticate");
+        let send = |channel| self.exchange(channel, method, Request::new(raw::encode(&request)));
+        let mut answer = send(channel).await;
         let others = self.original_members().all();
         if answer.as_ref().is_err_and(|status| Error::from(status.clone()).is_from_learner())
             && let Ok((Fitness::Working, voter)) = health::choose(others).await
         {
-            answer = send(&self, &others[voter]).await;
+            answer = send(&others[voter].channel).await;
         }
         match answer.and_then(|answer| answer.decode::<AuthenticateResponse>()) {
             Ok(answer) => {
-                self.login().keep(answer.token.clone());
+                self.login().keep(answer.token.clone(), password);
                 Ok(Some(answer.token))
             }
             // If auth is disabled, requests of a user need no token.
@@ -202,6 +256,11 @@ impl Client {
         }
         Ok(metadata)
     }
+}
+
+/// A simple token has the form `RANDOM.INDEX`. It holds no auth revision, so a new one is no better.
+fn is_simple(token: &str) -> bool {
+    token.split_once('.').is_some_and(|(_, index)| index.parse::<u64>().is_ok())
 }
 
 fn is_without_auth(status: &Status) -> bool {

@@ -3,7 +3,6 @@
 //! Source:     etcd's v3 API.
 
 use super::client::{Client, Repeat};
-use super::config::User;
 use super::error::Error;
 use super::etcdserverpb::{
     AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, DowngradeRequest,
@@ -74,10 +73,10 @@ impl Client {
     /// Fails if no member responds, or if one refuses the request.
     pub async fn snapshot(&self) -> Result<Snapshot, Error> {
         let mut opening = Opening::new("/etcdserverpb.Maintenance/Snapshot", SnapshotRequest {});
-        if let Some(User::Password { name, password }) = self.user() {
+        if let Some(credentials) = self.credentials() {
             // The database also contains the v2 keys. The v2 API has no auth tokens, so the member needs the user's
             // name and password to check whether the user may read these keys.
-            let header = crate::exchange::basic_auth(name, password);
+            let header = credentials.header();
             opening.metadata.extend(header.to_str().map(|text| ("authorization", text.to_owned())));
         }
         let (member, stream) = self.open(&opening).await?;

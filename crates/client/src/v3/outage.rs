@@ -70,8 +70,9 @@ impl Client {
 
     async fn condition(&self, member: &Member, deadline: Instant) -> Condition {
         let method = Method::Unary("/etcdserverpb.Maintenance/Status");
-        let ask =
-            |request| tokio::time::timeout_at(deadline, self.exchange(member, method, request));
+        let ask = |request| {
+            tokio::time::timeout_at(deadline, self.exchange(&member.channel, method, request))
+        };
         let mut request = Request::new(raw::encode(&StatusRequest {}));
         let answer = ask(Request::new(request.get_ref().clone())).await;
         match answer.map(|answer| answer?.decode::<StatusResponse>()) {

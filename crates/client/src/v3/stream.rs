@@ -18,6 +18,7 @@ use super::balance::Member;
 use super::client::Client;
 use super::error::Error;
 use super::failover::Failover;
+use super::login::Refusal;
 
 /// Maximum number of requests of a stream that wait to be sent. All but the first are a few bytes.
 const QUEUED_MAX: usize = 16;
@@ -31,15 +32,15 @@ pub(super) struct Opening<Q, A> {
     pub(super) metadata: Vec<(&'static str, String)>,
     /// Whether more requests follow the first one.
     pub(super) has_more_requests: bool,
-    /// Whether the first response says that the member may have refused the auth token.
-    pub(super) is_refusal: fn(&A) -> bool,
+    /// Recognises a first response which says that the member may have refused the auth token.
+    pub(super) refusal: fn(&A) -> Option<Refusal>,
 }
 
 impl<Q, A> Opening<Q, A> {
     /// Describes a stream with a single request.
     pub(super) fn new(path: &'static str, request: Q) -> Self {
         let metadata = Vec::new();
-        Self { path, request, metadata, has_more_requests: false, is_refusal: |_| false }
+        Self { path, request, metadata, has_more_requests: false, refusal: |_| None }
     }
 }
 
@@ -107,10 +108,8 @@ impl Client {
         Q: prost::Message + Clone + 'static,
         A: prost::Message + Default + 'static,
     {
-        let is_refusal =
-            |stream: &Stream<Q, A>| stream.first.as_ref().is_some_and(opening.is_refusal);
-        self.signed(member, is_refusal, |metadata| self.open_with(&channel, opening, metadata))
-            .await
+        let refusal = |stream: &Stream<Q, A>| stream.first.as_ref().and_then(opening.refusal);
+        self.signed(member, refusal, |metadata| self.open_with(&channel, opening, metadata)).await
     }
 
     async fn open_with<Q, A>(

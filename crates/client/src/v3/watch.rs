@@ -15,9 +15,10 @@ use tonic::Status;
 
 use super::balance::Member;
 use super::client::{Client, Task};
-use super::error::{Error, HISTORY_CHANGED, NO_LEADER, TOKEN_TEXTS};
+use super::error::{Error, HISTORY_CHANGED, NO_LEADER, TOKEN_OUTDATED, TOKEN_TEXTS};
 use super::etcdserverpb::watch_request::RequestUnion;
 use super::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchProgressRequest, WatchRequest};
+use super::login::Refusal;
 use super::messages::{Event, WatchResponse};
 use super::mvccpb::KeyValue;
 use super::outage::Outage;
@@ -306,7 +307,7 @@ impl Watcher {
             // watch would just receive no more events.
             metadata: vec![("hasleader", "true".to_owned())],
             has_more_requests: true,
-            is_refusal: may_ask_for_token,
+            refusal,
         };
         let client = self.client.clone();
         let check = self.check();
@@ -339,7 +340,11 @@ fn asks_for_token(response: &WatchResponse) -> bool {
     TOKEN_TEXTS.iter().any(|text| is_canceled_with(response, text))
 }
 
-/// Older Go servers refuse a watch with an invalid token as if the user had no permission.
-fn may_ask_for_token(response: &WatchResponse) -> bool {
-    asks_for_token(response) || is_canceled_with(response, "etcdserver: permission denied")
+fn refusal(response: &WatchResponse) -> Option<Refusal> {
+    if is_canceled_with(response, TOKEN_OUTDATED) {
+        return Some(Refusal::Outdated);
+    }
+    // Older Go servers refuse a watch with an invalid token as if the user had no permission.
+    let is_denied = is_canceled_with(response, "etcdserver: permission denied");
+    (is_denied || asks_for_token(response)).then_some(Refusal::Invalid)
 }

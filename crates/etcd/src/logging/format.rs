@@ -35,8 +35,8 @@ impl From<LogFormat> for Format {
 /// Formats an event as a line with a line break.
 pub(super) fn line(format: Format, now: SystemTime, record: &Record<'_>) -> String {
     let mut line = match format {
-        Format::Json => json_line(now, record),
-        Format::Console => console_line(now, record),
+        Format::Json => cli::escape_json(json_line(now, record)),
+        Format::Console => cli::escape_json(console_line(now, record)),
         Format::Readable => readable_line(now, record),
     };
     line.push('\n');

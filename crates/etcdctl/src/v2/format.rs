@@ -17,7 +17,7 @@ pub(crate) fn response(response: &Response, format: &str) -> Result<String, Stri
     match format {
         "simple" => Ok(simple(response)),
         "extended" => Ok(extended(response)),
-        "json" => Ok(json::response(response) + "\n"),
+        "json" => Ok(cli::escape_json(json::response(response)) + "\n"),
         other => Err(format!("Unsupported output format: {other}")),
     }
 }

@@ -4,11 +4,12 @@
 
 use std::future::Future;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Call, Stop, TlsFlags, connection_hint, note};
-use client::HttpProxy;
 use client::v3::{Client, Config, Error, User};
+use client::{HttpProxy, PasswordSource};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use tls::ClientSettings;
 
@@ -137,7 +138,7 @@ impl Session {
         note_flags(&call);
         let format = Format::of(&call)?;
         let config = config(&call).await?;
-        let client = Client::new(config).map_err(|error| match &error {
+        let client = client(&call, config).map_err(|error| match &error {
             Error::NoEndpoints => {
                 Stop::error(BAD_CONNECTION, error).with_hint("name one with --endpoints")
             }
@@ -303,7 +304,8 @@ pub(crate) fn user(call: &Call, prefix: &str, prompt: &str) -> Result<Option<Use
         _ if !given.is_empty() => (name, given),
         Some((name, password)) => (name.to_owned(), password.to_owned()),
         None if prefix.is_empty() && !flags.string("password-file").is_empty() => {
-            (name, read_password(&flags.string("password-file"))?)
+            let password = read_password(&flags.string("password-file"));
+            (name, password.map_err(|error| Stop::error(FAILED, error))?)
         }
         None => {
             let asked = cli::ask_password(prompt);
@@ -314,13 +316,32 @@ pub(crate) fn user(call: &Call, prefix: &str, prompt: &str) -> Result<Option<Use
     Ok((!password.is_empty()).then_some(User::Password { name, password }))
 }
 
-fn read_password(path: &str) -> Result<String, Stop> {
+/// Creates a client that follows changes of `--password-file`.
+pub(crate) fn client(call: &Call, config: Config) -> Result<Client, Error> {
+    Ok(Client::new(config)?.with_password_source(password_source(call)))
+}
+
+/// Returns a source for the latest valid content of `--password-file`, if that is in use.
+pub(crate) fn password_source(call: &Call) -> Option<PasswordSource> {
+    let flags = &call.globals;
+    let path = flags.string("password-file");
+    let is_overridden = !flags.string("password").is_empty() || flags.string("user").contains(':');
+    // A pipe can be read only once.
+    if is_overridden || !Path::new(&path).is_file() {
+        return None;
+    }
+    let file = tls::Watched::new(vec![path.clone().into()], move || read_password(&path)).ok()?;
+    Some(Arc::new(move || {
+        file.refresh();
+        String::clone(&file.value())
+    }))
+}
+
+fn read_password(path: &str) -> Result<String, String> {
     config::secret::read(Path::new(path))
         .map_err(|error| datadir::reason_of(&error))
         .and_then(|text| config::secret::password(&text))
-        .map_err(|reason| {
-            Stop::error(FAILED, format!("invalid --password-file {path:?}: {reason}"))
-        })
+        .map_err(|reason| format!("invalid --password-file {path:?}: {reason}"))
 }
 
 /// Prints the flags of the program if `--debug` is given.

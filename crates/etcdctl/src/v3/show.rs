@@ -89,7 +89,7 @@ impl Format {
             |name: &str| Stop::error(BAD_FEATURE, format!("{name} not supported as output format"));
         match self.kind {
             Kind::Simple => print_bytes(&answer.simple(is_hex)),
-            Kind::Json => print(&(answer.json(is_hex) + "\n")),
+            Kind::Json => print(&(cli::escape_json(answer.json(is_hex)) + "\n")),
             Kind::Fields => print(&answer.fields().ok_or_else(|| unsupported("fields"))?),
             Kind::Table => print(&answer.table().ok_or_else(|| unsupported("table"))?),
             Kind::Yaml => Err(unsupported("yaml")),

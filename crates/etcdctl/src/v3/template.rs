@@ -49,7 +49,10 @@ fn run(call: &Call) -> Result<(), Stop> {
         settings.limit_requests(call.globals.time("command-timeout").unwrap_or_default());
     }
     session::note_flags(&call);
-    crate::runtime::run(async { templates::run(settings, session::config(&call).await?).await })
+    crate::runtime::run(async {
+        templates::run(settings, session::config(&call).await?, session::password_source(&call))
+            .await
+    })
 }
 
 /// Runs a confd command line.
@@ -61,5 +64,5 @@ pub(crate) fn run_as_confd(words: &[OsString]) -> Result<(), Stop> {
     let settings = Settings::read(&flags, caller)?;
     let mut config = Config::new(vec!["127.0.0.1:2379".to_owned()]);
     config.http_proxy = HttpProxy::from_environment();
-    crate::runtime::run(templates::run(settings, config))
+    crate::runtime::run(templates::run(settings, config, None))
 }

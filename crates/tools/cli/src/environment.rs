@@ -15,7 +15,7 @@ pub struct Leftovers {
     pub shadowed: Vec<String>,
     /// Variables whose values are not valid for their flag, as `NAME=value`. The flag keeps its default.
     pub refused: Vec<String>,
-    /// Variables for which there is no flag.
+    /// Variables for which there is no flag, as `NAME=value`, or `NAME=***` if the value may be a secret.
     pub unknown: Vec<String>,
 }
 
@@ -33,7 +33,9 @@ impl Call {
             let Some(rest) = name.strip_prefix(prefix) else { continue };
             let is_named = |flag: &&Flag| flag.names[0].to_uppercase().replace('-', "_") == rest;
             let Some(flag) = self.globals.table().iter().find(is_named) else {
-                leftovers.unknown.push(format!("{name}={}", value.to_string_lossy()));
+                let value = value.to_string_lossy();
+                let shown = if is_harmless(&name, &value) { &value } else { "***" };
+                leftovers.unknown.push(format!("{name}={shown}"));
                 continue;
             };
             if value.is_empty() {
@@ -53,6 +55,17 @@ impl Call {
         leftovers.unknown.sort_unstable();
         leftovers
     }
+}
+
+/// Whether the value of an unknown variable may be printed. No list could hold every misspelling of
+/// `PASSWORD`, so this lists what is harmless.
+fn is_harmless(name: &str, value: &str) -> bool {
+    const SUFFIXES: &str = "API BYTES CA CERT DIR ENDPOINT ENDPOINTS FILE FORMAT HOST OUT OUTPUT \
+                            PATH PORT TIME TIMEOUT VER VERSION";
+    let is_setting = SUFFIXES.split(' ').any(|suffix| name.ends_with(suffix));
+    // A URL may contain a password, and PEM text a key.
+    matches!(value, "" | "0" | "1" | "true" | "false")
+        || (is_setting && !value.contains(['@', '\n']))
 }
 
 #[cfg(test)]

@@ -16,6 +16,25 @@ pub fn escape_lines(bytes: &[u8]) -> String {
     escape_except(bytes, &['\n', '\t'])
 }
 
+/// Escapes the control characters that JSON allows in strings, such as DEL and U+009B. The result
+/// decodes to the same value.
+#[must_use]
+pub fn escape_json(json: String) -> String {
+    let needs_escape = |letter: char| letter > '~' && is_control(letter);
+    if !json.contains(needs_escape) {
+        return json;
+    }
+    let mut out = String::with_capacity(json.len());
+    for letter in json.chars() {
+        if needs_escape(letter) {
+            let _ = write!(out, "\\u{:04x}", u32::from(letter));
+        } else {
+            out.push(letter);
+        }
+    }
+    out
+}
+
 /// Returns bytes as one word of a shell's command line, in one line and without control characters.
 #[must_use]
 pub fn quote(bytes: &[u8]) -> String {

@@ -36,7 +36,7 @@ pub use advice::{TlsFlags, connection_hint};
 pub use call::{Call, Flags};
 pub use completion::{SHELLS, script};
 pub use environment::Leftovers;
-pub use escape::{escape, escape_lines, quote};
+pub use escape::{escape, escape_json, escape_lines, quote};
 pub use grammar::{Action, Command, Flag, Kind};
 pub use io_text::{io_text, start_text, status_text};
 pub use man::pages;

@@ -147,11 +147,13 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn new(
         config: Config,
+        password: Option<client::PasswordSource>,
         backend: Backend,
         limit: Option<Duration>,
         log: &Log,
     ) -> Result<Self, String> {
         let v3 = Client::new(config.clone()).map_err(|error| error.to_string())?;
+        let v3 = v3.with_password_source(password.clone());
         let v3 = v3.with_time_limit(limit).with_response_limit(READ_MAX_BYTES);
         let (watch_log, endpoints, logged_at) =
             (log.clone(), config.endpoints.join(", "), Mutex::new(None::<Instant>));
@@ -163,7 +165,7 @@ impl Store {
                 watch_log.warning(format_args!("Watches are waiting for {endpoints}: {cause}"));
             }
         });
-        let v2 = V2::new(&v3, config, limit).map_err(|error| error.to_string())?;
+        let v2 = V2::new(&v3, config, password, limit).map_err(|error| error.to_string())?;
         Ok(Self {
             backend,
             v2,

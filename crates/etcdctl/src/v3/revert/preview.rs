@@ -64,7 +64,7 @@ impl Preview {
             object.signed("lease", lease);
         }
         object.finish();
-        print(&out)
+        print(&cli::escape_json(out))
     }
 
     pub(super) fn finish(self, Revisions { old, looked }: Revisions) -> Result<(), Stop> {

@@ -54,8 +54,8 @@ fn run(call: &Call) -> Result<(), Stop> {
         if let Some(endpoint) = &options.settings.backend.endpoint {
             config.endpoints = vec![endpoint.clone()];
         }
-        let client =
-            Client::new(config).map_err(|error| session::unusable(FAILED, &error, TlsFlags::V3))?;
+        let client = session::client(&call, config)
+            .map_err(|error| session::unusable(FAILED, &error, TlsFlags::V3))?;
         let client = client.with_time_limit(call.globals.time("command-timeout"));
         connect(&client, &options).await?;
         register(&client, &options).await

@@ -219,5 +219,6 @@ fn row(instance: &Instance) -> Vec<String> {
 }
 
 fn json(value: &impl Serialize) -> String {
-    serde_json::to_string(value).expect("texts and numbers can be written as JSON") + "\n"
+    let json = serde_json::to_string(value).expect("texts and numbers can be written as JSON");
+    cli::escape_json(json) + "\n"
 }

@@ -1,7 +1,7 @@
 //! Opens the session for a command that must survive cluster outages.
 
 use cli::{Call, Stop, TlsFlags};
-use client::v3::{Client, Error};
+use client::v3::Error;
 
 use crate::v3::advice;
 use crate::v3::session::{self, BAD_ARGUMENTS, BAD_CONNECTION, Session};
@@ -17,7 +17,7 @@ pub(super) fn run(
     session::note_flags(&call);
     let format = Format::of(&call)?;
     crate::runtime::run(async {
-        let client = Client::new(session::config(&call).await?)
+        let client = session::client(&call, session::config(&call).await?)
             .map_err(|error| session::unusable(BAD_ARGUMENTS, &error, TlsFlags::V3))?;
         match client.with_time_limit(call.globals.time("dial-timeout")).authenticate().await {
             Ok(()) | Err(Error::DeadlineExceeded { .. }) => {}

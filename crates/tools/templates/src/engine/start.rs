@@ -31,10 +31,16 @@ const SCAN_INTERVAL_EACH: Duration = Duration::from_millis(4);
 /// Renders the files of `settings`: once, or until a signal comes or the child ends. `config` has
 /// the defaults for the connection, which `settings` may override.
 ///
+/// `password` supplies new passwords for the user in `config`.
+///
 /// # Errors
 /// With exit code 1 if the run cannot begin, if a single run has not written and reloaded every
 /// file, or after a fatal error of a template. If the child of `-exec` fails, with its exit code.
-pub async fn run(settings: Settings, mut config: Config) -> Result<(), Stop> {
+pub async fn run(
+    settings: Settings,
+    mut config: Config,
+    password: Option<client::PasswordSource>,
+) -> Result<(), Stop> {
     let (settings, (sender, mut inbox)) = (Arc::new(settings), mpsc::channel(INBOX_MAX));
     let log = &settings.log;
     if let Some(confdir) =
@@ -49,10 +55,13 @@ pub async fn run(settings: Settings, mut config: Config) -> Result<(), Stop> {
     }
     log.info(format_args!("Backend set to {}", settings.backend.name()));
     log.info(format_args!("Starting {}", settings.program));
+    let user = config.user.clone();
     settings.connect(&mut config).await.map_err(|error| log.fatal(error))?;
+    // The settings may name another user, to whom the password does not belong.
+    let password = password.filter(|_| config.user == user);
     log.info(format_args!("Backend source(s) set to {}", config.endpoints.join(", ")));
     let limit = Some(settings.request_timeout).filter(|it| !it.is_zero());
-    let store = Store::new(config, settings.backend, limit, log);
+    let store = Store::new(config, password, settings.backend, limit, log);
     let store = Arc::new(store.map_err(|error| log.fatal(error))?);
     let caught = settings.signals.catch(settings.exec.is_some(), &sender);
     caught.map_err(|error| log.fatal(format!("Cannot wait for signals: {}", io_text(&error))))?;

@@ -42,6 +42,7 @@ impl V2 {
     pub(super) fn new(
         v3: &v3::Client,
         of_v3: v3::Config,
+        password: Option<client::PasswordSource>,
         limit: Option<Duration>,
     ) -> Result<Self, Error> {
         let mut config = Config::new(v3.v2()?.endpoints());
@@ -51,7 +52,7 @@ impl V2 {
             config.credentials = Some(Credentials { user: name, password });
         }
         Ok(Self {
-            keys: Client::new(config)?.keys(),
+            keys: Client::new(config)?.with_password_source(password).keys(),
             endpoints: of_v3.endpoints.join(", "),
             index: AtomicU64::new(0),
             is_used: AtomicBool::new(false),

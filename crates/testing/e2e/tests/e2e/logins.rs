@@ -1,0 +1,116 @@
+//! Tests that the Rust client and etcdctl stay logged in while roles and passwords change.
+
+use std::time::Duration;
+
+use client::v3::etcdserverpb::AuthRoleAddRequest;
+use client::v3::{Client, Config, Session, User, op};
+use e2e::{Api, Cluster, Etcdctl, Process, Program, eventually};
+use serde_json::json;
+
+use crate::calls::{self, Caller, TIMEOUT};
+
+const JWT: &str =
+    concat!("jwt,sign-method=HS512,priv-key=", env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+
+fn start(program: Program, tokens: &str) -> (Cluster, Etcdctl) {
+    let cluster = calls::start("logins", &[program], &[("auth-token", tokens)]);
+    let guest = Caller::new(cluster.member(0).client());
+    guest.add_user("ann");
+    guest.enable_auth();
+    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
+    (cluster, etcdctl)
+}
+
+fn client(cluster: &Cluster, name: &str) -> Client {
+    let user = Some(User::Password { name: name.into(), password: format!("{name}-password") });
+    Client::new(Config { user, ..Config::new(cluster.endpoints()) }).expect("a client")
+}
+
+async fn add_roles(root: Client) {
+    for number in 0..u32::MAX {
+        root.role_add(AuthRoleAddRequest { name: number.to_string() }).await.expect("add a role");
+        // Go restarts a login whenever a role changes, so it needs gaps.
+        if number % 20 == 0 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+}
+
+async fn use_keys(ann: Client, etcdctl: Etcdctl) {
+    let session = Session::new(&ann, 60).await.expect("a session");
+    for _ in 0..15 {
+        let mut watcher = ann.watch(op::watch("ann/k", 0));
+        assert_eq!(watcher.next().await.expect("a watch").cancel_reason, "");
+        ann.put(op::put_leased("ann/k", "v", session.lease())).await.expect("put");
+        assert_eq!(watcher.next().await.expect("an event").events.len(), 1);
+        ann.keep_alive(session.lease()).renew().await.expect("renew");
+        let put = etcdctl.command(&[
+            "--user=ann:ann-password",
+            "--command-timeout=1m",
+            "put",
+            "ann/l",
+            "v",
+        ]);
+        let put = tokio::task::spawn_blocking(|| e2e::etcdctl::run(put, "", TIMEOUT));
+        assert_eq!(put.await.expect("run").success(), "OK\n");
+    }
+    assert_eq!(ann.get("ann/k").await.expect("get").expect("a key").version, 15);
+    session.close().await.expect("revoke");
+}
+
+fn check_role_changes(program: Program) {
+    for tokens in [JWT, "simple"] {
+        let (cluster, etcdctl) = start(program, tokens);
+        tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
+            tokio::select! {
+                () = add_roles(client(&cluster, "root")) => unreachable!(),
+                () = use_keys(client(&cluster, "ann"), etcdctl) => {}
+            }
+        });
+    }
+}
+
+#[test]
+fn nothing_fails_while_roles_are_added() {
+    check_role_changes(Program::Ours);
+}
+
+#[cfg(feature = "real")]
+#[test]
+fn nothing_fails_while_roles_are_added_on_go() {
+    check_role_changes(Program::GoEtcd37);
+}
+
+#[test]
+fn a_watch_follows_its_password_file() {
+    let (mut cluster, etcdctl) = start(Program::Ours, JWT);
+    let address = cluster.member(0).client();
+    let file = cluster.specs()[0].data_dir().with_extension("password");
+    std::fs::write(&file, "ann-password").expect("write");
+    let flag = format!("--password-file={}", file.display());
+    let command = etcdctl.command(&["--user=ann", &flag, "watch", "--rev=1", "ann/k"]);
+    let mut watch = Process::spawn("watch", command, &file.with_extension("watch"));
+    let root = || Caller::new(address).login("root");
+    let assert_seen = |value: &str| {
+        root().ok("kv/put", format!(r#"{{"key":`ann/k`,"value":`{value}`}}"#));
+        eventually(value, TIMEOUT, || watch.log().contains(value).then_some(()));
+    };
+    let mut change = |password: &str| {
+        root().ok("auth/user/changepw", json!({"name": "ann", "password": password}));
+        cluster.member_mut(0).kill9();
+        cluster.member_mut(0).restart();
+    };
+    assert_seen("value-0");
+    for (in_file, in_cluster, value) in [
+        ("new", "ann-password", "file-is-ahead"),
+        ("new", "new", "both-changed"),
+        ("", "new", "file-is-empty"),
+    ] {
+        std::fs::write(&file, in_file).expect("write");
+        change(in_cluster);
+        assert_seen(value);
+    }
+    change("unknown");
+    let _ = watch.wait(TIMEOUT);
+    assert!(watch.log().contains("authentication failed"), "{}", watch.log());
+}
