@@ -106,6 +106,7 @@ fn load(settings: &ClientSettings, alpn: Alpn) -> Result<Loaded, TlsError> {
                     identity.cert.first().and_then(|it| Outline::parse(it)?.common_name())
             {
                 let message = format!("cert has non empty Common Name ({name})");
+                tracing::error!("{message}: every client would act as this user");
                 return Err(rustls::Error::General(message).into());
             }
             let only = rustls::sign::SingleCertAndKey::from(identity);
