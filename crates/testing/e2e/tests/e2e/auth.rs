@@ -2,6 +2,7 @@
 //!
 //! Source:     etcd's v3 API.
 
+pub(crate) mod grid;
 mod model;
 mod renewals;
 mod two_apis;

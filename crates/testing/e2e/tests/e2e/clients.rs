@@ -10,6 +10,7 @@
 //! Source:     docs/reference/README.md.
 
 mod applications;
+mod credentials;
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};

@@ -11,7 +11,7 @@ mod proxy;
 mod quiet;
 mod requests;
 mod rotation;
-mod tunnel;
+pub(crate) mod tunnel;
 mod v2_users;
 mod v3_users;
 

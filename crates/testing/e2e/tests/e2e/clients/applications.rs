@@ -76,7 +76,7 @@ fn patroni(api: &str) -> [PathBuf; 5] {
     ["/usr/bin/python3".into(), script, api.into(), installed("patroni"), postgres]
 }
 
-fn installed(name: &str) -> PathBuf {
+pub(super) fn installed(name: &str) -> PathBuf {
     path_in("CLIENTS_DIR").join(name)
 }
 

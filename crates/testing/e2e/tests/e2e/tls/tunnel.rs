@@ -10,14 +10,14 @@ use tokio::runtime::{Builder, Runtime};
 
 /// The port of the tunnel, and the errors of its connections. All connections are closed when this
 /// value is dropped.
-pub(super) struct Tunnel {
-    pub(super) entry: SocketAddr,
+pub(crate) struct Tunnel {
+    pub(crate) entry: SocketAddr,
     failures: Arc<Mutex<Vec<String>>>,
     _runtime: Runtime,
 }
 
 impl Tunnel {
-    pub(super) fn new(
+    pub(crate) fn new(
         from: Ipv4Addr,
         to: SocketAddr,
         settings: &ClientSettings,
@@ -47,7 +47,7 @@ impl Tunnel {
     }
 
     /// Returns the errors of all connections so far.
-    pub(super) fn failures(&self) -> Vec<String> {
+    pub(crate) fn failures(&self) -> Vec<String> {
         self.failures.lock().expect("no holder panics").clone()
     }
 }

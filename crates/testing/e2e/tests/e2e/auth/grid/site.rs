@@ -1,0 +1,151 @@
+//! One member that accepts every kind of credential, and the proxies in front of it.
+
+use std::net::SocketAddr;
+use std::time::{Duration, UNIX_EPOCH};
+
+use e2e::{Authority, Cluster, Etcd, Identity, Program, TempDir, eventually, http};
+use rcgen::{CertificateRevocationListParams, DnType, RevokedCertParams, date_time_ymd};
+use tls::{Alpn, ClientSettings};
+
+use crate::calls::{Caller, TIMEOUT};
+use crate::proxies::Proxy;
+use crate::tls::tunnel::Tunnel;
+
+/// The range of all keys that the tests use.
+pub(super) const KEYS: &str = r#""key":`/`,"range_end":`z`"#;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Credential {
+    Simple,
+    Jwt,
+    Certificate,
+}
+
+pub(crate) struct Site {
+    /// Uses a certificate, so that no event affects it.
+    pub(crate) root: Caller,
+    _tunnel: Tunnel,
+    pub(crate) cluster: Cluster,
+    pub(crate) authority: Authority,
+    files: TempDir,
+}
+
+impl Site {
+    /// Starts a member whose auth is off. Its client port works with and without TLS.
+    pub(crate) fn start(credential: Credential, token_ttl: Option<Duration>) -> Self {
+        let files = TempDir::new("grid-files");
+        let authority = Authority::new(files.path(), "ca");
+        write_crl(&authority, &files, u64::MAX);
+        let ttl = token_ttl.map_or(600, |it| it.as_secs());
+        let jwt = format!("jwt,sign-method=HS256,ttl={ttl}s,priv-key={}", authority.ca.display());
+        let cluster = Cluster::start_with("grid", &[Program::Ours], |_, spec| {
+            let url = spec.setting("listen-client-urls").expect("a URL");
+            let address: SocketAddr = url["http://".len()..].parse().expect("an address");
+            let identity = authority.server("server", &[&address.ip().to_string()]);
+            let spec = spec
+                .set("listen-client-urls", format!("http://{address},https://{address}"))
+                .set("advertise-client-urls", format!("https://{address}"))
+                .set("cert-file", identity.cert.to_string_lossy())
+                .set("key-file", identity.key.to_string_lossy())
+                .set("trusted-ca-file", authority.ca.to_string_lossy())
+                .set("client-crl-file", files.join("crl").to_string_lossy())
+                .set("client-cert-auth", "true")
+                .set("console-write", "true")
+                .set("bcrypt-cost", "4");
+            match credential {
+                Credential::Simple => spec.set("auth-token-ttl", ttl.to_string()),
+                Credential::Jwt => spec.set("auth-token", &jwt),
+                Credential::Certificate => spec.set("gateway-cert-auth", "true"),
+            }
+        });
+        let tunnel = tunnel(cluster.member(0).client(), &authority.client("root"), Alpn::Http2);
+        let root = Caller::new(tunnel.entry);
+        root.add_user("root");
+        Self { root, _tunnel: tunnel, cluster, authority, files }
+    }
+
+    pub(crate) fn member(&self) -> SocketAddr {
+        self.cluster.member(0).client()
+    }
+
+    /// Adds a user who may read and write [`KEYS`].
+    pub(crate) fn add_user(&self, name: &str) {
+        self.root.add_user(name);
+        let perm = format!(r#"{{"permType":"READWRITE",{KEYS}}}"#);
+        self.root.ok("auth/role/grant", format!(r#"{{"name":"{name}","perm":{perm}}}"#));
+    }
+
+    pub(crate) fn certificate(&self, name: &str, serial: u64, ttl: Option<Duration>) -> Identity {
+        self.authority.issue(&format!("{name}-{serial}"), &["client.test"], |params| {
+            params.distinguished_name.push(DnType::CommonName, name);
+            params.serial_number = Some(serial.into());
+            if let Some(ttl) = ttl {
+                let now = UNIX_EPOCH.elapsed().expect("a clock");
+                params.not_after = date_time_ymd(1970, 1, 1) + now + ttl;
+            }
+        })
+    }
+
+    pub(crate) fn revoke_certificate(&self, serial: u64) {
+        write_crl(&self.authority, &self.files, serial);
+    }
+}
+
+pub(super) struct Proxies {
+    pub(super) grpc: Proxy,
+    pub(super) tcp: Proxy,
+    /// Has root's certificate, which it must not lend to its clients.
+    pub(super) http: Etcd,
+}
+
+impl Proxies {
+    pub(super) fn start(site: &Site) -> Self {
+        let cluster = &site.cluster;
+        let identity = site.certificate("root", 1000, None);
+        let http = Etcd::builder(Program::Ours)
+            .member("proxy", cluster.addresses().claim(), cluster.directory().path())
+            .set("initial-cluster", format!("m0=http://{}", cluster.member(0).peer()))
+            .set("proxy", "on")
+            .set("peer-cert-file", identity.cert.to_string_lossy())
+            .set("peer-key-file", identity.key.to_string_lossy())
+            .set("peer-trusted-ca-file", site.authority.ca.to_string_lossy())
+            .spawn();
+        let [grpc, tcp] = ["grpc-proxy", "gateway"].map(|kind| Proxy::start(kind, cluster, &[]));
+        eventually("the proxy", TIMEOUT, || {
+            http::get(http.client(), "/version").ok().filter(|it| it.status == 200)
+        });
+        Self { grpc, tcp, http }
+    }
+}
+
+/// Does not verify the server, whose certificate lacks the address of the TCP proxy.
+pub(super) fn tunnel(to: SocketAddr, identity: &Identity, alpn: Alpn) -> Tunnel {
+    let SocketAddr::V4(address) = to else { panic!("{to} is not IPv4") };
+    let settings = ClientSettings {
+        cert: Some(identity.cert.clone()),
+        key: Some(identity.key.clone()),
+        skip_verify: true,
+        ..ClientSettings::default()
+    };
+    Tunnel::new(*address.ip(), to, &settings, alpn)
+}
+
+fn write_crl(authority: &Authority, files: &TempDir, serial: u64) {
+    let past = date_time_ymd(2020, 1, 1);
+    let list = CertificateRevocationListParams {
+        this_update: past,
+        next_update: date_time_ymd(4000, 1, 1),
+        crl_number: serial.into(),
+        issuing_distribution_point: None,
+        revoked_certs: vec![RevokedCertParams {
+            serial_number: serial.into(),
+            revocation_time: past,
+            reason_code: None,
+            invalidity_date: None,
+        }],
+        key_identifier_method: rcgen::KeyIdMethod::Sha256,
+    };
+    let list = list.signed_by(authority.issuer()).expect("sign the CRL");
+    std::fs::write(files.join("next"), list.der()).expect("write the CRL");
+    std::fs::rename(files.join("next"), files.join("crl")).expect("replace the CRL");
+}
