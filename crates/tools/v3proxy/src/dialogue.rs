@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
 
 use crate::calls::{Answers, receive};
-use crate::upstream::{Call, Caller, Mode, Upstream};
+use crate::upstream::{Call, Caller, Mode, Upstream, asks_for_login};
 
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 /// After this time without any response, a member that passes a health check is tried too.
@@ -81,10 +81,7 @@ enum Order {
 
 impl Dialogue {
     async fn next_response(&mut self) -> Result<Option<Bytes>, Status> {
-        if self.pending.is_empty() && !self.is_closed {
-            let request = receive(&mut self.requests).await?;
-            self.accept(request);
-        }
+        self.wait_for_request().await?;
         if self.pending.is_empty() {
             return Ok(None);
         }
@@ -117,7 +114,7 @@ impl Dialogue {
                     if let Ok(Some(_)) = response {
                         return response;
                     }
-                    self.call = None;
+                    self.end_call(response.err())?;
                 }
                 Some(opened) = openings.next() => {
                     let (included, response, call) = opened?;
@@ -140,6 +137,25 @@ impl Dialogue {
                 }
             }
         }
+    }
+
+    /// Also watches the idle call, because the member may end it.
+    async fn wait_for_request(&mut self) -> Result<(), Status> {
+        while self.pending.is_empty() && !self.is_closed {
+            tokio::select! {
+                request = receive(&mut self.requests) => self.accept(request?),
+                Some(end) = OptionFuture::from(self.call.as_mut().map(Call::next)) => {
+                    self.end_call(end.err())?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if another call would not help.
+    fn end_call(&mut self, error: Option<Status>) -> Result<(), Status> {
+        self.call = None;
+        error.filter(asks_for_login).map_or(Ok(()), Err)
     }
 
     /// Opens another call with each pending request. Yields their number and the first response.

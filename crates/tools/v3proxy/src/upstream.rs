@@ -14,6 +14,7 @@ use proto::raw::Raw;
 use tokio::sync::mpsc;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Status, Streaming};
+use types::EtcdError;
 
 /// Backoff before members are tried again.
 pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -42,7 +43,9 @@ impl Caller {
         let headers = self.0.iter().filter_map(|(name, value)| {
             Some((http::HeaderName::from_static(name), HeaderValue::from_bytes(value).ok()?))
         });
-        MetadataMap::from_headers(headers.collect())
+        // Tells the member that the proxy's certificate does not identify the client.
+        let via = (http::header::VIA, HeaderValue::from_static("2 grpc-proxy"));
+        MetadataMap::from_headers(headers.chain([via]).collect())
     }
 }
 
@@ -121,6 +124,7 @@ impl Upstream {
                         member.set_healthy(true);
                         return Ok(opened);
                     }
+                    Err(error) if asks_for_login(&error) => return Err(status(error.into())),
                     Err(error) => Error::from(error),
                 };
                 tracing::debug!(path, %error, "call to a member failed");
@@ -198,6 +202,13 @@ impl Upstream {
         }
         Ok(())
     }
+}
+
+/// Whether a member has ended a call because its credentials no longer count. Despite the code, the
+/// member is healthy, and only the client can log in again.
+pub(crate) fn asks_for_login(status: &Status) -> bool {
+    let messages = [EtcdError::InvalidAuthToken, EtcdError::UserEmpty].map(EtcdError::text);
+    status.code() == Code::Unavailable && messages.contains(&status.message())
 }
 
 /// What a client is told: the member's code and text, without the headers of its response.

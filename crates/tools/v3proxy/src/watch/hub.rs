@@ -88,8 +88,8 @@ impl Hub {
         Some(subscription)
     }
 
-    /// A feed does not forward failures. It ends, and each watcher resumes at a member from its own
-    /// position.
+    /// A feed forwards a lost permission, which all its watchers share. After any other failure it
+    /// ends, and each watcher resumes at a member from its own position.
     async fn run(
         self: Arc<Self>,
         mut source: Source,
@@ -98,14 +98,15 @@ impl Hub {
     ) {
         let publish = async {
             while let Ok(response) = source.next(&progress, &mut false).await
-                && !response.canceled
+                && (!response.canceled || is_denial(&response))
             {
                 source.advance(&response);
                 let mut feeds = self.feeds();
                 let Some(feed) = feeds.get_mut(&source.topic) else { return };
                 feed.next_revision = source.next_revision;
+                let is_last = response.canceled;
                 feed.publish(&Arc::new(response));
-                if feed.backlogs.is_empty() {
+                if is_last || feed.backlogs.is_empty() {
                     return;
                 }
             }
@@ -120,6 +121,10 @@ impl Hub {
     fn feeds(&self) -> MutexGuard<'_, BTreeMap<Topic, Feed>> {
         self.feeds.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn is_denial(response: &WatchResponse) -> bool {
+    response.cancel_reason.ends_with(types::EtcdError::PermissionDenied.text())
 }
 
 impl Feed {

@@ -90,7 +90,9 @@ impl Source {
                 let created = self.open().await?;
                 if created.canceled {
                     // The token may have expired. This code makes the client watch again.
-                    return Err(Status::unavailable(created.cancel_reason));
+                    let reason = created.cancel_reason.as_str();
+                    let message = reason.split_once(" desc = ").map_or(reason, |it| it.1);
+                    return Err(Status::unavailable(message));
                 }
                 continue;
             };
