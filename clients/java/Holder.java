@@ -24,7 +24,7 @@ public final class Holder {
     var key = new File(arguments[3]);
     var keys = new AdvancedTlsX509KeyManager();
     keys.updateIdentityCredentials(cert, key);
-    var builder = Client.builder().endpoints("https://" + arguments[0]).authority(arguments[0])
+    var builder = Client.builder().endpoints(arguments[0]).authority(arguments[0].split("//")[1])
         .sslContext(tls -> tls.trustManager(new File(arguments[1])).keyManager(keys));
     if (arguments.length > 4) {
       builder.user(bytes(arguments[4])).password(bytes(arguments[5]));

@@ -10,9 +10,10 @@ from patroni.dcs import get_dcs
 from patroni.exceptions import DCSError
 
 settings = dict(zip(["host", "cacert", "cert", "key", "username", "password"], sys.argv[1:]))
+settings["protocol"], settings["host"] = settings["host"].split("://")
 store = get_dcs({
     "scope": "app", "name": "node", "ttl": 20, "loop_wait": 1, "retry_timeout": 9,
-    "etcd3": {"protocol": "https", **settings},
+    "etcd3": settings,
 })
 assert store.attempt_to_acquire_leader()
 lease = store.get_cluster().leader.session

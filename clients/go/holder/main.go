@@ -15,7 +15,7 @@ import (
 
 func main() {
 	ctx := context.Background()
-	config := Config(ctx, "https://"+os.Args[1])
+	config := Config(ctx, os.Args[1])
 	files := transport.TLSInfo{TrustedCAFile: os.Args[2], CertFile: os.Args[3], KeyFile: os.Args[4]}
 	config.TLS = Must(files.ClientConfig())
 	if len(os.Args) > 5 {

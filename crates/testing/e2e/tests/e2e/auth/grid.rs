@@ -53,7 +53,12 @@ fn jwts() {
 
 #[test]
 fn certificates() {
-    run(Credential::Certificate, &[&CHANGES[..], &[Event::ListedInCrl]].concat());
+    run(Credential::Certificate, &CHANGES);
+}
+
+#[test]
+fn revoked_certificates() {
+    run(Credential::Certificate, &[Event::ListedInCrl]);
 }
 
 #[test]
@@ -69,7 +74,7 @@ fn expiry() {
 #[test]
 fn a_snapshot_ends_with_its_password() {
     let site = Site::start(Credential::Jwt, None);
-    let proxies = Proxies::start(&site);
+    let proxies = Proxies::start(&site, "root");
     let writer = e2e::v3::Client::new(site.member());
     for number in 0..24 {
         let value = vec![number; 1 << 20].into();
@@ -89,7 +94,7 @@ fn a_snapshot_ends_with_its_password() {
 fn run(credential: Credential, events: &[Event]) {
     let ttl = events.contains(&Event::Expired).then_some(SHORT_TTL);
     let site = Site::start(credential, ttl);
-    let proxies = Proxies::start(&site);
+    let proxies = Proxies::start(&site, "root");
     if events[0] != Event::AuthEnabled {
         site.root.ok("auth/enable", "{}");
     }
@@ -119,7 +124,7 @@ fn run(credential: Credential, events: &[Event]) {
             Event::ListedInCrl => site.revoke_certificate(serial),
             _ => change_users(&site, &user, event),
         }
-        streams.check(rules::open_stream(credential, event), &mut cells);
+        streams.check(event, rules::open_stream(credential, event), &mut cells);
         for client in &clients {
             check_calls(client, credential, event, &mut cells);
         }
@@ -160,9 +165,8 @@ fn change_users(Site { root, .. }: &Site, user: &str, event: Event) {
 
 fn check_calls(client: &Client, credential: Credential, event: Event, cells: &mut Cells) {
     let entrance = client.entrance;
-    let cannot_connect = (credential, event) == (Credential::Certificate, Event::Expired)
-        && !entrance.keeps_connection();
-    let expected = |need| match cannot_connect {
+    let cannot_connect = (credential, event) == (Credential::Certificate, Event::Expired);
+    let expected = |need, name| match cannot_connect && !entrance.keeps_connection(name) {
         true => Outcome::Disconnected,
         false => rules::new_call(credential, event, need),
     };
@@ -170,15 +174,20 @@ fn check_calls(client: &Client, credential: Credential, event: Event, cells: &mu
     for method in METHODS.iter().filter(|it| entrance.offers(it)) {
         if calls_all || REPRESENTATIVES.contains(&method.name) {
             let request = match method.name {
+                _ if method.service.starts_with("grpc.") => "{}",
                 "Changes" => r#"{"key":`k`}"#,
                 _ => super::sample(method).1,
             };
             let cell = format!("{entrance:?} new {}", method.name);
-            cells.check(&cell, client.call(method, request), expected(rules::need(method)));
+            cells.check(
+                &cell,
+                client.call(method, request),
+                expected(rules::need(method), method.name),
+            );
         }
     }
     if matches!(entrance, Entrance::Json | Entrance::HttpProxy) {
-        routes::check(client, expected, cells);
+        routes::check(client, |need| expected(need, ""), cells);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Go's clientv3, jetcd and Patroni keep a watch and a lease while credentials change.
 //!
-//! Each program takes `HOST:PORT CA CERT KEY [USER PASSWORD]`. It prints `renewed` for each renewal
+//! Each program takes `URL CA CERT KEY [USER PASSWORD]`. It prints `renewed` for each renewal
 //! of its only lease, and `saw VALUE` for the values of the key `/service/app/config`.
 
 use std::process::Command;
@@ -37,7 +37,7 @@ fn run(credential: Credential) {
     let start = |library| hold(&site, library, &identity, has_password);
     let mut holders = vec![start("clientv3"), start("patroni")];
     // jetcd cannot use a password while auth is off.
-    holders.extend((!has_password).then(|| start("jetcd")));
+    holders.push(start(if has_password { "clientv3-plain" } else { "jetcd" }));
     expect_progress(&site, &mut holders, "start");
 
     site.root.ok("auth/enable", "{}");
@@ -72,7 +72,8 @@ fn hold(site: &Site, library: &str, identity: &Identity, has_password: bool) -> 
         }
         _ => command = Command::new(installed("holder")),
     }
-    command.arg(site.member().to_string());
+    let scheme = if library == "clientv3-plain" { "http" } else { "https" };
+    command.arg(format!("{scheme}://{}", site.member()));
     command.args([&site.authority.ca, &identity.cert, &identity.key]);
     if has_password {
         command.args(["app", "app-password"]);

@@ -58,6 +58,8 @@ async fn forward(
     connector: &Connector,
 ) -> std::io::Result<()> {
     let far = TcpStream::connect(to).await?;
+    near.set_nodelay(true)?;
+    far.set_nodelay(true)?;
     let mut far = connector.connect(&to.ip().to_string(), far).await?;
     tokio::io::copy_bidirectional(near, &mut far).await.map(drop)
 }

@@ -44,8 +44,9 @@ impl Entrance {
         matches!(self, Self::Grpc | Self::TcpProxy | Self::GrpcProxy)
     }
 
-    pub(super) fn keeps_connection(self) -> bool {
-        self.is_grpc() || self == Self::EtcdctlConsole
+    /// Whether a call of this method uses the connection that is already open.
+    pub(super) fn keeps_connection(self, name: &str) -> bool {
+        self.is_grpc() || (self == Self::EtcdctlConsole && name != "Snapshot")
     }
 
     pub(super) fn offers(self, method: &Method) -> bool {
@@ -120,10 +121,10 @@ impl Client {
     fn connect(&self, method: &Method) -> Result<Call, Outcome> {
         let Self { address, prefix, caller, .. } = self;
         if self.entrance.is_grpc() {
-            let service = api::descriptors().get_service_by_name(method.service).expect("service");
-            let declared = service.methods().find(|it| it.name() == method.name).expect("method");
+            let service = api::descriptors().get_service_by_name(method.service);
+            let declared = service.and_then(|it| it.methods().find(|it| it.name() == method.name));
             let stream = caller.stream(&format!("/{}/{}", method.service, method.name));
-            return Ok(Call::Grpc(stream, declared.input()));
+            return Ok(Call::Grpc(stream, declared.map(|it| it.input())));
         }
         let path = format!("{prefix}/v3/{}", method.gateway_paths[0]);
         let mut socket = http::connect(*address).expect("connect");
@@ -165,7 +166,8 @@ fn start_console(site: &Site, token: Option<&str>, identity: Option<&Identity>) 
 }
 
 pub(super) enum Call {
-    Grpc(Stream, MessageDescriptor),
+    /// A method without a descriptor gets empty requests.
+    Grpc(Stream, Option<MessageDescriptor>),
     Http(TcpStream, Body),
     WebSocket(Box<WebSocket<TcpStream>>),
 }
@@ -180,7 +182,8 @@ impl Call {
     pub(super) fn send(&mut self, request: &str) {
         let json = expand(request);
         match self {
-            Self::Grpc(stream, input) => {
+            Self::Grpc(stream, None) => stream.send(&()),
+            Self::Grpc(stream, Some(input)) => {
                 let message = DynamicMessage::deserialize(input.clone(), parse(&json));
                 stream.send(&message.expect("a request of this method"));
             }

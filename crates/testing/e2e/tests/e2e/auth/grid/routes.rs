@@ -56,13 +56,20 @@ fn request(address: SocketAddr, path: &str, headers: &[(&str, &str)]) -> Outcome
 }
 
 #[test]
+fn every_route_has_a_row() {
+    for route in frontend::ROUTES {
+        assert!(ROWS.iter().any(|(path, _)| path.starts_with(route)), "{route} has no row");
+    }
+}
+
+#[test]
 fn a_certificate_is_a_user_only_for_its_holders_own_requests() {
     let mut cells = Cells::default();
     for credential in [Credential::Simple, Credential::Certificate] {
         let has_flag = credential == Credential::Certificate;
         cells.context = format!("--gateway-cert-auth={has_flag}");
         let site = Site::start(credential, None);
-        let proxies = Proxies::start(&site);
+        let proxies = Proxies::start(&site, "root");
         site.root.ok("auth/enable", "{}");
         let named = tunnel(site.member(), &site.certificate("root", 1, None), Alpn::Http1);
         let login = credentials("root").to_string();

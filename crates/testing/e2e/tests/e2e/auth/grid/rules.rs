@@ -49,13 +49,15 @@ impl Outcome {
 pub(super) enum Need {
     Nothing,
     Login,
-    /// A login. The response leaves out the keys that the user may not read.
+    /// An existing user. The response leaves out the keys that the user may not read.
     VisibleKeys,
     Keys,
     Root,
+    /// The role `root`, for a call on keys.
+    RootOnKeys,
 }
 
-const ROWS: [(Need, &str); 5] = [
+const ROWS: [(Need, &str); 6] = [
     (Need::Nothing, "Authenticate AuthStatus Session Check ServerReflectionInfo"),
     (
         Need::Login,
@@ -73,8 +75,9 @@ const ROWS: [(Need, &str); 5] = [
         "Compact MemberAdd MemberRemove MemberUpdate MemberPromote Defragment Hash HashKV Snapshot \
          MoveLeader Downgrade AuthEnable AuthDisable UserAdd UserGet UserList UserDelete \
          UserChangePassword UserGrantRole UserRevokeRole RoleAdd RoleGet RoleList RoleDelete \
-         RoleGrantPermission RoleRevokePermission Permitted MakeLeader Base Top ClusterTop HeldBack",
+         RoleGrantPermission RoleRevokePermission MakeLeader Base Top ClusterTop HeldBack",
     ),
+    (Need::RootOnKeys, "Permitted"),
 ];
 
 pub(super) fn need(method: &Method) -> Need {
@@ -95,8 +98,11 @@ pub(super) fn new_call(credential: Credential, event: Event, need: Need) -> Outc
         (_, Need::Nothing) => Outcome::Served,
         (refusal @ (Outcome::NoUser | Outcome::InvalidToken), _) => refusal,
         _ if is_token && event == Event::Expired => Outcome::InvalidToken,
-        (_, Need::Keys | Need::VisibleKeys) if is_outdated => Outcome::OldRevision,
-        (_, Need::Root) | (Outcome::Denied, Need::Keys) => Outcome::Denied,
+        (_, Need::Keys | Need::VisibleKeys | Need::RootOnKeys) if is_outdated => {
+            Outcome::OldRevision
+        }
+        (_, Need::Root | Need::RootOnKeys) | (Outcome::Denied, Need::Keys) => Outcome::Denied,
+        (_, Need::VisibleKeys) if event == Event::UserDeleted => Outcome::Denied,
         _ => Outcome::Served,
     }
 }

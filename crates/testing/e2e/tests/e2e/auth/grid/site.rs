@@ -94,23 +94,25 @@ impl Site {
 pub(super) struct Proxies {
     pub(super) grpc: Proxy,
     pub(super) tcp: Proxy,
-    /// Has root's certificate, which it must not lend to its clients.
     pub(super) http: Etcd,
 }
 
 impl Proxies {
-    pub(super) fn start(site: &Site) -> Self {
+    /// `name` is in the certificate of `etcd --proxy`.
+    pub(super) fn start(site: &Site, name: &str) -> Self {
         let cluster = &site.cluster;
-        let identity = site.certificate("root", 1000, None);
+        let identity = site.certificate(name, 1000, None);
         let http = Etcd::builder(Program::Ours)
             .member("proxy", cluster.addresses().claim(), cluster.directory().path())
             .set("initial-cluster", format!("m0=http://{}", cluster.member(0).peer()))
             .set("proxy", "on")
-            .set("peer-cert-file", identity.cert.to_string_lossy())
-            .set("peer-key-file", identity.key.to_string_lossy())
-            .set("peer-trusted-ca-file", site.authority.ca.to_string_lossy())
+            .set("cert-file", identity.cert.to_string_lossy())
+            .set("key-file", identity.key.to_string_lossy())
+            .set("trusted-ca-file", site.authority.ca.to_string_lossy())
             .spawn();
-        let [grpc, tcp] = ["grpc-proxy", "gateway"].map(|kind| Proxy::start(kind, cluster, &[]));
+        // By default it lists only its own address, for which it asks for no login.
+        let grpc = Proxy::start("grpc-proxy", cluster, &["--advertise-client-url="]);
+        let tcp = Proxy::start("gateway", cluster, &[]);
         eventually("the proxy", TIMEOUT, || {
             http::get(http.client(), "/version").ok().filter(|it| it.status == 200)
         });

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use e2e::until;
 
 use super::entrance::{Call, Client, Entrance};
-use super::rules::Outcome;
+use super::rules::{Event, Outcome};
 use super::{Cells, END_TIMEOUT, method};
 use crate::calls::{Caller, TIMEOUT, number};
 
@@ -65,7 +65,7 @@ impl<'a> Streams<'a> {
     }
 
     /// A stream that has lost its user or connection must end while idle. The others are used.
-    pub(super) fn check(self, expected: Outcome, cells: &mut Cells) {
+    pub(super) fn check(self, event: Event, expected: Outcome, cells: &mut Cells) {
         let is_used = matches!(expected, Outcome::Served | Outcome::Denied);
         if is_used {
             self.root.ok("kv/put", LEADER);
@@ -89,10 +89,11 @@ impl<'a> Streams<'a> {
             let code = response.split_once(r#"code":"#).and_then(|it| it.1.split(',').next());
             if expected != Outcome::Denied {
                 cells.check(&format!("{cell}: code"), code, (!is_used).then_some("14"));
+                cells.check(&format!("{cell}: wrapped"), response.contains("rpc error"), false);
             }
             // The gRPC proxy makes a new call for each watcher.
             let has_own_stream = Entrance::DIRECT.contains(&entrance);
-            if expected == Outcome::Served && name == "Watch" && has_own_stream {
+            if event == Event::UnrelatedChange && name == "Watch" && has_own_stream {
                 call.send(WATCH);
                 let found = call.next(left()).map(|it| Outcome::of(&it));
                 cells.check(&format!("{cell}: further watcher"), found, Ok(expected));

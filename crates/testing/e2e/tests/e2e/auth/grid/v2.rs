@@ -16,7 +16,7 @@ use super::{Cells, END_TIMEOUT};
 #[test]
 fn passwords() {
     let site = Site::start(Credential::Simple, None);
-    let proxies = Proxies::start(&site);
+    let proxies = Proxies::start(&site, "proxy");
     let admin = |method, path: &str, body: Value| {
         let login = basic("root");
         let headers = [("Authorization", &*login), ("Content-Type", "application/json")];
