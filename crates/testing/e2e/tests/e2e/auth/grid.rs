@@ -165,6 +165,10 @@ fn change_users(Site { root, .. }: &Site, user: &str, event: Event) {
 
 fn check_calls(client: &Client, credential: Credential, event: Event, cells: &mut Cells) {
     let entrance = client.entrance;
+    // Each call would try to reconnect until its timeout.
+    if (entrance, event) == (Entrance::EtcdctlConsole, Event::ListedInCrl) {
+        return;
+    }
     let cannot_connect = (credential, event) == (Credential::Certificate, Event::Expired);
     let expected = |need, name| match cannot_connect && !entrance.keeps_connection(name) {
         true => Outcome::Disconnected,

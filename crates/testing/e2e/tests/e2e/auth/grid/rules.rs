@@ -52,12 +52,14 @@ pub(super) enum Need {
     /// An existing user. The response leaves out the keys that the user may not read.
     VisibleKeys,
     Keys,
+    /// Like `Keys`, but an outdated JWT is enough.
+    WatchedKeys,
     Root,
     /// The role `root`, for a call on keys.
     RootOnKeys,
 }
 
-const ROWS: [(Need, &str); 6] = [
+const ROWS: [(Need, &str); 7] = [
     (Need::Nothing, "Authenticate AuthStatus Session Check ServerReflectionInfo"),
     (
         Need::Login,
@@ -67,7 +69,7 @@ const ROWS: [(Need, &str); 6] = [
     (Need::VisibleKeys, "Children Find Summary Leases Locks Events Moment"),
     (
         Need::Keys,
-        "Range Put Txn DeleteRange RangeStream Watch LeaseLeases Lock Unlock Campaign Proclaim \
+        "Range Put Txn DeleteRange RangeStream LeaseLeases Lock Unlock Campaign Proclaim \
          Leader Observe Resign Search History Decode Changes",
     ),
     (
@@ -77,6 +79,7 @@ const ROWS: [(Need, &str); 6] = [
          UserChangePassword UserGrantRole UserRevokeRole RoleAdd RoleGet RoleList RoleDelete \
          RoleGrantPermission RoleRevokePermission MakeLeader Base Top ClusterTop HeldBack",
     ),
+    (Need::WatchedKeys, "Watch"),
     (Need::RootOnKeys, "Permitted"),
 ];
 
@@ -101,7 +104,9 @@ pub(super) fn new_call(credential: Credential, event: Event, need: Need) -> Outc
         (_, Need::Keys | Need::VisibleKeys | Need::RootOnKeys) if is_outdated => {
             Outcome::OldRevision
         }
-        (_, Need::Root | Need::RootOnKeys) | (Outcome::Denied, Need::Keys) => Outcome::Denied,
+        (_, Need::Root | Need::RootOnKeys) | (Outcome::Denied, Need::Keys | Need::WatchedKeys) => {
+            Outcome::Denied
+        }
         (_, Need::VisibleKeys) if event == Event::UserDeleted => Outcome::Denied,
         _ => Outcome::Served,
     }

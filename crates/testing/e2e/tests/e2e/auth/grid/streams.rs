@@ -87,13 +87,13 @@ impl<'a> Streams<'a> {
             cells.check(&cell, found, expected);
             let (Ok(response), true) = (response, found == expected) else { continue };
             let code = response.split_once(r#"code":"#).and_then(|it| it.1.split(',').next());
-            if expected != Outcome::Denied {
+            // `etcdctl console` does the login itself, so its page needs no code to react to.
+            if expected != Outcome::Denied && (is_used || entrance != Entrance::EtcdctlConsole) {
                 cells.check(&format!("{cell}: code"), code, (!is_used).then_some("14"));
                 cells.check(&format!("{cell}: wrapped"), response.contains("rpc error"), false);
             }
-            // The gRPC proxy makes a new call for each watcher.
-            let has_own_stream = Entrance::DIRECT.contains(&entrance);
-            if event == Event::UnrelatedChange && name == "Watch" && has_own_stream {
+            let can_send = entrance != Entrance::HttpProxy;
+            if event == Event::UnrelatedChange && name == "Watch" && can_send {
                 call.send(WATCH);
                 let found = call.next(left()).map(|it| Outcome::of(&it));
                 cells.check(&format!("{cell}: further watcher"), found, Ok(expected));
