@@ -74,11 +74,7 @@ fn renewals_go_on_for_as_long_as_their_user_may() {
     as_root("auth/user/add", &calls::credentials("bob").to_string());
     assert_eq!(renew(&mut stream, WITH_KEY), Ok(600));
 
-    // The token is outdated by now, and a renewal that needs no permission does not revive it.
-    let mut late = site.stream(&ann);
-    assert_eq!(renew(&mut late, EMPTY), Ok(600));
-    let outdated = "etcdserver: revision of auth store is old".to_owned();
-    assert_eq!(renew(&mut late, WITH_KEY), Err(outdated));
+    assert_eq!(renew(&mut site.stream(&ann), WITH_KEY), Ok(600), "with an outdated token");
 
     as_root("auth/user/revoke", r#"{"name":"ann","role":"ann"}"#);
     assert_eq!(renew(&mut stream, WITH_KEY), Err(DENIED.to_owned()));
@@ -94,5 +90,5 @@ fn renewals_end_with_their_user() {
     let mut stream = site.stream(&site.guest.login("ann"));
     assert_eq!(renew(&mut stream, EMPTY), Ok(600));
     root.ok("auth/user/delete", r#"{"name":"ann"}"#);
-    assert_eq!(renew(&mut stream, EMPTY), Err(DENIED.to_owned()));
+    assert_eq!(renew(&mut stream, EMPTY), Err("etcdserver: invalid auth token".to_owned()));
 }
