@@ -116,6 +116,17 @@ impl User {
 }
 
 impl UserRequest {
+    /// The roles that the request sets, grants or revokes.
+    #[must_use]
+    pub fn named_roles(&self) -> Vec<&str> {
+        [&self.roles, &self.grant, &self.revoke]
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(String::as_str)
+            .collect()
+    }
+
     /// Parses the body of a request for the user `name`.
     ///
     /// # Errors

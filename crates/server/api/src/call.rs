@@ -13,11 +13,12 @@ use runtime::{Handle, ProposeReply};
 use shares::{Demand, Grant, Resource};
 use types::{EtcdError, Revision};
 
+use crate::audit::Audited;
 use crate::dispatch::Api;
 use crate::error::Error;
 use crate::services::login;
 use crate::subjects::Subjects;
-use crate::{credentials, reply};
+use crate::{METHODS, credentials, reply};
 
 /// Number of the field `header` in an `InternalRaftRequest`.
 const HEADER_FIELD: u32 = 100;
@@ -150,6 +151,8 @@ pub(crate) struct Call {
     pub(crate) memory: Option<Box<Grant>>,
     /// What the audit log will say about the call, if that is on.
     pub(crate) subjects: Option<Box<Subjects>>,
+    /// The user as whom the call reads the v2 store.
+    pub(crate) v2_user: Option<Box<str>>,
     by_password: Option<Box<User>>,
     has_proposed: bool,
 }
@@ -174,6 +177,7 @@ impl Call {
             deadline: None,
             memory: None,
             subjects: None,
+            v2_user: None,
             by_password: None,
             has_proposed: false,
         }
@@ -189,7 +193,7 @@ impl Call {
 
     /// Returns the author of this call, whose user [`Call::authorize`] has identified.
     pub(crate) fn author(&self) -> Author<'_> {
-        self.caller.author(self.checks.user().map(|user| &*user.name))
+        self.caller.author(self.v2_user.as_deref().or(self.checks.user().map(|user| &*user.name)))
     }
 
     /// Returns the header of a response that refers to this revision.
@@ -223,6 +227,20 @@ impl Call {
             self.by_password = Some(Box::new(User { name: name.into(), revision }));
         }
         Ok(())
+    }
+
+    /// Records one request of a stream in the audit log, if that is on.
+    pub(crate) fn audit_request(
+        &self,
+        method: &str,
+        request: &impl prost::Message,
+        verdict: Verdict,
+    ) {
+        let Some(audit) = self.api.audit() else { return };
+        let row = METHODS.iter().find(|row| row.name == method).expect("the method has a row");
+        let subjects = &Subjects::of(row.subjects, &request.encode_to_vec().into());
+        let error = verdict.err().map(EtcdError::text);
+        audit.record(&Audited { author: self.author(), method, subjects, error });
     }
 
     /// Identifies the user of a watch or keep-alive stream.

@@ -19,9 +19,8 @@ use crate::messages::{Answer, Requests, Responses};
 use crate::method::{Access, Handler, Method, OnLearner, Shape};
 use crate::passwords::{self, Passwords};
 use crate::services::browse::Browsing;
-use crate::services::load::{Load, count_call, load_counter};
+use crate::services::load::{Load, count_call, count_messages, load_counter};
 use crate::services::snapshot::SnapshotSlots;
-use crate::stream_meter::StreamMeter;
 use crate::subjects::{Subject, Subjects};
 use crate::tokens::TokenIssuer;
 use crate::v2_admission::require_highest_root;
@@ -181,7 +180,7 @@ impl PendingCall {
     }
 
     async fn run(&mut self) -> Result<Answer> {
-        let Self { call, method, requests, .. } = self;
+        let (call, method, requests) = (&mut self.call, self.method, &mut self.requests);
         // The request is read before the checks, so that a slow one cannot outlast its credentials,
         // and so that a rejected one has its subjects. Its errors come after theirs.
         let request = match method.handler {
@@ -234,14 +233,15 @@ impl PendingCall {
                 handler(call.clone(), request).await?
             }
             Handler::BidiStream(handler) => {
-                let mut meter = StreamMeter::new(call, method);
-                let counted = requests.take_all().inspect_ok(move |it| meter.receive(it));
+                let sender = call.clone();
+                let counted = requests
+                    .take_all()
+                    .inspect_ok(move |it| count_messages(&sender, method, 1, it.len(), 0));
                 handler(call.clone(), counted.boxed())
             }
         };
-        let meter = StreamMeter::new(call, method);
-        let sent = Box::new(move |bytes| meter.count(0, 0, bytes));
-        let call = call.clone();
+        let (call, receiver) = (call.clone(), call.clone());
+        let sent = Box::new(move |bytes| count_messages(&receiver, method, 0, 0, bytes));
         let interrupt = async move { interrupted(&call, access, call.deadline).await };
         Ok(Answer::Many(Responses::new(batches, Box::pin(interrupt), sent)))
     }

@@ -7,6 +7,8 @@ use types::{EtcdError, grpc_text};
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
+const LOGGED_OUT: [EtcdError; 2] = [EtcdError::InvalidAuthToken, EtcdError::UserEmpty];
+
 /// Why a call failed, as its client sees it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
@@ -30,8 +32,11 @@ impl Error {
     /// Returns the end of a stream whose client must log in again, if `error` means that. Only this
     /// code makes clients reopen their watches.
     pub(crate) fn logged_out(error: EtcdError) -> Option<Self> {
-        matches!(error, EtcdError::InvalidAuthToken | EtcdError::UserEmpty)
-            .then(|| Self::new(GrpcCode::Unavailable, error.text()))
+        LOGGED_OUT.contains(&error).then(|| Self::new(GrpcCode::Unavailable, error.text()))
+    }
+
+    pub(crate) fn is_logged_out(&self) -> bool {
+        LOGGED_OUT.iter().any(|it| it.text() == self.message)
     }
 
     pub(crate) fn deadline_exceeded() -> Self {

@@ -27,9 +27,18 @@ pub struct Claims {
     pub revision: u64,
     /// The user who has logged in.
     pub username: String,
-    /// A digest of the user's password hash at the login. Only etch sets and reads it.
+    /// Only etch sets and reads this.
     #[serde(rename = "etch-login", skip_serializing_if = "Option::is_none")]
-    pub fingerprint: Option<String>,
+    pub login: Option<Login>,
+}
+
+/// What tells whether a token is older than its user's password.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Login {
+    /// A digest of the password's hash.
+    pub fingerprint: String,
+    /// The time since the Unix epoch. The standard claim `iat` would fail at a Go member whose clock is behind.
+    pub unix_ms: u128,
 }
 
 impl Claims {
@@ -77,7 +86,7 @@ mod tests {
             nbf: Some(10),
             revision: 7,
             username: "a\"b".to_owned(),
-            fingerprint: None,
+            login: None,
         }
     }
 

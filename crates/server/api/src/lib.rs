@@ -20,7 +20,6 @@ mod large;
 mod messages;
 mod reply;
 mod services;
-mod stream_meter;
 mod subjects;
 
 pub mod credentials;

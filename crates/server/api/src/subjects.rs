@@ -21,7 +21,7 @@ pub struct Subjects {
     pub user: Option<Bytes>,
     /// Its role.
     pub role: Option<Bytes>,
-    /// Its lease.
+    /// Its lease; in a transaction, the first one.
     pub lease: Option<LeaseId>,
     /// Its member.
     pub member: Option<NodeId>,
@@ -62,6 +62,7 @@ impl Subjects {
     pub(crate) fn of(column: &[Subject], request: &Bytes) -> Self {
         let mut subjects = Self::default();
         subjects.add(column, request);
+        subjects.keys.dedup();
         subjects
     }
 
@@ -83,7 +84,7 @@ impl Subjects {
                 Subject::Range(tag) => self.keys.push((text(tag), text(tag + 1))),
                 Subject::Prefix(tag) => self.keys.push(below(text(tag))),
                 Subject::Txn => {
-                    self.keys = of_txn(TxnRequest::decode(request.clone()).unwrap_or_default())
+                    self.add_txn(TxnRequest::decode(request.clone()).unwrap_or_default())
                 }
                 Subject::User(tag) => self.user = Some(text(tag)),
                 Subject::Role(tag) => self.role = Some(text(tag)),
@@ -98,6 +99,24 @@ impl Subjects {
             }
             if let (Subject::User(tag) | Subject::Role(tag), []) = (subject, &*self.keys) {
                 self.keys.push((text(tag), Bytes::new()));
+            }
+        }
+    }
+
+    /// The decoder limits the nesting depth of transactions.
+    fn add_txn(&mut self, txn: TxnRequest) {
+        self.keys.extend(txn.compare.into_iter().map(|it| (it.key, it.range_end)));
+        for request in txn.success.into_iter().chain(txn.failure).filter_map(|it| it.request) {
+            match request {
+                Request::RequestRange(range) => self.keys.push((range.key, range.range_end)),
+                Request::RequestPut(put) => {
+                    self.keys.push((put.key, Bytes::new()));
+                    self.lease = self.lease.or((put.lease != 0).then_some(LeaseId(put.lease)));
+                }
+                Request::RequestDeleteRange(delete) => {
+                    self.keys.push((delete.key, delete.range_end))
+                }
+                Request::RequestTxn(inner) => self.add_txn(inner),
             }
         }
     }
@@ -126,21 +145,6 @@ fn values<T: Default>(message: &Bytes, wanted: u32, merge: Merge<T>) -> impl Ite
 fn below(prefix: Bytes) -> KeySubject {
     let end = browse::Span::below(&prefix).until.unwrap_or_else(|| vec![0]);
     (prefix, end.into())
-}
-
-/// The decoder limits the nesting depth of transactions.
-fn of_txn(txn: TxnRequest) -> Vec<KeySubject> {
-    let mut keys: Vec<_> = txn.compare.into_iter().map(|it| (it.key, it.range_end)).collect();
-    for request in txn.success.into_iter().chain(txn.failure).filter_map(|it| it.request) {
-        match request {
-            Request::RequestRange(range) => keys.push((range.key, range.range_end)),
-            Request::RequestPut(put) => keys.push((put.key, Bytes::new())),
-            Request::RequestDeleteRange(delete) => keys.push((delete.key, delete.range_end)),
-            Request::RequestTxn(inner) => keys.extend(of_txn(inner)),
-        }
-    }
-    keys.dedup();
-    keys
 }
 
 #[cfg(test)]

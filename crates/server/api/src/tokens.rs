@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use types::EtcdError;
 use types::limits::CREDENTIALS_REMEMBERED_MAX;
 
-use crate::jwt::{Claims, Keys};
+use crate::jwt::{Claims, Keys, Login};
 use crate::services::login::Verified;
 
 /// The tokens that a member issues and accepts, `--auth-token`.
@@ -26,6 +26,7 @@ pub enum TokenIssuer {
 /// Issues and verifies JWTs.
 pub struct JwtIssuer {
     ttl: Duration,
+    started_unix_ms: u128,
     current: Mutex<Arc<Generation>>,
 }
 
@@ -51,7 +52,7 @@ impl TokenIssuer {
             Self::Jwt(issuer) => {
                 let claims = issuer.current().claims(token).filter(|claims| {
                     claims.is_valid_at(now().as_secs())
-                        && has_current_password(handle, claims, revision)
+                        && issuer.has_current_password(handle, claims)
                 })?;
                 Some(User { name: claims.username.as_str().into(), revision: claims.revision })
             }
@@ -63,7 +64,11 @@ impl JwtIssuer {
     /// Creates an issuer whose tokens are valid for `ttl`.
     #[must_use]
     pub fn new(keys: Arc<Keys>, ttl: Duration) -> Arc<Self> {
-        Arc::new(Self { ttl, current: Generation::new(keys).into() })
+        Arc::new(Self {
+            ttl,
+            started_unix_ms: now().as_millis(),
+            current: Generation::new(keys).into(),
+        })
     }
 
     /// Replaces the keys. Tokens signed with the old keys are refused from now on, so clients log
@@ -74,6 +79,17 @@ impl JwtIssuer {
 
     fn current(&self) -> Arc<Generation> {
         Arc::clone(&self.current.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Whether the token's user exists, and has the same password as at the login.
+    fn has_current_password(&self, handle: &Handle, claims: &Claims) -> bool {
+        let Some(password) = handle.password(&claims.username) else { return false };
+        let is_newer = password.since <= claims.revision;
+        let Some(login) = &claims.login else { return is_newer };
+        // Revisions from before this start prove nothing, because a restore repeats them. The
+        // fingerprint alone does not suffice either: members of etcd 3.4 stored different hashes.
+        (is_newer && login.unix_ms >= self.started_unix_ms)
+            || login.fingerprint == fingerprint(&password.hash)
     }
 
     /// Signs a token on a blocking thread, because RSA takes milliseconds.
@@ -88,7 +104,7 @@ impl JwtIssuer {
             nbf: None,
             revision: *revision,
             username: name.to_owned(),
-            fingerprint: Some(fingerprint(hash)),
+            login: Some(Login { fingerprint: fingerprint(hash), unix_ms: now().as_millis() }),
         };
         let signed = tokio::task::spawn_blocking(move || self.current().keys.issue(&claims)).await;
         signed.map_err(|_| EtcdError::Stopped)?.ok_or(EtcdError::VerifyOnly)
@@ -113,20 +129,6 @@ impl Generation {
         verified.insert(token.into(), Arc::clone(&claims));
         Some(claims)
     }
-}
-
-/// Whether the token's user exists, and has the same password as at the login.
-fn has_current_password(handle: &Handle, claims: &Claims, revision: u64) -> bool {
-    handle.password(&claims.username).is_some_and(|password| match &claims.fingerprint {
-        // Other issuers may name a future revision, so that their tokens never become outdated.
-        None => password.since <= claims.revision,
-        // Neither test suffices: `since` begins anew at a restart, and each member of etcd 3.4 has
-        // stored a hash of its own.
-        Some(claimed) => {
-            (password.since..=revision).contains(&claims.revision)
-                || *claimed == fingerprint(&password.hash)
-        }
-    })
 }
 
 /// This reveals nothing about the password, because the hash includes a secret salt.

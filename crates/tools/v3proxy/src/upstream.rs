@@ -43,9 +43,7 @@ impl Caller {
         let headers = self.0.iter().filter_map(|(name, value)| {
             Some((http::HeaderName::from_static(name), HeaderValue::from_bytes(value).ok()?))
         });
-        // Tells the member that the proxy's certificate does not identify the client.
-        let via = (http::header::VIA, HeaderValue::from_static("2 grpc-proxy"));
-        MetadataMap::from_headers(headers.chain([via]).collect())
+        MetadataMap::from_headers(headers.collect())
     }
 }
 

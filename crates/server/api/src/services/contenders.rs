@@ -93,6 +93,11 @@ pub(super) async fn contend(
         join(call, Contender { key, create_revision: Revision::ZERO, lease }, value).await?;
     let mut waiting = Waiting(Some((call.handle(), &contender)));
     let won = wait(call, &contender, &queue).await;
+    if won.as_ref().is_err_and(Error::is_logged_out) {
+        // The client may be unable to return. If it does, its old key must be gone by then.
+        waiting.0 = None;
+        Box::pin(leave(call.handle().clone(), contender.delete())).await;
+    }
     // After `UNAVAILABLE` the client retries on another member. It keeps its position, and a late
     // delete could remove a lock that it holds by then.
     if won.as_ref().err().is_none_or(|error| error.code == GrpcCode::Unavailable) {
@@ -164,13 +169,14 @@ struct Waiting<'a>(Option<(&'a Handle, &'a Contender)>);
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         let Some((handle, contender)) = self.0 else { return };
-        let (handle, txn) = (handle.clone(), Some(contender.delete()));
-        // The member deletes the key in its own name, because the client's token may have expired.
-        // If that fails, the key stays until its lease expires.
-        executor::spawn(async move {
-            drop(handle.propose(pb::InternalRaftRequest { txn, ..Default::default() }).await);
-        });
+        executor::spawn(leave(handle.clone(), contender.delete()));
     }
+}
+
+/// The member deletes the key in its own name, because the client's token may be invalid. If that
+/// fails, the key stays until its lease expires.
+async fn leave(handle: Handle, delete: pb::TxnRequest) {
+    drop(handle.propose(pb::InternalRaftRequest { txn: Some(delete), ..Default::default() }).await);
 }
 
 pub(super) fn watch_spec(range: KeyRange) -> WatchSpec {

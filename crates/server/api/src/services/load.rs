@@ -192,3 +192,26 @@ pub(crate) fn count_call(call: &Call, method: &Method, request: &Bytes, answer: 
         sent_bytes: sent_bytes as u64,
     });
 }
+
+/// Counts messages of a streaming call. They have no prefix: one stream serves many watchers.
+#[inline]
+pub(crate) fn count_messages(
+    call: &Call,
+    method: &Method,
+    requests: u64,
+    received_bytes: usize,
+    sent_bytes: usize,
+) {
+    if call.api.load.is_on() {
+        let author = call.author();
+        call.api.load.count(&Traffic {
+            user: author.name,
+            address: author.address,
+            method: method.name,
+            key: &[],
+            requests,
+            received_bytes: received_bytes as u64,
+            sent_bytes: sent_bytes as u64,
+        });
+    }
+}

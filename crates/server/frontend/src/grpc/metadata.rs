@@ -27,8 +27,8 @@ pub(crate) fn read(caller: &mut Caller, name: &str, value: &HeaderValue) {
         "authorization" if caller.authorization.is_none() => caller.authorization = Some(copy()),
         "etch-cause" => caller.is_revert = value == "revert",
         "hasleader" => caller.needs_leader = value == "true",
-        // The certificate is that of a JSON gateway or a proxy, not that of its client.
-        "grpcgateway-accept" | "via" => caller.certificate_names = None,
+        // The certificate is that of a JSON gateway, not that of the gateway's client.
+        "grpcgateway-accept" => caller.certificate_names = None,
         _ => {}
     }
 }

@@ -13,6 +13,12 @@ use proto::stamp::Author;
 #[derive(Clone)]
 pub(super) struct EstimatedBytes(pub(super) u64);
 
+/// Tells the audit log what a request was about, beyond its path.
+pub(super) fn with_subjects(mut reply: Response<Bytes>, subjects: Subjects) -> Response<Bytes> {
+    reply.extensions_mut().insert(subjects);
+    reply
+}
+
 /// A request in progress, which is counted on drop.
 pub(crate) struct Counted<'a> {
     api: &'a Api,
@@ -22,6 +28,7 @@ pub(crate) struct Counted<'a> {
     body_bytes: u32,
     /// The status and the size of the response.
     reply: Option<(StatusCode, u64)>,
+    subjects: Subjects,
 }
 
 impl<'a> Counted<'a> {
@@ -32,11 +39,20 @@ impl<'a> Counted<'a> {
             let length = parts.headers.get(header::CONTENT_LENGTH);
             let body_bytes = length.and_then(|it| it.to_str().ok()?.parse().ok()).unwrap_or(0);
             let (method, uri) = (format!("v2 {}", parts.method), parts.uri.clone());
-            Box::new(Self { api, author, method, uri, body_bytes, reply: None })
+            Box::new(Self {
+                api,
+                author,
+                method,
+                uri,
+                body_bytes,
+                reply: None,
+                subjects: Subjects::default(),
+            })
         })
     }
 
     pub(crate) fn answered(&mut self, reply: &Response<impl Body>) {
+        self.subjects = reply.extensions().get().cloned().unwrap_or_default();
         let estimate = reply.extensions().get().map(|EstimatedBytes(bytes)| *bytes);
         self.reply = Some((reply.status(), estimate.unwrap_or(reply.body().size_hint().lower())));
     }
@@ -66,7 +82,7 @@ impl Drop for Counted<'_> {
             audit.record(&Audited {
                 author: self.author,
                 method: &self.method,
-                subjects: &Subjects { keys, ..Subjects::default() },
+                subjects: &Subjects { keys, ..self.subjects.clone() },
                 error: error.as_deref(),
             });
         }

@@ -13,7 +13,7 @@ use types::error::GrpcCode;
 use types::{V2Code, V2Error};
 use v2auth::KeyAccess;
 
-use super::auth::{self, Auth, ClientAddress};
+use super::auth::{self, Auth, AuthPath, ClientAddress};
 use super::counted::Counted;
 use super::watch::Watched;
 use super::{Answer, Resource, answer, keys};
@@ -37,9 +37,9 @@ pub(crate) async fn respond(
     let mut admission = V2Admission::new(&grpc.api, caller.clone(), action);
     let is_checked = admission.applies() && parts.method != Method::OPTIONS;
     let verdict = if is_checked { Box::pin(admission.check()).await } else { Ok(false) };
-    // A claimed name can be recorded, because a request with a wrong password changes nothing.
-    let login =
-        caller.authorization.as_ref().filter(|_| handle.is_v2_auth_on() || verdict != Ok(false));
+    // A claimed name can be recorded wherever a wrong password fails the request.
+    let needs_password = verdict != Ok(false) || (handle.is_v2_auth_on() && checks_v2_user(&parts));
+    let login = caller.authorization.as_ref().filter(|_| needs_password);
     let user = login.and_then(|it| match api::credentials::parse(it) {
         Some((name, _)) => Some(path::text(name)),
         None => admission.user().map(str::to_owned),
@@ -90,6 +90,15 @@ fn action_of(parts: &Parts) -> V2Action {
         Some(Resource::Members(_)) => V2Action::ChangeMembers,
         Some(Resource::Auth(_)) => V2Action::ChangeAuth,
         _ => V2Action::Use,
+    }
+}
+
+fn checks_v2_user(parts: &Parts) -> bool {
+    let Preflight::Route(path) = preflight(parts) else { return false };
+    match Resource::of(&path) {
+        Some(Resource::Members(_) | Resource::Auth(AuthPath::Enable)) => !parts.method.is_safe(),
+        Some(Resource::Keys(_) | Resource::Auth(_)) => true,
+        _ => false,
     }
 }
 

@@ -4,12 +4,14 @@
 
 use ::http::request::Parts;
 use ::http::{Method, StatusCode};
+use api::Subjects;
 use bytes::Bytes;
 use http_body::Body;
 use membership::{Member as ClusterMember, MembershipError, rows};
-use types::{EtcdError, V2Code, V2Error};
+use types::{EtcdError, NodeId, V2Code, V2Error};
 
 use super::auth::{Auth, check_root};
+use super::counted::with_subjects;
 use super::form::{self, BodyError};
 use super::{keys, peer_urls, set_cluster_id};
 use crate::http::member::Member;
@@ -95,7 +97,10 @@ where
         EtcdError::PeerURLExist => conflict(MembershipError::PeerUrlExists),
         _ => internal("add", error),
     })?;
-    Ok(reply::json(StatusCode::CREATED, member_body(&added)))
+    Ok(with_subjects(
+        reply::json(StatusCode::CREATED, member_body(&added)),
+        subjects(added.id, urls),
+    ))
 }
 
 async fn update<M, B>(
@@ -119,7 +124,12 @@ where
         EtcdError::MemberNotFound if !member.is_removed(id) => no_such_member(&id.to_string()),
         _ => internal("update", error),
     })?;
-    Ok(reply::empty(StatusCode::NO_CONTENT))
+    Ok(with_subjects(reply::empty(StatusCode::NO_CONTENT), subjects(id, urls)))
+}
+
+fn subjects(id: NodeId, urls: Vec<String>) -> Subjects {
+    let peer_urls = urls.into_iter().map(Bytes::from).collect();
+    Subjects { member: Some(id), peer_urls, ..Subjects::default() }
 }
 
 async fn remove<M, B>(member: &M, id: &str, body: B) -> Result<Reply, Reply>

@@ -194,6 +194,39 @@ fn a_jwt_outlives_other_changes_and_a_restart_but_not_its_password() {
 }
 
 #[test]
+fn a_revoked_jwt_stays_revoked_when_its_auth_revision_repeats() {
+    let directory = e2e::TempDir::new("auth-repeat");
+    let key = directory.join("key");
+    std::fs::write(&key, "key").expect("write");
+    let jwt = format!("jwt,sign-method=HS256,priv-key={}", key.display());
+    let mut earlier = None;
+    for _ in 0..2 {
+        let cluster = calls::start("auth-repeat", &[Program::Ours], &[("auth-token", &jwt)]);
+        let root = Caller::new(cluster.member(0).client()).enable_auth();
+        assert!(
+            refusal(&root.with_token(earlier.as_deref()).call("auth/user/list", "{}")).is_some()
+        );
+        earlier = root.token;
+    }
+}
+
+#[test]
+fn a_deleted_user_leaves_the_queue_of_a_lock() {
+    let cluster = calls::start("auth-queue", &[Program::Ours], &[]);
+    let guest = Caller::new(cluster.member(0).client());
+    let root = guest.enable_auth();
+    root.add_user("ann");
+    root.ok("lock/lock", r#"{"name":`ann/l`}"#);
+    let count = || root.ok("kv/range", r#"{"key":`ann/`,"range_end":`ann0`}"#)["count"].take();
+    std::thread::scope(|scope| {
+        scope.spawn(|| guest.login("ann").call("lock/lock", r#"{"name":`ann/l`}"#));
+        eventually("the second contender", TIMEOUT, || (count() == "2").then_some(()));
+        root.ok("auth/user/delete", r#"{"name":"ann"}"#);
+    });
+    assert_eq!(count(), "1");
+}
+
+#[test]
 fn a_member_that_catches_up_by_snapshot_has_the_users() {
     let options = [("snapshot-count", "5"), ("snapshot-catchup-entries", "1")];
     let mut cluster = calls::start("auth-snapshot", &[Program::Ours; 3], &options);

@@ -1,7 +1,5 @@
 //! Tests that the Rust client and etcdctl stay logged in while roles and passwords change.
 
-use std::time::Duration;
-
 use client::v3::etcdserverpb::AuthRoleAddRequest;
 use client::v3::{Client, Config, Session, User, op};
 use e2e::{Api, Cluster, Etcdctl, Process, Program, eventually};
@@ -26,12 +24,15 @@ fn client(cluster: &Cluster, name: &str) -> Client {
     Client::new(Config { user, ..Config::new(cluster.endpoints()) }).expect("a client")
 }
 
-async fn add_roles(root: Client) {
+async fn add_roles(cluster: &Cluster) {
+    let root = client(cluster, "root");
     for number in 0..u32::MAX {
         root.role_add(AuthRoleAddRequest { name: number.to_string() }).await.expect("add a role");
-        // Go restarts a login whenever a role changes, so it needs gaps.
+        // Go restarts a login whenever a role changes, so it needs gaps as long as a few logins.
         if number % 20 == 0 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            for _ in 0..3 {
+                client(cluster, "root").authenticate().await.expect("log in");
+            }
         }
     }
 }
@@ -63,7 +64,7 @@ fn check_role_changes(program: Program) {
         let (cluster, etcdctl) = start(program, tokens);
         tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
             tokio::select! {
-                () = add_roles(client(&cluster, "root")) => unreachable!(),
+                () = add_roles(&cluster) => unreachable!(),
                 () = use_keys(client(&cluster, "ann"), etcdctl) => {}
             }
         });

@@ -80,7 +80,7 @@ pub(super) fn headers() -> Vec<Vec<u8>> {
         nbf: None,
         revision: 1,
         username: "u".to_owned(),
-        fingerprint: None,
+        login: None,
     };
     texts(&[
         "application/x-www-form-urlencoded; charset=\"utf\\\"8\"; a=b",

@@ -77,7 +77,9 @@ impl Rights {
         if call.caller.v2 == V2Access::Off {
             return Err(Error::new(GrpcCode::FailedPrecondition, grpc_text::V2_IS_OFF));
         }
-        if V2Admission::new(&call.api, call.caller.clone(), V2Action::Use).check().await? {
+        let mut admission = V2Admission::new(&call.api, call.caller.clone(), V2Action::Use);
+        if admission.check().await? {
+            call.v2_user = admission.user().map(Into::into);
             return Ok(Self::unlimited(true));
         }
         if !call.handle().is_v2_auth_on() {
@@ -90,6 +92,7 @@ impl Rights {
         if user.is_none() && (call.caller.needs_login || call.caller.authorization.is_some()) {
             return Err(EtcdError::AuthFailed.into());
         }
+        call.v2_user = user.as_ref().map(|user| user.name.as_str().into());
         let name = user.as_ref().map(|user| user.name.clone()).unwrap_or_default();
         if user.as_ref().is_some_and(v2auth::User::is_root) {
             return Ok(Self { user: name, ..Self::unlimited(true) });

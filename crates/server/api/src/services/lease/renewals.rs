@@ -1,5 +1,6 @@
 //! A keep-alive stream. All renewals that have arrived go to the leader as one batch.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures_util::{FutureExt as _, StreamExt as _, stream};
@@ -11,6 +12,9 @@ use types::LeaseId;
 use crate::call::Call;
 use crate::error::Result;
 use crate::messages::Stream;
+
+/// Beyond this number of leases, the audit log records each of them again.
+const AUDITED_MAX: usize = 16_384;
 
 /// Responds to a stream of renewals. Requests are read only when the transport asks for a response,
 /// so flow control holds back a client that does not read.
@@ -25,6 +29,7 @@ pub(crate) fn keep_alive(
         queue: RenewalQueue::default(),
         has_untried: false,
         began: Instant::now(),
+        audited: BTreeSet::new(),
     };
     let responses = stream::try_unfold(Box::new(renewals), |mut renewals| async {
         Ok(renewals.next_response().await?.map(|response| (response, renewals)))
@@ -41,6 +46,8 @@ struct Renewals {
     /// Whether the leader has not yet seen some of the queued renewals.
     has_untried: bool,
     began: Instant,
+    /// The leases that the audit log has for this stream.
+    audited: BTreeSet<LeaseId>,
 }
 
 impl Renewals {
@@ -84,7 +91,15 @@ impl Renewals {
         match request {
             Some(Ok(request)) => {
                 let id = LeaseId(request.id);
-                match self.call.authorize_renewal(id).await {
+                let verdict = self.call.authorize_renewal(id).await;
+                if self.call.api.audit().is_some() && (self.audited.insert(id) || verdict.is_err())
+                {
+                    self.call.audit_request("LeaseKeepAlive", &request, verdict);
+                }
+                if self.audited.len() > AUDITED_MAX {
+                    self.audited.clear();
+                }
+                match verdict {
                     Ok(()) => self.queue.push(self.now_ms(), id),
                     Err(denial) => self.end = Some(Err(denial.into())),
                 }

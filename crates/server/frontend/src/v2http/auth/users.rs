@@ -12,6 +12,7 @@ use super::failure::Failure;
 use super::{Auth, ClientAddress, check_query, done, json_line, read_text, writes};
 use crate::http::member::Member;
 use crate::http::reply::Reply;
+use crate::v2http::counted::with_subjects;
 
 /// Lists all users. Roles that a user has but that do not exist are left out.
 pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure> {
@@ -76,7 +77,9 @@ where
     let change = change.await?;
     tracing::info!(user = name, is_new = change.is_new, "wrote a v2 user");
     let status = if change.is_created { StatusCode::CREATED } else { StatusCode::OK };
-    Ok(json_line(status, change.user.to_reply()))
+    let role = Some(request.named_roles().join(",")).filter(|it| !it.is_empty()).map(Bytes::from);
+    let subjects = api::Subjects { role, ..api::Subjects::default() };
+    Ok(with_subjects(json_line(status, change.user.to_reply()), subjects))
 }
 
 /// Deletes a user.

@@ -64,6 +64,7 @@ fn it_names_members_leases_roles_and_routes_even_in_rejected_calls() {
     site.ok(
         "etcdctl role add r && etcdctl role grant-permission r read a b && etcdctl auth enable",
     );
+    site.fails("etcdctl watch k", &["user name is empty"]);
     site.fails("etcdctl member remove abc", &["user name is empty"]);
     http::get(site.cluster.member(0).client(), "/etch/services/prometheus").expect("a response");
     let _ = site.cluster.member_mut(0).terminate();
@@ -75,6 +76,7 @@ fn it_names_members_leases_roles_and_routes_even_in_rejected_calls() {
         ("UserGrantRole", "target_user", json!("root")),
         ("UserGrantRole", "role", json!("root")),
         ("RoleGrantPermission", "keys", json!(["r", ["a", "b"]])),
+        ("Watch", "error", json!("etcdserver: user name is empty")),
         ("MemberRemove", "member", json!("abc")),
         ("GET /etch/services/prometheus", "error", json!("etcdserver: user name is empty")),
     ] {
