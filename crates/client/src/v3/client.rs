@@ -65,7 +65,7 @@ pub struct Client {
     time_limit: Option<Duration>,
     response_max_bytes: usize,
     reporter: Option<Reporter>,
-    password_source: Option<PasswordSource>,
+    pub(super) password_source: Option<PasswordSource>,
     /// Sent with each request.
     pub(super) metadata: Option<(&'static str, Arc<str>)>,
 }
@@ -123,7 +123,8 @@ impl Client {
 
     /// Returns a client that gets the password for [`User::Password`] from `source` at each login.
     /// If the cluster rejects it, the last accepted password is tried, so the source may change
-    /// before the cluster does. With `None`, the client uses the configured password.
+    /// before the cluster does, or up to 50 s later. With `None`,
+    /// the client uses the configured password.
     #[must_use]
     pub fn with_password_source(&self, source: Option<PasswordSource>) -> Self {
         Self { password_source: source, ..self.clone() }

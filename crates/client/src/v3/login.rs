@@ -32,6 +32,10 @@ const OUTDATED_RETRY_TIME: Duration = Duration::from_secs(60);
 /// Each of those retries waits this much longer than the previous one.
 const OUTDATED_BACKOFF_STEP: Duration = Duration::from_millis(1);
 
+/// How long a password source may lag behind the cluster; less than [`LOGIN_TIMEOUT`].
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(50);
+const SOURCE_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
 const WRONG_PASSWORD: &str = "etcdserver: authentication failed, invalid user ID or password";
 
 /// A login outlives its callers, so it needs a timeout of its own.
@@ -214,7 +218,25 @@ impl Client {
                 }
             }
         }
-        self.request_token(&channel, &user, &password).await
+        let outcome = self.request_token(&channel, &user, &password).await;
+        let has_changed = outcome.as_ref().is_err_and(|it| it.is_text(WRONG_PASSWORD))
+            && self.login().accepted_password().is_some();
+        if has_changed && let Some(next) = self.next_password(&password).await {
+            return self.request_token(&channel, &user, &next).await;
+        }
+        outcome
+    }
+
+    /// Waits for the password source to catch up with the cluster.
+    async fn next_password(&self, rejected: &str) -> Option<String> {
+        let (source, began) = (self.password_source.as_ref()?, Instant::now());
+        while began.elapsed() < SOURCE_TIMEOUT {
+            tokio::time::sleep(SOURCE_POLL_INTERVAL).await;
+            if let Some(next) = Some(source()).filter(|it| it != rejected) {
+                return Some(next);
+            }
+        }
+        None
     }
 
     /// Keeps the token in the response. If a learner has responded, asks a voting member instead.

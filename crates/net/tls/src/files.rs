@@ -1,7 +1,9 @@
 //! Reads PEM files.
 
-use std::path::Path;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use rustls::crypto::CryptoProvider;
@@ -12,9 +14,16 @@ use rustls::sign::CertifiedKey;
 use crate::error::TlsError;
 use crate::x509::{Authorities, Certificate, Outline};
 
-/// Reads a whole file.
+/// Reads a whole file. The content of a pipe is remembered, because it can be read only once.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    std::fs::read(path).map_err(|error| TlsError::open(path, error))
+    static PIPES: Mutex<BTreeMap<PathBuf, (u64, Vec<u8>)>> = Mutex::new(BTreeMap::new());
+    let read = || std::fs::read(path).map_err(|error| TlsError::open(path, error));
+    let Some(pipe) = path.metadata().ok().filter(|it| !it.is_file()) else { return read() };
+    let mut pipes = PIPES.lock().unwrap_or_else(PoisonError::into_inner);
+    if pipes.get(path).is_none_or(|(inode, _)| *inode != pipe.ino()) {
+        pipes.insert(path.to_owned(), (pipe.ino(), read()?));
+    }
+    Ok(pipes[path].1.clone())
 }
 
 /// Returns all well-formed certificates of a file.

@@ -24,7 +24,7 @@ mod x509;
 pub use client::{Alpn, ClientSettings, Connector, client, forbid_client_names};
 pub use error::TlsError;
 pub use files::{CertificateEnd, common_name};
-pub use revocable::Revocable;
+pub use revocable::{Revocable, Revocations};
 pub use self_signed::self_signed;
 pub use server::{Accepted, Acceptor, ServerSettings, server};
 pub use watched::{Watched, certificate_expiries, reload_failures};

@@ -1,15 +1,20 @@
-//! Closes open connections whose client certificate has been revoked.
+//! Closes open connections whose peer's certificate has been revoked.
 
 use std::io::{self, IoSlice};
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
-use tokio_rustls::server::TlsStream;
+use tokio_rustls::client::TlsStream as ClientStream;
+use tokio_rustls::server::TlsStream as ServerStream;
 
+use crate::error::TlsError;
+use crate::server::watch_revoked;
 use crate::verify::Revoked;
 use crate::watched::Watched;
 use crate::x509::Certificate;
@@ -18,7 +23,7 @@ use crate::x509::Certificate;
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// A CRL, and the open connections to which it applies.
-pub(crate) struct Revocations {
+pub struct Revocations {
     pub(crate) list: Arc<Watched<Revoked>>,
     connections: Mutex<Vec<Connection>>,
 }
@@ -31,18 +36,36 @@ struct Connection {
 }
 
 impl Revocations {
-    /// Starts a thread that checks the connections, and ends after the result is dropped.
-    pub(crate) fn start(list: Arc<Watched<Revoked>>) -> io::Result<Arc<Self>> {
+    /// Reads a CRL file, and starts a thread that checks the connections until the result is dropped.
+    ///
+    /// # Errors
+    /// The file is invalid, or the thread cannot start.
+    pub fn watch(path: PathBuf) -> Result<Arc<Self>, TlsError> {
+        let list = watch_revoked(path)?;
         let revocations = Arc::new(Self { list, connections: Mutex::default() });
         let weak = Arc::downgrade(&revocations);
-        std::thread::Builder::new().name("tls-crl".into()).spawn(move || {
-            loop {
-                std::thread::sleep(INTERVAL);
-                let Some(revocations) = weak.upgrade() else { return };
-                revocations.check();
-            }
-        })?;
+        std::thread::Builder::new()
+            .name("tls-crl".into())
+            .spawn(move || {
+                loop {
+                    std::thread::sleep(INTERVAL);
+                    let Some(revocations) = weak.upgrade() else { return };
+                    revocations.check();
+                }
+            })
+            .map_err(|error| rustls::Error::General(format!("watch the CRL: {error}")))?;
         Ok(revocations)
+    }
+
+    /// Applies the CRL to the server's certificates of a connection that this process has opened.
+    pub fn until_revoked<S: Unpin>(
+        self: &Arc<Self>,
+        stream: ClientStream<S>,
+    ) -> Revocable<ClientStream<S>> {
+        Revocable {
+            registration: Some(self.register(stream.get_ref().1.peer_certificates())),
+            stream,
+        }
     }
 
     /// Also runs if the list is unchanged, because a handshake may have overlapped the last change.
@@ -57,21 +80,26 @@ impl Revocations {
         }
     }
 
-    fn register(self: &Arc<Self>, chain: Vec<Certificate>) -> Registration {
+    fn register(self: &Arc<Self>, presented: Option<&[CertificateDer<'_>]>) -> Registration {
+        let chain = Vec::from_iter(
+            presented.into_iter().flatten().filter_map(|der| Certificate::parse(der)),
+        );
         let (read_permit, read) = oneshot::channel();
         let (write_permit, write) = oneshot::channel();
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner).push(Connection {
-            name: chain.first().map(|it| it.common_name.clone()).unwrap_or_default(),
-            serials: chain.into_iter().map(|it| it.serial).collect(),
-            permits: [read_permit, write_permit],
-        });
+        if !chain.iter().any(|it| self.list.value().contains(&it.serial)) {
+            self.connections.lock().unwrap_or_else(PoisonError::into_inner).push(Connection {
+                name: chain.first().map(|it| it.common_name.clone()).unwrap_or_default(),
+                serials: chain.into_iter().map(|it| it.serial).collect(),
+                permits: [read_permit, write_permit],
+            });
+        }
         Registration { read, write, _revocations: Arc::clone(self) }
     }
 }
 
-/// An accepted connection whose reads and writes fail once the client's certificate is revoked.
+/// A connection whose reads and writes fail once the other side's certificate is revoked.
 pub struct Revocable<S> {
-    stream: TlsStream<S>,
+    stream: S,
     /// `None` if the listener has no CRL.
     registration: Option<Registration>,
 }
@@ -83,15 +111,16 @@ struct Registration {
     _revocations: Arc<Revocations>,
 }
 
-impl<S: Unpin> Revocable<S> {
-    pub(crate) fn new(stream: TlsStream<S>, revocations: Option<&Arc<Revocations>>) -> Self {
-        let presented = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let chain = presented.iter().filter_map(|der| Certificate::parse(der));
-        let registration = revocations.map(|it| it.register(chain.collect()));
+impl<S> Revocable<ServerStream<S>> {
+    pub(crate) fn new(stream: ServerStream<S>, revocations: Option<&Arc<Revocations>>) -> Self {
+        let registration =
+            revocations.map(|it| it.register(stream.get_ref().1.peer_certificates()));
         Self { stream, registration }
     }
+}
 
-    fn writer(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut TlsStream<S>>> {
+impl<S: Unpin> Revocable<S> {
+    fn writer(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut S>> {
         if let Some(registration) = &mut self.registration {
             check(&mut registration.write, context)?;
         }

@@ -147,13 +147,11 @@ pub fn server(settings: &ServerSettings) -> Result<Acceptor, TlsError> {
     settings.check()?;
     let identity = Arc::new(Identity::new(settings)?);
     let revoked = settings.revoked.clone().filter(|_| settings.asks_for_certificates());
-    let revoked = revoked.map(watch_revoked).transpose()?;
-    let parts = (settings.clone(), Arc::clone(&identity), revoked.clone());
+    let revoked = revoked.map(Revocations::watch).transpose()?;
+    let parts =
+        (settings.clone(), Arc::clone(&identity), revoked.as_ref().map(|it| Arc::clone(&it.list)));
     let read = move || trust(&parts.0, &parts.1, parts.2.clone());
     let trust = Watched::new(settings.trusted_ca.iter().cloned().collect(), read)?;
-    let revoked = revoked.map(Revocations::start).transpose();
-    let revoked =
-        revoked.map_err(|error| rustls::Error::General(format!("watch the CRL: {error}")))?;
     Ok(Acceptor(Arc::new(Inner { trust, identity, revoked, turn: tokio::sync::Mutex::default() })))
 }
 
@@ -193,7 +191,7 @@ fn trust(
     Ok(Trust { config: Arc::new(config), verifier })
 }
 
-fn watch_revoked(path: PathBuf) -> Result<Arc<Watched<Revoked>>, TlsError> {
+pub(crate) fn watch_revoked(path: PathBuf) -> Result<Arc<Watched<Revoked>>, TlsError> {
     let paths = vec![path.clone()];
     Ok(Arc::new(Watched::new(paths, move || revoked(&path))?))
 }
@@ -249,7 +247,7 @@ impl Acceptor {
 
     /// Returns the stream of a connection. It fails within a second after the CRL lists a
     /// certificate that the client has presented. As in Go, expiry does not end a connection.
-    pub fn until_revoked<S: Unpin>(&self, accepted: Accepted<S>) -> Revocable<S> {
+    pub fn until_revoked<S: Unpin>(&self, accepted: Accepted<S>) -> Revocable<TlsStream<S>> {
         Revocable::new(accepted.stream, self.0.revoked.as_ref())
     }
 

@@ -21,8 +21,7 @@ pub fn certificate_expiries() -> BTreeMap<PathBuf, CertificateEnd> {
     ENDS.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-/// A value read from files, and read again when they have changed. It never changes if one of them
-/// is a pipe, which can be read only once.
+/// A value read from files, and read again when they have changed. Pipes are not watched.
 pub struct Watched<T> {
     paths: Vec<PathBuf>,
     read: Box<dyn Fn() -> Result<T, String> + Send + Sync>,
@@ -47,11 +46,9 @@ impl<T> Watched<T> {
         mut paths: Vec<PathBuf>,
         read: impl Fn() -> Result<T, E> + Send + Sync + 'static,
     ) -> Result<Self, E> {
+        paths.retain(|path| !path.metadata().is_ok_and(|it| !it.is_file()));
         let (stamps, value) = (stamps(&paths).into(), Arc::new(read()?).into());
         record_ends(&paths);
-        if paths.iter().any(|path| path.metadata().is_ok_and(|it| !it.is_file())) {
-            paths.clear();
-        }
         let read = Box::new(move || read().map_err(|error| error.to_string()));
         Ok(Self { paths, read, stamps, value })
     }

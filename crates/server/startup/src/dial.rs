@@ -4,10 +4,11 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use config::Config;
 use peers::{BoxFuture, BoxedIo, Connector, PeerUrl, PlainConnector, Scheme};
-use tls::{Alpn, ClientSettings, TlsError};
+use tls::{Alpn, ClientSettings, Revocations, TlsError};
 use tokio::sync::OnceCell;
 
 use crate::peer_tls::read_ahead;
@@ -20,6 +21,8 @@ pub(crate) struct Dialer {
     tls: OnceCell<tls::Connector>,
     /// The address from which connections are made, unless the system chooses it.
     local: Option<IpAddr>,
+    /// `--peer-crl-file`. A peer sends its raft messages on the connections that this member opens.
+    revocations: Option<Arc<Revocations>>,
 }
 
 /// Reads the certificate files named in `settings`; `None` if there are none.
@@ -40,7 +43,12 @@ impl Dialer {
                 async move { tls.refresh().await }
             });
         }
-        Ok(Self { settings: settings.clone(), tls: OnceCell::new_with(tls), local: None })
+        Ok(Self {
+            settings: settings.clone(),
+            tls: OnceCell::new_with(tls),
+            local: None,
+            revocations: None,
+        })
     }
 
     pub(crate) fn to_peers(config: &Config) -> Result<Self, TlsError> {
@@ -48,7 +56,14 @@ impl Dialer {
         let mut addresses = urls.filter_map(|url| url.host().parse::<IpAddr>().ok());
         let local = addresses.find(|it| !it.is_unspecified());
         let local = local.filter(|_| config.gates.is_on("SetMemberLocalAddr"));
-        Ok(Self { local, ..Self::new(&config.security.to_peers)? })
+        let crl = config
+            .security
+            .peers
+            .as_ref()
+            .filter(|it| it.asks_for_certificates())
+            .and_then(|it| it.revoked.clone());
+        let revocations = crl.map(Revocations::watch).transpose()?;
+        Ok(Self { local, revocations, ..Self::new(&config.security.to_peers)? })
     }
 
     async fn connect_plain(&self, url: &PeerUrl) -> io::Result<BoxedIo> {
@@ -76,7 +91,12 @@ impl Connector for Dialer {
             let secure =
                 tls.await.map_err(io::Error::other)?.connect(&host, read_ahead(stream)).await;
             let secure = secure.map_err(|error| io::Error::other(tls::words(&error)))?;
-            Ok(Box::new(tls::Worded(secure)) as BoxedIo)
+            Ok(match &self.revocations {
+                Some(revocations) => {
+                    Box::new(tls::Worded(revocations.until_revoked(secure))) as BoxedIo
+                }
+                None => Box::new(tls::Worded(secure)),
+            })
         })
     }
 }

@@ -62,7 +62,8 @@ impl Call {
 fn is_harmless(name: &str, value: &str) -> bool {
     const SUFFIXES: &str = "API BYTES CA CERT DIR ENDPOINT ENDPOINTS FILE FORMAT HOST OUT OUTPUT \
                             PATH PORT TIME TIMEOUT VER VERSION";
-    let is_setting = SUFFIXES.split(' ').any(|suffix| name.ends_with(suffix));
+    let is_setting = SUFFIXES.split(' ').any(|suffix| name.ends_with(suffix))
+        && !["PASS", "PWD", "SECRET", "TOKEN"].iter().any(|word| name.contains(word));
     // A URL may contain a password, and PEM text a key.
     matches!(value, "" | "0" | "1" | "true" | "false")
         || (is_setting && !value.contains(['@', '\n']))

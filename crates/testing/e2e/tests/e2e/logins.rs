@@ -111,7 +111,16 @@ fn a_watch_follows_its_password_file() {
         change(in_cluster);
         assert_seen(value);
     }
-    change("unknown");
+    let change_file_late = |in_cluster, in_file| {
+        let rejections = || cluster.member(0).log().matches("wrong password").count();
+        let before = rejections();
+        root().ok("auth/user/changepw", json!({"name": "ann", "password": in_cluster}));
+        eventually("a rejected login", TIMEOUT, || (rejections() > before).then_some(()));
+        std::fs::write(&file, in_file).expect("write");
+    };
+    change_file_late("late", "late");
+    assert_seen("file-is-late");
+    change_file_late("unknown", "wrong");
     let _ = watch.wait(TIMEOUT);
     assert!(watch.log().contains("authentication failed"), "{}", watch.log());
 }
