@@ -1,6 +1,6 @@
-//! Parses the server's command line. If a flag is repeated, the last one wins.
+//! Parses the server's command line.
 
-use crate::flags::{Flag, find, parse_bool};
+use crate::flags::{Flag, Kind, find, parse_bool};
 use crate::go_flag::FlagArgument;
 
 /// The parsed command line; the values are not interpreted yet.
@@ -25,6 +25,8 @@ pub(crate) enum Stop {
 pub(crate) fn parse(arguments: &[String]) -> Result<CommandLine, Stop> {
     let mut flags = Vec::new();
     let mut rest = arguments;
+    // etcd checks the log's level and format after parsing, so a later value replaces a wrong one.
+    let mut deferred: Vec<(Kind, Stop)> = Vec::new();
     while let Some(argument) = FlagArgument::take(&mut rest) {
         let flag = find(&argument.name).ok_or_else(|| match &*argument.name {
             "h" | "help" => Stop::Help,
@@ -32,13 +34,21 @@ pub(crate) fn parse(arguments: &[String]) -> Result<CommandLine, Stop> {
         })?;
         let value = argument.take_value(flag.is_switch(), &mut rest).map_err(Stop::Mistake)?;
         let value = value.to_string_lossy().into_owned();
+        deferred.retain(|(kind, _)| *kind != flag.kind);
         if let Err(reason) = flag.check(&value) {
             let is_bad_boolean = flag.is_switch() && parse_bool(&value).is_none();
-            return Err(Stop::Mistake(argument.invalid(is_bad_boolean, &value, &reason)));
+            let error = Stop::Mistake(argument.invalid(is_bad_boolean, &value, &reason));
+            if !matches!(flag.kind, Kind::Level | Kind::Format) {
+                return Err(error);
+            }
+            deferred.push((flag.kind, error));
         }
         flags.push((flag, value));
     }
-    Ok(CommandLine { flags, words: rest.to_vec() })
+    match deferred.pop() {
+        Some((_, error)) => Err(error),
+        None => Ok(CommandLine { flags, words: rest.to_vec() }),
+    }
 }
 
 /// Returns arguments as they may be logged: without passwords.

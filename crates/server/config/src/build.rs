@@ -82,7 +82,7 @@ fn verify<T>(text: impl Into<String>) -> Result<T, ConfigError> {
 /// table. The syntax of given values was checked before, so a value that cannot be parsed here is a
 /// bug in the table. It is still reported as an invalid setting.
 pub(crate) struct Reader<'a> {
-    settings: &'a Settings,
+    pub(crate) settings: &'a Settings,
 }
 
 impl Reader<'_> {
@@ -131,6 +131,14 @@ impl Reader<'_> {
     /// Returns the duration given for a flag; negative values count as 0.
     pub(crate) fn duration(&self, name: &str) -> Result<Duration, ConfigError> {
         Ok(serving::positive(self.nanos(name)?).unwrap_or_default())
+    }
+
+    /// Like [`Self::duration`], but 0 stands for the flag's default.
+    fn duration_or_default(&self, name: &str) -> Result<Duration, ConfigError> {
+        match self.nanos(name)? {
+            0 => Reader { settings: &Settings::new() }.duration(name),
+            _ => self.duration(name),
+        }
     }
 
     fn urls(&self, name: &str) -> Result<Vec<EndpointUrl>, ConfigError> {
@@ -262,7 +270,9 @@ impl Reader<'_> {
     /// Returns `--initial-cluster`. The default of this flag is not used if the members are found
     /// in another way, for example by discovery.
     fn initial_cluster(&self) -> String {
-        match self.settings.get("initial-cluster") {
+        // In a file, etcd cannot tell the default from a missing key.
+        let given = self.settings.get("initial-cluster");
+        match given.filter(|it| it.source != Source::File || it.value != DEFAULT_CLUSTER) {
             Some(given) => given.value.clone(),
             None if self.discoveries() > 0 => String::new(),
             None => DEFAULT_CLUSTER.to_owned(),
@@ -316,7 +326,8 @@ impl Reader<'_> {
             compaction_pause: serving::compaction_pause(pause),
             extensive_metrics: self.text("metrics") == "extensive",
             warning_apply_duration: self.duration("warning-apply-duration")?,
-            warning_unary_request_duration: self.duration("warning-unary-request-duration")?,
+            warning_unary_request_duration: self
+                .duration_or_default("warning-unary-request-duration")?,
             watch_progress_notify_interval: serving::watch_progress_interval(watch_progress, notes),
         })
     }
@@ -334,15 +345,15 @@ impl ClusterState {
 }
 
 impl LogLevel {
-    /// Parses a level, in lower or upper case like etcd's logger `zap`; an empty text means `info`.
+    /// Parses a level, in any case like etcd's logger `zap`; an empty text means `info`.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        match text {
-            "debug" | "DEBUG" => Some(Self::Debug),
-            "info" | "INFO" | "" => Some(Self::Info),
-            "warn" | "WARN" => Some(Self::Warn),
-            "error" | "ERROR" => Some(Self::Error),
-            "dpanic" | "DPANIC" | "panic" | "PANIC" => Some(Self::Panic),
-            "fatal" | "FATAL" => Some(Self::Fatal),
+        match text.to_ascii_lowercase().as_str() {
+            "debug" => Some(Self::Debug),
+            "info" | "" => Some(Self::Info),
+            "warn" | "warning" => Some(Self::Warn),
+            "error" => Some(Self::Error),
+            "dpanic" | "panic" => Some(Self::Panic),
+            "fatal" => Some(Self::Fatal),
             _ => None,
         }
     }

@@ -6,7 +6,11 @@ use std::collections::BTreeMap;
 
 use crate::build::Reader;
 use crate::flags::parse_bool;
-use crate::load::{Note, without_effect};
+use crate::load::{Given, Note, Settings, Source, without_effect};
+
+pub(crate) const FLAG: &str = "feature-gates";
+/// The names that set all gates of a stage that are not set yet.
+const GROUPS: [&str; 2] = ["AllAlpha", "AllBeta"];
 
 /// A feature that can be enabled or disabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +70,7 @@ impl Gates {
     }
 
     pub(crate) fn read(reader: &Reader<'_>, notes: &mut Vec<Note>) -> Result<Self, String> {
-        let (given, mut gates) = (parse(reader.text("feature-gates"))?, Self(GATES));
+        let (given, mut gates) = (parse(reader.text(FLAG))?, Self(GATES));
         for gate in &mut gates.0 {
             let Gate { name, flag, .. } = *gate;
             let by_flag = parse_bool(reader.text(flag)).filter(|_| reader.is_given(flag));
@@ -92,12 +96,50 @@ impl Gates {
     }
 }
 
+/// Stores the lists of a repeated `--feature-gates` in `settings` as one list.
+///
+/// An earlier list that is invalid, or contradicts other settings, is skipped with a warning. etcd
+/// refuses it, but etch 0.4 started with such a command line.
+pub(crate) fn accumulate(lists: &[&str], settings: &mut Settings, notes: &mut Vec<Note>) {
+    let [earlier @ .., last] = lists else { return };
+    if earlier.is_empty() {
+        return;
+    }
+    let mut store = |lists: &[&str]| {
+        let mut trial = settings.clone();
+        trial.insert(FLAG, Given { value: join(lists)?, source: Source::CommandLine });
+        Gates::read(&Reader { settings: &trial }, &mut Vec::new()).map(|_| *settings = trial)
+    };
+    if store(lists).is_ok() {
+        return;
+    }
+    let mut kept = vec![*last];
+    for list in earlier.iter().rev() {
+        kept.insert(0, list);
+        if let Err(error) = store(&kept) {
+            let note = Note::warn("ignoring an earlier --feature-gates; correct or remove it");
+            notes.push(note.with("value", kept.remove(0)).with("error", error));
+        }
+    }
+}
+
+fn join(lists: &[&str]) -> Result<String, String> {
+    let mut all = BTreeMap::new();
+    for list in lists {
+        let mut given = parse(list)?;
+        // The first list with a group leaves no gate for a later one to set.
+        given.retain(|name, _| !(GROUPS.contains(name) && all.contains_key(name)));
+        all.extend(given);
+    }
+    Ok(Vec::from_iter(all.iter().map(|(name, is_on)| format!("{name}={is_on}"))).join(","))
+}
+
 fn parse(list: &str) -> Result<BTreeMap<&str, bool>, String> {
     let mut given = BTreeMap::new();
     for pair in list.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').ok_or(format!("missing bool value for {pair}"))?;
         let name = name.trim();
-        if !GATES.iter().map(|gate| gate.name).chain(["AllAlpha", "AllBeta"]).any(|it| it == name) {
+        if !GATES.iter().map(|gate| gate.name).chain(GROUPS).any(|it| it == name) {
             return Err(format!("unrecognized feature gate: {name}"));
         }
         let invalid = format!("invalid value of {pair}, err: expected true or false");

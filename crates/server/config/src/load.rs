@@ -11,7 +11,8 @@ use crate::args::{self, Stop};
 use crate::build;
 use crate::environment;
 use crate::file;
-use crate::flags::{Flag, Status};
+use crate::flags::{Flag, Kind, Status};
+use crate::gates;
 use crate::settings::Config;
 use crate::usage::{USAGE, flags_help};
 use crate::version;
@@ -188,7 +189,9 @@ pub fn parse(
     }
     let mut notes = Vec::new();
     let given = collect(line.flags, variables, &mut notes)?;
-    let settings = merge(&given, &mut notes)?;
+    let mut settings = merge(&given, &mut notes)?;
+    let lists = given.iter().filter(|it| it.0.name == gates::FLAG).map(|it| it.1.as_str());
+    gates::accumulate(&Vec::from_iter(lists), &mut settings, &mut notes);
     let config = build::config(&settings, detect_host, &mut notes)?;
     Ok(Outcome::Run { config: Box::new(config), notes })
 }
@@ -223,11 +226,18 @@ fn merge(
 ) -> Result<Settings, ConfigError> {
     let mut settings = Settings::new();
     let mut older = Vec::new();
-    for &(flag, ref value, source) in all {
+    for (at, &(flag, ref value, source)) in all.iter().enumerate() {
+        // The last value wins, unless it is an empty list of URLs.
+        if flag.kind != Kind::Urls && all[at + 1..].iter().any(|later| later.0.name == flag.name) {
+            continue;
+        }
         let given = Given { value: value.clone(), source };
         match flag.status {
-            // An empty list of URLs is accepted and has no effect.
-            Status::Supported if flag.kind == crate::flags::Kind::Urls && value.is_empty() => {}
+            // This flag is required beside `--listen-client-urls`, and counts even if it is empty.
+            Status::Supported if flag.name == "advertise-client-urls" && value.is_empty() => {
+                settings.entry(flag.name).or_insert(Given { value: flag.default.into(), source });
+            }
+            Status::Supported if flag.kind == Kind::Urls && value.is_empty() => {}
             Status::Supported | Status::Gate => drop(settings.insert(flag.name, given)),
             Status::OldNameOf(newer) => older.push((flag, newer, given)),
             Status::Refused(_) if flag.is_default(value) => {}
@@ -254,8 +264,8 @@ fn merge(
     Ok(settings)
 }
 
-/// Rejects a flag given under both its old and new name, for the one flag where etcd 3.6 does so.
-/// For all other flags, the old name takes precedence.
+/// Rejects a flag given under both its old and new name, for one flag. etcd 3.6 does so for all,
+/// but released versions of etch let the old name of the others take precedence.
 fn refuse_both(flag: &Flag, newer: &str, settings: &Settings) -> Result<(), ConfigError> {
     if newer != "warning-unary-request-duration" || !settings.contains_key(newer) {
         return Ok(());

@@ -4,6 +4,7 @@
 
 pub(crate) mod addresses;
 mod certificates;
+mod flags;
 mod templates;
 mod yaml;
 
