@@ -19,5 +19,7 @@ pub(crate) const COMMAND: Command = Command::new(
 
 fn run(call: &Call) -> Result<(), Stop> {
     require(call, &["data-dir"])?;
-    offline::defragment(Path::new(call.flags.text("data-dir").unwrap_or_default()))
+    let data_dir = Path::new(call.flags.text("data-dir").unwrap_or_default());
+    crate::lock::wait_until_free(call, &disk::Paths::new(data_dir, None).db())?;
+    offline::defragment(data_dir)
 }

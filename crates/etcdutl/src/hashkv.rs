@@ -24,6 +24,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         return Err(Stop::error(1, format!("accepts 1 arg(s), received {count}")));
     };
     require_format(call)?;
+    crate::lock::wait_until_free(call, Path::new(path))?;
     let reply = datadir::hash_kv(Path::new(path), Revision(call.flags.number("rev")));
     let reply = reply.map_err(|error| Stop::error(1, error))?;
     let value = |field, json, head, number: i64| {

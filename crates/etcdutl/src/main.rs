@@ -14,6 +14,7 @@ mod completion;
 mod defrag;
 mod hashkv;
 mod local_member;
+mod lock;
 mod man;
 mod migrate;
 mod recover;
@@ -39,8 +40,11 @@ static PROGRAM: Program = Program {
     version: version::text,
     style: Style::Posix,
     has_help_on_stdout: false,
-    globals: &[Flag::new(&["write-out", "w"], Kind::Choice(offline::FORMATS), "output format")
-        .or("simple")],
+    globals: &[
+        Flag::new(&["write-out", "w"], Kind::Choice(offline::FORMATS), "output format")
+            .or("simple"),
+        lock::TIMEOUT,
+    ],
     commands: &[
         snapshot::COMMAND,
         archive::COMMAND,

@@ -28,6 +28,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     require(call, &["data-dir", "target-version"])?;
     let target = target(&call.flags.string("target-version"))?;
     let data_dir = Path::new(call.flags.text("data-dir").unwrap_or_default());
+    crate::lock::wait_until_free(call, &disk::Paths::new(data_dir, None).db())?;
     let before = migrate(data_dir, target, call.flags.is("force"));
     let before = before.map_err(|error| Stop::error(1, error))?;
     note(&if before == target {

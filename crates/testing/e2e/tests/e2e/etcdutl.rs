@@ -5,6 +5,7 @@
 
 mod bare_database;
 mod identity;
+mod lock_timeout;
 mod recover;
 mod restore;
 mod v2_data;
