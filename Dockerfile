@@ -1,7 +1,9 @@
 FROM rust:1-bookworm AS build
+# Embeds the list of crates, which vulnerability scanners read.
+RUN cargo install --locked cargo-auditable@0.7.7
 WORKDIR /source
 COPY . .
-RUN cargo build --locked --profile dist --package etcd --package etcdctl --package etcdutl \
+RUN cargo auditable build --locked --profile dist --package etcd --package etcdctl --package etcdutl \
     && install -D --strip -t /programs target/dist/etcd target/dist/etcdctl target/dist/etcdutl
 
 FROM debian:bookworm-slim

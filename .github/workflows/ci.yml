@@ -66,6 +66,7 @@ jobs:
       - run: rustup component add llvm-tools
       - run: pip install -r packaging/requirements.txt
       - run: sudo apt-get update && sudo apt-get install -y rpm
+      - run: cargo install --locked cargo-auditable@0.7.7
       - run: cargo xtask dist
       - uses: actions/upload-artifact@v4
         with:

@@ -113,7 +113,7 @@ fn cargo_on_programs(subcommand: &str) -> Command {
 
 fn cargo(subcommand: &str) -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args([subcommand, "--locked"]).current_dir(crate::workspace());
+    command.args(subcommand.split(' ')).arg("--locked").current_dir(crate::workspace());
     command
 }
 

@@ -90,6 +90,11 @@ impl Binaries {
         Ok(Self { directory, target: targets[0], headers })
     }
 
+    /// Whether each binary has the section in which `cargo auditable` lists its crates.
+    pub(super) fn are_auditable(&self) -> bool {
+        self.headers.matches("] .dep-v0 ").count() == PROGRAMS.len()
+    }
+
     /// Copies the binaries into `directory`, without symbols.
     pub(super) fn install(&self, directory: &Path) -> Result<()> {
         for name in PROGRAMS {

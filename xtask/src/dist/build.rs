@@ -9,11 +9,12 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use super::profile::Profiler;
-use super::{Binaries, Target, cargo_on_programs, output};
+use super::{Binaries, Target, cargo, cargo_on_programs, output};
 
 /// The glibc of RHEL 7, and the oldest that Rust supports.
 const GLIBC: &str = "2.17";
 const INSTALL_ZIG: &str = "install Zig: pip install -r packaging/requirements.txt";
+const INSTALL_AUDITABLE: &str = "install cargo-auditable: cargo install --locked cargo-auditable";
 
 /// Builds the targets one after another, once the tools for all of them are found.
 pub(super) fn all(targets: &[Target], target_dir: &Path) -> Result<Vec<Binaries>> {
@@ -29,7 +30,9 @@ pub(super) fn all(targets: &[Target], target_dir: &Path) -> Result<Vec<Binaries>
             command.arg(profiler.record(target_dir)?);
         }
         output(command.arg("--target-dir").arg(target_dir))?;
-        built.push(Binaries::inspect(target_dir.join(target.triple()).join("dist"))?);
+        let binaries = Binaries::inspect(target_dir.join(target.triple()).join("dist"))?;
+        ensure!(binaries.are_auditable(), "the linker dropped the list of crates for {target}");
+        built.push(binaries);
     }
     Ok(built)
 }
@@ -43,8 +46,9 @@ pub(super) fn musl_licence() -> Result<String> {
 
 pub(super) fn command(target: Target) -> Result<Command> {
     output(Command::new("cargo-zigbuild").arg("--version")).context(INSTALL_ZIG)?;
+    output(cargo("auditable").arg("--version")).context(INSTALL_AUDITABLE)?;
     let triple = target.triple();
-    let mut command = cargo_on_programs("zigbuild");
+    let mut command = cargo_on_programs("auditable zigbuild");
     command.env("CARGO_PROFILE_DIST_STRIP", "true").args(["--profile", "dist", "--target"]);
     command.arg(if target.is_static { triple.clone() } else { format!("{triple}.{GLIBC}") });
 
