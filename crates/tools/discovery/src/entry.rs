@@ -1,6 +1,6 @@
 //! A key that is registered.
 
-use registry::{Instance, Layout, Scheme};
+use registry::{Instance, Layout, STATUS_PREFIX, Scheme, Zone};
 
 /// A key that is registered, with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,11 +24,18 @@ pub enum Store {
     Both,
     /// The v3 store, under a lease, if this user may write the key.
     Optional,
-    /// The v3 store, without a lease, if this user may write the key. It is never deleted.
+    /// The v3 store, without a lease, if this user may write the key. The registrar never deletes it.
     Permanent,
 }
 
 impl Entry {
+    /// The entry by which a service without instances is known, and reported as down.
+    #[must_use]
+    pub fn of_service(zone: &Zone, service: &str) -> Self {
+        let key = format!("{STATUS_PREFIX}{}/", zone.key_of(service));
+        Self { key, value: zone.name_of(service), store: Store::Permanent }
+    }
+
     /// The entry of an instance. Registrator's keys go to both stores, because most of their
     /// readers only know v2.
     #[must_use]

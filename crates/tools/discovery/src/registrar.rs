@@ -128,6 +128,12 @@ impl Registrar {
         self.wanted.send_if_modified(|wanted| wanted.abandon(owner, now, self.timing.ttl()));
     }
 
+    /// Whether the cluster has granted a lease, which precedes any write to v3.
+    #[must_use]
+    pub fn has_lease(&self) -> bool {
+        self.holdings.lease.load(Ordering::Relaxed) != 0
+    }
+
     /// Compares all entries with the stores, and writes those that differ.
     pub fn resync(&self) {
         self.wanted.send_modify(Wanted::resync);

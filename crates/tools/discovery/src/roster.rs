@@ -194,11 +194,7 @@ impl Shared {
     fn entries(&self, tracked: &mut Tracked, disabled: &BTreeMap<String, String>) -> Vec<Entry> {
         let Candidate { instance, entries, checks, .. } = &tracked.candidate;
         let key = self.zone.as_ref().map(|zone| zone.instance_key(instance));
-        let known = self.zone.as_ref().map(|zone| Entry {
-            key: format!("{STATUS_PREFIX}{}/", zone.key_of(&instance.service)),
-            value: zone.name_of(&instance.service),
-            store: Store::Permanent,
-        });
+        let known = self.zone.as_ref().map(|zone| Entry::of_service(zone, &instance.service));
         let (state, notice, mut entries) =
             match (key.as_ref().and_then(|key| disabled.get(key)), &tracked.verdict) {
                 (Some(reason), _) => {

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use cli::{Call, Clock, Command, Flag, Kind, Stop, print};
 use client::v3::{Client, Error};
-use discovery::Overview;
-use registry::{DISABLED_PREFIX, Instance, STATUS_PREFIX, State, Status, Zone};
+use discovery::{Entry, Overview};
+use registry::{DISABLED_PREFIX, Instance, State, Status, Zone};
 use tokio::time::{Instant, sleep};
 
 use super::settings::{self, PREFIX, ZONE, bad};
@@ -98,7 +98,7 @@ async fn forget(Session { client, call, .. }: Session) -> Result<(), Stop> {
         return Err(Stop::error(FAILED, message)
             .with_hint("stop its instances, and enable the disabled ones"));
     }
-    if !client.delete(format!("{STATUS_PREFIX}{}/", zone.key_of(&service))).await.map_err(failed)? {
+    if !client.delete(Entry::of_service(&zone, &service).key).await.map_err(failed)? {
         let stop = Stop::error(FAILED, format!("there is no service {service}"));
         return Err(stop.with_hint("`etcdctl service list --all` shows the services"));
     }

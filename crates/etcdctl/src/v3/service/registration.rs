@@ -1,14 +1,15 @@
 //! Keeps one instance registered while it is healthy.
 
 use std::cell::Cell;
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{TlsFlags, connection_hint};
-use client::v3::Client;
-use discovery::{Notice, OwnAddress, Registrar, Roster, own_address};
+use client::v3::{Client, Error};
+use discovery::{Entry, Notice, Overview, OwnAddress, Registrar, Roster, own_address};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::settings::Settings;
 use crate::v3::advice;
@@ -69,7 +70,10 @@ impl<'a> Registration<'a> {
             Roster::start(&self.client, &self.registrar, Some((zone.clone(), service)), notify);
         roster.set(OWNER, vec![candidate]);
         while is_in_service.changed().await.is_ok() {
-            self.was_healthy.set(true);
+            if !self.was_healthy.replace(true) {
+                // A job may have forgotten the service while this instance had no key yet.
+                self.registrar.resync();
+            }
             // The registrar itself reports a rejection.
             let is_stored = self.registrar.settled().await.is_ok();
             if is_stored
@@ -98,6 +102,43 @@ impl<'a> Registration<'a> {
         say(&settings.service, if self.is_withdrawn.get() { "deregistered" } else { &failure });
         // Drain even after a failure: the removal may have succeeded without a response.
         settings.drain
+    }
+
+    /// Records that the command has exited without being told to. A finished job must not be
+    /// reported as down, but a crashed one must. Call it after [`Self::withdraw`].
+    pub(super) async fn record_exit(&self, status: ExitStatus) {
+        if !self.is_withdrawn.get() || !self.registrar.has_lease() {
+            return;
+        }
+        let service = &self.settings.service;
+        let result = timeout(self.close_time, self.update_service(status)).await;
+        if status.success() && !matches!(result, Ok(Ok(()))) {
+            say(
+                service,
+                &format!(
+                    "finished; if it is reported as down, run `etcdctl service forget {service}`"
+                ),
+            );
+        }
+    }
+
+    async fn update_service(&self, status: ExitStatus) -> Result<(), Error> {
+        let Settings { service, zone, .. } = self.settings;
+        let Entry { key, value, .. } = Entry::of_service(zone, service);
+        let is_known = match self.client.get(&key).await {
+            // The key is optional for a user whose role does not cover it.
+            Err(error) if error.is_text("etcdserver: permission denied") => return Ok(()),
+            found => found?.is_some(),
+        };
+        if !status.success() && !is_known {
+            self.client.put_value(&key, value).await?;
+        } else if status.success() && is_known {
+            let others = Overview::read(&self.client, zone, service).await?.instances;
+            if !others.values().any(|it| it.0.service.eq_ignore_ascii_case(service)) {
+                self.client.delete(&key).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Revokes the lease, unless [`Self::withdraw`] failed. That avoids a second wait for an

@@ -114,13 +114,14 @@ impl Server<'_> {
             self.process.signal(signal);
         };
         let first = tokio::select! {
+            // systemd signals the child too, whose exit must not pass for the end of a job.
+            biased;
             never = registration.keep() => match never {},
             signal = signals.next_stop(forward) => Some(self.stop_signal.unwrap_or(signal)),
             _ = self.process.wait() => None,
         };
-        if let (None, Some((signal, at))) = (first, forwarded.get())
-            && at.elapsed() < SIGNAL_EFFECT_TIME
-        {
+        let recent = forwarded.get().filter(|(_, at)| at.elapsed() < SIGNAL_EFFECT_TIME);
+        if let (None, Some((signal, _))) = (first, recent) {
             cli::hint(&format!(
                 "if {signal} stops this command, add --stop-signal {signal} to drain it first"
             ));
@@ -155,6 +156,9 @@ impl Server<'_> {
             }
         };
         let (_, status) = tokio::join!(withdraw, stop);
+        if first.is_none() && recent.is_none() {
+            registration.record_exit(status).await;
+        }
         registration.close().await;
         status
     }

@@ -135,3 +135,43 @@ fn a_service_that_crashes_before_its_first_check_passes_is_down() {
     let _starting = register(&site, "web --port 80 --check cmd:false --check-interval 1h");
     site.wait_output(LIST, "web down\n0\n");
 }
+
+/// Starts an instance of `job` that exits with the code that is written to the file `id`.
+fn job(site: &Site, id: &str, flags: &str) -> Process {
+    let script =
+        format!("trap \"exit 0\" TERM; until [ -s {id} ]; do sleep 0.02; done; exit $(cat {id})");
+    let flags = format!("--port 1 --id {id} --drain 0s --command-timeout 1m {flags}");
+    site.shell.start(&format!("etcdctl service run job {flags} -- sh -c '{script}'"))
+}
+
+#[test]
+fn only_a_job_that_ends_successfully_is_forgotten() {
+    let site = Site::start("service-job", Program::Ours);
+    let start = |id| {
+        let process = job(&site, id, "--check none");
+        wait_for(&process, ": registered", 1);
+        process
+    };
+    let end = |mut process: Process, id, code| {
+        site.write(id, code);
+        process.wait(TIMEOUT);
+        metrics(&site)
+    };
+    let down = r#"down{service="job.service.internal"} 1"#;
+    assert_eq!(end(start("a"), "a", "3"), down);
+    assert_eq!(end(start("b"), "b", "0"), "");
+
+    // A server that is told to stop also exits with 0. Its sibling must not have retired it.
+    let mut server = start("c");
+    assert!(end(start("d"), "d", "0").contains("passing"));
+    server.signal(Signal::SIGTERM);
+    server.wait(TIMEOUT);
+    assert_eq!(metrics(&site), down);
+
+    // An instance has no key before the result of its first check, so its sibling cannot see it.
+    site.output("etcdctl service forget job");
+    let starting = job(&site, "e", "--check 'cmd:sleep 60' --check-timeout 1m");
+    site.wait_output("etcdctl service list --all", "job down\n");
+    end(start("f"), "f", "0");
+    assert_eq!(end(starting, "e", "3"), down);
+}
