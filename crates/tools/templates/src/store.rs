@@ -29,6 +29,9 @@ const CLOSED_MEMORY: Duration = Duration::from_secs(60);
 /// Each watch reports an outage. Reports that are closer together than this are logged as one.
 const SAME_OUTAGE: Duration = Duration::from_secs(5);
 
+/// Maximum number of paths that are reported for being in both stores.
+const OVERLAPS_MAX: usize = 16;
+
 const TLS_FLAGS: TlsFlags =
     TlsFlags { ca: "-client-ca-keys", cert: "-client-cert", key: "-client-key" };
 
@@ -89,6 +92,9 @@ pub(crate) struct Found {
     pub(crate) expiries: BTreeMap<Bytes, Expiry>,
     /// The revision at which v3 was read, or 0 if it was not.
     pub(crate) revision: i64,
+    /// Number of v3 keys that could be stale copies of v2 keys. Keys with a lease do not count:
+    /// registrars write them to both stores on purpose. Nor do etch's own.
+    lasting_v3_keys: usize,
     hasher: DefaultHasher,
     bytes: usize,
 }
@@ -141,6 +147,8 @@ pub(crate) struct Store {
     /// Whether v3 has ever returned a key. Once it has, a failed v3 read is an error.
     is_v3_used: AtomicBool,
     v3_closed_at: Mutex<Option<Instant>>,
+    /// The paths that have been reported for being in both stores.
+    overlaps: Mutex<BTreeSet<String>>,
     log: Log,
 }
 
@@ -173,6 +181,7 @@ impl Store {
             outage: Mutex::default(),
             is_v3_used: false.into(),
             v3_closed_at: Mutex::default(),
+            overlaps: Mutex::default(),
             log: log.clone(),
         })
     }
@@ -224,7 +233,11 @@ impl Store {
             }
         }
         for span in &in_v2 {
+            let before = found.lasting_v3_keys;
             self.read_v3_if_served(span, &mut found).await?;
+            if found.lasting_v3_keys > before {
+                self.report_overlap(span);
+            }
         }
         // `-template` asks for a key with and without its leading slash. Permission for either is
         // enough.
@@ -243,6 +256,17 @@ impl Store {
             return Err(Failure::Refused(error));
         }
         Ok(found)
+    }
+
+    fn report_overlap(&self, span: &Subtree) {
+        let path = if span.key.is_empty() { "/" } else { &span.key };
+        let mut reported = self.overlaps.lock().unwrap_or_else(PoisonError::into_inner);
+        if reported.len() < OVERLAPS_MAX && reported.insert(path.to_owned()) {
+            self.log.warning(format_args!(
+                "{path:?} exists in both v2 and v3, so a key deleted in one is still rendered if the \
+                 other has a copy; use -backend etcdv2 or -backend etcdv3, or delete the unused copy"
+            ));
+        }
     }
 
     /// Reads a span that v2 has too. A user of v2 may have no access to v3, as behind a v2 proxy.
@@ -304,6 +328,8 @@ impl Store {
             for pair in page.kvs.into_iter().filter(|pair| span.has(&pair.key)) {
                 let expiry = Expiry::of_lease(pair.lease);
                 self.is_v3_used.store(true, Relaxed);
+                found.lasting_v3_keys +=
+                    usize::from(expiry.is_none() && !pair.key.starts_with(b"/etch/"));
                 found.add(pair.key, pair.value, pair.mod_revision.unsigned_abs(), expiry)?;
             }
             let Some(last) = last else { return Ok(()) };

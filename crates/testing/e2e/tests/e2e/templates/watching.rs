@@ -167,3 +167,26 @@ fn many_templates_share_few_connections_and_only_one_is_rendered() {
     assert_eq!((log.matches("Watching").count(), log.matches(" sync\n").count()), (2, 103));
     assert!(std::fs::read_dir(format!("/proc/{}/fd", running.0.id())).unwrap().count() < 60);
 }
+
+#[test]
+fn a_directory_in_both_stores_is_reported_once() {
+    let cluster = Cluster::start("templates-both", e2e::Program::Ours, 1);
+    let host = Host::new(&cluster);
+    host.sh(r#"set2 /copied/k old; put /copied/k old; set2 /only2/k v; put /only3/k v
+        set2 /deleted/k v; put /deleted/k v; etcdctl rm /deleted/k
+        set2 /leased/k v; put /leased/k v --lease "$(etcdctl lease grant 600 | cut -d' ' -f2)"
+        resource a '{{getv "/copied/k"}}' "keys = ['/copied', '/deleted', '/leased', '/only2', '/only3']""#);
+    let warning = "exists in both v2 and v3";
+    for backend in ["etcdv2", "etcdv3"] {
+        assert!(!host.run(&format!("once -backend {backend}")).stderr.contains(warning));
+    }
+    let running = host.start("-watch");
+    for value in ["new", "newer"] {
+        host.sh(&format!("set2 /copied/k {value}"));
+        host.wait_for("out/a", value);
+    }
+    let log = running.0.log();
+    let warned = log.lines().filter(|it| it.contains(warning) && it.contains("-backend etcdv2"));
+    let paths = Vec::from_iter(warned.filter_map(|line| line.split('"').nth(1)));
+    assert_eq!(paths, ["/copied", "/deleted"], "{log}");
+}
