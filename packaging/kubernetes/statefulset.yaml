@@ -62,7 +62,7 @@ spec:
                 matchLabels: {app: etcd}
       containers:
         - name: etcd
-          image: registry.example.com/etch/etcd:3.5.33-etch.VERSION
+          image: registry.example.com/etch/etcd:3.7.1-etch.VERSION
           command:
             - etcd
             - --name=$(POD)

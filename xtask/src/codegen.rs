@@ -21,6 +21,7 @@ const FILES: &[&str] = &[
     "reflection.proto",
     "rpc.proto",
     "search.proto",
+    "version.proto",
 ];
 
 /// Writes the generated files into `crates/base/proto`.

@@ -6,6 +6,7 @@ import "clients/harness"
 
 func main() {
 	harness.Run(
+		aNewClusterIsNotRejectedAsOld,
 		pairsAreWrittenAndRead,
 		transactionsChoose,
 		compactionRemovesHistory,

@@ -78,3 +78,9 @@ func aWatchSurvivesItsMember(ctx context.Context) {
 	Must(writer.Put(ctx, "resume", "3"))
 	expectEvents(ctx, watch, "PUT resume=3")
 }
+
+func aNewClusterIsNotRejectedAsOld(ctx context.Context) {
+	config := Config(ctx, Members...)
+	config.RejectOldCluster = true
+	Must(Must(clientv3.New(config)).Get(ctx, "any"))
+}

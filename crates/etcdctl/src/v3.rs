@@ -44,6 +44,7 @@ mod stored;
 pub(crate) mod template;
 mod top;
 mod txn;
+mod upgrade;
 mod user;
 mod version;
 mod watch;
@@ -53,7 +54,7 @@ use cli::{Flag, Kind, Program, Style};
 
 /// Returns the versions of the binary and of its API.
 fn version_text() -> String {
-    format!("etcdctl version: {}\nAPI version: 3.5\n", config::version::SERVER)
+    format!("etcdctl version: {}\nAPI version: {}\n", config::version::SERVER, config::version::API)
 }
 
 /// The flags that every command accepts.
@@ -148,6 +149,7 @@ pub(crate) static PROGRAM: Program = Program {
         archive::COMMAND.in_section(CLUSTER),
         move_leader::COMMAND.in_section(CLUSTER),
         downgrade::COMMAND.in_section(CLUSTER),
+        upgrade::COMMAND.in_section(CLUSTER),
         service::COMMAND.in_section(SERVICES),
         template::COMMAND.in_section(SERVICES),
         lock::COMMAND.in_section(COORDINATION),

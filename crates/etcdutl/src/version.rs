@@ -7,7 +7,7 @@ pub(crate) const COMMAND: Command =
 
 /// Returns the binary's version and its API version.
 pub(crate) fn text() -> String {
-    format!("etcdutl version: {}\nAPI version: 3.5\n", config::version::SERVER)
+    format!("etcdutl version: {}\nAPI version: {}\n", config::version::SERVER, config::version::API)
 }
 
 fn run(_: &Call) -> Result<(), Stop> {

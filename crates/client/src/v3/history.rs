@@ -4,6 +4,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use proto::etch::{RaiseVersionRequest, RaiseVersionResponse};
 use tonic::Code;
 
 use super::client::{Client, Repeat};
@@ -55,6 +56,17 @@ impl Client {
     /// Fails if the member is not the writer or older than etch 0.4, or if its store fails.
     pub async fn archive_base(&self) -> Result<ArchiveBaseResponse, Error> {
         self.call("/etch.Archive/Base", Repeat::Unsent, ArchiveBaseRequest {}).await
+    }
+
+    /// Raises the cluster version, or tells what that would rule out.
+    ///
+    /// # Errors
+    /// Fails if the member is not etch 0.5 or later, or if a member or v2 data prevents the version.
+    pub async fn raise_version(
+        &self,
+        request: RaiseVersionRequest,
+    ) -> Result<RaiseVersionResponse, Error> {
+        self.call("/etch.Version/Raise", Repeat::Unsent, request).await
     }
 
     /// Samples one member's requests. The client's timeout must exceed the sampling interval.

@@ -16,7 +16,7 @@ use membership::{Change, ClusterVersion, Membership};
 use types::{Bucket, NodeId, Op};
 
 use crate::contract::{Fault, Local};
-use crate::position::STORAGE_VERSION;
+use crate::position::{LOWERED_FROM, STORAGE_VERSION};
 
 /// Key of the row with the downgrade info, in the bucket `cluster`.
 pub(crate) const DOWNGRADE_KEY: &[u8] = b"downgrade";
@@ -51,6 +51,7 @@ pub(crate) struct Cluster {
     members: Membership,
     replay: Option<Replay>,
     downgrade: Option<Bytes>,
+    pub(crate) lowered_from: Option<ClusterVersion>,
 }
 
 /// The membership as of the last replayed entry.
@@ -68,7 +69,7 @@ impl Cluster {
         replay: Option<Replay>,
         downgrade: Option<Bytes>,
     ) -> Self {
-        Self { members, replay, downgrade }
+        Self { members, replay, downgrade, lowered_from: None }
     }
 
     /// Returns the most recent membership that is known.
@@ -156,7 +157,13 @@ impl Cluster {
             ops.push(Op::delete(Bucket::Meta, STORAGE_VERSION));
         }
         let mut local = vec![Local::ClusterVersionSet(version)];
-        local.extend((before > Some(version)).then_some(Local::ClusterVersionLowered));
+        if let Some(before) = before.filter(|it| *it > version) {
+            local.push(Local::ClusterVersionLowered);
+            if stage == Stage::New {
+                self.lowered_from = Some(before);
+                ops.push(Op::put(Bucket::V2Meta, LOWERED_FROM, before.to_string()));
+            }
+        }
         Ok(self.effect(stage, ops, vec![v2_tree::version_write(version)], local))
     }
 

@@ -186,6 +186,12 @@ impl Machine {
         membership::json::downgrade_target(self.cluster.downgrade()?)
     }
 
+    /// Returns the cluster version before the last downgrade that this member has applied.
+    #[must_use]
+    pub fn lowered_from(&self) -> Option<membership::ClusterVersion> {
+        self.cluster.lowered_from
+    }
+
     /// Returns the v2 tree.
     #[must_use]
     pub fn v2(&self) -> &v2store::Store {

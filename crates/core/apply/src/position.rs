@@ -24,6 +24,8 @@ pub(crate) const CONF_STATE: &[u8] = b"confState";
 pub(crate) const STORAGE_VERSION: &[u8] = b"storageVersion";
 /// Key of the row that records the last log entry in the v2 rows, in the bucket `etchV2Meta`.
 pub(crate) const V2_POSITION: &[u8] = b"position";
+/// Key of the row with the cluster version before the last downgrade, in the bucket `etchV2Meta`.
+pub(crate) const LOWERED_FROM: &[u8] = b"loweredFrom";
 /// Key of the row with the log's term jumps, in the bucket `etchV2Meta`.
 const TERM_JUMPS: &[u8] = b"termJumps";
 

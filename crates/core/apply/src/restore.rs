@@ -22,8 +22,8 @@ use crate::cluster::{Cluster, DOWNGRADE_KEY, MemberRows, Replay, Stage, check_ve
 use crate::contract::{Fault, Restored, Settings, SnapshotBase, Source};
 use crate::machine::{Machine, Position};
 use crate::position::{
-    CONF_STATE, CONSISTENT_INDEX, STORAGE_VERSION, TERM, bad_row, lease_key, read_number,
-    read_term_jumps,
+    CONF_STATE, CONSISTENT_INDEX, LOWERED_FROM, STORAGE_VERSION, TERM, bad_row, lease_key,
+    read_number, read_term_jumps,
 };
 use crate::stamps::StampRows;
 use crate::v2::{self, StoredTree};
@@ -66,7 +66,10 @@ impl Machine {
         let replay_from = Position { index: base.index, term: base.term };
         let kept = v2::restore_stored_tree(source, &settings, consistent, &base, &mut restored)?;
         let trust = Trust { consistent, v2: kept.is_some() };
-        let cluster = restore_cluster(source, &settings, &base, trust, &mut restored)?;
+        let mut cluster = restore_cluster(source, &settings, &base, trust, &mut restored)?;
+        let lowered_from = source.get(Bucket::V2Meta, LOWERED_FROM)?.unwrap_or_default();
+        cluster.lowered_from =
+            membership::ClusterVersion::parse(&String::from_utf8_lossy(&lowered_from));
         let SnapshotBase { v2: base_tree, conf_state, .. } = base;
         let StoredTree { tree: v2, events: v2_events } = match kept {
             Some(kept) => kept,

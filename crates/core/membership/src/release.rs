@@ -85,6 +85,12 @@ impl Release {
         self.go_minor().is_none_or(ClusterVersion::has_v2)
     }
 
+    /// Whether this release can run at a cluster version.
+    #[must_use]
+    pub fn supports(self, cluster: ClusterVersion) -> bool {
+        self.go_minor().unwrap_or(ClusterVersion::NEWEST) >= cluster
+    }
+
     /// Whether this release can apply all entries that this binary may write.
     #[must_use]
     pub fn can_apply_all(self) -> bool {
@@ -144,9 +150,7 @@ fn is_about_cluster(request: &V2Request) -> bool {
             || v2_tree::attributes_owner(&request.path).is_some())
 }
 
-/// Returns the version that a member reports to peers and clients: its `own` one, unless the
-/// cluster version is higher. Go etcd raises the cluster version to the lowest one reported, so a
-/// member that always reported the newest release would prevent a rollback.
+/// Returns the version that a member reports: its `own` one, unless the cluster version is higher.
 #[must_use]
 pub fn announced_version(own: &str, cluster: Option<ClusterVersion>) -> String {
     match cluster.filter(|cluster| Some(*cluster) > ClusterVersion::parse(own)) {

@@ -29,6 +29,18 @@ impl ClusterVersion {
         self <= Self::V3_5
     }
 
+    /// Returns the next minor version.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self { minor: self.minor.saturating_add(1), ..self }
+    }
+
+    /// Returns the version of the database's layout at a cluster version. Before 3.6 there was one layout.
+    #[must_use]
+    pub fn storage(cluster: Option<Self>) -> Self {
+        cluster.map_or(Self::V3_5, |it| it.max(Self::V3_5))
+    }
+
     /// Builds a cluster version from its major and minor version.
     #[must_use]
     pub fn new(major: u16, minor: u16) -> Self {

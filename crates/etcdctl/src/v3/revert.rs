@@ -8,8 +8,6 @@ mod plan;
 mod preview;
 mod write;
 
-use std::io::IsTerminal as _;
-
 use archive::Target;
 use cli::{Call, Clock, Command, Flag, Kind, Stop, hint, note, quote};
 use client::v3::etcdserverpb::RangeRequest;
@@ -82,7 +80,9 @@ fn run(call: &Call) -> Result<(), Stop> {
             call,
             &format!("{} --to-revision {old} --looked-at {looked} --yes", source_flags(call)),
         );
-        if !call.flags.is("yes") && !session::until_interrupted(is_confirmed()).await? {
+        if !call.flags.is("yes")
+            && !session::until_interrupted(session::confirm("Write these changes?")).await?
+        {
             note("nothing was written");
             hint(&format!("to write exactly this: {again}"));
             return Ok(());
@@ -190,20 +190,6 @@ fn ranges(call: &Call) -> Vec<Range> {
         }
     };
     keys.into_iter().map(range).collect()
-}
-
-/// Asks on the terminal, if there is one.
-async fn is_confirmed() -> Result<bool, Stop> {
-    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-        return Ok(false);
-    }
-    eprint!("Write these changes? [y/N] ");
-    let answer = tokio::task::spawn_blocking(|| std::io::stdin().lines().next()).await;
-    let answer = answer
-        .map_err(|error| Stop::error(FAILED, error))?
-        .and_then(Result::ok)
-        .unwrap_or_default();
-    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
 /// Returns a command line for the same cluster and keys. It omits the password.

@@ -3,6 +3,7 @@
 //! Source:     messages and exit codes of etcdctl 3.5.
 
 use std::future::Future;
+use std::io::IsTerminal as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -314,6 +315,20 @@ pub(crate) fn user(call: &Call, prefix: &str, prompt: &str) -> Result<Option<Use
     };
     // Like Go's client, requests no auth token if the password is empty.
     Ok((!password.is_empty()).then_some(User::Password { name, password }))
+}
+
+/// Asks on the terminal, if there is one.
+pub(crate) async fn confirm(question: &str) -> Result<bool, Stop> {
+    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+        return Ok(false);
+    }
+    eprint!("{question} [y/N] ");
+    let answer = tokio::task::spawn_blocking(|| std::io::stdin().lines().next()).await;
+    let answer = answer
+        .map_err(|error| Stop::error(FAILED, error))?
+        .and_then(Result::ok)
+        .unwrap_or_default();
+    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
 /// Creates a client that follows changes of `--password-file`.

@@ -59,7 +59,7 @@ fn help_and_mistakes() {
 fn the_api_is_chosen_by_a_variable() {
     check("4", &["ls"], 1, "", "unsupported API version 4\n");
     check("2", &["--version"], 0, "API version: 2\n", "");
-    check("3", &["version"], 0, "API version: 3.5\n", "");
+    check("3", &["version"], 0, "API version: 3.7\n", "");
     let refused = "no member could be reached: dial tcp 127.94.0.1:1: connect: connection refused\n\
                    Error: context deadline exceeded\n";
     let quick = ["--endpoints", NOBODY, "--command-timeout=100ms"];

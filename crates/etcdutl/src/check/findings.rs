@@ -107,6 +107,9 @@ impl Findings {
             )),
             _ => {}
         }
+        if release >= ClusterVersion::V3_7 && facts.files.is_none() {
+            self.effects.push(format!("members of etch report version 3.7, but their data directories may still need: etcdutl migrate --data-dir DIR --target-version {name}"));
+        }
         for (member, seen) in &facts.members {
             let is_3_4 = matches!(seen, Seen::Version(version) if version.starts_with("3.4."));
             if is_3_4 && !release.has_v2() {

@@ -16,6 +16,7 @@ pub(crate) mod reflection;
 pub(crate) mod search;
 pub(crate) mod snapshot;
 pub(crate) mod users;
+pub(crate) mod version;
 pub(crate) mod watch;
 
 mod contenders;

@@ -98,7 +98,7 @@ pub static METHODS: &[Method] = methods! {
         HashKV               Unary        Root        Refused maintenance::hash_kv     (Local)                       ["maintenance/hashkv"]
         Snapshot             ServerStream HighestRoot Served  snapshot::open           (Local)                       ["maintenance/snapshot"]
         MoveLeader           Unary        Root        Refused maintenance::move_leader (Member(1))                   ["maintenance/transfer-leadership"]
-        Downgrade            Unary        Root        Refused maintenance::downgrade   (Cluster)                     ["maintenance/downgrade"]
+        Downgrade            Unary        Root        Refused version::downgrade       (Cluster)                     ["maintenance/downgrade"]
     }
     "etcdserverpb.Auth" {
         Authenticate         Unary        Anyone      Refused login::authenticate      (User(1))                     ["auth/authenticate"]
@@ -145,6 +145,9 @@ pub static METHODS: &[Method] = methods! {
     "etch.Archive" {
         Status               Unary        User        Served  archive::status          (Local)                       ["etch/archive"]
         Base                 Waiting      Root        Served  archive::base            (Local)                       ["etch/archive/base"]
+    }
+    "etch.Version" {
+        Raise                Unary        Root        Refused version::raise           (Cluster)                     ["etch/raise-version"]
     }
     "etch.Load" {
         Top                  Waiting      Root        Served  load::top                (Local)                       ["etch/top"]

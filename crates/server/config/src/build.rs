@@ -195,6 +195,7 @@ impl Reader<'_> {
             )
             .or_else(verify)?,
             checkpoints_leases: gates.is_on("LeaseCheckpoint"),
+            reports_peer_version: self.switch("report-peer-version")?,
             enable_grpc_gateway: self.switch("enable-grpc-gateway")?,
             auth: self.auth(notes)?,
             max_txn_ops: self.unsigned("max-txn-ops")?,

@@ -63,6 +63,8 @@ pub struct Config {
     pub checkpoints_leases: bool,
     /// `--enable-grpc-gateway`.
     pub enable_grpc_gateway: bool,
+    /// `--report-peer-version`.
+    pub reports_peer_version: bool,
     /// Settings for tokens and passwords of the v3 API.
     pub auth: AuthSettings,
     /// `--max-txn-ops`.

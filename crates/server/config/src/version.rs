@@ -2,9 +2,14 @@
 
 /// The etcd release with which the API is compatible.
 ///
-/// Clients enable features depending on this number: Kubernetes uses consistent reads from its
-/// cache from 3.5.13 on, and kubeadm refuses an external etcd below 3.5.24.
-pub const SERVER: &str = "3.5.33";
+/// Clients enable features by this number, and some refuse a server that is two releases older.
+pub const SERVER: &str = "3.7.1";
+/// The same without the patch level.
+pub const API: &str = "3.7";
+
+/// The lowest version that peers are told. Go's leader raises the cluster version to the lowest one
+/// announced, so a higher number would end v2 and prevent a rollback.
+pub const PEER: &str = "3.5.33";
 
 /// The version of this binary.
 pub const ETCH: &str = env!("CARGO_PKG_VERSION");

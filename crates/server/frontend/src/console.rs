@@ -43,7 +43,8 @@ const V3_READS: &[&str] = &[
     "watch",
 ];
 /// The methods under `etch/` that write. All others there are read-only.
-const OWN_WRITES: &[&str] = &["etch/archive/base", "etch/change-password", "etch/make-leader"];
+const OWN_WRITES: &[&str] =
+    &["etch/archive/base", "etch/change-password", "etch/make-leader", "etch/raise-version"];
 /// The page loads only its own files, talks only to its own origin, and cannot turn text into HTML.
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
     img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; \

@@ -163,6 +163,8 @@ pub struct Options {
     /// Version reported to peers and clients unless the cluster version is higher, as
     /// `major.minor.patch`.
     pub server_version: String,
+    /// The version that clients are told, if it differs from that for peers.
+    pub client_version: Option<&'static str>,
     /// Seed for the random part of election timeouts and of request IDs.
     pub seed: u64,
     /// Target size of a log segment in bytes.
@@ -202,6 +204,7 @@ impl Options {
             strict_reconfig_check: true,
             force_new_cluster: false,
             server_version: server_version.to_string(),
+            client_version: None,
             seed: 0,
             segment_bytes: wal::Options::default().segment_bytes,
             start_threads: 1,

@@ -342,10 +342,17 @@ impl Handle {
         Some((member.clone(), release))
     }
 
-    /// Returns the version that this member reports to peers and clients.
+    /// Returns the version of etcd that clients are told.
     #[must_use]
-    pub fn announced_version(&self) -> String {
-        self.inner.shared.announced_version()
+    pub fn client_version(&self) -> String {
+        let own = self.options().client_version.unwrap_or(&self.options().server_version);
+        membership::announced_version(own, self.membership().version)
+    }
+
+    /// Returns the release of another member, if this member has heard from it.
+    #[must_use]
+    pub fn release_of(&self, id: NodeId) -> Option<Release> {
+        self.inner.shared.releases.of(id)
     }
 
     /// Waits until this member has had no leader for three election timeouts.

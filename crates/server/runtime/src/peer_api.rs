@@ -86,7 +86,11 @@ impl PeerApi for NodeApi {
 
     fn version_json(&self) -> Vec<u8> {
         let cluster = self.shared.summary.membership().version;
-        version_json(&self.shared.announced_version(), cluster.map(|version| version.to_string()))
+        version_json(
+            &self.shared.announced_version(),
+            cluster.map(|version| version.to_string()),
+            None,
+        )
     }
 
     fn is_removed(&self, id: NodeId) -> bool {
@@ -150,7 +154,8 @@ impl PeerApi for NodeApi {
 /// Returns the body of `/version`, without a final newline. Until the cluster has decided on a
 /// version, the cluster version is `not_decided`.
 #[must_use]
-pub fn version_json(server: &str, cluster: Option<String>) -> Vec<u8> {
+pub fn version_json(server: &str, cluster: Option<String>, storage: Option<String>) -> Vec<u8> {
+    let storage = storage.map(|it| format!(r#","storage":"{it}""#)).unwrap_or_default();
     let cluster = cluster.unwrap_or_else(|| "not_decided".to_owned());
-    format!(r#"{{"etcdserver":"{server}","etcdcluster":"{cluster}"}}"#).into_bytes()
+    format!(r#"{{"etcdserver":"{server}","etcdcluster":"{cluster}"{storage}}}"#).into_bytes()
 }

@@ -167,6 +167,7 @@ impl Member {
             strict_reconfig_check: true,
             force_new_cluster: false,
             server_version: self.version(),
+            client_version: None,
             seed: config.seed.wrapping_mul(0x9e37_79b9).wrapping_add(self.id.0 ^ (self.runs << 32)),
             segment_bytes: config.segment_bytes,
             policies: member::Policies {

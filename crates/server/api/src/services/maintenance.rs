@@ -4,8 +4,6 @@ use apply::{Machine, Response as Applied};
 use membership::ClusterVersion;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::alarm_request::AlarmAction;
-use proto::etcdserverpb::downgrade_request::DowngradeAction;
-use proto::membershippb::DowngradeInfoSetRequest;
 use types::{EtcdError, NodeId, Revision};
 
 use crate::call::Call;
@@ -37,11 +35,9 @@ pub(crate) async fn status(call: &mut Call, _: pb::StatusRequest) -> Result<pb::
     errors.extend(seen.alarms.iter().map(alarm_text));
     let target =
         handle.with_machine(Machine::downgrade_target).await.map(|target| target.to_string());
-    let storage_version =
-        seen.cluster_version.filter(|it| !it.has_v2()).unwrap_or(ClusterVersion::V3_5);
     Ok(pb::StatusResponse {
         header: Some(reply::header(handle, seen.revision, seen.term)),
-        version: handle.announced_version(),
+        version: handle.client_version(),
         db_size: i64::try_from(seen.db_size).unwrap_or(i64::MAX),
         leader: seen.leader.unwrap_or_default().0,
         raft_index: seen.commit.0,
@@ -50,7 +46,7 @@ pub(crate) async fn status(call: &mut Call, _: pb::StatusRequest) -> Result<pb::
         errors,
         db_size_in_use: i64::try_from(seen.db_size_in_use).unwrap_or(i64::MAX),
         is_learner: seen.is_learner,
-        storage_version: storage_version.to_string(),
+        storage_version: ClusterVersion::storage(seen.cluster_version).to_string(),
         db_size_quota: options.quota_bytes,
         downgrade_info: Some(pb::DowngradeInfo {
             enabled: target.is_some(),
@@ -91,41 +87,6 @@ pub(crate) async fn move_leader(
 ) -> Result<pb::MoveLeaderResponse> {
     call.handle().move_leader(NodeId(request.target_id)).await?;
     Ok(pb::MoveLeaderResponse { header: None })
-}
-
-/// Validates, starts or cancels a downgrade. Once it has started, the leader lowers the cluster
-/// version, and ends the downgrade when all members report that version.
-pub(crate) async fn downgrade(
-    call: &mut Call,
-    request: pb::DowngradeRequest,
-) -> Result<pb::DowngradeResponse> {
-    let action = DowngradeAction::try_from(request.action).map_err(|_| EtcdError::UnknownMethod)?;
-    call.handle().linearize().await?;
-    let (current, running) = call
-        .handle()
-        .with_machine(|machine| (machine.cluster_version(), machine.downgrade_target()))
-        .await;
-    let current = current.ok_or(EtcdError::ClusterVersionUnavailable)?;
-    let change = if action == DowngradeAction::Cancel {
-        running.map(|_| DowngradeInfoSetRequest::default())
-    } else {
-        let target = ClusterVersion::parse(&request.version)
-            .or_else(|| ClusterVersion::parse(&format!("{}.0", request.version)))
-            .ok_or(EtcdError::WrongDowngradeVersionFormat)?;
-        if running.is_some() {
-            return Err(EtcdError::DowngradeInProcess.into());
-        }
-        let previous = ClusterVersion::new(current.major, current.minor.saturating_sub(1));
-        if target != previous || target < ClusterVersion::V3_4 {
-            return Err(EtcdError::InvalidDowngradeTargetVersion.into());
-        }
-        let start = DowngradeInfoSetRequest { enabled: true, ver: target.to_string() };
-        (action == DowngradeAction::Enable).then_some(start)
-    };
-    if change.is_some() {
-        call.propose(|entry| entry.downgrade_info_set = change).await?;
-    }
-    Ok(pb::DowngradeResponse { header: Some(call.current_header()), version: current.to_string() })
 }
 
 /// Formats an alarm as Go prints the alarm's message, `memberID:5 alarm:NOSPACE `, with the

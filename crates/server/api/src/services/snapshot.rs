@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::Stream;
+use membership::ClusterVersion;
 use peers::SnapshotBody;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use sha2::{Digest as _, Sha256};
@@ -62,6 +63,8 @@ type Failure = Arc<Mutex<Option<Error>>>;
 /// The stream of responses with a snapshot. If the snapshot is incomplete, the stream ends with an
 /// error.
 pub(crate) struct SnapshotChunks {
+    /// The storage version, which etcd sends from 3.6 on.
+    version: String,
     chunks: mpsc::Receiver<SnapshotResponse>,
     failure: Failure,
 }
@@ -71,7 +74,7 @@ impl Stream for SnapshotChunks {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.chunks.poll_recv(context).map(|chunk| match chunk {
-            Some(chunk) => Some(Ok(chunk)),
+            Some(chunk) => Some(Ok(SnapshotResponse { version: self.version.clone(), ..chunk })),
             None => self.failure.lock().unwrap_or_else(PoisonError::into_inner).take().map(Err),
         })
     }
@@ -82,7 +85,15 @@ pub(crate) async fn open(mut call: Call, _: SnapshotRequest) -> Result<SnapshotC
     let slot = call.api.snapshots.take()?;
     let image = call.handle().database_image().await?;
     call.reauthorize(|may| may.root())?;
-    Ok(stream(image, slot))
+    let handle = call.handle();
+    let version = handle
+        .options()
+        .client_version
+        .map(|_| ClusterVersion::storage(handle.membership().version));
+    Ok(SnapshotChunks {
+        version: version.map(|it| it.to_string()).unwrap_or_default(),
+        ..stream(image, slot)
+    })
 }
 
 /// Sends a snapshot from a task, until it is complete or the client stops reading.
@@ -100,7 +111,7 @@ fn stream(image: Box<dyn SnapshotBody>, slot: SnapshotSlot) -> SnapshotChunks {
         // The result must be set before the client sees the end of the stream.
         *outcome.lock().unwrap_or_else(PoisonError::into_inner) = sent.err().map(Into::into);
     });
-    SnapshotChunks { chunks, failure }
+    SnapshotChunks { chunks, failure, version: String::new() }
 }
 
 /// Why a snapshot was not sent completely.
@@ -147,7 +158,7 @@ struct Reader {
 impl Reader {
     /// Sends chunks while there is room, for one turn. Returns `None` after the checksum.
     fn fill(mut self, chunks: &mpsc::Sender<SnapshotResponse>) -> io::Result<Option<Self>> {
-        // etcd sends no response header here, and before release 3.6 no version either.
+        // etcd sends no response header here.
         let chunk = |blob, remaining_bytes| SnapshotResponse {
             remaining_bytes,
             blob,

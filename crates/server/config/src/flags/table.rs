@@ -226,6 +226,13 @@ pub(super) static LISTED: &[Flag] = &[
         "Replicate the remaining time of leases, so that a new leader does not start them over.",
     ),
     shown(
+        "report-peer-version",
+        Kind::Bool,
+        "false",
+        Group::Clients,
+        "Tell clients the version that peers see (3.5.33 or the cluster's), as etch 0.4 did, not 3.7.",
+    ),
+    shown(
         "enable-grpc-gateway",
         Kind::Bool,
         "true",

@@ -50,7 +50,7 @@ pub(super) fn count_version(
 }
 
 /// Whether the client knows the error codes of etcd 3.6 and later. A client that does not name its
-/// version counts as older than 3.6, like the version that this server announces.
+/// version counts as older than 3.6.
 pub(super) fn knows_3_6(version: Option<&HeaderValue>) -> bool {
     let Some(version) = version.and_then(|value| value.to_str().ok()) else { return false };
     let mut parts = version.split('.').map(str::parse::<u32>);

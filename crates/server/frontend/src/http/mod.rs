@@ -25,6 +25,7 @@ use std::sync::Arc;
 use ::http::request::Parts;
 use ::http::{Method, Response, StatusCode, Version, header};
 use bytes::Bytes;
+use membership::ClusterVersion;
 use runtime::Handle;
 
 use crate::console::ConsoleOptions;
@@ -70,7 +71,11 @@ impl HttpContext {
     /// Creates a context with zeroed counters and the version of this member.
     #[must_use]
     pub fn new(handle: &Handle, v2_enabled: bool) -> Self {
-        Self::with_version(handle.options().server_version.clone(), v2_enabled)
+        let options = handle.options();
+        Self::with_version(
+            options.client_version.unwrap_or(&options.server_version).to_owned(),
+            v2_enabled,
+        )
     }
 
     pub(crate) fn with_version(server_version: String, v2_enabled: bool) -> Self {
@@ -179,7 +184,12 @@ impl Endpoint {
 fn version(member: &impl Member, context: &HttpContext) -> Reply {
     let cluster = member.cluster_version();
     let server = membership::announced_version(&context.server_version, cluster);
-    reply::json(StatusCode::OK, runtime::version_json(&server, cluster.map(|it| it.to_string())))
+    let has_storage = ClusterVersion::parse(&context.server_version) >= Some(ClusterVersion::V3_6);
+    let storage = has_storage.then(|| ClusterVersion::storage(cluster).to_string());
+    reply::json(
+        StatusCode::OK,
+        runtime::version_json(&server, cluster.map(|it| it.to_string()), storage),
+    )
 }
 
 async fn metrics(handle: &Handle, context: &HttpContext) -> Reply {
@@ -190,7 +200,7 @@ async fn metrics(handle: &Handle, context: &HttpContext) -> Reply {
     let read = move || (platform::usage(), api::instance_counts(&member).ok());
     let (process, services) = tokio::task::spawn_blocking(read).await.unwrap_or_default();
     let readings =
-        metrics::Readings::collect(handle, &handle.announced_version(), process, services).await;
+        metrics::Readings::collect(handle, &handle.client_version(), process, services).await;
     let reply = match context.metrics.text(&readings, handle.stats(), context.call_stats.as_deref())
     {
         Ok(text) => reply::with_type(StatusCode::OK, metrics::CONTENT_TYPE, text),

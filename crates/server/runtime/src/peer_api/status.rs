@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct PeerStatus {
-    /// The version of etcd that the member announces.
+    /// The version of etcd that the member reports to clients.
     pub version: String,
     /// `None` for a member that runs Go's etcd.
     #[serde(rename = "figures")]
@@ -147,7 +147,7 @@ pub(crate) async fn own(handle: &Handle) -> PeerStatus {
         quota_bytes: handle.options().quota_bytes,
     };
     PeerStatus {
-        version: handle.announced_version(),
+        version: handle.client_version(),
         stats: Some(stats),
         certificates: handle.certificates(),
         archive: archive_progress(handle),

@@ -55,6 +55,7 @@ mod tutorial;
 mod upstream;
 mod v2_members;
 mod v2_to_v3;
+mod versions;
 
 #[cfg(feature = "slow")]
 mod failover;

@@ -189,6 +189,7 @@ fn start() -> Node {
         strict_reconfig_check: true,
         force_new_cluster: false,
         server_version: "3.5.33".to_owned(),
+        client_version: None,
         seed: 1,
         segment_bytes: 4 << 20,
         policies: runtime::Policies::default(),

@@ -55,6 +55,7 @@ fn options(sim: &SimDisk, data_dir: &str, wal_dir: Option<&str>) -> Options {
         strict_reconfig_check: true,
         force_new_cluster: false,
         server_version: "3.5.33".to_owned(),
+        client_version: None,
         seed: 1,
         segment_bytes: SEGMENT_BYTES,
         policies: crate::Policies::default(),

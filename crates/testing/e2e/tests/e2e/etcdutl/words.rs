@@ -115,8 +115,8 @@ fn the_same_as_the_tool_of_go() {
         assert_eq!(ours, theirs, "{line}");
     }
     let version = site.run(Program::OurEtcdutl, &["version"]).success();
-    assert!(version.starts_with("etcdutl version: 3.5."), "{version}");
-    assert!(version.ends_with("\nAPI version: 3.5\n"), "{version}");
+    assert!(version.starts_with("etcdutl version: 3.7."), "{version}");
+    assert!(version.ends_with("\nAPI version: 3.7\n"), "{version}");
 }
 
 /// Returns only the error message in the standard error of a tool. Go's tool also prints log lines

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::load::under_load;
 use super::{
-    add_learner, assert_equal_hashes, join, name_of, put, start, start_settled, v2, versions,
+    add_learner, assert_equal_hashes, join, name_of, put, start, start_settled, v2,
     wait_cluster_version,
 };
 use crate::calls::{Caller, TIMEOUT, number};
@@ -58,7 +58,9 @@ fn ours_joins_and_gives_back(go: Program) {
     let mut cluster = start_settled("release-join", go, 1);
     under_load(&mut cluster, |cluster| {
         let ours = join(cluster, 0, Program::Ours);
-        let announced = versions(cluster.member(1))["etcdserver"].to_string();
+        let to_peers =
+            e2e::http::get(cluster.member(1).peer(), "/version").expect("a response").body;
+        let announced = crate::calls::parse(&to_peers)["etcdserver"].to_string();
         assert!(announced.starts_with(&format!("\"{}.", name_of(go))), "{announced}");
         move_leader(&Caller::for_all(cluster), 1);
         join(cluster, 1, go);

@@ -77,7 +77,7 @@ const ROWS: [(Need, &str); 7] = [
         "Compact MemberAdd MemberRemove MemberUpdate MemberPromote Defragment Hash HashKV Snapshot \
          MoveLeader Downgrade AuthEnable AuthDisable UserAdd UserGet UserList UserDelete \
          UserChangePassword UserGrantRole UserRevokeRole RoleAdd RoleGet RoleList RoleDelete \
-         RoleGrantPermission RoleRevokePermission MakeLeader Base Top ClusterTop HeldBack",
+         RoleGrantPermission RoleRevokePermission MakeLeader Raise Base Top ClusterTop HeldBack",
     ),
     (Need::WatchedKeys, "Watch"),
     (Need::RootOnKeys, "Permitted"),

@@ -1,0 +1,157 @@
+//! Changes of the cluster version: etcd's downgrade, and the service `etch.Version`.
+
+use std::time::Duration;
+
+use apply::Machine;
+use membership::ClusterVersion;
+use proto::etcdserverpb::downgrade_request::DowngradeAction;
+use proto::etcdserverpb::{DowngradeRequest, DowngradeResponse};
+use proto::etch::{RaiseVersionRequest, RaiseVersionResponse};
+use proto::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
+use runtime::Handle;
+use types::EtcdError;
+use types::error::GrpcCode;
+
+use crate::call::Call;
+use crate::error::{Error, Result};
+
+/// How long a cancellation waits for the leader to lower the version, and how often it looks.
+const LOWERING_TIMEOUT: Duration = Duration::from_secs(2);
+const LOWERING_POLL: Duration = Duration::from_millis(50);
+
+/// Validates, starts or cancels a downgrade. Once it has started, the leader lowers the cluster
+/// version, and ends the downgrade when all members announce that version.
+pub(crate) async fn downgrade(
+    call: &mut Call,
+    request: DowngradeRequest,
+) -> Result<DowngradeResponse> {
+    let action = DowngradeAction::try_from(request.action).map_err(|_| EtcdError::UnknownMethod)?;
+    let (mut current, running) = versions(call.handle()).await?;
+    if action == DowngradeAction::Cancel {
+        current = cancel(call, running).await?;
+    } else {
+        let target = parse(&request.version).ok_or(EtcdError::WrongDowngradeVersionFormat)?;
+        if running.is_some() {
+            return Err(EtcdError::DowngradeInProcess.into());
+        }
+        if target.next() != current || target < ClusterVersion::V3_4 {
+            return Err(EtcdError::InvalidDowngradeTargetVersion.into());
+        }
+        if action == DowngradeAction::Enable {
+            let start = DowngradeInfoSetRequest { enabled: true, ver: target.to_string() };
+            call.propose(|entry| entry.downgrade_info_set = Some(start)).await?;
+        }
+    }
+    Ok(DowngradeResponse { header: Some(call.current_header()), version: current.to_string() })
+}
+
+/// Ends a downgrade, and returns the resulting cluster version. Members of etch announce the lower
+/// version at once, so the downgrade may count as finished although no member has been replaced.
+async fn cancel(call: &mut Call, running: Option<ClusterVersion>) -> Result<ClusterVersion> {
+    if running.is_some() {
+        // The leader's entry must not lower the version after this call has returned.
+        let lowered = async {
+            while call.handle().membership().version > running {
+                tokio::time::sleep(LOWERING_POLL).await;
+            }
+        };
+        let _ = tokio::time::timeout(LOWERING_TIMEOUT, lowered).await;
+        call.propose(|entry| entry.downgrade_info_set = Some(DowngradeInfoSetRequest::default()))
+            .await?;
+    }
+    let (current, _) = versions(call.handle()).await?;
+    let former = current.next();
+    let was_lowered = running == Some(current)
+        || call.handle().with_machine(Machine::lowered_from).await == Some(former);
+    // As in etcd, the version stays while a member runs the older release.
+    let has_older = call.handle().peer_releases().iter().flatten().any(|it| !it.supports(former));
+    if !was_lowered || has_older {
+        return Ok(current);
+    }
+    check_raise(call.handle(), former).await?;
+    set(call, former).await.map(|()| former)
+}
+
+pub(crate) async fn raise(
+    call: &mut Call,
+    request: RaiseVersionRequest,
+) -> Result<RaiseVersionResponse> {
+    let (previous, running) = versions(call.handle()).await?;
+    let allowed = previous..=previous.max(ClusterVersion::V3_7);
+    let target = parse(&request.version).filter(|it| allowed.contains(it)).ok_or_else(|| {
+        let text = format!(
+            "etch: the version must be from {previous} to {}; `etcdctl downgrade` lowers it",
+            allowed.end()
+        );
+        Error::new(GrpcCode::InvalidArgument, text)
+    })?;
+    if running.is_some() {
+        return Err(refusal(target, "a downgrade is in progress; run `etcdctl downgrade cancel`"));
+    }
+    if previous < target {
+        check_raise(call.handle(), target).await?;
+        if !request.dry_run {
+            set(call, target).await?;
+        }
+    }
+    let (name, mut consequences) = (format!("{}.{}", target.major, target.minor), Vec::new());
+    if previous < target {
+        consequences
+            .push(format!("etcd before {name} can neither join nor open the data directories"));
+    }
+    if previous.has_v2() && !target.has_v2() {
+        consequences.push("v2 writes are refused".to_owned());
+    }
+    Ok(RaiseVersionResponse {
+        previous: previous.to_string(),
+        version: target.to_string(),
+        consequences,
+    })
+}
+
+async fn check_raise(handle: &Handle, target: ClusterVersion) -> Result<()> {
+    if !target.has_v2() && handle.with_machine(|it| apply::has_v2_data(it.v2())).await {
+        let reason = "v2 keys, users or roles exist; copy the keys with `etcdutl v2-to-v3`, then delete all of them";
+        return Err(refusal(target, reason));
+    }
+    let connected = handle.transport().connected_peers();
+    for member in handle.membership().members.values().filter(|it| it.id != handle.local()) {
+        // A member that is down may be about to start with another release.
+        let problem = match handle.release_of(member.id).filter(|_| connected.contains(&member.id))
+        {
+            Some(release) if release.supports(target) => continue,
+            Some(release) => format!("runs {release}; upgrade it"),
+            None => "is not connected; start or remove it".to_owned(),
+        };
+        return Err(refusal(
+            target,
+            &format!("member {} {problem}, and try again", member.label()),
+        ));
+    }
+    Ok(())
+}
+
+async fn set(call: &mut Call, version: ClusterVersion) -> Result<()> {
+    let set = ClusterVersionSetRequest { ver: version.to_string() };
+    call.propose(|entry| entry.cluster_version_set = Some(set)).await?;
+    Ok(())
+}
+
+/// Returns the cluster version, and the target of a downgrade in progress.
+async fn versions(handle: &Handle) -> Result<(ClusterVersion, Option<ClusterVersion>)> {
+    handle.linearize().await?;
+    let (current, running) =
+        handle.with_machine(|it| (it.cluster_version(), it.downgrade_target())).await;
+    Ok((current.ok_or(EtcdError::ClusterVersionUnavailable)?, running))
+}
+
+fn parse(text: &str) -> Option<ClusterVersion> {
+    ClusterVersion::parse(text).or_else(|| ClusterVersion::parse(&format!("{text}.0")))
+}
+
+fn refusal(target: ClusterVersion, reason: &str) -> Error {
+    Error::new(
+        GrpcCode::FailedPrecondition,
+        format!("etch: cannot raise the cluster version to {target}: {reason}"),
+    )
+}
