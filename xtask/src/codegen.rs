@@ -65,6 +65,14 @@ fn generate_into(out: &Path) -> Result<()> {
         .extern_path(".mvccpb.KeyValue", "crate::StoredKeyValue")
         // Malformed requests get grpc-go's error messages.
         .codec_path("crate::codec::GoCodec")
+        // These hold secrets; see `redacted.rs` in `proto`.
+        .skip_debug([
+            ".etcdserverpb.AuthenticateRequest",
+            ".etcdserverpb.AuthenticateResponse",
+            ".etcdserverpb.AuthUserAddRequest",
+            ".etcdserverpb.AuthUserChangePasswordRequest",
+            ".etch.ChangePasswordRequest",
+        ])
         .build_client(true)
         // The server dispatches calls through `api::METHODS`.
         .build_server(false)

@@ -4,27 +4,37 @@
 //! Owns:       nothing; connections belong to the pool of hyper.
 //! Invariants: if a connection cannot be opened, the request was not sent, and the [`Failure`] says so.
 
+#[cfg(not(feature = "tls"))]
+mod plain;
+#[cfg(feature = "v2")]
+mod pooled;
+#[cfg(feature = "tls")]
+mod secure;
+
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use gonet::{Address, DialError};
 use http::Uri;
 use hyper::rt::{Read, ReadBufCursor, Write};
-use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
 use socket2::{SockRef, TcpKeepalive};
-use tls::{Alpn, ClientSettings};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::endpoint::Endpoint;
-use crate::error::Failure;
+use crate::failure::Failure;
 use crate::http_proxy::{Hop, HttpProxy};
 use crate::network_text;
+#[cfg(not(feature = "tls"))]
+pub(crate) use plain::Tls;
+#[cfg(feature = "v2")]
+pub(crate) use pooled::Connector;
+#[cfg(feature = "tls")]
+pub(crate) use secure::Tls;
 
 /// Maximum length of a proxy's response to CONNECT, which consists of a few headers.
 const CONNECT_REPLY_MAX_BYTES: usize = 8192;
@@ -40,60 +50,13 @@ const UNSENT_MAX_BYTES: u32 = 32 << 10;
 
 /// What an HTTP/2 client sends first.
 pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// How long to wait for a server's first bytes after the preface. Some proxies send none before the client's settings.
-const GREETING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings for opening connections.
 pub(crate) struct Dialer {
     pub(crate) timeout: Duration,
     pub(crate) http_proxy: HttpProxy,
     pub(crate) tls: Tls,
-}
-
-/// The TLS settings. The connector is only created when the first connection needs it, because loading all CAs of the
-/// system takes longer than most commands.
-pub(crate) struct Tls {
-    settings: ClientSettings,
-    alpn: Alpn,
-    made: OnceLock<Result<tls::Connector, String>>,
-}
-
-impl Tls {
-    /// If the settings name files, they are read immediately, so that errors in them are reported before any request is
-    /// sent.
-    pub(crate) fn new(settings: ClientSettings, alpn: Alpn) -> Result<Self, String> {
-        let names_files =
-            settings.ca.is_some() || settings.cert.is_some() || settings.key.is_some();
-        let tls = Self { settings, alpn, made: OnceLock::new() };
-        if names_files {
-            tls.connector()?;
-        }
-        Ok(tls)
-    }
-
-    fn connector(&self) -> Result<&tls::Connector, String> {
-        let make = || tls::client(&self.settings, self.alpn).map_err(|error| error.to_string());
-        self.made.get_or_init(make).as_ref().map_err(Clone::clone)
-    }
-}
-
-/// A [`Dialer`] with the interface that hyper needs.
-#[derive(Clone)]
-pub(crate) struct Connector(pub(crate) Arc<Dialer>);
-
-impl tower::Service<Uri> for Connector {
-    type Response = Stream;
-    type Error = Failure;
-    type Future = Pin<Box<dyn Future<Output = Result<Stream, Failure>> + Send>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Failure>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, uri: Uri) -> Self::Future {
-        let dialer = Arc::clone(&self.0);
-        Box::pin(async move { dialer.connect(&uri).await })
-    }
+    pub(crate) is_http2: bool,
 }
 
 impl Dialer {
@@ -113,7 +76,7 @@ impl Dialer {
         let hop = hop.map_err(|text| Failure::Dial(text.clone()))?;
         let mut io = self.tcp(&hop.host, hop.port).await?;
         // A proxy can forward HTTP/1.1 requests itself. For TLS and HTTP/2 it has to forward bytes through a tunnel.
-        let needs_tunnel = is_tls || self.tls.alpn == Alpn::Http2;
+        let needs_tunnel = is_tls || self.is_http2;
         if needs_tunnel {
             tunnel(&mut io, hop, host, port).await?;
         }
@@ -155,37 +118,13 @@ impl Dialer {
         if !is_tls {
             return Ok(Stream::new(io, is_proxied, 0));
         }
-        let connector = self.tls.connector().map_err(Failure::Tls)?;
-        let server = address(host, 0);
-        let shaken = connector.connect(server.server_name(), io);
-        let stream = self.in_time(shaken).await;
-        let stream = stream.map_err(|error| Failure::Tls(tls::words(&error)))?;
-        if self.tls.alpn == Alpn::Http1 {
-            let certificate =
-                stream.get_ref().1.peer_certificates().and_then(tls::CertificateEnd::first_of);
-            return Ok(Stream { certificate, ..Stream::new(Box::new(stream), is_proxied, 0) });
-        }
-        let stream = greet(stream).await.map_err(|error| Failure::Tls(tls::words(&error)))?;
-        Ok(Stream::new(Box::new(stream), is_proxied, PREFACE.len()))
+        self.handshake(io, host).await
     }
 }
 
 /// Returns the address of a host that is spelled as in a URL.
 fn address(host: &str, port: u16) -> Address {
     Address { host: gonet::host_of_url(host), port }
-}
-
-/// Sends the HTTP/2 preface and waits for the server's first bytes. With TLS 1.3, the server
-/// rejects a client certificate only after the client has finished its handshake. A write already
-/// in flight by then would have an unknown outcome and could not be retried elsewhere.
-async fn greet<S: Io>(stream: S) -> io::Result<BufReader<S>> {
-    let mut stream = BufReader::new(stream);
-    let sent = async { stream.write_all(PREFACE).await.and(stream.flush().await) }.await;
-    // The server's TLS alert is more informative than the write error that may precede it.
-    if let Ok(read) = tokio::time::timeout(GREETING_TIMEOUT, stream.fill_buf()).await {
-        read?;
-    }
-    sent.map(|()| stream)
 }
 
 /// Disables Nagle's algorithm, because requests are small and wait for their answers. Enables keepalive, because a
@@ -229,22 +168,25 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 pub(crate) struct Stream {
     io: TokioIo<Box<dyn Io>>,
     /// Whether requests must contain the full URL, because a proxy forwards them.
+    #[cfg_attr(not(feature = "v2"), expect(dead_code, reason = "only v2 uses HTTP/1.1"))]
     is_proxied: bool,
-    /// How many of the next bytes to write were already sent by [`greet`].
+    /// How many of the next bytes to write were already sent with the TLS handshake.
     sent_ahead: usize,
     /// When the server's certificate expires; only for HTTP/1.1.
+    #[cfg(feature = "tls")]
+    #[cfg_attr(not(feature = "v2"), expect(dead_code, reason = "only v2 uses HTTP/1.1"))]
     certificate: Option<tls::CertificateEnd>,
 }
 
 impl Stream {
     fn new(io: Box<dyn Io>, is_proxied: bool, sent_ahead: usize) -> Self {
-        Self { io: TokioIo::new(io), is_proxied, sent_ahead, certificate: None }
-    }
-}
-
-impl Connection for Stream {
-    fn connected(&self) -> Connected {
-        Connected::new().proxy(self.is_proxied).extra(self.certificate.clone())
+        Self {
+            io: TokioIo::new(io),
+            is_proxied,
+            sent_ahead,
+            #[cfg(feature = "tls")]
+            certificate: None,
+        }
     }
 }
 

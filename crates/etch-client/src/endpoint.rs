@@ -129,6 +129,7 @@ impl Endpoint {
 
     /// Returns the URL of a path and query at this endpoint for display, with the plain path of a
     /// unix socket.
+    #[cfg(feature = "v2")]
     pub(crate) fn url(&self, path_and_query: &str) -> String {
         format!("{}{path_and_query}", self.text.trim_end_matches('/'))
     }

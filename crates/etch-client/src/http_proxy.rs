@@ -8,6 +8,8 @@ use std::net::IpAddr;
 
 use http::{HeaderValue, Uri};
 
+use crate::debug::debug_only;
+
 /// The address of a proxy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Hop {
@@ -18,7 +20,7 @@ pub(crate) struct Hop {
 }
 
 /// The proxies for http and https requests.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct HttpProxy {
     http: Option<Result<Hop, String>>,
     https: Option<Result<Hop, String>>,
@@ -26,6 +28,9 @@ pub struct HttpProxy {
     except: Vec<Except>,
     is_always: bool,
 }
+
+// The error for an invalid URL may contain a password.
+debug_only!(HttpProxy, |it| { http: it.http.iter().flatten().next(), https: it.https.iter().flatten().next() });
 
 impl HttpProxy {
     /// Uses the proxy at `url` for all requests. `http://` may be omitted.
@@ -168,7 +173,7 @@ fn parse(url: &str) -> Result<Hop, String> {
         Some((user, _)) => {
             let (name, password) = user.split_once(':').unwrap_or((user, ""));
             let plain = |text: &str| crate::escape::unescape(text).ok_or_else(bad);
-            Some(crate::exchange::basic_auth(&plain(name)?, &plain(password)?))
+            Some(crate::credentials::basic_auth(&plain(name)?, &plain(password)?))
         }
         None => None,
     };

@@ -1,47 +1,41 @@
-//! A client of both APIs: v2 over HTTP here, v3 over gRPC in [`v3`].
+//! A client of etcd's v3 API.
 //!
+//! <!--
 //! Owns:       connections to several endpoints, retries, and error messages.
 //! Uses:       `hyper`, `tonic`; `tls` for https; `gonet` for names and connections.
 //! Never:      prints; interprets the command line.
 //! Invariants: a request that may have been carried out is sent again only if repeating it is harmless.
-//! Source:     etcd 3.4's v2 API.
+//! Source:     etcd's v3 API, and etcd 3.4's v2 API.
+//! -->
+//!
+#![doc = include_str!("../README.md")]
 
-mod auth;
-mod cluster;
 mod connect;
-mod curl;
+mod credentials;
+mod debug;
 mod endpoint;
-mod error;
 mod escape;
-mod exchange;
+mod failure;
 mod http_proxy;
-mod keys;
-mod members;
 mod network_text;
-mod node;
-mod null;
 mod owned_task;
+#[cfg(feature = "srv")]
 mod srv;
-mod status;
-mod tree;
-pub mod v3;
-mod version;
-mod watch;
+mod test_server;
+#[cfg(feature = "v2")]
+pub mod v2;
+mod v3;
 
-pub use auth::{Access, Permissions, Role, User};
-pub use cluster::{Client, Config, Credentials, PasswordSource, within};
+pub use credentials::{Credentials, PasswordSource};
 pub use endpoint::{Endpoint, EndpointError};
-pub use error::{Error, Failure, KeyError, Unavailable};
-pub use escape::{canonical_path, unescape};
+pub use failure::Failure;
 pub use http_proxy::HttpProxy;
-pub use keys::{Delete, Get, Keys, PrevExist, Put};
-pub use members::Member;
-pub use node::{Node, Response};
-pub use srv::{SrvError, discover, discover_service};
-pub use status::Document;
-pub use version::Versions;
-pub use watch::{Watch, Watcher};
+#[cfg(feature = "srv")]
+pub use srv::{SrvError, SrvRecord, discover, discover_records, discover_service};
+pub use test_server::TestServer;
+pub use v3::*;
 
 // The crates whose types appear in public signatures, so that users need no matching versions.
-pub use tls::ClientSettings;
-pub use {bytes, futures_util, http, prost, proto, tls, tonic};
+#[cfg(feature = "tls")]
+pub use tls::{self, ClientSettings, Pem};
+pub use {bytes, futures_util, http, prost, proto, tonic};

@@ -2,10 +2,11 @@
 //!
 //! Source:     the output of etcdctl 3.4.23.
 
+#[cfg(feature = "v2")]
 use std::error::Error as StdError;
 use std::io;
 
-use crate::error::Failure;
+use crate::failure::Failure;
 
 /// The error of a connection that could not be opened, such as `dial tcp 127.0.0.1:2379: connect:
 /// connection refused`.
@@ -17,6 +18,7 @@ pub(crate) fn dial(network: &str, address: &str, error: &io::Error) -> Failure {
 }
 
 /// The error of a request that failed after the connection was opened.
+#[cfg(feature = "v2")]
 pub(crate) fn exchange(endpoint: &str, error: &(dyn StdError + 'static)) -> Failure {
     let mut cause = Some(error);
     while let Some(error) = cause {
@@ -38,6 +40,7 @@ pub(crate) fn exchange(endpoint: &str, error: &(dyn StdError + 'static)) -> Fail
             if error.kind() == io::ErrorKind::UnexpectedEof {
                 return Failure::Broken("unexpected EOF".to_owned());
             }
+            #[cfg(feature = "tls")]
             if error.kind() == io::ErrorKind::InvalidData {
                 // With TLS 1.3, the server refuses a client's certificate only after the handshake.
                 return Failure::Broken(tls::words(error));

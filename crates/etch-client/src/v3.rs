@@ -1,16 +1,8 @@
 //! A client of the v3 API. It connects to all members, renews auth tokens, resumes watches on other members, and keeps
 //! leases alive.
 //!
-//! ```no_run
-//! # async fn example() -> Result<(), client::v3::Error> {
-//! let etcd = client::v3::Client::connect(["localhost:2379"]).await?;
-//! etcd.put_value("greeting", "hello").await?;
-//! assert_eq!(etcd.get("greeting").await?.unwrap().value, "hello");
-//! # Ok(()) }
-//! ```
-//!
 //! Owns:       the connections to each member, and the auth token of the user.
-//! Uses:       `tonic` for gRPC; the code of the v2 client for endpoints, TLS and proxies.
+//! Uses:       `tonic` for gRPC; `connect` for TLS and proxies.
 //! Never:      prints; interprets the command line.
 //! Invariants: a request that a member may have carried out is sent again only if carrying it out twice has the same
 //!             result as once.
@@ -30,6 +22,7 @@ mod contender;
 mod deadline;
 mod election;
 mod error;
+mod error_kind;
 mod failover;
 mod health;
 pub mod history;
@@ -53,12 +46,12 @@ mod stream;
 mod txn;
 mod watch;
 
-pub use crate::srv::{SrvRecord, discover_records};
 pub use balance::Member;
 pub use client::Client;
 pub use config::{Config, User};
 pub use election::Election;
 pub use error::Error;
+pub use error_kind::ErrorKind;
 pub use keep_alive::KeepAlive;
 pub use lock::Lock;
 pub use lock_guard::LockGuard;

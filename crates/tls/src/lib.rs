@@ -1,7 +1,7 @@
-//! The former path of `crates/net/tls`. New programs use `client::ClientSettings`.
+//! A former path of `crates/net/etch-tls`. New programs use `etch_client::ClientSettings`.
 //!
 //! Owns:       nothing.
-//! Uses:       `crates/net/tls`.
+//! Uses:       `crates/net/etch-tls`.
 //! Never:      adds anything.
 //! Invariants: its types are those that `client` takes.
 //! Source:     docs/guides/rust-client.md.

@@ -6,7 +6,10 @@ use prost::Message;
 use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstCodec, ProstEncoder};
-use types::grpc_text;
+
+/// Error text if a message on a stream cannot be decoded; gRPC code `INTERNAL`.
+pub const BAD_STREAM_MESSAGE: &str =
+    "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data";
 
 /// A gRPC codec that encodes messages of type `T` and decodes messages of type `U`.
 #[derive(Clone, Debug)]
@@ -46,7 +49,7 @@ impl<U: Message + Default> Decoder for GoDecoder<U> {
     type Error = Status;
 
     fn decode(&mut self, bytes: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        let malformed = |_| Status::internal(grpc_text::BAD_STREAM_MESSAGE);
+        let malformed = |_| Status::internal(BAD_STREAM_MESSAGE);
         U::decode(bytes).map(Some).map_err(malformed)
     }
 }

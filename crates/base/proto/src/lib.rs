@@ -11,6 +11,7 @@ pub mod codec;
 pub mod entry;
 pub mod raftpb;
 pub mod raw;
+mod redacted;
 pub mod stamp;
 mod stored;
 pub mod v2_request;
@@ -132,5 +133,23 @@ pub mod mvccpb {
         pub value: ::prost::bytes::Bytes,
         #[prost(int64, tag = "6")]
         pub lease: i64,
+    }
+
+    impl KeyValue {
+        /// Returns the key as a string.
+        ///
+        /// # Errors
+        /// Fails if it is not valid UTF-8.
+        pub fn key_str(&self) -> Result<&str, std::str::Utf8Error> {
+            std::str::from_utf8(&self.key)
+        }
+
+        /// Returns the value as a string.
+        ///
+        /// # Errors
+        /// Fails if it is not valid UTF-8.
+        pub fn value_str(&self) -> Result<&str, std::str::Utf8Error> {
+            std::str::from_utf8(&self.value)
+        }
     }
 }

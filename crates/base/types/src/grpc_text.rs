@@ -98,9 +98,6 @@ pub fn bad_payload_format(flag: u8) -> String {
 /// Error text if the request of a unary call cannot be decoded; gRPC code `INTERNAL`.
 pub const BAD_MESSAGE: &str =
     "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data";
-/// Error text if a message on a stream cannot be decoded; gRPC code `INTERNAL`.
-pub const BAD_STREAM_MESSAGE: &str =
-    "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data";
 /// Error text if a snapshot is refused because of v2 auth; gRPC code `PERMISSION_DENIED`.
 pub const SNAPSHOT_NEEDS_V2_ROOT: &str = "etcdserver: permission denied: v2 auth is on, and the \
     database holds the v2 keys; name a user with role root, as etch's etcdctl does with --user";

@@ -2,7 +2,7 @@
 
 mod cases;
 
-use client::v3::{Client, Error};
+use etch_client::{Client, Error};
 
 #[tokio::main]
 async fn main() -> Result<(), Error> {

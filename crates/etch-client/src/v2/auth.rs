@@ -5,12 +5,12 @@
 use http::Method;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::{Client, Repeat};
-use crate::error::Error;
-use crate::escape::below;
-use crate::exchange::{Body, Reply, Request};
-use crate::members::{expect, parse, refused_unless};
-use crate::null;
+use super::cluster::{Client, Repeat};
+use super::error::Error;
+use super::exchange::{Body, Reply, Request};
+use super::members::{expect, parse, refused_unless};
+use super::null;
+use super::query::below;
 
 const ENABLE: &str = "/v2/auth/enable";
 const USERS: &str = "/v2/auth/users";

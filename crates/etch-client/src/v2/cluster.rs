@@ -10,43 +10,26 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use http::{HeaderValue, StatusCode};
+use http::StatusCode;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
+#[cfg(feature = "tls")]
 use tls::ClientSettings;
 
+use super::error::{Error, Unavailable};
+use super::exchange::{Ask, Exchange, Reply};
 use crate::connect::{Connector, Dialer, Tls};
+use crate::debug::debug_only;
 use crate::endpoint::Endpoint;
-use crate::error::{Error, Failure, Unavailable};
-use crate::exchange::{Ask, Exchange, Reply, basic_auth};
 use crate::http_proxy::HttpProxy;
+use crate::{Credentials, Failure, PasswordSource};
 
 /// Default connection timeout.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The user who sends the requests.
-#[derive(Clone)]
-pub struct Credentials {
-    /// Name of the user.
-    pub user: String,
-    /// Password.
-    pub password: String,
-}
-
-impl Credentials {
-    /// The value of the `Authorization` header for this user.
-    #[must_use]
-    pub fn header(&self) -> HeaderValue {
-        basic_auth(&self.user, &self.password)
-    }
-}
-
-/// Returns a user's current password, for example from a file. It is called on the async runtime,
-/// so it must return quickly.
-pub type PasswordSource = Arc<dyn Fn() -> String + Send + Sync>;
-
 /// The settings of a [`Client`]. Start with [`Config::new`].
+#[derive(Debug)]
 pub struct Config {
     /// The endpoints to ask, in any order.
     pub endpoints: Vec<Endpoint>,
@@ -58,6 +41,7 @@ pub struct Config {
     /// Connection timeout.
     pub dial_timeout: Duration,
     /// The trusted CAs for https, and the client's own certificate.
+    #[cfg(feature = "tls")]
     pub tls: ClientSettings,
     /// The HTTP proxy, and the requests for which it is used.
     pub http_proxy: HttpProxy,
@@ -74,6 +58,7 @@ impl Config {
             credentials: None,
             header_timeout: None,
             dial_timeout: DIAL_TIMEOUT,
+            #[cfg(feature = "tls")]
             tls: ClientSettings::default(),
             http_proxy: HttpProxy::default(),
             trace: None,
@@ -97,6 +82,8 @@ pub struct Client {
     chosen: Arc<Mutex<Chosen>>,
 }
 
+debug_only!(Client, |it| { endpoints: it.endpoints() });
+
 #[derive(Clone, Debug)]
 struct Chosen {
     endpoints: Vec<Endpoint>,
@@ -110,8 +97,31 @@ impl Client {
     /// # Errors
     /// Fails if there is no endpoint, or if a certificate or key file cannot be used.
     pub fn new(config: Config) -> Result<Self, Error> {
-        let tls = Tls::new(config.tls, tls::Alpn::Http1).map_err(Error::Tls)?;
-        let dialer = Dialer { timeout: config.dial_timeout, http_proxy: config.http_proxy, tls };
+        #[cfg(feature = "tls")]
+        let tls = Tls::new(config.tls.clone(), tls::Pem::default());
+        #[cfg(not(feature = "tls"))]
+        let tls = Tls;
+        Self::build(config, tls)
+    }
+
+    /// Like [`Client::new`], with certificates from memory.
+    ///
+    /// # Errors
+    /// As [`Client::new`], and [`Error::Tls`] if `pem` cannot be used.
+    #[cfg(feature = "tls")]
+    pub fn new_with_pem(config: Config, pem: tls::Pem) -> Result<Self, Error> {
+        let tls = Tls::new(config.tls.clone(), pem);
+        Self::build(config, tls)
+    }
+
+    pub(crate) fn build(config: Config, tls: Tls) -> Result<Self, Error> {
+        let dialer = Dialer {
+            timeout: config.dial_timeout,
+            http_proxy: config.http_proxy,
+            tls,
+            is_http2: false,
+        };
+        dialer.check(&config.endpoints).map_err(Error::Tls)?;
         let connector = Connector(Arc::new(dialer));
         let exchange =
             Exchange::new(connector, config.header_timeout, config.credentials, config.trace);

@@ -7,8 +7,6 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
@@ -17,12 +15,13 @@ use hyper::body::Incoming;
 use hyper_util::client::legacy;
 use hyper_util::rt::TokioExecutor;
 
-use crate::cluster::{Credentials, PasswordSource};
+use super::curl;
+use crate::Failure;
 use crate::connect::Connector;
-use crate::curl;
+use crate::credentials::basic_auth;
 use crate::endpoint::Endpoint;
-use crate::error::Failure;
 use crate::network_text;
+use crate::{Credentials, PasswordSource};
 
 /// Maximum number of redirects for one request, as in Go's client.
 const REDIRECTS_MAX: usize = 10;
@@ -99,6 +98,7 @@ pub(crate) struct Reply {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
+    #[cfg(feature = "tls")]
     pub(crate) certificate: Option<tls::CertificateEnd>,
 }
 
@@ -222,8 +222,13 @@ impl Exchange {
         ask.on_head(head.headers());
         let (parts, body) = head.into_parts();
         let body = read(body, endpoint).await?;
-        let certificate = parts.extensions.get().cloned().flatten();
-        Ok(Reply { status: parts.status, headers: parts.headers, body, certificate })
+        Ok(Reply {
+            status: parts.status,
+            headers: parts.headers,
+            body,
+            #[cfg(feature = "tls")]
+            certificate: parts.extensions.get().cloned().flatten(),
+        })
     }
 }
 
@@ -262,22 +267,9 @@ fn is_tls(uri: &Uri) -> bool {
     matches!(uri.scheme_str(), Some("https" | "unixs"))
 }
 
-/// Returns the value of an `Authorization` header.
-pub(crate) fn basic_auth(name: &str, password: &str) -> HeaderValue {
-    let text = format!("Basic {}", BASE64.encode(format!("{name}:{password}")));
-    let mut value = HeaderValue::from_str(&text).expect("base64 is plain text");
-    value.set_sensitive(true);
-    value
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn users_are_named_in_base64() {
-        assert_eq!(basic_auth("root", "pw"), "Basic cm9vdDpwdw==");
-    }
 
     #[test]
     fn locations_may_be_relative() {

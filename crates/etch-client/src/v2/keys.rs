@@ -4,12 +4,13 @@
 
 use http::Method;
 
-use crate::cluster::{Client, Repeat};
-use crate::error::Error;
-use crate::escape::{Pairs, below};
-use crate::exchange::{Body, Request};
-use crate::node::{self, Response};
-use crate::watch::{Watch, Watcher};
+use super::cluster::{Client, Repeat};
+use super::error::Error;
+use super::exchange::{Body, Request};
+use super::node::{self, Response};
+use super::query::{Pairs, below};
+use super::watch::{Watch, Watcher};
+use crate::debug::debug_only;
 
 /// The path of the keys API.
 const PREFIX: &str = "/v2/keys";
@@ -75,6 +76,8 @@ pub struct Keys {
     client: Client,
     prefix: String,
 }
+
+debug_only!(Keys, |it| { client: it.client, prefix: it.prefix });
 
 impl Client {
     /// The keys API of this cluster.

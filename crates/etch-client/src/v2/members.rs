@@ -5,11 +5,11 @@
 use http::Method;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::{Client, Repeat};
-use crate::error::Error;
-use crate::escape::below;
-use crate::exchange::{Body, Reply, Request};
-use crate::null;
+use super::cluster::{Client, Repeat};
+use super::error::Error;
+use super::exchange::{Body, Reply, Request};
+use super::null;
+use super::query::below;
 
 const PREFIX: &str = "/v2/members";
 

@@ -2,9 +2,9 @@
 
 use http::HeaderMap;
 
-use crate::error::{Error, KeyError};
-use crate::exchange::Reply;
-use crate::tree::{Malformed, Reader};
+use super::error::{Error, KeyError};
+use super::exchange::Reply;
+use super::tree::{Malformed, Reader};
 
 /// A response: the node that was read, or the change that was made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,11 +7,11 @@ use std::time::Duration;
 use http::Method;
 use serde_json::Value;
 
-use crate::cluster::{Client, Repeat, within};
+use super::cluster::{Client, Repeat, within};
+use super::error::Error;
+use super::exchange::Request;
+use super::members::parse;
 use crate::endpoint::Endpoint;
-use crate::error::Error;
-use crate::exchange::Request;
-use crate::members::parse;
 
 /// Longest time to wait for the health of a member. A member that hangs never answers.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,6 +28,7 @@ pub struct Document {
     /// The header `Date`.
     pub date: Option<String>,
     /// When the server's certificate expires; `None` without TLS.
+    #[cfg(feature = "tls")]
     pub certificate: Option<tls::CertificateEnd>,
 }
 
@@ -51,6 +52,7 @@ impl Client {
         Ok(Document {
             text: String::from_utf8_lossy(&reply.body).into_owned(),
             date: date.map(str::to_owned),
+            #[cfg(feature = "tls")]
             certificate: reply.certificate,
         })
     }

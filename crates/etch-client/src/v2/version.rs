@@ -3,9 +3,9 @@
 use http::Method;
 use serde::Deserialize;
 
-use crate::cluster::{Client, Repeat};
-use crate::error::Error;
-use crate::exchange::Request;
+use super::cluster::{Client, Repeat};
+use super::error::Error;
+use super::exchange::Request;
 
 /// The versions that a member reports.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

@@ -10,11 +10,12 @@ use std::time::{Duration, Instant};
 
 use http::{HeaderMap, Method};
 
-use crate::cluster::{Client, Repeat};
-use crate::error::Error;
-use crate::escape::Pairs;
-use crate::exchange::{Ask, Request};
-use crate::node::{self, Response};
+use super::cluster::{Client, Repeat};
+use super::error::Error;
+use super::exchange::{Ask, Request};
+use super::node::{self, Response};
+use super::query::Pairs;
+use crate::debug::debug_only;
 use crate::owned_task::OwnedTask;
 
 /// Maximum number of immediate empty responses before the watch fails. An etcd server sends an
@@ -39,6 +40,8 @@ pub struct Watcher {
     /// The long poll in progress, which outlives a cancelled call.
     poll: Option<OwnedTask<Result<Response, Error>>>,
 }
+
+debug_only!(Watcher, |it| { client: it.client });
 
 struct Waiting {
     path: Vec<u8>,

@@ -17,6 +17,7 @@ use super::error::Error;
 use super::health::Health;
 use super::login::PendingLogin;
 use crate::connect::{Dialer, Tls};
+use crate::debug::debug_only;
 use crate::endpoint::Endpoint;
 use liveness::{Activity, Monitored, Pings};
 
@@ -58,6 +59,8 @@ pub struct Member {
     pub(super) health: Health,
     failed_at: Mutex<Option<Instant>>,
 }
+
+debug_only!(Member, |it| { endpoint: it.name });
 
 impl Member {
     /// Records how a request went. A member that has failed is tried last for a while.
@@ -121,15 +124,15 @@ impl Members {
     }
 
     /// Creates the members. Connections are opened later, when they are needed.
-    pub(super) fn new(config: &Config) -> Result<Self, Error> {
+    pub(super) fn new(config: &Config, tls: Tls) -> Result<Self, Error> {
         if config.endpoints.is_empty() {
             return Err(Error::NoEndpoints);
         }
-        let tls = Tls::new(config.tls.clone(), tls::Alpn::Http2).map_err(Error::Tls)?;
         let dialer = Arc::new(Dialer {
             timeout: config.dial_timeout,
             http_proxy: config.http_proxy.clone(),
             tls,
+            is_http2: true,
         });
         let members = config.endpoints.iter().map(|name| member(name, config, &dialer));
         Ok(Self::of(members.collect::<Result<_, _>>()?))
@@ -162,14 +165,8 @@ impl Members {
     }
 }
 
-/// Whether the settings contain something that only TLS needs.
-fn names_tls(settings: &tls::ClientSettings) -> bool {
-    let tls::ClientSettings { ca, cert, key, server_name, skip_verify: _, .. } = settings;
-    ca.is_some() || cert.is_some() || key.is_some() || server_name.is_some()
-}
-
 /// Returns the URL for an endpoint, which may have been given without a scheme.
-pub(super) fn url(name: &str, config: &Config) -> String {
+pub(super) fn url(name: &str, is_tls_default: bool) -> String {
     let has_scheme = name.contains("://");
     // gRPC also writes sockets as `unix:path`.
     if let Some((scheme @ ("unix" | "unixs"), path)) = name.trim().split_once(':')
@@ -178,12 +175,14 @@ pub(super) fn url(name: &str, config: &Config) -> String {
     {
         return format!("{scheme}://{path}");
     }
-    let is_tls = !has_scheme && (config.is_tls_default || names_tls(&config.tls));
+    let is_tls = !has_scheme && is_tls_default;
     if is_tls { format!("https://{}", name.trim()) } else { name.to_owned() }
 }
 
 fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Member>, Error> {
-    let endpoint = Endpoint::parse(&url(name, config))?;
+    let is_tls_default = config.is_tls_default || dialer.tls.is_configured();
+    let endpoint = Endpoint::parse(&url(name, is_tls_default))?;
+    dialer.check(std::slice::from_ref(&endpoint)).map_err(Error::Tls)?;
     let invalid = || crate::EndpointError::Host(name.to_owned());
     let uri = endpoint.uri("/").map_err(|_| invalid())?;
     // tonic always sees an http URL. TLS is added by the dialer, which v2 shares, so that both APIs
@@ -241,7 +240,7 @@ mod tests {
             ("unix://localhost:2379", "unix://localhost:2379"),
             ("unix:2379", "unix:2379"),
         ] {
-            assert_eq!(url(name, &Config::new(Vec::new())), expected);
+            assert_eq!(url(name, false), expected);
         }
     }
 }

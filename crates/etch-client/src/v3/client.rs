@@ -25,6 +25,10 @@ use super::failover::Failover;
 use super::health;
 use super::login::Login;
 use super::outage::{Outage, Reporter};
+use crate::connect::Tls;
+use crate::debug::debug_only;
+#[cfg(feature = "v2")]
+use crate::v2;
 use crate::{Credentials, PasswordSource};
 pub(super) use task::Task;
 
@@ -70,8 +74,11 @@ pub struct Client {
     pub(super) metadata: Option<(&'static str, Arc<str>)>,
 }
 
+debug_only!(Client, |it| { endpoints: it.endpoints(), user: it.user(), time_limit: it.time_limit });
+
 struct Shared {
     config: Config,
+    tls: Tls,
     login: Login,
     /// The endpoints with which the client was created.
     members: Arc<Members>,
@@ -83,11 +90,30 @@ impl Client {
     /// # Errors
     /// Fails if there is no endpoint, if one is invalid, or if a certificate or key file cannot be used.
     pub fn new(config: Config) -> Result<Self, Error> {
-        let members = Arc::new(Members::new(&config)?);
+        #[cfg(feature = "tls")]
+        let tls = Tls::new(config.tls.clone(), tls::Pem::default());
+        #[cfg(not(feature = "tls"))]
+        let tls = Tls;
+        Self::build(config, tls)
+    }
+
+    /// Like [`Client::new`], with certificates from memory.
+    ///
+    /// # Errors
+    /// As [`Client::new`], and [`Error::Tls`] if `pem` cannot be used.
+    #[cfg(feature = "tls")]
+    pub fn new_with_pem(config: Config, pem: tls::Pem) -> Result<Self, Error> {
+        let tls = Tls::new(config.tls.clone(), pem);
+        Self::build(config, tls)
+    }
+
+    fn build(config: Config, tls: Tls) -> Result<Self, Error> {
+        let members = Arc::new(Members::new(&config, tls.clone())?);
         let response_max_bytes = config.response_max_bytes;
         let shared = Arc::new(Shared {
             login: Login::new(config.user.as_ref()),
             config,
+            tls,
             members: Arc::clone(&members),
         });
         Ok(Self {
@@ -157,7 +183,8 @@ impl Client {
     /// # Errors
     /// See [`Client::new`].
     pub fn with_endpoints(&self, endpoints: Vec<String>) -> Result<Self, Error> {
-        let client = Self::new(Config { endpoints, ..self.shared.config.clone() })?;
+        let config = Config { endpoints, ..self.shared.config.clone() };
+        let client = Self::build(config, self.shared.tls.clone())?;
         Ok(Self { shared: client.shared, members: client.members, ..self.clone() })
     }
 
@@ -195,7 +222,8 @@ impl Client {
     ///
     /// # Errors
     /// Fails if an endpoint is invalid.
-    pub fn v2(&self) -> Result<crate::Client, crate::Error> {
+    #[cfg(feature = "v2")]
+    pub fn v2(&self) -> Result<v2::Client, v2::Error> {
         self.v2_with(None)
     }
 
@@ -203,22 +231,27 @@ impl Client {
     ///
     /// # Errors
     /// Fails if an endpoint is invalid.
-    pub fn v2_as_user(&self) -> Result<crate::Client, crate::Error> {
+    #[cfg(feature = "v2")]
+    pub fn v2_as_user(&self) -> Result<v2::Client, v2::Error> {
         self.v2_with(self.credentials())
     }
 
-    fn v2_with(&self, user: Option<Credentials>) -> Result<crate::Client, crate::Error> {
+    #[cfg(feature = "v2")]
+    fn v2_with(&self, user: Option<Credentials>) -> Result<v2::Client, v2::Error> {
         let config = &self.shared.config;
         let endpoints = self.members.names().into_iter().map(|name| {
-            let url = super::balance::url(&name, config);
+            let url = super::balance::url(
+                &name,
+                config.is_tls_default || self.shared.tls.is_configured(),
+            );
             crate::Endpoint::parse(&url)
         });
-        let mut settings = crate::Config::new(endpoints.collect::<Result<_, _>>()?);
+        let mut settings = v2::Config::new(endpoints.collect::<Result<_, _>>()?);
         settings.credentials = user;
         settings.dial_timeout = config.dial_timeout;
-        settings.tls = config.tls.clone();
         settings.http_proxy = config.http_proxy.clone();
-        Ok(crate::Client::new(settings)?.with_password_source(self.password_source.clone()))
+        let client = v2::Client::build(settings, self.shared.tls.clone())?;
+        Ok(client.with_password_source(self.password_source.clone()))
     }
 
     pub(super) fn login(&self) -> &Login {

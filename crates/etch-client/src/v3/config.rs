@@ -1,7 +1,9 @@
 //! The settings of a v3 client.
 
+use std::fmt;
 use std::time::Duration;
 
+#[cfg(feature = "tls")]
 use tls::ClientSettings;
 
 use crate::http_proxy::HttpProxy;
@@ -23,8 +25,19 @@ pub enum User {
     Token(String),
 }
 
+impl fmt::Debug for User {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Password { name, .. } => {
+                f.debug_struct("Password").field("name", name).finish_non_exhaustive()
+            }
+            Self::Token(_) => f.debug_tuple("Token").finish_non_exhaustive(),
+        }
+    }
+}
+
 /// Settings of a [`super::Client`]. Start with [`Config::new`].
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Config {
     /// The members, as `HOST:PORT` or URLs.
     pub endpoints: Vec<String>,
@@ -49,6 +62,7 @@ pub struct Config {
     /// Maximum size of a response, in bytes.
     pub response_max_bytes: usize,
     /// The trusted CAs, and the client's own certificate.
+    #[cfg(feature = "tls")]
     pub tls: ClientSettings,
     /// The HTTP proxy, and the connections for which it is used.
     pub http_proxy: HttpProxy,
@@ -69,6 +83,7 @@ impl Config {
             unread_max_bytes: 8 << 20,
             request_max_bytes: REQUEST_MAX_BYTES,
             response_max_bytes: usize::MAX,
+            #[cfg(feature = "tls")]
             tls: ClientSettings::default(),
             http_proxy: HttpProxy::default(),
         }

@@ -14,12 +14,15 @@ use super::mvccpb::KeyValue;
 use super::mvccpb::event::EventType;
 use super::queue::{Turn, oldest, wait_for_event};
 use super::{Client, Error, Event, Session, contender, op};
+use crate::debug::debug_only;
 
 /// The leadership in an election, held by a session. If this is dropped, the session keeps leading.
 pub struct Election<'a> {
     session: &'a Session,
     turn: Turn,
 }
+
+debug_only!(Election<'_>, |it| { key: String::from_utf8_lossy(it.key()), token: it.token() });
 
 impl<'a> Election<'a> {
     /// Waits until the session is the leader. Other clients can read `value` from then on.

@@ -3,10 +3,11 @@
 //! Source:     the error messages of Go's client and of etcdctl.
 
 use std::error::Error as _;
+use std::fmt;
 
 use tonic::{Code, Status};
 
-use crate::error::Failure;
+use crate::{EndpointError, Failure};
 
 /// The error messages with which a member asks for a new auth token.
 pub(super) const TOKEN_TEXTS: [&str; 3] =
@@ -37,32 +38,27 @@ const BROKEN: &str = "error reading from server";
 /// What the HTTP/2 library says about bytes that are not HTTP/2.
 const NO_FRAME: &str = "frame with invalid size";
 
-/// The reason why a request failed.
-#[derive(Clone, Debug, thiserror::Error)]
+/// The reason why a request failed. Match on [`Error::kind`].
+///
+/// The messages are those of Go's client. `{:#}` adds the cause of a timeout, which is also its `source()`.
+#[derive(Clone, Debug)]
 pub enum Error {
     /// A member refused the request, or the connection was closed before the response arrived.
-    #[error("{}", text(.0))]
     Refused(Status),
     /// No connection could be opened. The request was not sent.
-    #[error("{0}")]
     Unsent(Failure),
     /// The request timed out.
-    #[error("context deadline exceeded")]
     DeadlineExceeded {
         /// The last error from a member before the timeout.
         last: Option<Box<Error>>,
     },
     /// The client has no endpoints.
-    #[error("etcdclient: no available endpoints")]
     NoEndpoints,
     /// A string is not a valid endpoint.
-    #[error(transparent)]
-    Endpoint(#[from] crate::endpoint::EndpointError),
+    Endpoint(EndpointError),
     /// A certificate or key file cannot be used.
-    #[error("{0}")]
     Tls(String),
     /// The lease of a lock or election has expired.
-    #[error("etcdclient: session expired")]
     SessionExpired,
 }
 
@@ -153,6 +149,37 @@ impl Error {
 
     pub(crate) fn asks_for_token(&self) -> bool {
         TOKEN_TEXTS.iter().any(|text| self.is_text(text))
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Refused(status) => f.write_str(&text(status)),
+            Self::Unsent(failure) => write!(f, "{failure}"),
+            Self::DeadlineExceeded { last: Some(last) } if f.alternate() => {
+                write!(f, "context deadline exceeded: {last:#}")
+            }
+            Self::DeadlineExceeded { .. } => f.write_str("context deadline exceeded"),
+            Self::NoEndpoints => f.write_str("etcdclient: no available endpoints"),
+            Self::Endpoint(error) => write!(f, "{error}"),
+            Self::Tls(message) => f.write_str(message),
+            Self::SessionExpired => f.write_str("etcdclient: session expired"),
+        }
+    }
+}
+
+// Not derived, because the source would then downcast to `Box<Error>` instead of `Error`.
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        let Self::DeadlineExceeded { last } = self else { return None };
+        Some(last.as_deref()?)
+    }
+}
+
+impl From<EndpointError> for Error {
+    fn from(error: EndpointError) -> Self {
+        Self::Endpoint(error)
     }
 }
 

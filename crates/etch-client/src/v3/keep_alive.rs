@@ -23,6 +23,7 @@ use super::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use super::health;
 use super::outage::Outage;
 use super::stream::{Opening, Stream, ended};
+use crate::debug::debug_only;
 use crate::owned_task::OwnedTask;
 
 /// Backoff after a member has failed to renew the lease, before another one is tried.
@@ -56,6 +57,8 @@ pub struct KeepAlive {
     retry_at: Instant,
     outage: Outage,
 }
+
+debug_only!(KeepAlive, |it| { lease: it.id });
 
 /// A grant or a renewal to which the cluster has responded.
 #[derive(Clone, Copy)]

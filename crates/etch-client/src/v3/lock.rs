@@ -8,12 +8,15 @@ use std::time::Instant;
 use super::etcdserverpb::{Compare, ResponseHeader};
 use super::queue::Turn;
 use super::{Error, Session, contender};
+use crate::debug::debug_only;
 
 /// A lock that a session holds. If this is dropped, the session keeps the lock.
 pub struct Lock<'a> {
     session: &'a Session,
     turn: Turn,
 }
+
+debug_only!(Lock<'_>, |it| { key: String::from_utf8_lossy(it.key()), token: it.token() });
 
 impl<'a> Lock<'a> {
     /// Waits until the session holds the lock.

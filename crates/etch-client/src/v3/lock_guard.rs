@@ -5,13 +5,14 @@ use std::time::Instant;
 use super::etcdserverpb::{Compare, ResponseHeader};
 use super::queue::{Queue, QueueEntry, Turn};
 use super::{Client, Error, Session};
+use crate::debug::debug_only;
 
 /// A held lock. It excludes [`super::Lock`], `etcdctl lock` and Go's `concurrency.Mutex`.
 ///
 /// A paused process can lose its lock without noticing. So guard writes with [`LockGuard::fence`]:
 ///
 /// ```no_run
-/// # use client::v3::{Client, Error, Txn, op};
+/// # use etch_client::{Client, Error, Txn, op};
 /// # async fn example(etcd: Client) -> Result<(), Error> {
 /// let guard = etcd.lock("report", 10).await?;
 /// let written = Txn::new().when(guard.fence()).then(op::put("k", "v")).commit(&etcd).await?;
@@ -24,6 +25,8 @@ pub struct LockGuard {
     session: OwnedSession,
     turn: Turn,
 }
+
+debug_only!(LockGuard, |it| { key: String::from_utf8_lossy(it.key()), token: it.token() });
 
 /// Revokes its lease in the background when it is dropped.
 struct OwnedSession(Option<Session>);

@@ -36,6 +36,10 @@ const OUTDATED_BACKOFF_STEP: Duration = Duration::from_millis(1);
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(50);
 const SOURCE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Members ignore this token while auth is disabled, and refuse it afterwards, which triggers a login.
+/// A request without any token would then run as the user in the client's certificate.
+const PLACEHOLDER_TOKEN: &str = "auth-disabled";
+
 const WRONG_PASSWORD: &str = "etcdserver: authentication failed, invalid user ID or password";
 
 /// A login outlives its callers, so it needs a timeout of its own.
@@ -65,9 +69,8 @@ impl PendingLogin {
         F: Future<Output = Result<Option<String>, Error>> + Send + 'static,
     {
         let pending = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // A token is kept in `Login`. Whoever comes here without one has had it refused.
-        let is_stale =
-            |(at, result): &Outcome| matches!(result, Ok(Some(_))) || at.elapsed() > UNCLAIMED_TIME;
+        // A success is kept in `Login`. Whoever comes here anyway has had a request refused.
+        let is_stale = |(at, result): &Outcome| result.is_ok() || at.elapsed() > UNCLAIMED_TIME;
         pending().take_if(|login| login.borrow().as_ref().is_some_and(is_stale));
         let spawn = || {
             let (sender, receiver) = watch::channel(None);
@@ -87,22 +90,33 @@ impl PendingLogin {
 
 /// The auth token that the clones of a client share.
 pub(super) struct Login {
-    token: Mutex<Option<String>>,
+    state: Mutex<State>,
     /// The password of the last successful login.
     accepted_password: Mutex<Option<String>>,
 }
 
+enum State {
+    LoggedOut,
+    Token(String),
+    /// Auth is disabled, and requests carry [`PLACEHOLDER_TOKEN`].
+    Disabled,
+    /// Either auth has been enabled, or the server checks tokens even while it is disabled.
+    PlaceholderRefused,
+    /// Auth is disabled at such a server.
+    DisabledWithoutToken,
+}
+
 impl Login {
     pub(super) fn new(user: Option<&User>) -> Self {
-        let token = match user {
-            Some(User::Token(token)) => Some(token.clone()),
-            Some(User::Password { .. }) | None => None,
+        let state = match user {
+            Some(User::Token(token)) => State::Token(token.clone()),
+            Some(User::Password { .. }) | None => State::LoggedOut,
         };
-        Self { token: Mutex::new(token), accepted_password: Mutex::default() }
+        Self { state: Mutex::new(state), accepted_password: Mutex::default() }
     }
 
-    fn known(&self) -> Option<String> {
-        self.token.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn accepted_password(&self) -> MutexGuard<'_, Option<String>> {
@@ -111,13 +125,35 @@ impl Login {
 
     fn keep(&self, token: String, password: &str) {
         *self.accepted_password() = Some(password.to_owned());
-        *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(token);
+        *self.state() = State::Token(token);
+    }
+
+    /// Records that a login has found auth disabled.
+    fn keep_disabled(&self) {
+        let mut state = self.state();
+        match *state {
+            State::LoggedOut => *state = State::Disabled,
+            State::PlaceholderRefused => *state = State::DisabledWithoutToken,
+            State::Token(_) | State::Disabled | State::DisabledWithoutToken => {}
+        }
+    }
+
+    fn forget_disabled(&self) {
+        let mut state = self.state();
+        if matches!(*state, State::Disabled | State::DisabledWithoutToken) {
+            *state = State::LoggedOut;
+        }
     }
 
     /// Discards a refused token, unless another call has replaced it already.
     fn forget(&self, refused: Option<&str>) {
-        let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-        token.take_if(|token| Some(token.as_str()) == refused);
+        let mut state = self.state();
+        *state = match (&*state, refused) {
+            (State::Token(token), Some(refused)) if token == refused => State::LoggedOut,
+            (State::Disabled, Some(PLACEHOLDER_TOKEN)) => State::PlaceholderRefused,
+            (State::Disabled | State::DisabledWithoutToken, None) => State::LoggedOut,
+            _ => return,
+        };
     }
 }
 
@@ -131,6 +167,7 @@ impl Client {
         if !self.has_password() {
             return Ok(());
         }
+        self.login().forget_disabled();
         let mut failover = Failover::for_time(self.dial_timeout());
         let login = failover.run(self, |member| Box::pin(async move { self.token(&member).await }));
         match self.in_time(login).await {
@@ -195,8 +232,11 @@ impl Client {
     }
 
     async fn token(&self, member: &Member) -> Result<Option<String>, Error> {
-        if let Some(token) = self.login().known() {
-            return Ok(Some(token));
+        match &*self.login().state() {
+            State::Token(token) => return Ok(Some(token.clone())),
+            State::Disabled => return Ok(Some(PLACEHOLDER_TOKEN.to_owned())),
+            State::DisabledWithoutToken => return Ok(None),
+            State::LoggedOut | State::PlaceholderRefused => {}
         }
         let Some(credentials) = self.credentials() else { return Ok(None) };
         member.login.join(|| self.clone().log_in(member.channel.clone(), credentials)).await
@@ -262,7 +302,10 @@ impl Client {
                 Ok(Some(answer.token))
             }
             // If auth is disabled, requests of a user need no token.
-            Err(status) if is_without_auth(&status) => Ok(None),
+            Err(status) if is_without_auth(&status) => {
+                self.login().keep_disabled();
+                Ok(None)
+            }
             Err(status) => Err(status.into()),
         }
     }

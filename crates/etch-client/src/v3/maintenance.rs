@@ -10,6 +10,7 @@ use super::etcdserverpb::{
     SnapshotRequest, SnapshotResponse, StatusRequest, StatusResponse,
 };
 use super::stream::{Opening, Stream};
+use crate::debug::debug_only;
 
 impl Client {
     /// Lists, raises or disarms alarms.
@@ -91,6 +92,8 @@ pub struct Snapshot {
     pub endpoint: String,
     stream: Stream<SnapshotRequest, SnapshotResponse>,
 }
+
+debug_only!(Snapshot, |it| { endpoint: it.endpoint });
 
 impl Snapshot {
     /// Returns the next chunk of the database; `None` at its end.

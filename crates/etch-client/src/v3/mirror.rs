@@ -18,6 +18,7 @@ use super::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use super::mvccpb::KeyValue;
 use super::mvccpb::event::EventType;
 use super::{Client, Error, Event, Watcher, error, op};
+use crate::debug::debug_only;
 
 /// The interval before the keys are listed again.
 const RELOAD_BACKOFF: Duration = Duration::from_millis(100);
@@ -50,6 +51,8 @@ pub struct Mirror {
     states: watch::Receiver<Published>,
     confirmed_at: watch::Receiver<Instant>,
 }
+
+debug_only!(Mirror, |it| { confirmed_at: it.confirmed_at() });
 
 impl Client {
     /// Lists the keys with this prefix, and keeps that copy current. It must fit into memory.

@@ -1,7 +1,7 @@
 //! Requests for the common cases. Set further fields with `..`:
 //!
 //! ```
-//! use client::v3::{etcdserverpb::RangeRequest, op};
+//! use etch_client::{etcdserverpb::RangeRequest, op};
 //! let request = RangeRequest { keys_only: true, ..op::get_prefix("jobs/") };
 //! assert_eq!(request.range_end, "jobs0");
 //! ```

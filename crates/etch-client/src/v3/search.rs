@@ -9,6 +9,7 @@ use super::error::Error;
 use super::etcdserverpb::ResponseHeader;
 use super::mvccpb::KeyValue;
 use super::stream::{Opening, Stream};
+use crate::debug::debug_only;
 
 pub use proto::etch::SearchRequest;
 
@@ -48,6 +49,8 @@ impl Client {
 pub struct Search {
     stream: Stream<SearchRequest, SearchResponse>,
 }
+
+debug_only!(Search, |_| {});
 
 impl Search {
     /// Returns the result for the next part of the range; `None` at its end.

@@ -12,6 +12,7 @@ use super::deadline::Deadline;
 use super::error::Error;
 use super::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use super::keep_alive::{Confirmed, KeepAlive};
+use crate::debug::debug_only;
 use crate::owned_task::OwnedTask;
 
 /// A lease and the task that renews it. If this is dropped, the lease expires after its TTL.
@@ -23,6 +24,8 @@ pub struct Session {
     pub(super) contenders: Contenders,
     _renewal: OwnedTask<()>,
 }
+
+debug_only!(Session, |it| { lease: it.lease, ttl: it.ttl });
 
 impl Session {
     /// Creates a lease with this TTL and keeps it alive.

@@ -25,9 +25,17 @@ impl Client {
         endpoints: impl IntoIterator<Item = impl Into<String>>,
     ) -> Result<Self, Error> {
         let client = Self::new(Config::new(endpoints.into_iter().map(Into::into).collect()))?;
-        let mut failover = Failover::for_time(client.dial_timeout());
-        failover.run(&client, |member| Box::pin(async move { member.check().await })).await?;
+        client.check_connection().await?;
         Ok(client.with_time_limit(Some(TIME_LIMIT)))
+    }
+
+    /// Waits until a member responds, and retries for [`Config::dial_timeout`]. It does not log in.
+    ///
+    /// # Errors
+    /// The last failure, such as a refused connection or an untrusted certificate.
+    pub async fn check_connection(&self) -> Result<(), Error> {
+        let mut failover = Failover::for_time(self.dial_timeout());
+        failover.run(self, |member| Box::pin(async move { member.check().await })).await.map(drop)
     }
 
     /// Reads one key.

@@ -11,7 +11,7 @@ use super::messages::TxnResponse;
 /// A transaction: if all conditions hold, one list of operations runs, and otherwise the other.
 ///
 /// ```
-/// use client::v3::{Txn, compare, op};
+/// use etch_client::{Txn, compare, op};
 /// let txn = Txn::new().when(compare::absent("k")).then(op::put("k", "v")).or_else(op::get("k"));
 /// assert_eq!(txn.into_request().failure.len(), 1);
 /// ```

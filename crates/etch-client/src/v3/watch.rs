@@ -23,6 +23,7 @@ use super::messages::{Event, WatchResponse};
 use super::mvccpb::KeyValue;
 use super::outage::Outage;
 use super::stream::{Opening, Stream, ended};
+use crate::debug::debug_only;
 use continuity::{Check, Seen};
 
 /// Backoff before the members are tried again after all of them have failed.
@@ -70,6 +71,8 @@ pub struct Watcher {
     check_at: Instant,
     checking: Option<Task<Result<Option<i64>, Error>>>,
 }
+
+debug_only!(Watcher, |it| { request: it.request });
 
 impl WatchResponse {
     /// Whether the [`Watcher`] has found that the cluster was restored or replaced. The response

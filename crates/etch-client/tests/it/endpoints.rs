@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use client::{Client, Config, Credentials, Endpoint, Error, Get, HttpProxy, Put, Watch};
+use etch_client::v2::{Client, Config, Credentials, Endpoint, Error, Get, HttpProxy, Put, Watch};
 
 /// A server that sends the answers from a list and then repeats the last one. It records the heads of all requests.
 struct Scripted {
@@ -114,7 +114,7 @@ async fn what_may_have_been_done_is_not_done_again() {
         let outcome = match number {
             0 => keys.create("k", "v").await,
             1 => keys.create_in_order("k", "v", 0).await,
-            2 => keys.delete("k", client::Delete::default()).await,
+            2 => keys.delete("k", etch_client::v2::Delete::default()).await,
             _ => keys.put("k", swap).await,
         };
         // After the refused connection, the client asked the next server. After the closed connection it stopped,

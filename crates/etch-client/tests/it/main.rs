@@ -1,4 +1,5 @@
 //! Tests of the client against scripted servers.
 
+#[cfg(feature = "v2")]
 mod endpoints;
 mod v3;

@@ -1,5 +1,6 @@
 //! Tests the v3 client with members that fail in different ways.
 
+mod auth_disabled;
 mod cancellation;
 mod continuity;
 mod link;
@@ -9,13 +10,13 @@ mod unread;
 
 use std::time::{Duration, Instant};
 
-use client::v3::etcdserverpb::{
+use etch_client::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
     PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, WatchCreateRequest,
     WatchRequest, request_op::Request, watch_request::RequestUnion,
 };
-use client::v3::mvccpb::KeyValue;
-use client::v3::{
+use etch_client::mvccpb::KeyValue;
+use etch_client::{
     Client, Config, Error, Event, PutResponse, RangeResponse, SearchRequest, TxnResponse, User,
     WatchResponse, Watcher,
 };

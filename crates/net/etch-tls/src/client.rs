@@ -6,17 +6,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
+use rustls::sign::CertifiedKey;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::error::TlsError;
 use crate::files;
+use crate::pem::Pem;
 use crate::suites::{self, Version};
 use crate::verify::{ServerVerifier, Signatures, no_name};
 use crate::watched::Watched;
 use crate::x509::Outline;
+
+/// Stands for the path of [`Pem`] data in errors.
+const IN_MEMORY: &str = "<memory>";
 
 static FORBIDS_NAMES: AtomicBool = AtomicBool::new(false);
 
@@ -71,9 +77,23 @@ struct Loaded {
 /// # Errors
 /// [`TlsError`] if a file cannot be used, or if only one of certificate and key is given.
 pub fn client(settings: &ClientSettings, alpn: Alpn) -> Result<Connector, TlsError> {
-    let paths = [&settings.ca, &settings.cert, &settings.key].into_iter().flatten().cloned();
-    let owned = settings.clone();
-    let tls = Watched::new(paths.collect(), move || load(&owned, alpn))?;
+    client_with_pem(settings, &Pem::default(), alpn)
+}
+
+/// Like [`client`], but ignores the files that `pem` replaces.
+///
+/// # Errors
+/// As [`client`], and if `pem` cannot be used.
+pub fn client_with_pem(
+    settings: &ClientSettings,
+    pem: &Pem,
+    alpn: Alpn,
+) -> Result<Connector, TlsError> {
+    let ca = settings.ca.iter().filter(|_| pem.ca.is_none());
+    let identity = settings.cert.iter().chain(&settings.key).filter(|_| pem.identity.is_none());
+    let paths = ca.chain(identity).cloned().collect();
+    let (owned, pem) = (settings.clone(), pem.clone());
+    let tls = Watched::new(paths, move || load(&owned, &pem, alpn))?;
     Ok(Connector { tls: Arc::new(tls), turn: Arc::default(), name: settings.server_name.clone() })
 }
 
@@ -83,11 +103,14 @@ pub fn forbid_client_names() {
     FORBIDS_NAMES.store(true, Ordering::Relaxed);
 }
 
-fn load(settings: &ClientSettings, alpn: Alpn) -> Result<Loaded, TlsError> {
+fn load(settings: &ClientSettings, pem: &Pem, alpn: Alpn) -> Result<Loaded, TlsError> {
     let mut provider = files::provider();
     suites::choose(&mut Arc::make_mut(&mut provider).cipher_suites, &settings.cipher_suites);
     let (min, max) = settings.versions.unwrap_or((Version::Tls12, Version::Tls13));
-    let authorities = (!settings.skip_verify).then(|| files::authorities(settings.ca.as_deref()));
+    let authorities = (!settings.skip_verify).then(|| match &pem.ca {
+        Some(ca) => files::authorities_in(ca, IN_MEMORY.as_ref()),
+        None => files::authorities(settings.ca.as_deref()),
+    });
     let verifier = ServerVerifier {
         authorities: authorities.transpose()?.map(Arc::new),
         host: String::new(),
@@ -97,10 +120,9 @@ fn load(settings: &ClientSettings, alpn: Alpn) -> Result<Loaded, TlsError> {
         .with_protocol_versions(&Version::between(min, max))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier.clone()));
-    let mut config = match (&settings.cert, &settings.key) {
-        (None, None) => builder.with_no_client_auth(),
-        (Some(cert), Some(key)) => {
-            let identity = files::identity(cert, key, &provider)?;
+    let mut config = match identity(settings, pem, &provider)? {
+        None => builder.with_no_client_auth(),
+        Some(identity) => {
             if FORBIDS_NAMES.load(Ordering::Relaxed)
                 && let Some(name) =
                     identity.cert.first().and_then(|it| Outline::parse(it)?.common_name())
@@ -112,13 +134,6 @@ fn load(settings: &ClientSettings, alpn: Alpn) -> Result<Loaded, TlsError> {
             let only = rustls::sign::SingleCertAndKey::from(identity);
             builder.with_client_cert_resolver(Arc::new(only))
         }
-        (cert, key) => {
-            let (cert, key) = (cert.clone(), key.clone());
-            return Err(TlsError::OnlyOne {
-                key: key.unwrap_or_default(),
-                cert: cert.unwrap_or_default(),
-            });
-        }
     };
     config.alpn_protocols = match alpn {
         Alpn::Http1 => vec![b"http/1.1".to_vec()],
@@ -127,6 +142,24 @@ fn load(settings: &ClientSettings, alpn: Alpn) -> Result<Loaded, TlsError> {
     // A resumed session would outlive the certificates that it began with.
     config.resumption = Resumption::disabled();
     Ok(Loaded { config, verifier })
+}
+
+fn identity(
+    settings: &ClientSettings,
+    pem: &Pem,
+    provider: &CryptoProvider,
+) -> Result<Option<CertifiedKey>, TlsError> {
+    if let Some((chain, key)) = &pem.identity {
+        return files::identity_in(chain, key, IN_MEMORY.as_ref(), provider).map(Some);
+    }
+    match (&settings.cert, &settings.key) {
+        (None, None) => Ok(None),
+        (Some(cert), Some(key)) => files::identity(cert, key, provider).map(Some),
+        (cert, key) => Err(TlsError::OnlyOne {
+            key: key.clone().unwrap_or_default(),
+            cert: cert.clone().unwrap_or_default(),
+        }),
+    }
 }
 
 impl Connector {

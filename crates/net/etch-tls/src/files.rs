@@ -28,15 +28,19 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
 
 /// Returns all well-formed certificates of a file.
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let bytes = read(path)?;
-    Ok(CertificateDer::pem_slice_iter(&bytes).filter_map(Result::ok).collect())
+    Ok(certificates_in(&read(path)?))
+}
+
+fn certificates_in(pem: &[u8]) -> Vec<CertificateDer<'static>> {
+    CertificateDer::pem_slice_iter(pem).filter_map(Result::ok).collect()
+}
+
+fn parse(all: &[CertificateDer<'_>]) -> Vec<Certificate> {
+    all.iter().filter_map(|der| Certificate::parse(der)).collect()
 }
 
 /// Returns the trusted certificates: those of a file, or else those of the system, possibly none.
 pub(crate) fn authorities(path: Option<&Path>) -> Result<Authorities, TlsError> {
-    let parse = |all: &[CertificateDer<'_>]| -> Vec<Certificate> {
-        all.iter().filter_map(|der| Certificate::parse(der)).collect()
-    };
     let Some(path) = path else {
         let found = rustls_native_certs::load_native_certs();
         for error in &found.errors {
@@ -44,7 +48,12 @@ pub(crate) fn authorities(path: Option<&Path>) -> Result<Authorities, TlsError> 
         }
         return Ok(Authorities::new(parse(&found.certs)));
     };
-    let found = certificates(path)?;
+    authorities_in(&read(path)?, path)
+}
+
+/// Returns the trusted certificates in `pem`, which errors call `path`.
+pub(crate) fn authorities_in(pem: &[u8], path: &Path) -> Result<Authorities, TlsError> {
+    let found = certificates_in(pem);
     let trusted = parse(&found);
     match (trusted.len(), found.len() - trusted.len()) {
         (0, 0) => return Err(TlsError::NoAuthority(path.to_owned())),
@@ -109,12 +118,22 @@ pub(crate) fn identity(
     key: &Path,
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, TlsError> {
-    let chain = certificates(cert)?;
+    identity_in(&read(cert)?, &read(key)?, cert, provider)
+}
+
+/// Like [`identity`], for PEM data. Errors call the chain `path`.
+pub(crate) fn identity_in(
+    chain: &[u8],
+    key: &[u8],
+    path: &Path,
+    provider: &CryptoProvider,
+) -> Result<CertifiedKey, TlsError> {
+    let chain = certificates_in(chain);
     let Some(first) = chain.first() else { return Err(TlsError::NoCertificate) };
-    let key = PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|_| TlsError::NoKey)?;
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsError::NoKey)?;
     let key = provider.key_provider.load_private_key(key).map_err(|_| TlsError::BadKey)?;
     // `CertifiedKey::keys_match` does not support certificates of version 1.
-    let own = Outline::parse(first).ok_or_else(|| TlsError::BadCertificate(cert.to_owned()))?;
+    let own = Outline::parse(first).ok_or_else(|| TlsError::BadCertificate(path.to_owned()))?;
     if key.public_key().is_some_and(|public| *public != *own.public_key) {
         return Err(TlsError::Mismatch);
     }

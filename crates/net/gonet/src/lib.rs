@@ -10,10 +10,12 @@ mod address;
 mod dial;
 mod listen;
 mod names;
+#[cfg(feature = "records")]
 mod records;
 
 pub use address::{Address, AddressError, canonical, host_of_url};
 pub use dial::{DialError, Dialer};
 pub use listen::{ListenOptions, listen};
 pub use names::{LookupError, leads_to, preferred};
+#[cfg(feature = "records")]
 pub use records::{Service, names_of, services};

@@ -1,7 +1,8 @@
 //! The table of all methods. A new method needs a row here, and a handler in `services`.
 
 use futures_util::StreamExt as _;
-use types::grpc_text::{BAD_MESSAGE, BAD_STREAM_MESSAGE};
+use proto::codec::BAD_STREAM_MESSAGE;
+use types::grpc_text::BAD_MESSAGE;
 
 use crate::messages::{Answer, IntoBatch as _, decode};
 use crate::method::{Access, Handler, Method, OnLearner};

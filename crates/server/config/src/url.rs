@@ -174,6 +174,20 @@ impl EndpointUrl {
         Ok(urls)
     }
 
+    /// Whether this is a TCP URL with port 0, for which the system chooses a free port.
+    #[must_use]
+    pub fn has_port_zero(&self) -> bool {
+        self.port == 0 && !self.scheme.is_unix()
+    }
+
+    /// Replaces port 0 with `port`. Other URLs stay as they are.
+    pub fn assign_port(&mut self, port: u16) {
+        if let Some((start, _)) = self.text.rsplit_once(':').filter(|_| self.has_port_zero()) {
+            self.text = format!("{start}:{port}");
+            self.port = port;
+        }
+    }
+
     /// Builds the URL of a TCP address without TLS.
     #[must_use]
     pub fn http(address: IpAddr, port: u16) -> Self {

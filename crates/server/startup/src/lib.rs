@@ -26,6 +26,7 @@ mod memory;
 mod open;
 mod original;
 mod peer_tls;
+mod port_zero;
 mod ports;
 mod proxy_mode;
 mod ready;

@@ -12,6 +12,7 @@ use tls::Acceptor;
 use crate::error::StartError;
 use crate::listeners::{Bound, bind};
 use crate::peer_tls::PeerTls;
+use crate::port_zero::ChosenPorts;
 use crate::renewal;
 use crate::secure::ListenerProtocol;
 
@@ -51,20 +52,27 @@ impl PeerPort {
     }
 }
 
-pub(crate) fn for_peers(config: &Config) -> Result<Vec<PeerPort>, StartError> {
+/// Binds the peer URLs, and replaces port 0 in `config`.
+pub(crate) fn for_peers(config: &mut Config) -> Result<Vec<PeerPort>, StartError> {
     let acceptor = config.security.peers.as_ref().map(renewal::acceptor).transpose()?;
     let checks_addresses = config.security.checks_peer_addresses;
     let tls = acceptor.map(|acceptor| Arc::new(PeerTls { acceptor, checks_addresses }) as _);
     let mut ports = Vec::new();
+    let mut chosen = ChosenPorts::default();
     for url in &config.listen_peer_urls {
         let handshake = tls.clone().filter(|_| url.scheme().is_tls());
-        ports.push(PeerPort { bound: bind(url, config)?, handshake });
+        let bound = bind(url, config)?;
+        chosen.record(url, &bound);
+        ports.push(PeerPort { bound, handshake });
     }
+    chosen.assign(&mut config.listen_peer_urls);
+    chosen.advertise_to_peers(config);
     tracing::info!(kind = "peer", urls = ?texts(&config.listen_peer_urls), "configured listeners");
     Ok(ports)
 }
 
-pub(crate) fn for_clients(config: &Config) -> Result<Vec<ClientPort>, StartError> {
+/// Binds all other URLs, and replaces port 0 in `config`.
+pub(crate) fn for_clients(config: &mut Config) -> Result<Vec<ClientPort>, StartError> {
     let acceptor = config.security.clients.as_ref().map(renewal::acceptor).transpose()?;
     let main = if config.listen_client_http_urls.is_empty() { Scope::All } else { Scope::Grpc };
     let needs_certificates = config.needs_client_certificates();
@@ -77,19 +85,27 @@ pub(crate) fn for_clients(config: &Config) -> Result<Vec<ClientPort>, StartError
         );
     }
     let mut ports = Vec::new();
+    let given = config.clone();
     for (kind, urls, scope) in [
-        ("client", &config.listen_client_urls, main),
-        ("client-http", &config.listen_client_http_urls, Scope::Http),
-        ("metrics", &config.listen_metrics_urls, Scope::Metrics),
-        ("console", &config.console.listen_urls, Scope::Console),
+        ("client", &mut config.listen_client_urls, main),
+        ("client-http", &mut config.listen_client_http_urls, Scope::Http),
+        ("metrics", &mut config.listen_metrics_urls, Scope::Metrics),
+        ("console", &mut config.console.listen_urls, Scope::Console),
     ] {
+        let mut chosen = ChosenPorts::default();
         for (url, protocol) in protocols(urls, acceptor.as_ref()) {
             let is_wider = |it: &EndpointUrl| {
-                it.address() == url.address() && !config.is_as_open_as_clients(it)
+                it.address() == url.address() && !given.is_as_open_as_clients(it)
             };
             let needs_users = scope == Scope::Console && urls.iter().any(is_wider);
             let scope = if needs_users { Scope::ConsoleForUsers } else { scope };
-            ports.push(ClientPort { bound: bind(url, config)?, protocol, scope });
+            let bound = bind(url, &given)?;
+            chosen.record(url, &bound);
+            ports.push(ClientPort { bound, protocol, scope });
+        }
+        chosen.assign(urls);
+        if scope == main {
+            chosen.assign(&mut config.advertise_client_urls);
         }
         if !urls.is_empty() {
             tracing::info!(kind, urls = ?texts(urls), "configured listeners");

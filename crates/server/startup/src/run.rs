@@ -65,7 +65,7 @@ pub enum Exit {
 /// # Errors
 /// [`StartError`] when the server could not start.
 pub fn run(
-    config: Config,
+    mut config: Config,
     owner: Option<DataOwner>,
     audit: Option<Arc<dyn Audit>>,
 ) -> Result<Exit, StartError> {
@@ -85,7 +85,8 @@ pub fn run(
     let exit = runtime.block_on(async move {
         renewal::prepare(&config.security)?;
         if is_proxy {
-            return proxy_mode::serve(&config, ports::for_clients(&config)?).await;
+            let clients = ports::for_clients(&mut config)?;
+            return proxy_mode::serve(&config, clients).await;
         }
         serve(config, audit).await
     });
@@ -93,12 +94,12 @@ pub fn run(
     exit
 }
 
-async fn serve(config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit, StartError> {
+async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit, StartError> {
     let api_options = api::Options { audit, ..api_options::load(&config)? };
     let failed = |source| StartError::System { operation: "start tracing", source };
     let exporter = config.tracing.as_ref().map(Exporter::start).transpose().map_err(failed)?;
-    let peers = ports::for_peers(&config)?;
-    let clients = ports::for_clients(&config)?;
+    let peers = ports::for_peers(&mut config)?;
+    let clients = ports::for_clients(&mut config)?;
     let dns = dns_port::open(&config)?;
     let options = options_of(&config)?;
     let Secrets { root_password, join_key, .. } = Secrets::read(&config)?;

@@ -592,6 +592,7 @@ pub struct MakeLeaderRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MakeLeaderResponse {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ChangePasswordRequest {
     /// The current password. A token alone is not enough.
     #[prost(string, tag = "1")]

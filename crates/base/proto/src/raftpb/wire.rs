@@ -114,7 +114,14 @@ impl<'a> Reader<'a> {
         let bytes = &self.buf[from..to];
         // Validating the whole text first is faster than searching it for bytes to replace.
         let valid = std::str::from_utf8(bytes).map(str::to_owned);
-        Ok(valid.unwrap_or_else(|_| gojson::replace_broken(bytes)))
+        Ok(valid.unwrap_or_else(|_| {
+            let mut text = String::with_capacity(bytes.len());
+            for chunk in bytes.utf8_chunks() {
+                text.push_str(chunk.valid());
+                text.extend(chunk.invalid().iter().map(|_| char::REPLACEMENT_CHARACTER));
+            }
+            text
+        }))
     }
 
     /// Returns a reader for an embedded message.

@@ -1,6 +1,6 @@
 //! Coordination: a barrier, at which each worker waits until all have arrived.
 
-use client::v3::{Client, Error, Session, op};
+use etch_client::{Client, Error, Session, op};
 
 pub(super) async fn run(etcd: &Client) -> Result<(), Error> {
     let session = Session::new(etcd, 10).await?;

@@ -1,6 +1,6 @@
 //! Monitoring and leader election: a standby takes over when the leader's lease expires.
 
-use client::v3::{Client, Election, Error, Session};
+use etch_client::{Client, Election, Error, Session};
 
 pub(super) async fn run(etcd: &Client) -> Result<(), Error> {
     let (first, second) = (Session::new(etcd, 10).await?, Session::new(etcd, 10).await?);

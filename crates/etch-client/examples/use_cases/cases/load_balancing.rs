@@ -1,6 +1,6 @@
 //! Load balancing: requests go round-robin to the live backends, without a call to the cluster.
 
-use client::v3::{Client, Error, Session, op};
+use etch_client::{Client, Error, Session, op};
 
 pub(super) async fn run(etcd: &Client) -> Result<(), Error> {
     let session = Session::new(etcd, 10).await?;

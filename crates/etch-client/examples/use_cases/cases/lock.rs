@@ -1,6 +1,6 @@
 //! A lock: work stops when the lock is lost, and its result is written only while it is held.
 
-use client::v3::{Client, Error, Txn, op};
+use etch_client::{Client, Error, Txn, op};
 
 pub(super) async fn run(etcd: &Client) -> Result<(), Error> {
     let guard = etcd.lock("/examples/lock", 10).await?;

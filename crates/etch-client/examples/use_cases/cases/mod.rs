@@ -8,7 +8,7 @@ mod publish_subscribe;
 mod queue;
 mod services;
 
-use client::v3::{Client, Error};
+use etch_client::{Client, Error};
 
 pub(crate) async fn run_all(etcd: &Client) -> Result<(), Error> {
     services::run(etcd).await?;

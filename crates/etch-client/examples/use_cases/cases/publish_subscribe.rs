@@ -1,7 +1,7 @@
 //! Publish and subscribe: a subscriber gets every change after the revision that it knows.
 
-use client::futures_util::TryStreamExt as _;
-use client::v3::{Client, Error, op};
+use etch_client::futures_util::TryStreamExt as _;
+use etch_client::{Client, Error, op};
 
 pub(super) async fn run(etcd: &Client) -> Result<(), Error> {
     let known = etcd.put_value("/examples/config/level", "info").await?;

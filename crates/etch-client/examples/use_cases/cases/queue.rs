@@ -1,8 +1,8 @@
 //! A queue: jobs are delivered in arrival order, each to one consumer.
 
-use client::v3::etcdserverpb::RangeRequest;
-use client::v3::etcdserverpb::range_request::{SortOrder, SortTarget};
-use client::v3::{Client, Error, Txn, compare, op};
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::etcdserverpb::range_request::{SortOrder, SortTarget};
+use etch_client::{Client, Error, Txn, compare, op};
 
 pub(super) async fn run(etcd: &Client) -> Result<(), Error> {
     for job in ["wash", "dry"] {

@@ -1,6 +1,6 @@
 //! Service discovery: an instance registers under a lease, and a consumer follows the list.
 
-use client::v3::{Client, Error, Session, op};
+use etch_client::{Client, Error, Session, op};
 
 pub(super) async fn run(etcd: &Client) -> Result<(), Error> {
     let instances = etcd.mirror("/examples/services/web/").await?;

@@ -1,6 +1,6 @@
 //! Futures that are dropped and created again, or left unpolled.
 
-use client::futures_util::{FutureExt as _, StreamExt as _};
+use etch_client::futures_util::{FutureExt as _, StreamExt as _};
 
 use super::link::Link;
 use super::*;

@@ -31,7 +31,7 @@ async fn only_a_linearizable_read_shows_a_change() {
             _ => Reply::message(&RangeResponse { header: read, ..Default::default() }),
         })
         .await;
-        let mut watcher = client(&[&member.url]).watch(client::v3::op::watch("k", start));
+        let mut watcher = client(&[&member.url]).watch(etch_client::op::watch("k", start));
         assert!(watcher.next().await.unwrap().created);
         assert_eq!(watcher.next().await.unwrap().is_history_changed(), is_changed, "{name}");
     }
@@ -68,7 +68,7 @@ async fn a_watcher_of_a_prefix_reads_only_single_keys() {
         _ => Reply::message(&RangeResponse { header: header(0, 9), ..Default::default() }),
     })
     .await;
-    let mut watcher = client(&[&member.url]).watch(client::v3::op::watch_prefix("k", 0));
+    let mut watcher = client(&[&member.url]).watch(etch_client::op::watch_prefix("k", 0));
     for _ in 0..3 {
         assert!(!watcher.next().await.unwrap().canceled);
     }

@@ -1,6 +1,6 @@
 //! A member whose bytes are moving is alive, and one whose bytes have stopped is not.
 
-use client::v3::{Txn, compare};
+use etch_client::{Txn, compare};
 
 use super::link::Link;
 use super::*;

@@ -1,6 +1,6 @@
 //! Streams that the application does not read must not delay anything else.
 
-use client::futures_util::{FutureExt as _, StreamExt as _};
+use etch_client::futures_util::{FutureExt as _, StreamExt as _};
 
 use super::*;
 

@@ -37,6 +37,7 @@ mod lost_log;
 mod maintenance;
 mod observability;
 mod past;
+mod port_zero;
 mod proxies;
 mod quickstart;
 mod raw_requests;

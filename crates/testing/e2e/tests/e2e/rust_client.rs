@@ -1,6 +1,7 @@
 //! The short forms of the crate `client`, and its examples, against a real member.
 
-#[path = "../../../../client/examples/use_cases/cases/mod.rs"]
+mod applications;
+#[path = "../../../../etch-client/examples/use_cases/cases/mod.rs"]
 mod use_cases;
 
 use std::time::Duration;

@@ -1,0 +1,53 @@
+//! The failures of a single endpoint, with the messages of Go's client.
+
+/// The reason why an endpoint gave no usable response.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Failure {
+    /// No connection could be opened. The request was not sent.
+    #[error("{0}")]
+    Dial(String),
+    /// The TLS handshake failed. The request was not sent.
+    #[error("{0}")]
+    Tls(String),
+    /// The connection was reset.
+    #[error("{0}")]
+    Reset(String),
+    /// The connection was closed, or the response is not valid HTTP.
+    #[error("{0}")]
+    Broken(String),
+    /// The endpoint did not begin to respond in time.
+    #[error("client: endpoint {0} exceeded header timeout")]
+    HeaderTimeout(String),
+    /// The endpoint responded with status 500 or 503.
+    #[error("client: etcd member {0} has no leader")]
+    NoLeader(String),
+    /// The endpoint responded with another 5xx status.
+    #[error("client: etcd member {endpoint} returns server error [{reason}]")]
+    Server {
+        /// The endpoint that responded.
+        endpoint: String,
+        /// The standard text for the status code.
+        reason: String,
+    },
+    /// The endpoint redirected the request too often.
+    #[error("client: too many redirects")]
+    TooManyRedirects,
+    /// The endpoint redirected the request without naming a URL.
+    #[error("location header not set")]
+    NoLocation,
+    /// The endpoint redirected the request to an invalid URL.
+    #[error("location header not valid URL: {0}")]
+    BadLocation(String),
+}
+
+impl Failure {
+    /// Whether the request was certainly not executed.
+    pub(crate) fn is_unsent(&self) -> bool {
+        matches!(self, Self::Dial(_) | Self::Tls(_))
+    }
+
+    #[cfg(feature = "v2")]
+    pub(crate) fn is_connection(&self) -> bool {
+        matches!(self, Self::Dial(_) | Self::Reset(_))
+    }
+}

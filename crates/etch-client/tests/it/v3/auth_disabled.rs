@@ -1,0 +1,32 @@
+//! A client with a user, while auth is disabled.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use super::*;
+
+#[tokio::test]
+async fn calls_do_not_repeat_the_login() {
+    for (checks_tokens, expected) in [(false, 1), (true, 2)] {
+        let logins = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&logins);
+        let member = Member::start(move |call| {
+            if call.method == "Authenticate" {
+                counter.fetch_add(1, Ordering::Relaxed);
+                Reply::Refuse(Code::FailedPrecondition, "etcdserver: authentication is not enabled")
+            } else if checks_tokens && !call.token.is_empty() {
+                Reply::Refuse(Code::Unauthenticated, "etcdserver: invalid auth token")
+            } else {
+                works(call)
+            }
+        })
+        .await;
+        let mut config = Config::new(vec![member.url.clone()]);
+        config.user = Some(User::Password { name: "u".to_owned(), password: "p".to_owned() });
+        let client = Client::new(config).unwrap();
+        for _ in 0..20 {
+            client.get("k").await.unwrap();
+        }
+        assert_eq!(logins.load(Ordering::Relaxed), expected);
+    }
+}
