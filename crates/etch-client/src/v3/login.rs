@@ -69,8 +69,9 @@ impl PendingLogin {
         F: Future<Output = Result<Option<String>, Error>> + Send + 'static,
     {
         let pending = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // A success is kept in `Login`. Whoever comes here anyway has had a request refused.
-        let is_stale = |(at, result): &Outcome| result.is_ok() || at.elapsed() > UNCLAIMED_TIME;
+        // A token is kept in `Login`. Whoever comes here without one has had it refused.
+        let is_stale =
+            |(at, result): &Outcome| matches!(result, Ok(Some(_))) || at.elapsed() > UNCLAIMED_TIME;
         pending().take_if(|login| login.borrow().as_ref().is_some_and(is_stale));
         let spawn = || {
             let (sender, receiver) = watch::channel(None);
