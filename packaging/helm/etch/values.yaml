@@ -69,6 +69,7 @@ setAside: ""               # a list, or separated by commas
 
 autoCompactionMode: periodic
 autoCompactionRetention: 1h
+compactBeforeQuota: false  # drops newer history too if it would fill the quota
 initialClusterToken: ""    # default: NAMESPACE/NAME
 logLevel: info
 extraArgs: []              # such as --quota-backend-bytes=4294967296

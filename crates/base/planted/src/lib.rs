@@ -89,6 +89,8 @@ pub enum Bug {
     RetentionIgnored,
     /// A member disarms its NOSPACE alarm although its database is still full.
     DisarmedWithoutSpace,
+    /// A member gives up history although live data fills its quota.
+    LiveDataIgnored,
     /// A learner is promoted before it has caught up.
     EarlyPromotion,
     /// A leader answers a follower's read at once, capping the read index at the follower's match

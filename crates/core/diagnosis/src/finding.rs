@@ -85,7 +85,7 @@ const RESTORE_QUORUM: &str = "Start the members that are down, or repair the net
 const CHECK_PEERS: &str =
     "Check firewalls, routes, DNS and peer certificates between the members, in both directions.";
 const FREE_SPACE: &str = "Delete keys, then run `etcdctl compaction REVISION` and `etcdctl defrag --cluster`; \
-    or raise --quota-backend-bytes.";
+    or raise --quota-backend-bytes. On etch, --compact-before-quota keeps history from filling it.";
 
 impl Problem<'_> {
     /// Whether a healthy cluster can show this for a moment.

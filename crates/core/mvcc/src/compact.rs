@@ -80,6 +80,24 @@ impl Store {
             || key.is_empty() && self.raise_at(at) == Some(revision)
     }
 
+    /// The oldest revision at which a new compaction would delete the row of `key` at `revision`;
+    /// `None` if none would yet.
+    #[must_use]
+    pub fn freed_at(&self, key: &[u8], revision: RevKey) -> Option<Revision> {
+        let entry = self.index.get(key)?;
+        let position = entry.newest_at(revision.main)?;
+        let change = entry.change(position);
+        let at = if change.revision() != revision {
+            // The same transaction changed the key again.
+            revision.main
+        } else if change.is_tombstone() {
+            revision.main + 1
+        } else {
+            (position + 1 < entry.len()).then(|| entry.change(position + 1).main)?
+        };
+        Some(at.max(self.compacted_revision + 1)).filter(|at| *at <= self.current_revision)
+    }
+
     /// The newest revision bump (a row without a key) up to `at`. A compaction at `at` keeps this
     /// row.
     pub(crate) fn raise_at(&self, at: Revision) -> Option<RevKey> {

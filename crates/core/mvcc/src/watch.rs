@@ -156,6 +156,16 @@ impl Watchers {
         self.waiting.len() + self.blocked
     }
 
+    /// Whether a watcher that is behind needs one of these revisions next.
+    #[must_use]
+    pub fn any_behind_in(&self, revisions: std::ops::Range<Revision>) -> bool {
+        self.behind() > 0
+            && self.watchers.values().any(|watcher| {
+                matches!(watcher.state, State::Behind { .. } | State::Blocked)
+                    && revisions.contains(&watcher.next)
+            })
+    }
+
     /// Adds a watcher; `wanted` is its ID, or 0 for the next free one of the stream.
     ///
     /// # Errors

@@ -135,7 +135,8 @@ const REFUSALS: &[(&str, &str)] = &[
 ];
 
 const NO_SPACE: &str = "the database has reached its quota: delete keys, then run `etcdctl compaction REVISION`, \
-                        `etcdctl defrag --cluster` and `etcdctl alarm disarm`; or raise --quota-backend-bytes";
+                        `etcdctl defrag --cluster` and `etcdctl alarm disarm`; or raise --quota-backend-bytes; \
+                        etch's --compact-before-quota keeps history from filling it";
 const CORRUPT: &str = "one member's data differs from the rest: `etcdctl alarm list` names it, \
                        and `etcdctl member replace` replaces it";
 const TOO_LARGE: &str = "send less, or raise --max-request-bytes on the members";

@@ -188,6 +188,7 @@ impl Reader<'_> {
             max_snapshots: self.unsigned("max-snapshots")?,
             quota_backend_bytes: self.value("quota-backend-bytes", parse_signed)?,
             clears_quota_alarm: self.text("quota-alarm") == "auto",
+            compacts_before_quota: self.switch("compact-before-quota")?,
             retention: retention::parse(
                 self.text("auto-compaction-mode"),
                 self.text("auto-compaction-retention"),

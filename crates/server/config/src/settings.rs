@@ -57,6 +57,8 @@ pub struct Config {
     pub quota_backend_bytes: i64,
     /// Whether `--quota-alarm` is `auto`.
     pub clears_quota_alarm: bool,
+    /// `--compact-before-quota`.
+    pub compacts_before_quota: bool,
     /// `--auto-compaction-mode` and `--auto-compaction-retention`; `None` keeps all history.
     pub retention: Option<duties::Retention>,
     /// `--experimental-enable-lease-checkpoint`.

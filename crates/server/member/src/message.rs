@@ -222,6 +222,8 @@ pub enum ToCompact {
 
 /// A message to the step that does the background work.
 pub enum ToDuties {
+    /// With `--compact-before-quota`: a commit has measured the database, or a write waits.
+    CheckSpace,
     /// The role of this member has changed.
     RoleChanged,
     /// One of the step's proposals or queries has completed, or the state has changed while it

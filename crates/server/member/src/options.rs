@@ -68,6 +68,8 @@ pub struct Policies {
     pub retention: Option<duties::Retention>,
     /// `--quota-alarm`: whether the member disarms its NOSPACE alarm when there is space again.
     pub clears_quota_alarm: bool,
+    /// `--compact-before-quota`; false if there is no quota.
+    pub compacts_before_quota: bool,
     /// Whether the leader writes the remaining time of leases to the log.
     pub checkpoints_leases: bool,
     /// `--auth-token-ttl`: how long a simple token is valid after its last use.
@@ -100,6 +102,7 @@ impl Default for Policies {
         Self {
             retention: None,
             clears_quota_alarm: false,
+            compacts_before_quota: false,
             checkpoints_leases: false,
             token_ttl,
             scrub_interval: None,

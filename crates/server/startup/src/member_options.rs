@@ -58,6 +58,8 @@ pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
         policies: Policies {
             retention: config.retention,
             clears_quota_alarm: config.clears_quota_alarm,
+            compacts_before_quota: config.compacts_before_quota
+                && config.quota_limit_bytes().is_some(),
             checkpoints_leases: config.checkpoints_leases,
             token_ttl: config.auth.token_ttl,
             scrub_interval: config.storage.scrub_interval,

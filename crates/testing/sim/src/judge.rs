@@ -11,7 +11,7 @@ use types::{NodeId, RequestId};
 use crate::Violation;
 use crate::members::{EPOCH_US, LogOnDisk};
 use crate::notes::{AppliedNote, Note, StateNote};
-use crate::oracle::alarms;
+use crate::oracle::{alarms, quota_compaction};
 use crate::requests::{Answer, Request};
 use crate::schedule::ProcessRun;
 use crate::world::World;
@@ -132,7 +132,17 @@ impl World {
         if let Some(compaction) = request.compaction {
             self.trace.line(now_us, || format!("{id}: proposes {compaction:?}"));
             let retention = self.policies.retention;
-            self.oracles.revision_times.check(retention, compaction.revision, now_us)?;
+            let retained =
+                self.oracles.revision_times.check(retention, compaction.revision, now_us);
+            match self.running(from).map(|running| &running.service.shared) {
+                Some(shared)
+                    if retained.is_err() && shared.options.policies.compacts_before_quota =>
+                {
+                    quota_compaction::check(shared, compaction.revision)?;
+                    self.stats.add("compactions before the quota", 1);
+                }
+                _ => retained?,
+            }
         }
         if let (Some(alarm), Some(running)) = (request.alarm, self.running(from)) {
             let shared = &running.service.shared;

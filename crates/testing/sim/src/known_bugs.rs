@@ -47,6 +47,7 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::WatchOutlivesPermission, "made up", "permission revoked", "permissions"),
     KnownBug(Bug::RetentionIgnored, "made up", "none", "retention"),
     KnownBug(Bug::DisarmedWithoutSpace, "made up", "small quota", "quota alarm"),
+    KnownBug(Bug::LiveDataIgnored, "made up", "small quota", "quota compaction"),
     KnownBug(Bug::EarlyPromotion, "made up", "lagging learner", "promotion"),
     KnownBug(Bug::FollowersReadIndex, "made up", "lagging member", "linearizability"),
     KnownBug(Bug::FailedSegmentSkipped, "made up", "failing store", "archived entries"),

@@ -171,6 +171,8 @@ impl Member {
             seed: config.seed.wrapping_mul(0x9e37_79b9).wrapping_add(self.id.0 ^ (self.runs << 32)),
             segment_bytes: config.segment_bytes,
             policies: member::Policies {
+                compacts_before_quota: policies::of(config).compacts_before_quota
+                    && self.quota_bytes > 0,
                 leader_priority: if config.shape == Shape::Auto { self.id.0 % 3 } else { 0 },
                 ..policies::of(config)
             },

@@ -22,6 +22,7 @@ mod model;
 mod permissions;
 mod persistence;
 mod promotion;
+pub(crate) mod quota_compaction;
 mod retention;
 mod state_hash;
 mod state_machine_safety;

@@ -23,7 +23,7 @@ pub(crate) fn of(config: &Config) -> Policies {
     // A loss of data is survived only if the voters stay the same and keep running.
     let keeps_data = config.faults.data_loss_ms == 0;
     let is_short = config.shape != Shape::Long && config.repeated.is_none();
-    Policies {
+    let policies = Policies {
         retention: match config.shape {
             // These compactions are five minutes apart. Clients' compactions leave them little to
             // remove.
@@ -40,5 +40,9 @@ pub(crate) fn of(config: &Config) -> Policies {
         hash_check,
         compaction_hash_check,
         ..Policies::default()
+    };
+    Policies {
+        compacts_before_quota: policies.clears_quota_alarm && rng.random_bool(0.5),
+        ..policies
     }
 }

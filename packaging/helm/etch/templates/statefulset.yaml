@@ -75,6 +75,9 @@ spec:
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --auto-compaction-mode={{ .Values.autoCompactionMode }}
             - --auto-compaction-retention={{ .Values.autoCompactionRetention }}
+            {{- if .Values.compactBeforeQuota }}
+            - --compact-before-quota
+            {{- end }}
             - --log-level={{ .Values.logLevel }}
             - --enable-v2=false
             {{- if $auth.peer.secureTransport }}

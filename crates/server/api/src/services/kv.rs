@@ -39,7 +39,7 @@ pub(super) async fn prepare_read(call: &mut Call, request: &pb::RangeRequest) ->
 pub(crate) async fn put(call: &mut Call, request: pb::PutRequest) -> Result<pb::PutResponse> {
     mvcc::check_put(&request)?;
     call.authorize(|may| may.put(&request)).await?;
-    call.handle().check_space(apply::put_cost(&request)).await?;
+    let _space = call.handle().check_space(apply::put_cost(&request)).await?;
     let done = call.propose(|entry| entry.put = Some(request)).await?;
     match (call.header_of(&done), done.response) {
         (header, Applied::Put(put)) => Ok(reply::put(header, put)),
@@ -66,7 +66,7 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
         return read_txn(call, &request).await;
     }
     call.authorize(|may| may.txn(&request)).await?;
-    call.handle().check_txn_space(&request).await?;
+    let _space = call.handle().check_txn_space(&request).await?;
     let has_lists = listed_bytes(&request, &|_| 1) > 0;
     if has_lists {
         Box::pin(reserve_lists(call, &request)).await?;

@@ -16,7 +16,7 @@ pub(crate) async fn grant(
     call: &mut Call,
     mut request: pb::LeaseGrantRequest,
 ) -> Result<pb::LeaseGrantResponse> {
-    call.handle().check_space(apply::lease_cost()).await?;
+    let _space = call.handle().check_space(apply::lease_cost()).await?;
     while request.id == 0 {
         request.id = call.handle().next_id().0.cast_signed() & i64::MAX;
     }

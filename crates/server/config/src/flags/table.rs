@@ -183,6 +183,14 @@ pub(super) static LISTED: &[Flag] = &[
         'manual' leaves that to the operator.",
     ),
     shown(
+        "compact-before-quota",
+        Kind::Bool,
+        "false",
+        Group::Storage,
+        "Compact the oldest history before it fills the quota, even within \
+        --auto-compaction-retention.",
+    ),
+    shown(
         "self-repair",
         Kind::Bool,
         "true",

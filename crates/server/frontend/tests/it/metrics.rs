@@ -173,6 +173,7 @@ async fn every_metric_of_etcd_exists_or_is_excused() {
         "etcd_mvcc_value_memory_bytes",
         "etcd_mvcc_value_memory_limit_bytes",
         "etcd_server_quota_backend_warning",
+        "etcd_server_quota_compactions_total",
         "etcd_service_down",
         "etcd_service_instances",
     ];

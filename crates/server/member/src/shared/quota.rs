@@ -2,6 +2,8 @@
 //!
 //! Source:     etcd's v3 API; docs/guides/maintenance.md.
 
+mod gate;
+
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use apply::Machine;
@@ -10,8 +12,12 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest};
 use types::NodeId;
 
+pub use gate::{Gate, Reservation, Turn};
+
 /// The quota of one member.
 pub struct Quota {
+    /// Where writes wait with `--compact-before-quota`.
+    pub gate: Gate,
     local: NodeId,
     limit_bytes: i64,
     used_bytes: AtomicU64,
@@ -20,7 +26,13 @@ pub struct Quota {
 
 impl Quota {
     pub(crate) fn new(local: NodeId, limit_bytes: i64) -> Self {
-        Self { local, limit_bytes, used_bytes: 0.into(), refused_bytes: 0.into() }
+        Self {
+            gate: Gate::default(),
+            local,
+            limit_bytes,
+            used_bytes: 0.into(),
+            refused_bytes: 0.into(),
+        }
     }
 
     /// Records the pages in use, without the v2 history, which has its own limits. Unlike in etcd,

@@ -174,6 +174,11 @@ impl State {
         Sizes { total_bytes, in_use_bytes }
     }
 
+    /// Returns the size of the rows that wait for a commit.
+    pub fn uncommitted_bytes(&self) -> u64 {
+        self.waiting_bytes.load(Ordering::Relaxed)
+    }
+
     /// Returns the index of the last entry that this process has applied.
     #[inline]
     pub fn applied(&self) -> LogIndex {

@@ -108,6 +108,8 @@ pub struct Stats {
     pub promotions_failed: Failures,
     /// 1 while the database is close to its quota.
     pub quota_warning: Count,
+    /// Compactions that this member proposed to stay under its quota.
+    pub quota_compactions: Count,
     /// 1 while the database is being defragmented.
     pub defragmenting: Count,
     /// Bytes that the scrub has checked.

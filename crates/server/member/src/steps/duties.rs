@@ -17,6 +17,7 @@ mod leases;
 mod proposer;
 mod publish_member;
 mod quota_alarm;
+mod quota_compaction;
 mod restored;
 mod timer;
 
@@ -42,6 +43,7 @@ use proposer::Proposer;
 pub use publish_member::Attributes;
 use publish_member::PublishMember;
 use quota_alarm::QuotaAlarm;
+use quota_compaction::QuotaCompaction;
 use restored::Admission;
 
 /// While the state keeps changing, or a proposal is under way, the duties run this often and are not
@@ -59,6 +61,7 @@ pub struct Duties {
     cluster: ClusterDuties,
     compaction: Option<AutoCompaction>,
     quota: QuotaAlarm,
+    quota_compaction: Option<QuotaCompaction>,
     promotion: Option<AutoPromotion>,
     joins: Joins,
     priority: Option<LeaderPriority>,
@@ -88,6 +91,7 @@ impl Duties {
             cluster: ClusterDuties::new(settings, now),
             compaction: policies.retention.map(|retention| AutoCompaction::new(retention, now)),
             quota: QuotaAlarm::default(),
+            quota_compaction: policies.compacts_before_quota.then(|| QuotaCompaction::new(now)),
             promotion: (policies.promotes_learners || policies.is_automatic)
                 .then(|| AutoPromotion::new(shared)),
             joins: Joins::Idle,
@@ -119,7 +123,7 @@ impl Step for Duties {
     fn receive(&mut self, message: ToDuties) {
         match message {
             ToDuties::RoleChanged => self.review_at = self.shared.clock.now() + REVIEW_INTERVAL,
-            ToDuties::Answered => {}
+            ToDuties::Answered | ToDuties::CheckSpace => {}
             ToDuties::CheckHashes(passed) => self.hash_checks.begin_initial(passed, &self.asker),
         }
     }
@@ -138,6 +142,10 @@ impl Step for Duties {
             self.cluster.run(shared, proposer, asker),
             self.compaction.as_mut().and_then(|it| it.run(shared, proposer)),
             self.publish.is_done().then(|| self.quota.run(shared, proposer)).flatten(),
+            self.quota_compaction
+                .as_mut()
+                .map_or(Ok(None), |it| it.run(shared, proposer, host))
+                .map_err(Fault::during("survey history"))?,
             self.promotion.as_mut().and_then(|it| it.run(shared, proposer, asker)),
             self.priority.as_mut().and_then(|it| it.run(shared, asker, host)),
             self.hash_checks.run(shared, proposer, asker)?,

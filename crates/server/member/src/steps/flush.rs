@@ -18,7 +18,7 @@ use wal::snap::SnapStore;
 
 use super::{Fault, Next, Step};
 use crate::host::Host;
-use crate::message::{CaptureFor, Message, ToApply, ToCompact, ToFlush, ToSnapshots};
+use crate::message::{CaptureFor, Message, ToApply, ToCompact, ToDuties, ToFlush, ToSnapshots};
 use crate::receipt::Receipt;
 use crate::shared::state::{Published, Urgency};
 use crate::steps::handles::FlushHandles;
@@ -128,6 +128,9 @@ impl Flush {
             let published = &mut *shared.state.write();
             published.overlay.finish_flush();
             measure(shared, published, engine.sizes());
+        }
+        if shared.options.policies.compacts_before_quota {
+            host.send(Message::Duties(ToDuties::CheckSpace));
         }
         if let Some((frozen, purposes)) = captured {
             purposes.into_iter().for_each(|purpose| pass_on(purpose, &frozen, &view, host));
@@ -246,8 +249,9 @@ fn measure(
     sizes: Sizes,
 ) {
     shared.state.set_sizes(sizes);
-    shared.state.count_waiting(overlay);
+    // In this order, a write that looks for space misses none of the committed rows.
     shared.quota.measure(machine, sizes);
+    shared.state.count_waiting(overlay);
     shared.changes.note();
     machine.set_storage_bytes(shared.quota.used_bytes());
 }

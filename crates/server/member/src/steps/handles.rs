@@ -60,7 +60,7 @@ handles! {
     SnapshotsHandles: options, tuning, clock, stats, raft;
     CompactHandles: options, clock, stats, state, readers, compaction_hashes;
     DutiesHandles: local, options, clock, stats, state, summary, raft, releases, quota, leasing,
-        logins, ids, waiters, changes, compaction_hashes, applicants;
+        logins, ids, waiters, changes, compaction_hashes, applicants, watch;
     PublishHandles: watch;
     CatchUpHandles: state, watch;
     V2SearchHandles: state;

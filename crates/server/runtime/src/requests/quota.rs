@@ -3,22 +3,38 @@
 //!
 //! Source:     etcd's v3 API; docs/guides/maintenance.md.
 
+use std::time::Duration;
+
+use member::message::{Message, ToDuties};
+use member::shared::quota::Reservation;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{AlarmType, TxnRequest};
 use types::EtcdError;
 
 use crate::handle::Handle;
 
+/// How often the first waiting write looks for space.
+const SPACE_POLL: Duration = Duration::from_millis(5);
+
 impl Handle {
     /// Refuses a write of size `cost` if it would exceed this member's database quota. In that
     /// case, also raises the alarm that makes all members refuse writes. A request with cost 0,
     /// such as a delete or a compaction, is always accepted.
     ///
+    /// With `--compact-before-quota`, the write first waits while a compaction makes room. Keep the
+    /// reservation until the write is applied.
+    ///
     /// # Errors
-    /// `NoSpace` when the write would exceed the quota.
-    pub async fn check_space(&self, cost: i64) -> Result<(), EtcdError> {
+    /// `NoSpace` when the write would exceed the quota; `RequestTooManyRequests` when a compaction
+    /// has not made room within the request timeout.
+    pub async fn check_space(&self, cost: i64) -> Result<Option<Reservation>, EtcdError> {
+        let reservation = if cost > 0 && self.options().policies.compacts_before_quota {
+            Some(Box::pin(self.wait_for_space(cost.unsigned_abs())).await?)
+        } else {
+            None
+        };
         if cost <= 0 || self.inner().shared.quota.is_below(100, cost) {
-            return Ok(());
+            return Ok(reservation);
         }
         if !self.with_machine(|machine| self.inner().shared.quota.has_alarm(machine)).await {
             // The write is refused in any case. If raising the alarm fails, the next refused write
@@ -29,11 +45,36 @@ impl Handle {
         Err(EtcdError::NoSpace)
     }
 
+    async fn wait_for_space(&self, bytes: u64) -> Result<Reservation, EtcdError> {
+        let (shared, options) = (&self.inner().shared, self.options());
+        let sizes = || {
+            let uncommitted = shared.state.uncommitted_bytes();
+            (shared.quota.used_bytes(), uncommitted)
+        };
+        let admitted = async {
+            let turn = shared.quota.gate.turn(bytes).await;
+            loop {
+                if let Some(reservation) = turn.reserve(sizes()) {
+                    return reservation;
+                }
+                self.send(Message::Duties(ToDuties::CheckSpace));
+                tokio::time::sleep(SPACE_POLL).await;
+            }
+        };
+        let in_time = tokio::time::timeout(options.timing.request_timeout(), admitted).await;
+        // A slow compaction is no reason to refuse a write that fits, or to raise the alarm.
+        let late = || shared.quota.gate.reserve(bytes, sizes(), options.quota_bytes.unsigned_abs());
+        in_time.ok().or_else(late).ok_or(EtcdError::RequestTooManyRequests)
+    }
+
     /// Checks a transaction like [`Handle::check_space`].
     ///
     /// # Errors
-    /// `NoSpace`.
-    pub async fn check_txn_space(&self, txn: &TxnRequest) -> Result<(), EtcdError> {
+    /// As [`Handle::check_space`].
+    pub async fn check_txn_space(
+        &self,
+        txn: &TxnRequest,
+    ) -> Result<Option<Reservation>, EtcdError> {
         let cost = apply::txn_cost(txn);
         // Old releases apply nested puts in spite of the alarm, and would diverge from this member.
         // So such a transaction is kept out of the log.

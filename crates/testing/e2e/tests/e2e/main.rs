@@ -40,6 +40,7 @@ mod past;
 mod port_zero;
 mod proxies;
 mod quickstart;
+mod quota_compaction;
 mod raw_requests;
 mod readable_output;
 mod reference;

@@ -12,7 +12,12 @@ use super::families::{Families, Observed};
 /// counter.
 type Row = (&'static str, &'static str, fn(&Stats) -> &Count);
 
-const COUNTERS: [Row; 24] = [
+const COUNTERS: [Row; 25] = [
+    (
+        "etcd_server_quota_compactions_total",
+        "Compactions by this member to stay under its quota.",
+        |c| &c.quota_compactions,
+    ),
     ("etcd_disk_scrub_bytes_total", "Bytes checked by the scrub.", |c| &c.scrubbed_bytes),
     ("etcd_disk_scrub_passes_total", "Scrub passes completed.", |c| &c.scrub_passes),
     ("etcd_disk_repairs_total", "Corrupt files repaired from peers.", |c| &c.repairs),

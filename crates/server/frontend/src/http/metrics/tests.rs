@@ -147,6 +147,7 @@ etcd_server_proposals_failed_total 0
 etcd_server_proposals_pending 1
 etcd_server_quota_backend_bytes 2147483648
 etcd_server_quota_backend_warning 0
+etcd_server_quota_compactions_total 0
 etcd_server_read_indexes_failed_total 0
 etcd_server_slow_apply_total 0
 etcd_server_slow_read_indexes_total 0

@@ -16,7 +16,7 @@ use crate::steps::handles::DutiesHandles;
 const WARN_PERCENT: i64 = 80;
 /// The share of the quota, in percent, below which the alarm is disarmed. The distance from 100
 /// keeps the next few writes from raising it again.
-const DISARM_PERCENT: i64 = 90;
+pub(super) const DISARM_PERCENT: i64 = 90;
 /// How often the size of the database is compared with the quota while the alarm is raised.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -1,0 +1,92 @@
+//! How much history fits under the quota, for `--compact-before-quota`.
+//!
+//! Invariants: `live <= target <= start <= hold <= quota`, so a write waits only while a compaction
+//!             is due or other writes are in flight.
+//! Source:     docs/decisions/0078-compact-before-quota.md.
+
+/// From this share of the quota on, in percent, live data counts as filling it. Each compaction
+/// would read the whole database to make room for a few writes.
+const FULL_PERCENT: u64 = 95;
+
+/// The space that a database may use.
+#[derive(Clone, Copy, Debug)]
+pub struct Space {
+    /// The quota.
+    pub quota_bytes: u64,
+    /// The size under which writes are accepted: the quota, or less while an alarm is raised.
+    pub ceiling_bytes: u64,
+    /// Whether a member runs Go's etcd. Its quota also counts free pages, and nothing tells us how
+    /// far its compaction lags.
+    pub has_go_member: bool,
+}
+
+/// The database sizes at which a member acts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HistoryBudget {
+    /// The size that a compaction aims for.
+    pub target_bytes: u64,
+    /// The size at which the leader compacts.
+    pub start_bytes: u64,
+    /// The size above which writes wait.
+    pub hold_bytes: u64,
+}
+
+impl HistoryBudget {
+    /// Divides the space beside `live_bytes`, which no compaction can free. Returns `None` if
+    /// giving up history would not keep writes going.
+    #[must_use]
+    pub fn new(space: Space, live_bytes: u64) -> Option<Self> {
+        let ceiling = space.ceiling_bytes;
+        if live_bytes >= ceiling.min(space.quota_bytes / 100 * FULL_PERCENT) {
+            return None;
+        }
+        let room = ceiling - live_bytes;
+        let (start_bytes, hold_bytes) = if space.has_go_member {
+            let start = live_bytes + room / 3;
+            (start, start + room / 16)
+        } else {
+            let start = (ceiling / 4 * 3).max(live_bytes + room / 2);
+            (start, start + (ceiling - start) / 3)
+        };
+        let target_bytes = start_bytes - (start_bytes - live_bytes) / 5;
+        Some(Self { target_bytes, start_bytes, hold_bytes })
+    }
+
+    /// Returns the size at which a follower compacts, because the leader has not.
+    #[must_use]
+    pub fn follower_start_bytes(&self) -> u64 {
+        self.start_bytes.midpoint(self.hold_bytes)
+    }
+
+    /// Returns how many bytes of history a database that was just surveyed should give up. It
+    /// compacts somewhat under the start size too, or the next few writes would cause a new survey.
+    #[must_use]
+    pub fn excess_bytes(&self, size: u64) -> Option<u64> {
+        (size > self.target_bytes.midpoint(self.start_bytes)).then(|| size - self.target_bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn history_gets_a_share_of_what_live_data_leaves() {
+        for (ceiling_bytes, has_go_member, live, expected) in [
+            (1000, false, 0, Some([600, 750, 833])),
+            (1000, false, 500, Some([700, 750, 833])),
+            (1000, false, 900, Some([940, 950, 966])),
+            (1000, false, 950, None),
+            (1000, false, u64::MAX, None),
+            (900, false, 880, Some([888, 890, 893])),
+            (900, false, 900, None),
+            (1000, true, 0, Some([267, 333, 395])),
+            (1000, true, 700, Some([780, 800, 818])),
+        ] {
+            let space = Space { quota_bytes: 1000, ceiling_bytes, has_go_member };
+            let budget = HistoryBudget::new(space, live);
+            assert_eq!(budget.map(|it| [it.target_bytes, it.start_bytes, it.hold_bytes]), expected);
+            assert_eq!(budget.and_then(|it| it.excess_bytes(live)), None);
+        }
+    }
+}

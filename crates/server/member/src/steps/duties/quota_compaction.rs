@@ -1,0 +1,229 @@
+//! Compacts the oldest history before this member's database reaches its quota, and sets the size
+//! at which writes wait for that.
+//!
+//! Invariants: each proposed compaction deletes a row, and none is proposed while another runs.
+//! Source:     docs/decisions/0078-compact-before-quota.md.
+
+mod survey;
+
+use std::time::{Duration, Instant};
+
+use duties::{HistoryBudget, Space};
+use mvcc::HistoryFault;
+use planted::Bug;
+use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
+use types::{Bucket, EtcdError, Revision};
+
+use super::proposer::{Pending, Proposer};
+use super::quota_alarm::DISARM_PERCENT;
+use crate::host::Host;
+use crate::message::{Message, ToFlush};
+use crate::shared::state::Urgency;
+use crate::steps::handles::DutiesHandles;
+use survey::{Loss, Survey};
+
+/// How long a compaction waits for this member's watchers to read what it would delete.
+const WATCHERS_TIMEOUT: Duration = Duration::from_secs(1);
+const WATCHERS_POLL: Duration = Duration::from_millis(10);
+/// After a survey that led nowhere, the next waits this long, plus [`BACKOFF_FACTOR`] times the
+/// survey's duration.
+const BACKOFF: Duration = Duration::from_millis(500);
+const BACKOFF_FACTOR: u32 = 10;
+
+pub(super) struct QuotaCompaction {
+    /// The part of [`Reading::size`] that the last survey found no compaction could free.
+    live_bytes: u64,
+    /// The revision and size at which live data filled the quota. A survey would find the same.
+    full_at: Option<(Revision, u64)>,
+    not_before: Instant,
+    round: Option<Round>,
+}
+
+/// A survey, and the compaction that follows from it.
+struct Round {
+    survey: Survey,
+    began: Instant,
+    /// The state when the survey began.
+    basis: Reading,
+    /// How long the survey took, once it has ended.
+    took: Option<Duration>,
+    proposed: Option<(Pending, Revision, Loss)>,
+}
+
+/// The state of the member at one moment.
+#[derive(Clone, Copy)]
+struct Reading {
+    space: Space,
+    /// The used bytes, plus those of the write that waits or has raised the alarm.
+    size: u64,
+    current: Revision,
+    compacted: Revision,
+    /// Whether `size` still includes rows that a compaction deletes.
+    is_compacting: bool,
+}
+
+impl QuotaCompaction {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { live_bytes: 0, full_at: None, not_before: now, round: None }
+    }
+
+    /// Returns the time of the next run; `None` while waiting for a proposal or a commit.
+    pub(super) fn run(
+        &mut self,
+        shared: &DutiesHandles,
+        proposer: &Proposer,
+        host: &dyn Host,
+    ) -> Result<Option<Instant>, HistoryFault> {
+        // Only a commit shows whether a waiting write needs a compaction.
+        let needs_commit =
+            shared.quota.gate.wanted_bytes() > 0 && shared.state.uncommitted_bytes() > 0;
+        if needs_commit && shared.state.raise_urgency(Urgency::Soon) {
+            host.send(Message::Flush(ToFlush::Changed));
+        }
+        let reading = Reading::take(shared);
+        self.live_bytes = self.live_bytes.min(reading.size);
+        let next = match self.round.take() {
+            None => self.begin_if_due(shared, reading),
+            Some(round) if round.proposed.is_some() => self.await_outcome(shared, round),
+            // Another compaction has outdated the survey.
+            Some(round) if round.basis.compacted != reading.compacted => Some(shared.clock.now()),
+            Some(round) => self.advance(shared, proposer, round, reading)?,
+        };
+        shared.quota.gate.hold_at(self.budget(reading).map(|budget| budget.hold_bytes));
+        Ok(next)
+    }
+
+    fn budget(&self, reading: Reading) -> Option<HistoryBudget> {
+        HistoryBudget::new(reading.space, self.live_bytes)
+    }
+
+    fn begin_if_due(&mut self, shared: &DutiesHandles, reading: Reading) -> Option<Instant> {
+        let is_due = match self.budget(reading) {
+            Some(budget) if shared.raft.view().is_leader => reading.size > budget.start_bytes,
+            Some(budget) => reading.size > budget.follower_start_bytes(),
+            None => self.full_at != Some((reading.current, reading.size)),
+        };
+        if !is_due || reading.is_compacting {
+            return None;
+        }
+        let now = shared.clock.now();
+        if now >= self.not_before {
+            let survey = Survey::new(reading.size.max(reading.space.quota_bytes));
+            self.round =
+                Some(Round { survey, began: now, basis: reading, took: None, proposed: None });
+        }
+        Some(now.max(self.not_before))
+    }
+
+    fn advance(
+        &mut self,
+        shared: &DutiesHandles,
+        proposer: &Proposer,
+        mut round: Round,
+        reading: Reading,
+    ) -> Result<Option<Instant>, HistoryFault> {
+        if round.took.is_none() && round.survey.advance(&shared.state)? {
+            round.took = Some(shared.clock.now() - round.began);
+            self.live_bytes = reading.size.saturating_sub(round.survey.history_bytes());
+            if Bug::LiveDataIgnored.is_on() {
+                self.live_bytes = 0;
+            }
+        }
+        let now = shared.clock.now();
+        let Some(took) = round.took else {
+            self.round = Some(round);
+            return Ok(Some(now));
+        };
+        let Some(budget) = self.budget(reading) else {
+            if self.full_at.replace((round.basis.current, reading.size)).is_none() {
+                tracing::warn!(
+                    needed_bytes = self.live_bytes,
+                    quota = reading.space.quota_bytes,
+                    "live data fills the quota, so the history is not compacted; delete keys, \
+                     defragment or raise --quota-backend-bytes"
+                );
+            }
+            self.back_off(now, took);
+            return Ok(Some(now));
+        };
+        self.full_at = None;
+        let excess = budget.excess_bytes(reading.size);
+        let revision = excess.and_then(|bytes| round.survey.revision_freeing(bytes));
+        let Some(revision) = revision else { return Ok(None) };
+        let is_awaited = now < round.began + took + WATCHERS_TIMEOUT
+            && shared.watch.lock_table().watchers.any_behind_in(reading.compacted..revision);
+        if !is_awaited {
+            let loss = round.survey.loss(&*shared.state.view(), reading.compacted, revision)?;
+            let compaction = Some(CompactionRequest { revision: revision.0, physical: false });
+            let request = InternalRaftRequest { compaction, ..Default::default() };
+            round.proposed = Some((proposer.propose(request), revision, loss));
+        }
+        self.round = Some(round);
+        Ok(is_awaited.then(|| now + WATCHERS_POLL))
+    }
+
+    fn await_outcome(&mut self, shared: &DutiesHandles, mut round: Round) -> Option<Instant> {
+        let (pending, revision, loss) = round.proposed.as_mut()?;
+        let now = shared.clock.now();
+        match pending.result() {
+            None => {
+                self.round = Some(round);
+                return None;
+            }
+            Some(Ok(())) => report(shared, round.basis.compacted, *revision, loss),
+            // Another member or a client was faster.
+            Some(Err(EtcdError::Compacted)) => {}
+            Some(Err(EtcdError::NoLeader)) => self.back_off(now, Duration::ZERO),
+            Some(Err(error)) => {
+                tracing::warn!(%error, "failed to compact the history before the quota");
+                self.back_off(now, round.took.unwrap_or_default());
+            }
+        }
+        Some(now)
+    }
+
+    fn back_off(&mut self, now: Instant, survey_time: Duration) {
+        self.not_before = now + BACKOFF + survey_time * BACKOFF_FACTOR;
+    }
+}
+
+impl Reading {
+    fn take(shared: &DutiesHandles) -> Self {
+        let (published, quota) = (shared.state.read(), &shared.quota);
+        let (machine, store) = (&published.machine, published.machine.store());
+        let quota_bytes = shared.options.quota_bytes.unsigned_abs();
+        let (ceiling_bytes, refused_bytes) = if quota.has_alarm(machine) {
+            (quota_bytes / 100 * DISARM_PERCENT.unsigned_abs(), quota.refused_bytes())
+        } else {
+            (quota_bytes, 0)
+        };
+        let has_go_member = shared.releases.versions(machine.membership()).oldest_go.is_some();
+        Self {
+            space: Space { quota_bytes, ceiling_bytes, has_go_member },
+            size: quota.used_bytes() + quota.gate.wanted_bytes().max(refused_bytes.unsigned_abs()),
+            current: store.current_revision(),
+            compacted: store.compacted_revision(),
+            is_compacting: store.pending_compaction().is_some()
+                || published.overlay.get(Bucket::Meta, b"finishedCompactRev").is_some(),
+        }
+    }
+}
+
+fn report(shared: &DutiesHandles, from: Revision, to: Revision, loss: &Loss) {
+    let between = |from: Option<u64>, to: Option<u64>| match from.zip(to) {
+        Some((from, to)) => format!("{:?}", Duration::from_millis(to.saturating_sub(from))),
+        None => "unknown".to_owned(),
+    };
+    let now_ms = u64::try_from(shared.clock.since_epoch().as_millis()).ok();
+    shared.stats.quota_compactions.add(1);
+    tracing::warn!(
+        from_revision = from.0.max(1),
+        revision = to.0,
+        dropped_bytes = loss.bytes,
+        dropped_time = between(loss.from_ms, loss.to_ms),
+        kept_time = between(loss.to_ms, now_ms),
+        top_writer = loss.top_writer.0,
+        top_writer_percent = loss.top_writer.1,
+        "compacted the history to stay under the quota"
+    );
+}

@@ -1,0 +1,160 @@
+//! Estimates how much space a compaction at each revision would free, from a sample of the rows.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use apply::StampRows;
+use authors::{Authorship, Reader, Series};
+use backend::View;
+use mvcc::HistoryFault;
+use mvcc::kv::KvView;
+use types::{Bucket, RevKey, Revision};
+
+use crate::shared::history::{ViewSource, fault};
+use crate::shared::state::State;
+
+/// The number of samples in a full database. It keeps the error under about 1 % of its size.
+const SAMPLES: u64 = 16_384;
+/// One run reads this much, so that leases still expire on time.
+const BATCH_BYTES: u64 = 4 << 20;
+/// The size of a row's header in its page.
+const ROW_HEADER_BYTES: usize = 16;
+
+/// One pass through the committed rows. It holds no view between batches.
+pub(super) struct Survey {
+    next: RevKey,
+    /// One byte in each stretch of this length is sampled.
+    stride_bytes: u64,
+    read_bytes: u64,
+    strides: u64,
+    /// The sampled rows that are history. When the pass ends, they are sorted by `freed_at`.
+    samples: Vec<Sample>,
+}
+
+struct Sample {
+    written_at: Revision,
+    freed_at: Revision,
+    /// The size of the rows that this one stands for.
+    bytes: u64,
+}
+
+/// What a compaction gives up.
+pub(super) struct Loss {
+    pub(super) bytes: u64,
+    /// The times of the oldest readable revision before and after, in Unix milliseconds.
+    pub(super) from_ms: Option<u64>,
+    pub(super) to_ms: Option<u64>,
+    /// The author of the most bytes, and their share in percent.
+    pub(super) top_writer: (String, u64),
+}
+
+impl Survey {
+    /// Begins a pass through a database of up to `bytes`.
+    pub(super) fn new(bytes: u64) -> Self {
+        let stride_bytes = bytes / SAMPLES + 1;
+        Self { next: RevKey::default(), stride_bytes, read_bytes: 0, strides: 0, samples: vec![] }
+    }
+
+    /// Reads the next batch, and returns whether the pass has ended.
+    pub(super) fn advance(&mut self, state: &State) -> Result<bool, HistoryFault> {
+        let end = self.read_bytes + BATCH_BYTES;
+        let (mut rows, mut has_ended) = (Vec::new(), true);
+        let scanned = state.view().scan(Bucket::Key, &self.next.to_live(), &mut |key, value| {
+            let Some((revision, _)) = RevKey::parse(key) else { return ControlFlow::Continue(()) };
+            if self.read_bytes >= end {
+                self.next = revision;
+                has_ended = false;
+                return ControlFlow::Break(());
+            }
+            let bytes = self.weigh(ROW_HEADER_BYTES + key.len() + value.len());
+            if bytes > 0
+                && let Ok(pair) = KvView::parse(value)
+            {
+                rows.push((pair.key.to_vec(), revision, bytes));
+            }
+            ControlFlow::Continue(())
+        });
+        scanned.map_err(|error| fault(&error))?;
+        self.samples.extend(rows.into_iter().filter_map(|(key, revision, bytes)| {
+            let freed_at = state.read().machine.store().freed_at(&key, revision)?;
+            Some(Sample { written_at: revision.main, freed_at, bytes })
+        }));
+        if has_ended {
+            self.samples.sort_by_key(|sample| sample.freed_at);
+        }
+        Ok(has_ended)
+    }
+
+    /// Counts a row, and returns the bytes that it stands for; 0 if it is not sampled.
+    fn weigh(&mut self, row_bytes: usize) -> u64 {
+        self.read_bytes += row_bytes as u64;
+        let (first, stride) = (self.strides, self.stride_bytes);
+        // The offset varies, or a periodic workload could hide one kind of row.
+        let offset = |number: u64| (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % stride;
+        while self.strides * stride + offset(self.strides) < self.read_bytes {
+            self.strides += 1;
+        }
+        (self.strides - first) * stride
+    }
+
+    pub(super) fn history_bytes(&self) -> u64 {
+        self.samples.iter().map(|sample| sample.bytes).sum()
+    }
+
+    /// Returns the oldest revision whose compaction frees `bytes`, or else all that it can.
+    pub(super) fn revision_freeing(&self, bytes: u64) -> Option<Revision> {
+        let mut freed = 0;
+        let enough = self.samples.iter().find(|sample| {
+            freed += sample.bytes;
+            freed >= bytes
+        });
+        enough.or(self.samples.last()).map(|sample| sample.freed_at)
+    }
+
+    /// Describes a compaction that moves the oldest readable revision from `from` to `to`.
+    pub(super) fn loss(
+        &self,
+        view: &dyn View,
+        from: Revision,
+        to: Revision,
+    ) -> Result<Loss, HistoryFault> {
+        let rows = StampRows(&ViewSource { view, threads: 1 });
+        let mut stamps = Reader::new(&rows, Series::V3);
+        let mut author_of = |at: Revision| stamps.stamp(at.0.cast_unsigned()).map(Authorship::from);
+        let mut writers = BTreeMap::<String, u64>::new();
+        for sample in self.samples.iter().take_while(|sample| sample.freed_at <= to) {
+            *writers.entry(name(author_of(sample.written_at)?)).or_default() += sample.bytes;
+        }
+        let bytes: u64 = writers.values().sum();
+        let (writer, most) = writers.into_iter().max_by_key(|it| it.1).unwrap_or_default();
+        let time = |it: Authorship| (it.unix_ms > 0).then_some(it.unix_ms.cast_unsigned());
+        Ok(Loss {
+            bytes,
+            // The first write has revision 2.
+            from_ms: time(author_of(from.max(Revision(2)))?),
+            to_ms: time(author_of(to)?),
+            top_writer: (writer, most * 100 / bytes.max(1)),
+        })
+    }
+}
+
+fn name(author: Authorship) -> String {
+    let parts = [author.user, author.certificate, author.address];
+    let known: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+    if known.is_empty() { "unknown".to_owned() } else { known.join("@") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_that_alternate_in_step_with_the_stride_are_sampled_evenly() {
+        for stride in [200, 256, 1000, 1024] {
+            let mut survey = Survey::new((stride as u64 - 1) * SAMPLES);
+            let pairs = (0..SAMPLES).map(|_| [survey.weigh(stride / 2), survey.weigh(stride / 2)]);
+            let first: u64 = pairs.map(|pair| pair[0]).sum();
+            assert!((490..510).contains(&(first * 1000 / survey.read_bytes)), "{stride}: {first}");
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Tests `--compact-before-quota`.
+
+use std::net::SocketAddr;
+
+use e2e::v3::Client;
+use e2e::{Cluster, Program, eventually, http};
+use proto::etcdserverpb::{PutRequest, PutResponse, WatchResponse};
+use serde_json::json;
+
+use crate::calls::{Caller, Responses, TIMEOUT, number};
+use crate::maintenance::move_leader;
+
+const MIB: usize = 1 << 20;
+const COMPACTED: &str = "compacted the history to stay under the quota";
+
+/// Starts a cluster whose first member leads. Those from `first_with_flag` on get the flag.
+fn start(programs: &[Program], first_with_flag: usize, quota: usize) -> Cluster {
+    let cluster = Cluster::start_with("quota-compaction", programs, |number, spec| {
+        let has_flag = number >= first_with_flag && spec.runs(Program::Ours);
+        let spec = spec.set("quota-backend-bytes", quota.to_string());
+        // A busy machine must not cause elections, which fail puts.
+        let spec = spec.set("heartbeat-interval", "100").set("election-timeout", "2000");
+        let spec = spec.set("auto-compaction-retention", "1h");
+        if has_flag { spec.set("compact-before-quota", "true") } else { spec }
+    });
+    move_leader(&Caller::for_all(&cluster), 0);
+    cluster
+}
+
+fn put(client: &Client, key: &str, bytes: usize) -> Result<(), String> {
+    let (key, value) = (key.to_owned().into(), vec![7; bytes].into());
+    let request = PutRequest { key, value, ..Default::default() };
+    let response = client.unary::<PutResponse>("/etcdserverpb.KV/Put", &request);
+    response.map(drop).map_err(|error| format!("{error:?}"))
+}
+
+/// Overwrites one key with `total` bytes. No put may fail, and a watcher must see them all.
+fn overwrite(writers: &[SocketAddr], value_bytes: usize, total: usize) {
+    let each = total.div_ceil(value_bytes * writers.len());
+    let watcher = Caller::new(writers[0]);
+    let mut watch = watcher.open("watch", r#"{"create_request":{"key":`hot`}}"#);
+    assert_eq!(watch.next()["created"], true);
+    let Responses::Grpc(mut stream, _) = watch else { panic!("not a gRPC stream") };
+    std::thread::scope(|scope| {
+        for member in writers {
+            scope.spawn(move || {
+                let client = Client::new(*member).with_timeout(TIMEOUT);
+                for number in 0..each {
+                    assert_eq!(put(&client, "hot", value_bytes), Ok(()), "put {number}");
+                }
+            });
+        }
+        let mut events = 0;
+        while events < each * writers.len() {
+            let response: WatchResponse = stream.next_within(TIMEOUT);
+            assert!(!response.canceled, "after {events} events: {response:?}");
+            events += response.events.len();
+        }
+    });
+    assert!(watcher.ok("maintenance/alarm", "{}")["alarms"].is_null());
+}
+
+fn read_at(member: &Caller, revision: u64) -> u64 {
+    let request = json!({"key": "AA==", "revision": revision});
+    number(&member.ok("kv/range", request)["header"]["revision"])
+}
+
+#[cfg(feature = "real")]
+#[test]
+fn a_writer_sends_twenty_quotas_beside_a_go_member_and_a_watcher() {
+    let cluster = start(&[Program::Ours, Program::Ours, Program::GoEtcd37], 0, 16 * MIB);
+    let members = Caller::for_all(&cluster);
+    for leader in [0, 2] {
+        move_leader(&members, leader);
+        overwrite(&[cluster.member(0).client()], 50_000, 160 * MIB);
+        println!("Go's size: {}", members[2].ok("maintenance/status", "{}")["dbSize"]);
+    }
+}
+
+#[test]
+fn followers_make_room_for_many_writers_and_large_values_if_the_leader_lacks_the_flag() {
+    let cluster = start(&[Program::Ours; 3], 1, 8 * MIB);
+    let followers = [1, 2].map(|number| cluster.member(number).client());
+    overwrite(&followers.repeat(16), 50_000, 16 * MIB);
+    overwrite(&followers.repeat(8), MIB / 2, 16 * MIB);
+}
+
+#[test]
+fn recent_history_stays_and_the_log_names_the_writer() {
+    let cluster = start(&[Program::Ours], 0, 4 * MIB);
+    let (server, member) = (cluster.member(0), Caller::new(cluster.member(0).client()));
+    overwrite(&[server.client()], 50_000, 5 * MIB / 2);
+    read_at(&member, 1);
+    overwrite(&[server.client()], 50_000, 8 * MIB);
+    // These revisions take half of the quota.
+    read_at(&member, read_at(&member, 0) - 42);
+    let line = eventually("the log line", TIMEOUT, || {
+        server.log().lines().find(|line| line.contains(COMPACTED)).map(str::to_owned)
+    });
+    println!("{line}");
+    assert!(line.contains("127.") && !line.contains("unknown"), "{line}");
+    let metrics = http::get(server.client(), "/metrics").expect("metrics").body;
+    let mut lines = metrics.lines();
+    let count = lines.find_map(|it| it.strip_prefix("etcd_server_quota_compactions_total "));
+    assert!((1..20).contains(&number(&json!(count))), "{count:?}");
+    overwrite(&[server.client(); 4], MIB, 8 * MIB);
+}
+
+#[test]
+fn live_data_fills_the_quota_without_a_compaction_until_keys_are_deleted() {
+    let mut cluster = start(&[Program::Ours], 0, 4 * MIB);
+    let address = cluster.member(0).client();
+    let (client, member) = (Client::new(address), Caller::new(address));
+    overwrite(&[address], 1000, 10_000);
+    let refused = (0..5000).find_map(|it| put(&client, &format!("k{it:04}"), 50_000).err());
+    assert!(refused.expect("a full quota").contains("database space exceeded"));
+    cluster.member_mut(0).wait_log("live data fills the quota", TIMEOUT);
+    read_at(&member, 1);
+    // Three quarters of the quota stay live.
+    member.ok("kv/deleterange", r#"{"key":`k0060`,"range_end":`l`}"#);
+    eventually("space", TIMEOUT, || put(&client, "hot", 1).ok());
+    overwrite(&[address], 50_000, 2 * MIB);
+}
+
+#[test]
+fn turning_the_flag_on_ends_an_alarm() {
+    let mut cluster = start(&[Program::Ours], 1, 4 * MIB);
+    let address = cluster.member(0).client();
+    let (client, member) = (Client::new(address), Caller::new(address));
+    assert!((0..5000).any(|_| put(&client, "hot", 50_000).is_err()));
+    eventually("the alarm", TIMEOUT, || {
+        member.ok("maintenance/alarm", "{}").get("alarms").cloned()
+    });
+    read_at(&member, 1);
+    cluster.member_mut(0).kill9();
+    let server = cluster.specs()[0].clone().set("compact-before-quota", "true").start();
+    let (client, member) = (Client::new(server.client()), Caller::new(server.client()));
+    eventually("space", TIMEOUT, || put(&client, "hot", 50_000).ok());
+    read_at(&member, read_at(&member, 0) - 30);
+}
