@@ -14,7 +14,6 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use types::{EtcdError, NodeId, RequestId};
 
-use crate::Shape;
 use crate::Violation;
 use crate::members::EPOCH_US;
 use crate::oracle::Floor;
@@ -23,6 +22,7 @@ use crate::requests::{Answer, AuthChange, Request};
 use crate::schedule::{Event, ProcessRun};
 use crate::service::{Ending, Failed};
 use crate::world::World;
+use crate::{Config, Shape, policies};
 
 /// How long a client waits for the response to a request, in microseconds.
 const TIMEOUT_US: u64 = 1_500_000;
@@ -69,9 +69,15 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    pub(crate) fn new(shape: Shape) -> Self {
-        // `Tight` needs long values, because short ones always stay in memory.
-        Self { value_digits: if shape == Shape::Tight { 20 } else { 0 }, ..Self::default() }
+    pub(crate) fn new(config: &Config) -> Self {
+        let value_digits = match config.shape {
+            // The history must reach the quota between the clients' own compactions.
+            _ if policies::of(config).compacts_before_quota => 500,
+            // Short values always stay in memory.
+            Shape::Tight => 20,
+            _ => 0,
+        };
+        Self { value_digits, ..Self::default() }
     }
 
     pub(crate) fn next_request(&mut self) -> RequestId {

@@ -13,6 +13,8 @@ use crate::world::World;
 
 /// The quotas that a database reaches during a run.
 const SMALL_BYTES: std::ops::Range<i64> = 14_000..28_000;
+/// Likewise with `--compact-before-quota`, whose runs have longer values.
+const COMPACTING_BYTES: std::ops::Range<i64> = 25_000..60_000;
 /// How long after the faults end the operator waits for members to disarm their alarms, in
 /// microseconds.
 const TIMEOUT_US: u64 = 10_000_000;
@@ -22,7 +24,9 @@ impl World {
     pub(crate) fn draw_quota(&mut self) -> i64 {
         let is_small =
             self.policies.clears_quota_alarm && self.faults_last && self.rng.random_bool(0.5);
-        if is_small { self.rng.random_range(SMALL_BYTES) } else { 0 }
+        let range =
+            if self.policies.compacts_before_quota { COMPACTING_BYTES } else { SMALL_BYTES };
+        if is_small { self.rng.random_range(range) } else { 0 }
     }
 
     /// Stops the members with a small quota. They start again without one.

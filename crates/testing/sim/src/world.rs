@@ -118,7 +118,7 @@ impl World {
             network: Network::new(config.network),
             members: BTreeMap::new(),
             oracles: Oracles::new(config.outside_only),
-            clients: Clients::new(config.shape),
+            clients: Clients::new(&config),
             watch_clients: WatchClients::new(config.seed),
             lock_clients: LockClients::default(),
             holders: Holders::new(),

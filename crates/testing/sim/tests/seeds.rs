@@ -30,6 +30,7 @@ fn any_cluster() {
         ("snapshots", 500),
         ("clusters restored", 20),
         ("clusters restored from the archive", 15),
+        ("compactions before the quota", 3),
         ("defragmentations", 30),
         ("fault: all down at once", 20),
         ("fault: clock jumped", 30),

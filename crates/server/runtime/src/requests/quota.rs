@@ -51,6 +51,9 @@ impl Handle {
             let uncommitted = shared.state.uncommitted_bytes();
             (shared.quota.used_bytes(), uncommitted)
         };
+        if let Some(reservation) = shared.quota.gate.pass(bytes, sizes()) {
+            return Ok(reservation);
+        }
         let admitted = async {
             let turn = shared.quota.gate.turn(bytes).await;
             loop {

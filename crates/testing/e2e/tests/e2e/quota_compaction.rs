@@ -73,8 +73,9 @@ fn a_writer_sends_twenty_quotas_beside_a_go_member_and_a_watcher() {
     for leader in [0, 2] {
         move_leader(&members, leader);
         overwrite(&[cluster.member(0).client()], 50_000, 160 * MIB);
-        println!("Go's size: {}", members[2].ok("maintenance/status", "{}")["dbSize"]);
     }
+    let ours = [0, 1].map(|number| cluster.member(number).client());
+    overwrite(&ours.repeat(8), 200_000, 32 * MIB);
 }
 
 #[test]
@@ -97,7 +98,6 @@ fn recent_history_stays_and_the_log_names_the_writer() {
     let line = eventually("the log line", TIMEOUT, || {
         server.log().lines().find(|line| line.contains(COMPACTED)).map(str::to_owned)
     });
-    println!("{line}");
     assert!(line.contains("127.") && !line.contains("unknown"), "{line}");
     let metrics = http::get(server.client(), "/metrics").expect("metrics").body;
     let mut lines = metrics.lines();

@@ -36,6 +36,12 @@ pub struct Reservation {
 }
 
 impl Gate {
+    /// Like [`Turn::reserve`] without queueing; `None` if another write waits.
+    pub fn pass(&self, bytes: u64, sizes: (u64, u64)) -> Option<Reservation> {
+        let limit = self.hold_bytes.load(Ordering::Relaxed);
+        if self.wanted_bytes() == 0 { self.reserve(bytes, sizes, limit) } else { None }
+    }
+
     /// Waits until the earlier writes are admitted or cancelled.
     pub async fn turn(&self, bytes: u64) -> Turn<'_> {
         let first = self.queue.lock().await;
