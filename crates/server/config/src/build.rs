@@ -165,6 +165,7 @@ impl Reader<'_> {
 
     fn config(&self, notes: &mut Vec<Note>) -> Result<Config, ConfigError> {
         let gates = Gates::read(self, notes).or_else(verify)?;
+        let mode = self.text("auto-compaction-mode");
         Ok(Config {
             name: self.text("name").to_owned(),
             data_dir: self.path("data-dir").unwrap_or_default(),
@@ -189,12 +190,8 @@ impl Reader<'_> {
             quota_backend_bytes: self.value("quota-backend-bytes", parse_signed)?,
             clears_quota_alarm: self.text("quota-alarm") == "auto",
             compacts_before_quota: self.switch("compact-before-quota")?,
-            retention: retention::parse(
-                self.text("auto-compaction-mode"),
-                self.text("auto-compaction-retention"),
-                notes,
-            )
-            .or_else(verify)?,
+            retention: retention::parse(mode, self.text("auto-compaction-retention"), notes)
+                .or_else(verify)?,
             checkpoints_leases: gates.is_on("LeaseCheckpoint"),
             reports_peer_version: self.switch("report-peer-version")?,
             enable_grpc_gateway: self.switch("enable-grpc-gateway")?,
