@@ -16,7 +16,7 @@ use membership::{Change, ClusterVersion, Membership};
 use types::{Bucket, NodeId, Op};
 
 use crate::contract::{Fault, Local};
-use crate::position::{LOWERED_FROM, STORAGE_VERSION};
+use crate::position::STORAGE_VERSION;
 
 /// Key of the row with the downgrade info, in the bucket `cluster`.
 pub(crate) const DOWNGRADE_KEY: &[u8] = b"downgrade";
@@ -161,7 +161,6 @@ impl Cluster {
             local.push(Local::ClusterVersionLowered);
             if stage == Stage::New {
                 self.lowered_from = Some(before);
-                ops.push(Op::put(Bucket::V2Meta, LOWERED_FROM, before.to_string()));
             }
         }
         Ok(self.effect(stage, ops, vec![v2_tree::version_write(version)], local))

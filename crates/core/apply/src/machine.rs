@@ -22,7 +22,7 @@ use crate::alarms::Alarms;
 use crate::cluster::{Cluster, Effect, Stage};
 use crate::contract::{Applied, Fault, Frozen, Local, Reply, Response, Settings};
 use crate::kind::RequestKind;
-use crate::position::{V2Position, meta_ops, term_jumps_op};
+use crate::position::{LOWERED_FROM, TERM_JUMPS, V2Position, meta_ops, pinned_op};
 use crate::request::Request;
 use crate::v2;
 
@@ -111,7 +111,7 @@ impl Machine {
 
     /// Returns the rows that must be part of every commit to the database: the index and term of
     /// the last entry in the database, the position of the v2 rows, the state of the v2 history,
-    /// the term jumps, and the newest stamps.
+    /// the pinned rows, and the newest stamps.
     #[must_use]
     pub fn meta_ops(&self) -> Vec<Op> {
         let v2 = V2Position {
@@ -122,7 +122,9 @@ impl Machine {
         };
         let mut ops = meta_ops(self.consistent.index, self.consistent.term, v2);
         ops.push(self.v2_events.state_op(&self.v2));
-        ops.extend(term_jumps_op(self.consistent, &self.term_jumps));
+        let lowered_from = self.lowered_from().map(|it| it.to_string()).unwrap_or_default();
+        ops.extend(pinned_op(LOWERED_FROM, self.consistent, lowered_from.as_bytes()));
+        ops.extend(pinned_op(TERM_JUMPS, self.consistent, &self.term_jumps.encode()));
         ops.extend(self.authors.open_rows());
         ops
     }

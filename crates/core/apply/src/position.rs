@@ -1,13 +1,13 @@
 //! The database rows that record the last log entry whose changes are in the database.
 //!
-//! Owns:       `meta/consistent_index`, `meta/term`, `etchV2Meta/position` and `etchV2Meta/termJumps`.
+//! Owns:       `meta/consistent_index`, `meta/term`, `etchV2Meta/position`, and the rows pinned to them.
 //! Uses:       `types`.
 //! Never:      decides which rows are trusted; `restore` does that.
 //! Invariants: a row is read exactly as it was written, or it is refused.
 //! Source:     internals/disk-formats.md; docs/format/engine-rows.md.
 
 use bytes::Bytes;
-use types::{Bucket, ClusterId, LogIndex, Op, Term, TermJumps};
+use types::{Bucket, ClusterId, LogIndex, Op, Term};
 
 use crate::contract::{Fault, Source};
 use crate::machine::Position;
@@ -27,7 +27,7 @@ pub(crate) const V2_POSITION: &[u8] = b"position";
 /// Key of the row with the cluster version before the last downgrade, in the bucket `etchV2Meta`.
 pub(crate) const LOWERED_FROM: &[u8] = b"loweredFrom";
 /// Key of the row with the log's term jumps, in the bucket `etchV2Meta`.
-const TERM_JUMPS: &[u8] = b"termJumps";
+pub(crate) const TERM_JUMPS: &[u8] = b"termJumps";
 
 /// Version number of the format of the v2 rows and of the row with their position.
 const FORMAT: u8 = 1;
@@ -86,19 +86,23 @@ pub(crate) fn meta_ops(index: LogIndex, term: Term, v2: V2Position) -> Vec<Op> {
     ]
 }
 
-/// Returns the row with the term jumps, if there are any.
-pub(crate) fn term_jumps_op(last: Position, jumps: &TermJumps) -> Option<Op> {
-    let jumps = Some(jumps.encode()).filter(|it| !it.is_empty())?;
-    Some(Op::put(Bucket::V2Meta, TERM_JUMPS, [term_jumps_prefix(last), jumps].concat()))
+/// Returns a row of `etchV2Meta` that is valid only at this position, and so must be part of every
+/// commit. It lapses when a restore or another release writes to the database. `None` for no value.
+pub(crate) fn pinned_op(key: &'static [u8], last: Position, value: &[u8]) -> Option<Op> {
+    (!value.is_empty()).then(|| Op::put(Bucket::V2Meta, key, [&pin(last), value].concat()))
 }
 
-/// Reads that row. It is ignored if another program, such as a restore, has changed the position.
-pub(crate) fn read_term_jumps(source: &dyn Source, last: Position) -> Result<TermJumps, Fault> {
-    let row = source.get(Bucket::V2Meta, TERM_JUMPS)?.unwrap_or_default();
-    Ok(TermJumps::decode(row.strip_prefix(&*term_jumps_prefix(last)).unwrap_or_default()))
+/// Returns the value of such a row; empty if it is missing or has lapsed.
+pub(crate) fn read_pinned(
+    source: &dyn Source,
+    key: &[u8],
+    last: Position,
+) -> Result<Vec<u8>, Fault> {
+    let row = source.get(Bucket::V2Meta, key)?.unwrap_or_default();
+    Ok(row.strip_prefix(&*pin(last)).unwrap_or_default().to_vec())
 }
 
-fn term_jumps_prefix(last: Position) -> Vec<u8> {
+fn pin(last: Position) -> Vec<u8> {
     [last.index.0, last.term.0].map(u64::to_be_bytes).concat()
 }
 

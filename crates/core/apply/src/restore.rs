@@ -22,8 +22,8 @@ use crate::cluster::{Cluster, DOWNGRADE_KEY, MemberRows, Replay, Stage, check_ve
 use crate::contract::{Fault, Restored, Settings, SnapshotBase, Source};
 use crate::machine::{Machine, Position};
 use crate::position::{
-    CONF_STATE, CONSISTENT_INDEX, LOWERED_FROM, STORAGE_VERSION, TERM, bad_row, lease_key,
-    read_number, read_term_jumps,
+    CONF_STATE, CONSISTENT_INDEX, LOWERED_FROM, STORAGE_VERSION, TERM, TERM_JUMPS, bad_row,
+    lease_key, read_number, read_pinned,
 };
 use crate::stamps::StampRows;
 use crate::v2::{self, StoredTree};
@@ -67,7 +67,7 @@ impl Machine {
         let kept = v2::restore_stored_tree(source, &settings, consistent, &base, &mut restored)?;
         let trust = Trust { consistent, v2: kept.is_some() };
         let mut cluster = restore_cluster(source, &settings, &base, trust, &mut restored)?;
-        let lowered_from = source.get(Bucket::V2Meta, LOWERED_FROM)?.unwrap_or_default();
+        let lowered_from = read_pinned(source, LOWERED_FROM, consistent)?;
         cluster.lowered_from =
             membership::ClusterVersion::parse(&String::from_utf8_lossy(&lowered_from));
         let SnapshotBase { v2: base_tree, conf_state, .. } = base;
@@ -96,7 +96,7 @@ impl Machine {
             applied: replay_from,
             consistent,
             v2_applied: if trust.v2 { consistent } else { replay_from },
-            term_jumps: read_term_jumps(source, consistent)?,
+            term_jumps: types::TermJumps::decode(&read_pinned(source, TERM_JUMPS, consistent)?),
             storage_bytes: 0,
             settings,
         };

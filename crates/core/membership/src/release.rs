@@ -94,7 +94,7 @@ impl Release {
     /// Whether this release can apply all entries that this binary may write.
     #[must_use]
     pub fn can_apply_all(self) -> bool {
-        self.go_minor().is_none_or(|it| it == ClusterVersion::V3_5) && Kind::are_all_known_to(self)
+        self.go_minor().is_none() && Kind::are_all_known_to(self)
     }
 
     /// Whether the member is configured to write the archive.

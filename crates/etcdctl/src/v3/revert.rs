@@ -198,7 +198,11 @@ fn command(call: &Call, flags: &str) -> String {
         .into_iter()
         .filter(|name| call.globals.is_given(name));
     let global = |name| {
-        let value = call.globals.texts(name).join(",");
+        let value = if name == "endpoints" {
+            call.globals.texts(name).join(",")
+        } else {
+            call.globals.string(name)
+        };
         let value =
             if name == "user" { value.split(':').next().unwrap_or_default() } else { &value };
         format!(" --{name} {}", quote(value.as_bytes()))

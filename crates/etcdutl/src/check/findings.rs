@@ -107,6 +107,12 @@ impl Findings {
             )),
             _ => {}
         }
+        if release == ClusterVersion::V3_5 && facts.downgrade_target == Some(ClusterVersion::V3_4) {
+            self.obstacles.push(
+                "etcd 3.5 exits during a downgrade to 3.4; on etch, run: etcdctl downgrade cancel"
+                    .to_owned(),
+            );
+        }
         if release >= ClusterVersion::V3_7 && facts.files.is_none() {
             self.effects.push(format!("members of etch report version 3.7, but their data directories may still need: etcdutl migrate --data-dir DIR --target-version {name}"));
         }

@@ -107,11 +107,15 @@ impl<'a> Registration<'a> {
     /// Records that the command has exited without being told to. A finished job must not be
     /// reported as down, but a crashed one must. Call it after [`Self::withdraw`].
     pub(super) async fn record_exit(&self, status: ExitStatus) {
-        if !self.is_withdrawn.get() || !self.registrar.has_lease() {
+        let has_lease = self.registrar.has_lease();
+        if !self.is_withdrawn.get() || (status.success() && !has_lease) {
             return;
         }
         let service = &self.settings.service;
-        let result = timeout(self.close_time, self.update_service(status)).await;
+        // Without a lease, the cluster may never have responded.
+        let time =
+            if has_lease { self.close_time } else { self.close_time.min(Duration::from_secs(1)) };
+        let result = timeout(time, self.update_service(status)).await;
         if status.success() && !matches!(result, Ok(Ok(()))) {
             say(
                 service,

@@ -37,6 +37,14 @@ pub(crate) async fn downgrade(
         if target.next() != current || target < ClusterVersion::V3_4 {
             return Err(EtcdError::InvalidDowngradeTargetVersion.into());
         }
+        let releases = call.handle().peer_releases();
+        if target == ClusterVersion::V3_4
+            && releases.iter().flatten().any(|it| it.go_minor() == Some(current))
+        {
+            let text =
+                "etch: members of etcd 3.5 would exit during a downgrade; move them to etch first";
+            return Err(Error::new(GrpcCode::FailedPrecondition, text));
+        }
         if action == DowngradeAction::Enable {
             let start = DowngradeInfoSetRequest { enabled: true, ver: target.to_string() };
             call.propose(|entry| entry.downgrade_info_set = Some(start)).await?;
@@ -68,7 +76,9 @@ async fn cancel(call: &mut Call, running: Option<ClusterVersion>) -> Result<Clus
     if !was_lowered || has_older {
         return Ok(current);
     }
-    check_raise(call.handle(), former).await?;
+    let explain =
+        |it: Error| Error::new(it.code, format!("{it}. The downgrade has ended at {current}"));
+    check_raise(call.handle(), former).await.map_err(explain)?;
     set(call, former).await.map(|()| former)
 }
 
@@ -80,7 +90,7 @@ pub(crate) async fn raise(
     let allowed = previous..=previous.max(ClusterVersion::V3_7);
     let target = parse(&request.version).filter(|it| allowed.contains(it)).ok_or_else(|| {
         let text = format!(
-            "etch: the version must be from {previous} to {}; `etcdctl downgrade` lowers it",
+            "etch: the version must be at least the current {previous}, and at most {}",
             allowed.end()
         );
         Error::new(GrpcCode::InvalidArgument, text)

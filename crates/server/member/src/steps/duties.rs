@@ -9,6 +9,7 @@
 
 mod auto_compaction;
 mod auto_promotion;
+mod cancelled_downgrade;
 mod cluster;
 mod hash_checks;
 mod joins;
@@ -34,6 +35,7 @@ use crate::message::{Message, ToDuties};
 use crate::steps::handles::DutiesHandles;
 use auto_compaction::AutoCompaction;
 use auto_promotion::AutoPromotion;
+use cancelled_downgrade::CancelledDowngrade;
 use cluster::ClusterDuties;
 use hash_checks::HashChecks;
 use joins::Joins;
@@ -56,6 +58,7 @@ pub struct Duties {
     asker: Asker,
     proposer: Proposer,
     admission: Option<Admission>,
+    downgrade: CancelledDowngrade,
     publish: PublishMember,
     expiry: LeaseExpiry,
     cluster: ClusterDuties,
@@ -86,6 +89,7 @@ impl Duties {
             proposer: Proposer::new(shared, host, asker.clone()),
             asker,
             admission: Admission::begin(shared, driver),
+            downgrade: CancelledDowngrade::default(),
             publish: PublishMember::new(attributes, now),
             expiry: LeaseExpiry::new(now),
             cluster: ClusterDuties::new(settings, now),
@@ -133,6 +137,9 @@ impl Step for Duties {
         let now = shared.clock.now();
         if shared.changes.take() {
             self.review_at = now + REVIEW_INTERVAL;
+        }
+        if self.publish.is_done() {
+            self.downgrade.run(shared, proposer);
         }
         self.joins.run(shared, proposer, asker);
         let times = [

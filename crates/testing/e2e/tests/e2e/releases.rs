@@ -27,6 +27,7 @@ mod contents;
 mod directories;
 mod doctor;
 mod downgrade;
+mod downgrades;
 mod exchange;
 mod file_locks;
 mod forced;

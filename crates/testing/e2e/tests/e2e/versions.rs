@@ -43,7 +43,7 @@ fn the_cluster_version_rises_on_request_and_returns_after_a_cancelled_downgrade(
         |line, output| eventually(output, TIMEOUT, || run(line).contains(output).then_some(()));
     wait_for("upgrade 3.7", "v2 writes are refused");
     check("downgrade cancel", "success", "3.4.0");
-    check("upgrade 3.8 --yes", "must be from 3.4.0 to 3.7.0", "3.4.0");
+    check("upgrade 3.8 --yes", "at most 3.7.0", "3.4.0");
     http::form(address, "PUT", "/v2/keys/k", "value=v").expect("a response");
     check("upgrade 3.6 --yes", "v2 keys", "3.4.0");
     check("upgrade 3.5 --yes", "etcd before 3.5", "3.5.0");

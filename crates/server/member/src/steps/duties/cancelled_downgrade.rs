@@ -1,0 +1,38 @@
+//! Restores the cluster version after a downgrade was cancelled through a member of Go's etcd. Go
+//! leaves that to its leader, which sees only the lowered version that etch announces.
+
+use membership::ClusterVersion;
+use proto::etcdserverpb::InternalRaftRequest;
+use proto::membershippb::ClusterVersionSetRequest;
+
+use super::proposer::{Pending, Proposer, take_result};
+use crate::steps::handles::DutiesHandles;
+
+#[derive(Default)]
+pub(super) struct CancelledDowngrade {
+    /// The target of the downgrade that was in progress at the last run.
+    target: Option<ClusterVersion>,
+    proposal: Option<Pending>,
+}
+
+impl CancelledDowngrade {
+    /// Call this only once the member has caught up with the log.
+    pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) {
+        if let Some(Err(error)) = take_result(&mut self.proposal) {
+            tracing::warn!(%error, "failed to restore the cluster version; run `etcdctl upgrade`");
+        }
+        let running = shared.state.read().machine.downgrade_target();
+        let (Some(ended), None) = (std::mem::replace(&mut self.target, running), running) else {
+            return;
+        };
+        // A downgrade ends by itself only when all members have reached its target.
+        let versions = shared.releases.versions(&shared.summary.membership());
+        if versions.cluster == Some(ended) && versions.oldest_go > Some(ended) {
+            let cluster_version_set =
+                Some(ClusterVersionSetRequest { ver: ended.next().to_string() });
+            self.proposal = Some(
+                proposer.propose(InternalRaftRequest { cluster_version_set, ..Default::default() }),
+            );
+        }
+    }
+}
