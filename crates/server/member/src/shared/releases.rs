@@ -184,7 +184,7 @@ mod tests {
         membership.removed.insert(NodeId(0xb));
         assert_eq!(releases.versions(&membership), Versions::default());
         assert_eq!(releases.take_change(&membership), only_etch);
-        assert!(releases.any_limited());
+        assert!(!releases.any_limited());
     }
 
     #[test]
