@@ -2,7 +2,7 @@
 //!
 //! Invariants: `live <= target <= start <= hold <= quota`, so a write waits only while a compaction
 //!             is due or other writes are in flight.
-//! Source:     docs/decisions/0078-compact-before-quota.md.
+//! Source:     docs/decisions/0077-compact-before-quota.md.
 
 /// From this share of the quota on, in percent, live data counts as filling it. Each compaction
 /// would read the whole database to make room for a few writes.

@@ -1,6 +1,6 @@
 //! Holds writes back while a compaction makes room for them.
 //!
-//! Source:     docs/decisions/0078-compact-before-quota.md.
+//! Source:     docs/decisions/0077-compact-before-quota.md.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

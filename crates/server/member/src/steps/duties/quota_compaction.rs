@@ -2,7 +2,7 @@
 //! at which writes wait for that.
 //!
 //! Invariants: each proposed compaction deletes a row, and none is proposed while another runs.
-//! Source:     docs/decisions/0078-compact-before-quota.md.
+//! Source:     docs/decisions/0077-compact-before-quota.md.
 
 mod survey;
 
