@@ -417,7 +417,7 @@ async fn a_ca_bundle_is_renewed_unless_it_is_half_written() {
     let (file, both) = (directory.join("bundle.pem"), format!("{}{}", old.pem, new.pem));
     std::fs::write(&file, &old.pem).unwrap();
     let guarded = server(&old.server("server", &[HOST]), |it| it.trusted_ca = Some(file.clone()));
-    let clients = [&old, &new].map(|by| client(&old.ca, Some(&by.client("ann"))));
+    let clients = [old.client("ann"), new.client("bob")].map(|it| client(&old.ca, Some(&it)));
     for (bundle, expected) in [
         (&old.pem[..], [true, false]),
         (&both, [true, true]),
