@@ -120,7 +120,9 @@ impl TestServer {
                 (Some(status), _) => format!("ended with {status}"),
                 (None, Some(url)) if url.ends_with(":0") => "is older than etch 0.5".to_owned(),
                 (None, Some(url)) => return Ok(url),
-                (None, None) if began.elapsed() > START_TIMEOUT => "logged no address".to_owned(),
+                (None, None) if began.elapsed() > START_TIMEOUT => {
+                    "logged no address; is it etch?".to_owned()
+                }
                 (None, None) => {
                     tokio::time::sleep(POLL_INTERVAL).await;
                     continue;

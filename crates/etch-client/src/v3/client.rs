@@ -156,6 +156,11 @@ impl Client {
         Self { password_source: source, ..self.clone() }
     }
 
+    /// Whether the client may have a certificate.
+    pub(super) fn has_tls_settings(&self) -> bool {
+        self.shared.tls.is_configured()
+    }
+
     /// Returns the user's name and current password.
     pub(super) fn credentials(&self) -> Option<Credentials> {
         let User::Password { name, password } = self.user()? else { return None };
@@ -311,6 +316,7 @@ impl Client {
                 })
             });
             let outcome = self.in_time(attempts).await;
+            failover.end_attempt();
             // A hung member keeps its connection open. Try it last from now on, or every call that
             // starts with it will time out.
             if let Some(member) = failover.last_member

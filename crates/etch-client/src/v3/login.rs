@@ -236,8 +236,9 @@ impl Client {
         match &*self.login().state() {
             State::Token(token) => return Ok(Some(token.clone())),
             State::Disabled => return Ok(Some(PLACEHOLDER_TOKEN.to_owned())),
-            State::DisabledWithoutToken => return Ok(None),
-            State::LoggedOut | State::PlaceholderRefused => {}
+            // With a certificate, only a login would show that auth has been enabled.
+            State::DisabledWithoutToken if !self.has_tls_settings() => return Ok(None),
+            State::DisabledWithoutToken | State::LoggedOut | State::PlaceholderRefused => {}
         }
         let Some(credentials) = self.credentials() else { return Ok(None) };
         member.login.join(|| self.clone().log_in(member.channel.clone(), credentials)).await

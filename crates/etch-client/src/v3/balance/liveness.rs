@@ -5,6 +5,7 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -21,15 +22,22 @@ const PING_ACK: [u8; 2] = [6, 1];
 
 /// When bytes last moved on a connection.
 #[derive(Clone)]
-pub(in crate::v3) struct Activity(Arc<Mutex<Instant>>);
+pub(in crate::v3) struct Activity {
+    moved_at: Arc<Mutex<Instant>>,
+    connections: Arc<AtomicUsize>,
+}
 
 impl Activity {
     pub(super) fn new() -> Self {
-        Self(Arc::new(Mutex::new(Instant::now())))
+        Self { moved_at: Arc::new(Mutex::new(Instant::now())), connections: Arc::default() }
+    }
+
+    pub(in crate::v3) fn is_connected(&self) -> bool {
+        self.connections.load(Ordering::Relaxed) > 0
     }
 
     pub(super) fn silence(&self) -> Duration {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
+        self.moved_at.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
     }
 
     /// Returns the result of `work`; `None` if the member is silent for `limit` meanwhile.
@@ -73,6 +81,7 @@ pub(super) struct Monitored<S> {
 
 impl<S> Monitored<S> {
     pub(super) fn new(io: S, activity: Activity, pings: Pings) -> Self {
+        activity.connections.fetch_add(1, Ordering::Relaxed);
         Self {
             io,
             activity,
@@ -87,7 +96,7 @@ impl<S> Monitored<S> {
 
     fn record_activity(&mut self) {
         let (now, Pings { interval, timeout }) = (Instant::now(), self.pings);
-        *self.activity.0.lock().unwrap_or_else(PoisonError::into_inner) = now;
+        *self.activity.moved_at.lock().unwrap_or_else(PoisonError::into_inner) = now;
         self.ping_deadline = self.ping_deadline.map(|_| now + timeout);
         self.write_deadline = self.write_deadline.map(|_| now + interval + timeout);
     }
@@ -102,6 +111,12 @@ impl<S> Monitored<S> {
             Poll::Ready(()) => Err(io::Error::new(io::ErrorKind::TimedOut, "keepalive timed out")),
             Poll::Pending => Ok(()),
         }
+    }
+}
+
+impl<S> Drop for Monitored<S> {
+    fn drop(&mut self) {
+        self.activity.connections.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
