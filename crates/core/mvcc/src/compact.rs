@@ -81,7 +81,8 @@ impl Store {
     }
 
     /// The oldest revision at which a new compaction would delete the row of `key` at `revision`;
-    /// `None` if none would yet.
+    /// `None` if none would yet. A tombstone of the current revision counts as freed there, although
+    /// it stays until a compaction after the next write.
     #[must_use]
     pub fn freed_at(&self, key: &[u8], revision: RevKey) -> Option<Revision> {
         let entry = self.index.get(key)?;
@@ -91,7 +92,7 @@ impl Store {
             // The same transaction changed the key again.
             revision.main
         } else if change.is_tombstone() {
-            revision.main + 1
+            (revision.main + 1).min(self.current_revision)
         } else {
             (position + 1 < entry.len()).then(|| entry.change(position + 1).main)?
         };

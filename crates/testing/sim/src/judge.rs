@@ -147,8 +147,13 @@ impl World {
         if let (Some(alarm), Some(running)) = (request.alarm, self.running(from)) {
             let shared = &running.service.shared;
             let space = (shared.quota.used_bytes(), shared.options.quota_bytes);
+            let gave_up_history = shared.options.policies.compacts_before_quota && {
+                let published = shared.state.blocking_read();
+                let store = published.machine.store();
+                store.compacted_revision() == store.current_revision()
+            };
             self.trace.line(now_us, || format!("{id}: proposes {alarm:?} at {space:?}"));
-            alarms::check(id, &alarm, space)?;
+            alarms::check(id, &alarm, space, gave_up_history)?;
             let disarms = alarm.action() == AlarmAction::Deactivate;
             self.stats.add("alarms disarmed by their member", u64::from(disarms));
         }

@@ -36,9 +36,22 @@ pub(super) async fn prepare_read(call: &mut Call, request: &pb::RangeRequest) ->
     Ok(call.authorize(|may| may.read(&request.key, &request.range_end)).await?)
 }
 
+/// `--compact-before-quota` must not make room for a write that would be refused as too large.
+#[inline]
+fn check_size(call: &Call, request: &impl prost::Message) -> Result<()> {
+    let options = call.handle().options();
+    if options.policies.compacts_before_quota
+        && request.encoded_len() as u64 > options.max_request_bytes
+    {
+        return Err(EtcdError::RequestTooLarge.into());
+    }
+    Ok(())
+}
+
 pub(crate) async fn put(call: &mut Call, request: pb::PutRequest) -> Result<pb::PutResponse> {
     mvcc::check_put(&request)?;
     call.authorize(|may| may.put(&request)).await?;
+    check_size(call, &request)?;
     let _space = call.handle().check_space(apply::put_cost(&request)).await?;
     let done = call.propose(|entry| entry.put = Some(request)).await?;
     match (call.header_of(&done), done.response) {
@@ -66,6 +79,7 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
         return read_txn(call, &request).await;
     }
     call.authorize(|may| may.txn(&request)).await?;
+    check_size(call, &request)?;
     let _space = call.handle().check_txn_space(&request).await?;
     let has_lists = listed_bytes(&request, &|_| 1) > 0;
     if has_lists {

@@ -91,6 +91,7 @@ fn recent_history_stays_and_the_log_names_the_writer() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);
     let (server, member) = (cluster.member(0), Caller::new(cluster.member(0).client()));
     overwrite(&[server.client()], 50_000, 5 * MIB / 2);
+    assert!(put(&Client::new(server.client()), "hot", 2_000_000).is_err());
     read_at(&member, 1);
     overwrite(&[server.client()], 50_000, 8 * MIB);
     // These revisions take half of the quota.
@@ -114,12 +115,23 @@ fn live_data_fills_the_quota_without_a_compaction_until_keys_are_deleted() {
     overwrite(&[address], 1000, 10_000);
     let refused = (0..5000).find_map(|it| put(&client, &format!("k{it:04}"), 50_000).err());
     assert!(refused.expect("a full quota").contains("database space exceeded"));
-    cluster.member_mut(0).wait_log("live data fills the quota", TIMEOUT);
+    cluster.member_mut(0).wait_log("fill the quota, so", TIMEOUT);
     read_at(&member, 1);
     // Three quarters of the quota stay live.
     member.ok("kv/deleterange", r#"{"key":`k0060`,"range_end":`l`}"#);
     eventually("space", TIMEOUT, || put(&client, "hot", 1).ok());
     overwrite(&[address], 50_000, 2 * MIB);
+}
+
+#[test]
+fn tombstones_that_nearly_fill_the_quota_do_not_keep_the_alarm() {
+    let cluster = start(&[Program::Ours], 0, 4 * MIB);
+    let address = cluster.member(0).client();
+    let (client, member) = (Client::new(address), Caller::new(address));
+    assert!((0..5000).any(|it| put(&client, &format!("{it:030000}"), 2_500).is_err()));
+    member.ok("kv/deleterange", r#"{"key":`0`,"range_end":`1`}"#);
+    eventually("space", TIMEOUT, || put(&client, "hot", 1).ok());
+    overwrite(&[address], 10_000, MIB);
 }
 
 #[test]

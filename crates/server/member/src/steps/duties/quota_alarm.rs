@@ -56,13 +56,25 @@ impl QuotaAlarm {
         }
         if timer.fires(now)
             && self.disarming.is_none()
-            && (space.is_below(DISARM_PERCENT, cost) || Bug::DisarmedWithoutSpace.is_on())
+            && (has_space(shared, cost) || Bug::DisarmedWithoutSpace.is_on())
         {
             let request = space.alarm_request(AlarmAction::Deactivate);
             self.disarming = Some((proposer.propose(request), cost));
         }
         Some(timer.ends())
     }
+}
+
+/// The tombstones of the last delete can be compacted only after another write. So once all other
+/// history is gone, `--compact-before-quota` lets in any write that fits.
+fn has_space(shared: &DutiesHandles, cost: i64) -> bool {
+    let published = shared.state.read();
+    let store = published.machine.store();
+    let has_history = store.compacted_revision() < store.current_revision();
+    shared.quota.is_below(DISARM_PERCENT, cost)
+        || (shared.options.policies.compacts_before_quota
+            && !has_history
+            && shared.quota.is_below(100, 0))
 }
 
 fn warn_if_near(shared: &DutiesHandles) {

@@ -139,8 +139,8 @@ impl QuotaCompaction {
                 tracing::warn!(
                     needed_bytes = self.live_bytes,
                     quota = reading.space.quota_bytes,
-                    "live data fills the quota, so the history is not compacted; delete keys, \
-                     defragment or raise --quota-backend-bytes"
+                    "live keys or the tombstones of the last delete fill the quota, so the history \
+                     is not compacted; delete keys, defragment or raise --quota-backend-bytes"
                 );
             }
             self.back_off(now, took);
