@@ -128,7 +128,8 @@ fn tombstones_that_nearly_fill_the_quota_do_not_keep_the_alarm() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);
     let address = cluster.member(0).client();
     let (client, member) = (Client::new(address), Caller::new(address));
-    assert!((0..5000).any(|it| put(&client, &format!("{it:030000}"), 2_500).is_err()));
+    (0..73).for_each(|it| assert_eq!(put(&client, &format!("{it:053000}"), 1), Ok(())));
+    assert!((0..5000).any(|it| put(&client, &format!("0-{it}"), 50_000).is_err()));
     member.ok("kv/deleterange", r#"{"key":`0`,"range_end":`1`}"#);
     eventually("space", TIMEOUT, || put(&client, "hot", 1).ok());
     overwrite(&[address], 10_000, MIB);

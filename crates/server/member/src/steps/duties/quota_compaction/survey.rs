@@ -122,7 +122,8 @@ impl Survey {
         let mut stamps = Reader::new(&rows, Series::V3);
         let mut author_of = |at: Revision| stamps.stamp(at.0.cast_unsigned()).map(Authorship::from);
         let mut writers = BTreeMap::<String, u64>::new();
-        for sample in self.samples.iter().take_while(|sample| sample.freed_at <= to) {
+        // The tombstones of that revision stay for now.
+        for sample in self.samples.iter().filter(|it| it.freed_at <= to && it.written_at < to) {
             *writers.entry(name(author_of(sample.written_at)?)).or_default() += sample.bytes;
         }
         let bytes: u64 = writers.values().sum();
