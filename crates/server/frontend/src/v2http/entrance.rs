@@ -46,7 +46,11 @@ pub(crate) async fn respond(
     });
     let author = caller.author(user.as_deref());
     let mut counted = Counted::begin(&grpc.api, author, &parts);
-    attach(&mut parts, admission);
+    // Auth may be enabled while a body arrives, or while a watch waits.
+    let may_wait = !http_body::Body::is_end_stream(&body) || parts.uri.query().is_some();
+    if is_checked || may_wait || handle.is_v2_auth_on() {
+        attach(&mut parts, admission);
+    }
     let answer = if let Err(error) = verdict {
         let error = refusal(handle, action, &error);
         reply::finish(&parts.method, keys::error_reply(&error)).into()

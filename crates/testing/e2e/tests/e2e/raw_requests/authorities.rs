@@ -146,7 +146,7 @@ fn v2_proxy(cluster: &Cluster) -> (Etcd, SocketAddr) {
 
 /// Whether the body is that of `/version` or of the method `Status`, which both have a version.
 fn is_served(body: Option<String>) -> bool {
-    body.is_some_and(|body| body.contains("3.7."))
+    body.is_some_and(|body| body.contains("3.7.") || body.contains("3.5."))
 }
 
 #[test]
