@@ -37,10 +37,12 @@ for (const [store, user] of [
     await ui.field("currentPassword").fill(passwordOf(user));
     await ui.click("changePassword");
     await ui.sees("passwordChanged", { name: user });
-    expect([await accepts("next"), await accepts(passwordOf(user))]).toEqual([true, false]);
     await ui.go(`keys?store=${store}&key=/app/k`);
     await ui.type("v");
     await ui.save();
+    // v2 also accepts v3's root, who still has the old password.
+    if (store === "v2") await cluster.call("auth/user/changepw", { name: user, password: "other" });
+    expect([await accepts("next"), await accepts(passwordOf(user))]).toEqual([true, false]);
   });
 }
 
