@@ -90,7 +90,7 @@ impl Caller {
     }
 }
 
-/// A call's member, its client, and the user whose password that has sent, for permission checks.
+/// What a permission check needs: the member, the client, and the user that a password has identified.
 #[derive(Clone, Copy)]
 pub(crate) struct Parties<'a>(&'a Api, &'a Caller, Option<&'a User>);
 

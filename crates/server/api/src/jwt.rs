@@ -32,12 +32,12 @@ pub struct Claims {
     pub login: Option<Login>,
 }
 
-/// What tells whether a token is older than its user's password.
+/// The claim that lets a member reject a token after its user's password has changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Login {
     /// A digest of the password's hash.
     pub fingerprint: String,
-    /// The time since the Unix epoch. The standard claim `iat` would fail at a Go member whose clock is behind.
+    /// When the token was issued. The standard claim `iat` would fail at a Go member whose clock is behind.
     pub unix_ms: u128,
 }
 

@@ -131,7 +131,8 @@ impl Generation {
     }
 }
 
-/// This reveals nothing about the password, because the hash includes a secret salt.
+/// Returns a short digest of a bcrypt hash, for a token. Its holder cannot test password guesses
+/// against it, because the hash's salt stays on the server.
 fn fingerprint(hash: &[u8]) -> String {
     Sha256::digest(hash)[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }

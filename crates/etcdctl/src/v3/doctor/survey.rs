@@ -42,9 +42,14 @@ pub(super) async fn thorough(client: &Client) -> Result<(MembersResponse, Vec<Cl
             it.with_time_limit(Some(EXAMINATION_TIMEOUT)).archive_status().await
         };
         let statuses = join_all(members.iter().map(ask)).await;
-        if statuses.iter().flatten().flatten().any(|it| it.is_writer && it.error != reported.error)
-        {
-            return survey(client, Depth::Thorough).await;
+        match statuses.iter().flatten().flatten().find(|it| it.is_writer) {
+            Some(writer) if writer.error == reported.error => {}
+            Some(writer) if writer.is_broken || writer.error.is_empty() => {
+                return survey(client, Depth::Thorough).await;
+            }
+            _ => cli::note(
+                "warning: could not check the archive just now; the findings use its last periodic check",
+            ),
         }
     }
     Ok((cluster, members))

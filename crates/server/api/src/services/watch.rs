@@ -167,8 +167,10 @@ impl Session {
     async fn create(&mut self, request: WatchCreateRequest) -> Result<(), Error> {
         let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { own(&request.key) };
         let verdict = self.call.authorize(|may| may.read(&key, &request.range_end)).await;
-        let request_union = Some(RequestUnion::CreateRequest(request.clone()));
-        self.call.audit_request("Watch", &WatchRequest { request_union }, verdict);
+        if self.call.api.audit().is_some() {
+            let request_union = Some(RequestUnion::CreateRequest(request.clone()));
+            self.call.audit_request("Watch", &WatchRequest { request_union }, verdict);
+        }
         self.call.checks.user().iter().for_each(|user| self.client.set_user(&user.name));
         let filters = |kind: FilterType| request.filters.contains(&kind.into());
         let spec = WatchSpec {

@@ -26,7 +26,7 @@ pub(super) struct Watched {
     pub(super) recursive: bool,
 }
 
-/// Tells whether the client may still read these keys.
+/// Tells whether the client may still read the watched keys.
 type Check = Box<dyn Fn() -> BoxFuture<'static, bool> + Send>;
 
 /// The events of a watch, as far as its client may see them.
