@@ -40,6 +40,7 @@ pub struct Machine {
     pub(crate) kv: mvcc::Store,
     pub(crate) leases: lease::SharedTable,
     pub(crate) auth: auth::Store,
+    pub(crate) password_revisions: crate::users::PasswordRevisions,
     pub(crate) alarms: Alarms,
     pub(crate) cluster: Cluster,
     pub(crate) conf_state: ConfState,

@@ -110,7 +110,7 @@ fn pin(last: Position) -> Vec<u8> {
 pub(crate) fn read_number(
     source: &dyn Source,
     bucket: Bucket,
-    key: &'static [u8],
+    key: &[u8],
 ) -> Result<Option<u64>, Fault> {
     let Some(row) = source.get(bucket, key)? else { return Ok(None) };
     match read_u64(&row) {

@@ -87,6 +87,7 @@ impl Machine {
             held: None,
             kv,
             leases: lease::SharedTable::new(leases),
+            password_revisions: crate::users::restore_password_revisions(source, &auth)?,
             auth,
             alarms: restore_alarms(source)?,
             cluster,

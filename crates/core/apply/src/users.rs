@@ -2,14 +2,31 @@
 //!
 //! Source:     internals/peer-protocol.md; etcd's v3 API.
 
+use std::collections::BTreeMap;
+
 use auth::Change;
 use proto::etcdserverpb::InternalAuthenticateRequest;
+use types::{Bucket, Op};
 
-use crate::contract::{Applied, Local, Response};
+use crate::contract::{Applied, Fault, Local, Response, Source};
 use crate::kv::V3Result;
 use crate::machine::Machine;
+use crate::position::read_number;
+
+/// Keeps the key of a password revision's row within the database's limit.
+const NAME_MAX_BYTES: usize = 32_000;
+
+/// The auth revision at which each user's password was set, by user name.
+pub(crate) type PasswordRevisions = BTreeMap<Vec<u8>, u64>;
 
 impl Machine {
+    /// Returns the auth revision at which a user's password was set. It is a lower bound, or 0, if
+    /// the change was applied by Go's etcd or etch 0.4, which do not record it.
+    #[must_use]
+    pub fn password_revision(&self, name: &[u8]) -> u64 {
+        self.password_revisions.get(name).copied().unwrap_or(0)
+    }
+
     /// Applies a login. The proposing member has verified the password.
     pub(crate) fn login_entry(
         &self,
@@ -27,13 +44,46 @@ impl Machine {
 
     pub(crate) fn auth_entry(&mut self, change: Change<'_>, applied: &mut Applied) -> V3Result {
         let salt = u128::from(applied.request_id.0) << 64 | u128::from(applied.index.0);
-        applied.ops.extend(self.auth.change(change, salt.to_be_bytes())?);
-        let logged_out = match change {
+        let user = match change {
+            Change::UserAdd(request) => Some(request.name.clone()),
             Change::UserDelete(request) => Some(request.name.clone()),
             Change::UserChangePassword(request) => Some(request.name.clone()),
             _ => None,
         };
-        applied.local.push(Local::AuthChanged { logged_out });
+        let hash = |store: &auth::Store| Some(store.user(user.as_ref()?).ok()?.password.clone());
+        let before = hash(&self.auth);
+        applied.ops.extend(self.auth.change(change, salt.to_be_bytes())?);
+        if let Some(name) = user.as_ref().filter(|_| hash(&self.auth) != before) {
+            applied.ops.push(self.record_password_revision(name));
+        }
+        applied.local.push(Local::AuthChanged { logged_out: before.and(user) });
         Ok(Response::Empty)
     }
+
+    fn record_password_revision(&mut self, name: &str) -> Op {
+        let key = row_key(name.as_bytes());
+        if self.auth.user(name).is_err() {
+            self.password_revisions.remove(name.as_bytes());
+            return Op::delete(Bucket::V2Meta, key);
+        }
+        self.password_revisions.insert(name.into(), self.auth.revision());
+        Op::put(Bucket::V2Meta, key, self.auth.revision().to_be_bytes().to_vec())
+    }
+}
+
+pub(crate) fn restore_password_revisions(
+    source: &dyn Source,
+    store: &auth::Store,
+) -> Result<PasswordRevisions, Fault> {
+    let mut revisions = PasswordRevisions::new();
+    for user in store.users() {
+        if let Some(revision) = read_number(source, Bucket::V2Meta, &row_key(&user.name))? {
+            revisions.insert(user.name.to_vec(), revision);
+        }
+    }
+    Ok(revisions)
+}
+
+fn row_key(name: &[u8]) -> Vec<u8> {
+    [b"passwordRevision/", &name[..name.len().min(NAME_MAX_BYTES)]].concat()
 }

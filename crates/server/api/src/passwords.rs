@@ -128,6 +128,12 @@ impl Passwords {
         Ok(is_right && is_known)
     }
 
+    /// Whether a hash was made with the configured cost.
+    #[must_use]
+    pub fn has_current_cost(&self, hash: &str) -> bool {
+        hash.parse::<bcrypt::HashParts>().is_ok_and(|parts| parts.get_cost() == self.cost)
+    }
+
     fn dummy_hash(&self) -> String {
         format!("$2a${:02}${DUMMY_HASH}", self.cost)
     }

@@ -62,7 +62,7 @@ pub(crate) async fn change_password(
 ) -> Result<pb::AuthUserChangePasswordResponse> {
     // As in etcd, a request without a password sets the hash that the client has sent, if any.
     if !request.password.is_empty() {
-        request.hashed_password = hash(call, &request.password).await?;
+        request.hashed_password = rehash(call, &request.name, &request.password).await?;
         request.password = password_for_3_4(call, request.password);
     }
     let done = propose(call, |entry| entry.auth_user_change_password = Some(request)).await?;
@@ -80,7 +80,7 @@ pub(crate) async fn change_own(
         return Err(Error::new(GrpcCode::InvalidArgument, "etch: the new password is empty"));
     }
     let verified = verify_password(call, &name, request.password.as_bytes()).await?;
-    let hashed_password = hash(call, &request.new_password).await?;
+    let hashed_password = rehash(call, &name, &request.new_password).await?;
     // An administrator may have reset the password meanwhile.
     call.handle().linearize().await?;
     if call.handle().password(&name).is_none_or(|it| it.hash != verified.hash) {
@@ -124,6 +124,22 @@ async fn hash(call: &Call, password: &str) -> std::result::Result<String, EtcdEr
     }
     let client = call.caller.address.map(|address| address.ip());
     Ok(STANDARD.encode(call.api.passwords.hash(client, password.to_owned()).await?))
+}
+
+/// Like [`hash`], but an unchanged password keeps its hash. Configuration management sets the same
+/// password on each run, and a new hash would end the user's streams.
+async fn rehash(call: &Call, name: &str, password: &str) -> std::result::Result<String, EtcdError> {
+    let client = call.caller.address.map(|address| address.ip());
+    let passwords = &call.api.passwords;
+    let stored =
+        call.handle().password(name).map(|it| String::from_utf8_lossy(&it.hash).into_owned());
+    if let Some(stored) = stored.filter(|it| passwords.has_current_cost(it))
+        && password.len() <= PASSWORD_MAX_BYTES
+        && passwords.check(client, name, Some(stored.clone()), password.into()).await?
+    {
+        return Ok(STANDARD.encode(stored));
+    }
+    hash(call, password).await
 }
 
 /// Returns the field `password` for a log entry that has a hash. Only etcd 3.4 reads this field, so

@@ -37,7 +37,7 @@ pub struct Logins {
 pub struct Password {
     /// Its bcrypt hash; empty for a user without a password.
     pub hash: Bytes,
-    /// The first auth revision at which this process has seen the user with that hash.
+    /// The auth revision of the last change of the hash that this member knows of, or 0.
     pub since: u64,
 }
 
@@ -49,11 +49,17 @@ struct Permissions {
 }
 
 impl Permissions {
-    fn of(machine: &Machine, previous: &BTreeMap<Bytes, Password>) -> Self {
+    fn of(machine: &Machine, previous: Option<&Self>) -> Self {
         let store = machine.auth().clone();
         let passwords = store.users().map(|user| {
-            let unchanged = previous.get(&user.name).filter(|it| it.hash == user.password);
-            let since = unchanged.map_or(store.revision(), |it| it.since);
+            let recorded = machine.password_revision(&user.name);
+            let since =
+                match previous.and_then(|it| Some((it.passwords.get(&user.name)?, &it.store))) {
+                    Some((known, _)) if known.hash == user.password => known.since.max(recorded),
+                    // A snapshot from a Go member does not record the change.
+                    Some((_, before)) => recorded.max(store.revision().min(before.revision() + 1)),
+                    None => recorded,
+                };
             (user.name.clone(), Password { hash: user.password.clone(), since })
         });
         Self { passwords: passwords.collect(), store, leases: machine.shared_leases() }
@@ -64,7 +70,7 @@ impl Logins {
     pub(crate) fn new(machine: &Machine, token_ttl: Duration, stopwatch: Stopwatch) -> Self {
         let tokens = Mutex::new(Tokens::new(millis(token_ttl)));
         let revision = AtomicU64::new(revision_of(machine.auth()));
-        let permissions = Permissions::of(machine, &BTreeMap::new()).into();
+        let permissions = Permissions::of(machine, None).into();
         Self { stopwatch, tokens, revision, permissions, changes: watch::Sender::default() }
     }
 
@@ -143,7 +149,7 @@ impl Logins {
     }
 
     fn publish(&self, machine: &Machine) {
-        let copy = Permissions::of(machine, &self.read().passwords);
+        let copy = Permissions::of(machine, Some(&self.read()));
         let mut permissions = self.permissions.write().unwrap_or_else(PoisonError::into_inner);
         *permissions = copy;
         self.revision.store(revision_of(machine.auth()), Ordering::Release);

@@ -180,8 +180,12 @@ fn a_jwt_outlives_other_changes_and_a_restart_but_not_its_password() {
     let jwt = format!("jwt,sign-method=HS256,priv-key={}", key.display());
     let mut cluster = calls::start("auth-jwt", &[Program::Ours], &[("auth-token", &jwt)]);
     let token = Caller::new(cluster.member(0).client()).enable_auth().token;
+    // Only the claims that Go's etcd issues: root, at auth revision 3.
+    let go_token = "eyJhbGciOiJIUzI1NiJ9.eyJleHAiOjk5OTk5OTk5OTksInJldmlzaW9uIjozLCJ1c2Vyb\
+                    mFtZSI6InJvb3QifQ.MlTBaOC0Ht4JeklmAd3ABm_uotWhnyouJHUQxZZoTuI";
     for (method, change, expected) in [
         ("auth/role/add", r#"{"name":"r"}"#, None),
+        ("auth/user/changepw", r#"{"name":"root","password":"root-password"}"#, None),
         ("auth/user/changepw", r#"{"name":"root","password":"new"}"#, Some("invalid auth token")),
     ] {
         let address = cluster.member(0).client();
@@ -189,7 +193,9 @@ fn a_jwt_outlives_other_changes_and_a_restart_but_not_its_password() {
         root().ok(method, change);
         cluster.member_mut(0).terminate();
         cluster.member_mut(0).restart();
-        assert_eq!(refusal(&root().call("auth/user/list", "{}")), expected);
+        for caller in [root(), root().with_token(Some(go_token))] {
+            assert_eq!(refusal(&caller.call("auth/user/list", "{}")), expected, "{change}");
+        }
     }
 }
 
