@@ -87,6 +87,16 @@ fn followers_make_room_for_many_writers_and_large_values_if_the_leader_lacks_the
 }
 
 #[test]
+fn a_member_that_catches_up_raises_no_alarm() {
+    let mut cluster = start(&[Program::Ours; 3], 0, 4 * MIB);
+    cluster.member_mut(2).kill9();
+    overwrite(&[cluster.member(0).client()], 100_000, 48 * MIB);
+    cluster.member_mut(2).restart();
+    overwrite(&[cluster.member(0).client()], 100_000, 8 * MIB);
+    assert!(!cluster.member(2).log().contains("alarm raised"));
+}
+
+#[test]
 fn recent_history_stays_and_the_log_names_the_writer() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);
     let (server, member) = (cluster.member(0), Caller::new(cluster.member(0).client()));

@@ -68,6 +68,11 @@ impl Gate {
         self.hold_bytes.store(bytes.unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
+    /// Whether writes never wait, because no compaction could make room.
+    pub(crate) fn is_lifted(&self) -> bool {
+        self.hold_bytes.load(Ordering::Relaxed) == u64::MAX
+    }
+
     /// Returns the size of the first waiting write, or 0.
     pub(crate) fn wanted_bytes(&self) -> u64 {
         self.wanted_bytes.load(Ordering::Relaxed)

@@ -142,6 +142,10 @@ impl Apply {
     /// Nothing waits for the outcome: if the proposal fails, a later write proposes it again.
     fn propose_alarm(&mut self, host: &dyn Host) {
         let (shared, now) = (&self.shared, self.shared.clock.now());
+        // A member that catches up applies writes faster than it compacts them.
+        if shared.options.policies.compacts_before_quota && !shared.quota.gate.is_lifted() {
+            return;
+        }
         if self.alarm_proposed_at.is_none_or(|at| now - at >= ALARM_INTERVAL) {
             self.alarm_proposed_at = Some(now);
             let id = shared.ids.next();
