@@ -21,12 +21,12 @@ pub enum Failure {
     /// The endpoint responded with status 500 or 503.
     #[error("client: etcd member {0} has no leader")]
     NoLeader(String),
-    /// The endpoint responded with another 5xx status.
+    /// The endpoint responded with another 5xx status, or named another cause.
     #[error("client: etcd member {endpoint} returns server error [{reason}]")]
     Server {
         /// The endpoint that responded.
         endpoint: String,
-        /// The standard text for the status code.
+        /// That cause, or the standard text for the status code.
         reason: String,
     },
     /// The endpoint redirected the request too often.

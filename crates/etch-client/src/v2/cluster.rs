@@ -202,7 +202,7 @@ impl Client {
                     self.begin_with(place);
                     return Ok(reply);
                 }
-                Ok(reply) => server_error(endpoint, reply.status),
+                Ok(reply) => server_error(endpoint, &reply),
                 Err(failure) => failure,
             };
             let may_go_on = repeat == Repeat::Freely || failure.is_unsent();
@@ -233,8 +233,17 @@ impl Client {
     }
 }
 
-/// Like Go's client, takes status 500 and 503 as a sign that the cluster has no leader, whatever the body says.
-fn server_error(endpoint: &Endpoint, status: StatusCode) -> Failure {
+/// Like Go's client, takes status 500 and 503 as a sign that the cluster has no leader, unless
+/// the member says that it refuses v2 writes or is overloaded.
+fn server_error(endpoint: &Endpoint, reply: &Reply) -> Failure {
+    let super::error::KeyError { cause, message, .. } =
+        serde_json::from_slice(&reply.body).unwrap_or_default();
+    let is_refusal =
+        |text: &String| text.starts_with("v2 writes") || text.contains("too many requests");
+    if let Some(reason) = [cause, message].into_iter().find(is_refusal) {
+        return Failure::Server { endpoint: endpoint.to_string(), reason };
+    }
+    let status = reply.status;
     if matches!(status, StatusCode::INTERNAL_SERVER_ERROR | StatusCode::SERVICE_UNAVAILABLE) {
         return Failure::NoLeader(endpoint.to_string());
     }

@@ -26,9 +26,6 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a write waits for a member with a leader, before it goes to one without.
 const LEADER_WAIT: Duration = Duration::from_secs(3);
 
-/// A server that rejects the certificate or the protocol closes the connection within this time.
-const REJECTION_TIME: Duration = Duration::from_millis(250);
-
 /// The attempts of one request.
 #[derive(Default)]
 pub(super) struct Failover<'a> {
@@ -41,7 +38,6 @@ pub(super) struct Failover<'a> {
     pub(super) outage: Option<Outage>,
     pub(super) last_error: Option<Error>,
     pub(super) last_member: Option<Arc<Member>>,
-    pub(super) attempt_began: Option<Instant>,
 }
 
 impl Failover<'_> {
@@ -59,7 +55,6 @@ impl Failover<'_> {
             let mut members = client.members_in_turn();
             while let Some(member) = self.next_member(&mut members, began, client).await {
                 self.last_member = Some(Arc::clone(&member));
-                self.attempt_began = Some(Instant::now());
                 let result = tokio::select! {
                     result = attempt(Arc::clone(&member)) => result,
                     () = self.abandon(&member, client) => Err(health::silent()),
@@ -96,8 +91,7 @@ impl Failover<'_> {
 
     /// Forgets the failure of an earlier attempt if a write has reached a member since.
     pub(super) fn end_attempt(&mut self) {
-        if self.attempt_began.take().is_some_and(|at| at.elapsed() > REJECTION_TIME)
-            && self.is_sent.is_some_and(|it| it.load(Ordering::Relaxed))
+        if self.is_sent.is_some_and(|it| it.load(Ordering::Relaxed))
             && self.last_member.as_ref().is_some_and(|it| it.activity.is_connected())
         {
             self.last_error = None;

@@ -21,6 +21,7 @@ use tonic::{Request, Status};
 use super::balance::Member;
 use super::error::{Error, NO_LEADER};
 
+const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 /// How long a successful check is cached.
 const VALID_TIME: Duration = Duration::from_secs(1);
 /// How long a check runs before the next member is checked in parallel.
@@ -93,6 +94,28 @@ impl Member {
         let check = lock(&self.health.state).running.get_or_insert_with(start).clone();
         check.await
     }
+
+    /// Like [`Self::check`], but fails for a port that speaks HTTP/2 without serving etcd's API.
+    pub(super) async fn check_is_etcd(&self) -> Result<(), Error> {
+        let call = async |path| match send_empty(self.channel.clone(), path).await {
+            Err(error) if !error.to_string().contains("etcdserver: ") => Err(error),
+            _ => Ok(()),
+        };
+        let calls = async {
+            match call(HEALTH_CHECK).await {
+                // A proxy may forward only etcd's own methods.
+                Err(error) if !error.is_passing() => call("/etcdserverpb.KV/Range").await,
+                result => result,
+            }
+        };
+        match self.activity.unless_silent(self.health.timeout, calls).await.ok_or_else(silent)? {
+            Err(error) if !error.is_passing() => {
+                let message = format!("{} does not serve etcd's v3 API: {error}", self.name);
+                Err(Status::unavailable(message).into())
+            }
+            result => result,
+        }
+    }
 }
 
 /// Returns the position of the first member that works, or else of the best one that responds.
@@ -135,14 +158,17 @@ pub(super) fn silent() -> Error {
     Status::unavailable("timed out waiting for a response").into()
 }
 
-async fn send_check(channel: Channel) -> Result<Fitness, Error> {
+async fn send_empty(channel: Channel, path: &'static str) -> Result<Bytes, Error> {
     let mut grpc = tonic::client::Grpc::new(channel);
     grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
     let mut request = Request::new(Bytes::new());
     request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-    let path = PathAndQuery::from_static("/grpc.health.v1.Health/Check");
-    match grpc.unary(request, path, Raw).await.map_err(Error::from) {
-        Ok(response) if response.get_ref() == NOT_SERVING => Ok(Fitness::Degraded),
+    Ok(grpc.unary(request, PathAndQuery::from_static(path), Raw).await?.into_inner())
+}
+
+async fn send_check(channel: Channel) -> Result<Fitness, Error> {
+    match send_empty(channel, HEALTH_CHECK).await {
+        Ok(response) if response == NOT_SERVING => Ok(Fitness::Degraded),
         Err(error) if error.is_from_learner() => Ok(Fitness::Learner),
         Err(error) if error.is_text(NO_LEADER) => Ok(Fitness::Degraded),
         Err(error) if error.is_passing() => Err(error),

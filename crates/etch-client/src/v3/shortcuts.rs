@@ -35,7 +35,7 @@ impl Client {
     /// The last failure, such as a refused connection or an untrusted certificate.
     pub async fn check_connection(&self) -> Result<(), Error> {
         let mut failover = Failover::for_time(self.dial_timeout());
-        failover.run(self, |member| Box::pin(async move { member.check().await })).await.map(drop)
+        failover.run(self, |member| Box::pin(async move { member.check_is_etcd().await })).await
     }
 
     /// Reads one key.

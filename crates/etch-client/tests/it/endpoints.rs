@@ -105,6 +105,20 @@ async fn reads_go_on_until_somebody_answers() {
 }
 
 #[tokio::test]
+async fn a_refusal_is_not_reported_as_a_missing_leader() {
+    for (field, cause) in [
+        ("cause", "v2 writes are refused"),
+        ("message", "v2 writes need"),
+        ("cause", "etcdserver: too many requests"),
+    ] {
+        let body = format!(r#"{{"{field}":"{cause}"}}"#);
+        let server = Scripted::start(&[&answer("500 Internal Server Error", "", &body)]);
+        let error = client(&[&server.url]).keys().set("k", "v").await.unwrap_err();
+        assert!(error.to_string().contains(cause), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn what_may_have_been_done_is_not_done_again() {
     let good = Scripted::start(&[&event(3)]);
     for number in 0..4 {

@@ -442,3 +442,25 @@ async fn silent_endpoints_do_not_use_up_the_time_of_the_others() {
     }
     assert_eq!(member.calls().len(), 4);
 }
+
+/// The kind of the earlier failure would tell the caller that the write had no effect.
+#[tokio::test]
+async fn a_write_that_is_sent_shortly_before_its_deadline_has_timed_out() {
+    let is_first = std::sync::atomic::AtomicBool::new(true);
+    let member = Member::start(move |call| match call.method.as_str() {
+        "Authenticate" if is_first.swap(false, std::sync::atomic::Ordering::Relaxed) => {
+            Reply::HangUp
+        }
+        "Authenticate" => Reply::message(&AuthenticateResponse::default()),
+        _ => Reply::Silence,
+    })
+    .await;
+    let user = Some(User::Password { name: "u".into(), password: "p".into() });
+    let client = Client::new(Config { user, ..Config::new(vec![member.url.clone()]) }).unwrap();
+    let client = client.with_time_limit(Some(Duration::from_millis(240)));
+    let kind = client.put_value("k", "v").await.unwrap_err().kind();
+    assert!(
+        kind == etch_client::ErrorKind::Timeout || member.calls_of("Put").is_empty(),
+        "{kind:?}"
+    );
+}

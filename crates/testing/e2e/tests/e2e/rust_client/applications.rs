@@ -60,6 +60,16 @@ async fn errors_have_kinds() {
     }
 }
 
+#[tokio::test]
+async fn a_metrics_port_fails_the_connection_check() {
+    let directory = TempDir::new("client-metrics");
+    let metrics = format!("unix://{}", directory.join("metrics").display());
+    let server = start(&[&format!("--listen-metrics-urls={metrics}")]).await;
+    let error = Client::connect([metrics]).await.unwrap_err();
+    assert!(error.to_string().contains("does not serve etcd's v3 API"), "{error}");
+    Client::connect([server.endpoint()]).await.unwrap();
+}
+
 #[test]
 fn debug_shows_no_secrets() {
     let secret = || "hunter2".to_owned();
