@@ -134,6 +134,12 @@ impl Registrar {
         self.holdings.lease.load(Ordering::Relaxed) != 0
     }
 
+    /// The store's revision when the first lease was granted.
+    #[must_use]
+    pub fn first_revision(&self) -> Option<i64> {
+        self.holdings.first_revision.get().copied()
+    }
+
     /// Compares all entries with the stores, and writes those that differ.
     pub fn resync(&self) {
         self.wanted.send_modify(Wanted::resync);

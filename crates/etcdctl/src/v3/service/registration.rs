@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{TlsFlags, connection_hint};
-use client::v3::{Client, Error};
+use client::v3::{Client, Error, Txn, compare, op};
 use discovery::{Entry, Notice, Overview, OwnAddress, Registrar, Roster, own_address};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -108,7 +108,7 @@ impl<'a> Registration<'a> {
     /// reported as down, but a crashed one must. Call it after [`Self::withdraw`].
     pub(super) async fn record_exit(&self, status: ExitStatus) {
         let has_lease = self.registrar.has_lease();
-        if !self.is_withdrawn.get() || (status.success() && !has_lease) {
+        if !self.is_withdrawn.get() {
             return;
         }
         let service = &self.settings.service;
@@ -116,7 +116,7 @@ impl<'a> Registration<'a> {
         let time =
             if has_lease { self.close_time } else { self.close_time.min(Duration::from_secs(1)) };
         let result = timeout(time, self.update_service(status)).await;
-        if status.success() && !matches!(result, Ok(Ok(()))) {
+        if has_lease && status.success() && !matches!(result, Ok(Ok(()))) {
             say(
                 service,
                 &format!(
@@ -126,20 +126,28 @@ impl<'a> Registration<'a> {
         }
     }
 
+    /// Registrars only create the service's key; each later version of it records a failure.
     async fn update_service(&self, status: ExitStatus) -> Result<(), Error> {
         let Settings { service, zone, .. } = self.settings;
         let Entry { key, value, .. } = Entry::of_service(zone, service);
-        let is_known = match self.client.get(&key).await {
+        let known = match self.client.get(&key).await {
             // The key is optional for a user whose role does not cover it.
             Err(error) if error.is_text("etcdserver: permission denied") => return Ok(()),
-            found => found?.is_some(),
+            found => found?,
         };
-        if !status.success() && !is_known {
-            self.client.put_value(&key, value).await?;
-        } else if status.success() && is_known {
+        if !status.success() {
+            if known.is_none() {
+                self.client.put_value(&key, &value).await?;
+            }
+            return self.client.put_value(&key, value).await.map(drop);
+        }
+        let first_revision = self.registrar.first_revision().unwrap_or(i64::MAX);
+        if let Some(known) = known.filter(|it| it.version == 1 || it.mod_revision <= first_revision)
+        {
             let others = Overview::read(&self.client, zone, service).await?.instances;
             if !others.values().any(|it| it.0.service.eq_ignore_ascii_case(service)) {
-                self.client.delete(&key).await?;
+                let is_unchanged = compare::modified_at(&key, known.mod_revision);
+                Txn::new().when(is_unchanged).then(op::delete(&key)).commit(&self.client).await?;
             }
         }
         Ok(())

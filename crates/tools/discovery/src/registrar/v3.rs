@@ -6,14 +6,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use client::v3::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use client::v3::etcdserverpb::request_op::Request;
 use client::v3::etcdserverpb::{
-    Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
-    PutRequest, RangeRequest, RequestOp, TxnRequest,
+    Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest,
+    LeaseTimeToLiveRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use client::v3::mvccpb::KeyValue;
 use client::v3::response_op::Response;
@@ -42,6 +42,7 @@ const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
 pub(super) struct Holdings {
     /// The ID of the lease; 0 while there is none.
     pub(super) lease: AtomicI64,
+    pub(super) first_revision: OnceLock<i64>,
     /// The previous state of each wanted key that was taken over from another lease.
     displaced: Mutex<BTreeMap<String, KeyValue>>,
 }
@@ -76,7 +77,8 @@ impl Holdings {
 /// Runs until it is aborted.
 pub(super) async fn keep(mut keeper: Keeper, client: Client, holdings: Arc<Holdings>) {
     loop {
-        let id = grant(&mut keeper, &client).await;
+        let LeaseGrantResponse { id, header, .. } = grant(&mut keeper, &client).await;
+        holdings.first_revision.get_or_init(|| header.unwrap_or_default().revision);
         holdings.lease.store(id, Ordering::Relaxed);
         keeper.plan.claim_all();
         let period = keeper.timing.renewal;
@@ -108,7 +110,7 @@ pub(super) async fn revoke(client: &Client, id: i64) -> bool {
 }
 
 /// Creates a lease as soon as an entry needs one.
-async fn grant(keeper: &mut Keeper, client: &Client) -> i64 {
+async fn grant(keeper: &mut Keeper, client: &Client) -> LeaseGrantResponse {
     loop {
         keeper.follow();
         if keeper.plan.wanted().is_empty() {
@@ -118,7 +120,7 @@ async fn grant(keeper: &mut Keeper, client: &Client) -> i64 {
         }
         let request = LeaseGrantRequest { ttl: keeper.timing.ttl_seconds.into(), id: 0 };
         match client.with_time_limit(Some(keeper.response_timeout())).lease_grant(request).await {
-            Ok(granted) => return granted.id,
+            Ok(granted) => return granted,
             Err(error) => keeper.failed(failure(&error)).await,
         }
     }

@@ -161,6 +161,16 @@ fn only_a_job_that_ends_successfully_is_forgotten() {
     assert_eq!(end(start("a"), "a", "3"), down);
     assert_eq!(end(start("b"), "b", "0"), "");
 
+    // A success clears only the failures from before its start.
+    let (slow, failing) = (start("slow"), start("failing"));
+    end(failing, "failing", "3");
+    assert_eq!(end(slow, "slow", "0"), down);
+    site.output("etcdctl service run job --port 1 --check none -- true");
+    assert_eq!(metrics(&site), "");
+    let (slow, quick) = (start("first"), start("second"));
+    end(quick, "second", "0");
+    assert_eq!(end(slow, "first", "0"), "");
+
     // A server that is told to stop also exits with 0. Its sibling must not have retired it.
     let mut server = start("c");
     assert!(end(start("d"), "d", "0").contains("passing"));
