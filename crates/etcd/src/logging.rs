@@ -21,11 +21,12 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::panic::PanicHookInfo;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use config::observability::LogRotation;
 use config::{LogLevel, LogOutput};
+use parking_lot::Mutex;
 use serde_json::Value;
 
 pub(crate) use audit::AuditLog;
@@ -148,7 +149,7 @@ impl Sink {
     }
 
     fn admits(&self, now: SystemTime, record: &Record<'_>) -> bool {
-        let mut sampler = self.shared.sampler.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sampler = self.shared.sampler.lock();
         sampler.admits(now, record.level, record.message)
     }
 }

@@ -60,21 +60,10 @@ const CORE_EXTRA: &[(&str, &[&str])] = &[
     ("authors", &["prost"]),
     // `auth`: rows are protobuf; entries have a hash in Base64 or, from etcd 3.4, a clear password.
     ("auth", &["prost", "base64", "bcrypt"]),
+    // `lease`: permission checks read the table while an entry is applied.
+    ("lease", &["parking_lot"]),
     // `browse`: searches are regular expressions.
     ("browse", &["regex", "regex-syntax"]),
-];
-/// Types and methods that the clippy.toml of every core crate has to forbid.
-const CORE_BANS: &[&str] = &[
-    "std::time::Instant::now",
-    "std::time::SystemTime::now",
-    "std::thread::spawn",
-    "std::thread::sleep",
-    "std::collections::HashMap",
-    "std::collections::HashSet",
-    "std::hash::RandomState",
-    "std::fs::File",
-    "std::net::TcpStream",
-    "std::net::TcpListener",
 ];
 
 /// Checks all crates of the workspace.
@@ -119,16 +108,11 @@ fn foreign(package: &Package) -> impl Iterator<Item = String> {
         .map(|name| format!("core crate may not depend on {name}"))
 }
 
-fn bans(package: &Package, files: &[SourceFile]) -> Vec<Finding> {
+/// Clippy reads only the nearest configuration file.
+fn bans(package: &Package, files: &[SourceFile]) -> Option<Finding> {
     let path = format!("{}/clippy.toml", package.directory);
-    let Some(file) = files.iter().find(|file| file.path == path) else {
-        return vec![Finding::whole(&path, "core crate has no clippy.toml of its own")];
-    };
-    CORE_BANS
-        .iter()
-        .filter(|ban| !file.text.contains(&format!("\"{ban}\"")))
-        .map(|ban| Finding::whole(&path, format!("does not ban {ban}")))
-        .collect()
+    let exists = files.iter().any(|file| file.path == path);
+    exists.then(|| Finding::whole(&path, "replaces the bans of crates/core/clippy.toml"))
 }
 
 fn lints(manifest: &str, files: &[SourceFile]) -> Option<Finding> {
@@ -153,12 +137,8 @@ mod tests {
         let (mut user, is_ours) = (package(directory), used.contains('/'));
         let used = package(used.trim_start_matches('/'));
         user.dependencies.push(Dependency { name: used.name.clone(), is_ours, is_dev });
-        let bans: String = CORE_BANS.iter().map(|ban| format!("\"{ban}\"")).collect();
-        let file =
-            |it: &Package| super::super::file(&format!("{}/clippy.toml", it.directory), &bans);
-        let files = [file(&user), file(&used)];
         let packages = if is_ours { vec![user, used] } else { vec![user] };
-        check(&Metadata { packages }, &files).len()
+        check(&Metadata { packages }, &[]).len()
     }
 
     #[test]
@@ -181,7 +161,8 @@ mod tests {
     }
 
     #[test]
-    fn a_core_crate_bans_clocks() {
-        assert_eq!(check(&Metadata { packages: vec![package("core/lease")] }, &[]).len(), 1);
+    fn a_core_crate_cannot_replace_the_bans() {
+        let files = [super::super::file("crates/core/lease/clippy.toml", "")];
+        assert_eq!(check(&Metadata { packages: vec![package("core/lease")] }, &files).len(), 1);
     }
 }

@@ -9,7 +9,7 @@
 //! Invariants: [`Machine::check_invariants`] checks them.
 //! Source:     internals/peer-protocol.md.
 
-use std::sync::RwLockReadGuard;
+use std::ops::Deref;
 
 use auth::{Authorizer, Identity};
 use mvcc::History;
@@ -161,7 +161,7 @@ impl Machine {
     }
 
     /// Returns the leases.
-    pub fn leases(&self) -> RwLockReadGuard<'_, lease::Table> {
+    pub fn leases(&self) -> impl Deref<Target = lease::Table> {
         self.leases.read()
     }
 

@@ -2,7 +2,9 @@
 
 #![expect(clippy::disallowed_types, reason = "there is one writer, so the lock affects no result")]
 
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
+
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::table::Table;
 
@@ -20,11 +22,11 @@ impl SharedTable {
 
     /// Locks the table for reading.
     pub fn read(&self) -> RwLockReadGuard<'_, Table> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read()
     }
 
     /// Locks the table for one change. Only the state machine may call this.
     pub fn write(&mut self) -> RwLockWriteGuard<'_, Table> {
-        self.0.write().unwrap_or_else(PoisonError::into_inner)
+        self.0.write()
     }
 }

@@ -7,9 +7,11 @@
 //!             lines, the next line tells how many are missing.
 
 use std::io::{self, ErrorKind, Write};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// Limit for queued lines; further ones are dropped. It is enough for several seconds with very
 /// many events.
@@ -78,8 +80,7 @@ impl Output {
             if left.is_zero() {
                 return false;
             }
-            let woken = self.queue.emptied.wait_timeout(waiting, left);
-            waiting = woken.unwrap_or_else(PoisonError::into_inner).0;
+            self.queue.emptied.wait_for(&mut waiting, left);
         }
         true
     }
@@ -111,7 +112,7 @@ impl Waiting {
 
 impl Queue {
     fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 
     /// Waits for lines, and returns all of them with the number of lines dropped after them.
@@ -120,7 +121,7 @@ impl Queue {
         waiting.is_writing = false;
         while waiting.is_empty() {
             self.emptied.notify_all();
-            waiting = self.filled.wait(waiting).unwrap_or_else(PoisonError::into_inner);
+            self.filled.wait(&mut waiting);
         }
         waiting.is_writing = true;
         waiting.bytes = 0;

@@ -11,7 +11,7 @@ struct Kept(Arc<Mutex<Vec<u8>>>);
 
 impl Write for Kept {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().unwrap().extend_from_slice(bytes);
+        self.0.lock().extend_from_slice(bytes);
         Ok(bytes.len())
     }
 
@@ -27,7 +27,7 @@ fn logged(level: LogLevel, format: Format, work: impl FnOnce()) -> String {
     tracing::subscriber::with_default(subscriber, work);
     let in_time = Instant::now() + Duration::from_secs(60);
     assert!(sink.shared.outputs.iter().all(|output| output.flush(in_time)));
-    let bytes = kept.0.lock().unwrap().clone();
+    let bytes = kept.0.lock().clone();
     String::from_utf8(bytes).unwrap()
 }
 

@@ -4,11 +4,12 @@
 
 mod snapshot;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use cli::{Command, Flag, Kind, Stop, note, print};
 use client::{Keys, Put};
+use parking_lot::Mutex;
 use snapshot::Entry;
 use tokio::task::JoinSet;
 
@@ -75,7 +76,7 @@ fn read(call: &Call) -> Result<Vec<Entry>, Stop> {
 /// Writes one entry after the other until none is left.
 async fn copy(keys: Keys, entries: Arc<Mutex<std::vec::IntoIter<Entry>>>) -> Result<(), String> {
     loop {
-        let next = entries.lock().unwrap_or_else(PoisonError::into_inner).next();
+        let next = entries.lock().next();
         let Some(Entry { key, value, ttl }) = next else { return Ok(()) };
         let ttl = match ttl {
             None => 0,

@@ -8,11 +8,12 @@ use std::cell::{Cell, OnceCell};
 use std::future::poll_fn;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use async_task::{Builder, Runnable, ScheduleInfo, Task, WithInfo};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use platform::Alarm;
 use tokio::runtime::{Handle, Runtime};
 
@@ -130,7 +131,7 @@ impl Pool {
         state.is_stopped = true;
         self.set_watchdog(true);
         drop(state);
-        self.unparked.iter().for_each(Condvar::notify_one);
+        self.unparked.iter().for_each(|it| _ = it.notify_one());
         self.rouse();
     }
 
@@ -150,7 +151,7 @@ impl Pool {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Starts or stops the watchdog's timer, then unlocks. Holding the lock keeps two threads from
@@ -177,7 +178,7 @@ impl Pool {
         match call {
             None => {}
             Some(Call::Rouse) => self.rouse(),
-            Some(Call::Unpark(worker)) => self.unparked[worker].notify_one(),
+            Some(Call::Unpark(worker)) => _ = self.unparked[worker].notify_one(),
             Some(Call::Start(worker)) => self.start_worker(worker),
         }
     }
@@ -245,12 +246,13 @@ impl Pool {
     /// Returns whether the worker is needed again.
     fn park(&self, worker: usize) -> bool {
         let is_parked = |state: &mut State| state.scheduler.is_parked(worker) && !state.is_stopped;
-        let waited = self.unparked[worker].wait_timeout_while(self.lock(), PARKED_MAX, is_parked);
-        let (mut state, waited) = waited.unwrap_or_else(PoisonError::into_inner);
-        if waited.timed_out() {
+        let mut state = self.lock();
+        self.unparked[worker].wait_while_for(&mut state, is_parked, PARKED_MAX);
+        let is_needed = !is_parked(&mut state);
+        if !is_needed {
             state.scheduler.remove(worker);
         }
-        !waited.timed_out()
+        is_needed
     }
 
     fn watch(self: Arc<Self>, runtime: Arc<Runtime>) {

@@ -6,10 +6,10 @@
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use h2::Reason;
+use parking_lot::Mutex;
 
 /// Shortest time between two warnings. The refusals in between are only counted.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -47,7 +47,7 @@ pub(crate) fn note_http2_error(code: u32, client: Option<SocketAddr>) {
 
 fn report(error: &dyn Display, remedy: &str, client: Option<SocketAddr>) {
     let total = REFUSED.fetch_add(1, Ordering::Relaxed) + 1;
-    let mut warned_at = WARNED_AT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut warned_at = WARNED_AT.lock();
     if warned_at.is_some_and(|time| time.elapsed() < WARNING_INTERVAL) {
         return;
     }

@@ -1,12 +1,13 @@
 //! Exchanges data about each request between hyper and the code that reads from the connection.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use http::uri::PathAndQuery;
 use http::{Request, Uri, Version};
 use http_body::Body;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::target;
 
@@ -117,9 +118,7 @@ impl RequestHook {
     }
 
     fn targets(&self) -> MutexGuard<'_, Targets> {
-        // The code under this lock only moves values, so a panic cannot leave the data
-        // inconsistent.
-        self.0.targets.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.targets.lock()
     }
 }
 

@@ -4,9 +4,11 @@
 //! Invariants: only idle connections are closed, and those that have been idle longest first.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
+
+use parking_lot::Mutex;
 
 /// When too many connections are idle, 1/16 of the limit is closed at once, so that the list need
 /// not be searched for each new connection.
@@ -67,12 +69,12 @@ impl ConnectionSlots {
     pub fn take(self: &Arc<Self>) -> ConnectionSlot {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let state = Arc::<SlotState>::default();
-        lock(&self.taken).insert(number, Arc::clone(&state));
+        self.taken.lock().insert(number, Arc::clone(&state));
         ConnectionSlot(Arc::new(Taken { slots: Arc::clone(self), number, state }))
     }
 
     fn close_longest_idle(&self) {
-        let taken = lock(&self.taken);
+        let taken = self.taken.lock();
         let mut waiting: Vec<(u64, &Arc<SlotState>)> = taken
             .values()
             .map(|state| (state.wait.load(Ordering::Relaxed), state))
@@ -91,7 +93,7 @@ impl ConnectionSlots {
             if closed.is_ok() {
                 self.waiting.fetch_sub(1, Ordering::Relaxed);
                 state.is_closing.store(true, Ordering::Release);
-                if let Some(waker) = lock(&state.waker).take() {
+                if let Some(waker) = state.waker.lock().take() {
                     waker.wake();
                 }
             }
@@ -111,7 +113,7 @@ impl ConnectionSlot {
     pub fn poll_idle(&self, context: &mut Context<'_>) -> Poll<()> {
         let state = &self.0.state;
         {
-            let mut waker = lock(&state.waker);
+            let mut waker = state.waker.lock();
             if !waker.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
                 *waker = Some(context.waker().clone());
             }
@@ -170,7 +172,7 @@ impl Taken {
 impl Drop for Taken {
     fn drop(&mut self) {
         self.set_busy();
-        lock(&self.slots.taken).remove(&self.number);
+        self.slots.taken.lock().remove(&self.number);
     }
 }
 
@@ -180,12 +182,6 @@ impl Drop for Busy {
             self.0.set_idle();
         }
     }
-}
-
-/// Locks a mutex, even if another thread has panicked while it held the lock. All code in this
-/// module that holds a lock only moves values, so a panic cannot leave the data inconsistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -216,7 +212,7 @@ mod tests {
         assert_eq!(slots.waiting.load(Ordering::Relaxed), 31);
         drop((all, busy, late));
         assert_eq!(slots.waiting.load(Ordering::Relaxed), 0);
-        assert!(lock(&slots.taken).is_empty());
+        assert!(slots.taken.lock().is_empty());
     }
 
     #[test]

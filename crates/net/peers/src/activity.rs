@@ -1,20 +1,14 @@
 //! Tracks whether a peer is connected, and since when.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use types::NodeId;
 
 use crate::stats::PeerStats;
 
 /// How long a peer may stay down after a clean shutdown before a warning is logged.
 const RESTART_GRACE: Duration = Duration::from_secs(5 * 60);
-
-/// Locks a mutex even if a thread panicked while holding it. The data in this crate's mutexes is
-/// consistent after every statement, so it can still be used.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The latest state of a stream from the peer.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,16 +29,16 @@ pub(crate) struct Activity {
 
 impl Activity {
     pub(crate) fn note(&self, stream: LastStream) {
-        *lock(&self.last_stream) = stream;
+        *self.last_stream.lock() = stream;
     }
 
     /// Returns whether the peer has closed its streams cleanly, shortly before `now`.
     pub(crate) fn has_just_stopped(&self, now: Instant) -> bool {
-        matches!(*lock(&self.last_stream), LastStream::Closed(at) if now < at + RESTART_GRACE)
+        matches!(*self.last_stream.lock(), LastStream::Closed(at) if now < at + RESTART_GRACE)
     }
 
     pub(crate) fn activate(&self, id: NodeId) {
-        let mut since = lock(&self.since);
+        let mut since = self.since.lock();
         if since.is_none() {
             tracing::info!(peer = %id, "peer became active");
             *since = Some(Instant::now());
@@ -52,14 +46,14 @@ impl Activity {
     }
 
     pub(crate) fn deactivate(&self, id: NodeId, stats: &PeerStats, reason: &str) {
-        let mut since = lock(&self.since);
+        let mut since = self.since.lock();
         if since.take().is_none() {
             return tracing::debug!(peer = %id, reason, "peer is still inactive");
         }
         stats.disconnects.add(1);
         // A message can fail before the orderly end of a stream has been read. If that stream turns
         // out to be broken instead, its reader warns.
-        if matches!(*lock(&self.last_stream), LastStream::Lost) {
+        if matches!(*self.last_stream.lock(), LastStream::Lost) {
             tracing::warn!(peer = %id, reason, "peer became inactive");
         } else {
             tracing::info!(peer = %id, reason, "peer became inactive");
@@ -67,7 +61,7 @@ impl Activity {
     }
 
     pub(crate) fn since(&self) -> Option<Instant> {
-        *lock(&self.since)
+        *self.since.lock()
     }
 }
 

@@ -10,13 +10,12 @@
 //! Source:     etcd `etcdserver/api/v2stats`; docs/decisions/0031.
 
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use proto::raftpb::{Message, MessageType};
 
-use crate::activity::lock;
 use crate::stats::Counter;
 
 /// Number of batches from which a rate is computed; etcd uses the same number of messages.
@@ -56,7 +55,7 @@ impl Flow {
 
     fn note_at(&self, at: Instant, messages: usize, bytes: usize) {
         self.count.add(messages);
-        let mut recent = lock(&self.recent);
+        let mut recent = self.recent.lock();
         if recent.len() == BATCHES_MAX {
             recent.pop_front();
         }
@@ -77,7 +76,7 @@ impl Flow {
     }
 
     fn rate_at(&self, now: Instant) -> Option<Rate> {
-        let mut recent = lock(&self.recent);
+        let mut recent = self.recent.lock();
         let (first, last) = (*recent.front()?, *recent.back()?);
         if now.saturating_duration_since(last.at) > RATE_IDLE_MAX {
             recent.clear();
@@ -139,14 +138,14 @@ impl Follower {
     /// Returns the latencies; all are zero before the first measurement.
     #[must_use]
     pub fn latency(&self) -> Latency {
-        lock(&self.timing).latency
+        self.timing.lock().latency
     }
 
     /// Starts a latency measurement for sent entries, unless one is in progress. `end` is the last
     /// of the entries; no earlier message may have contained it.
     pub(crate) fn sending(&self, end: Position) {
         if self.awaited.load(Ordering::Relaxed) == 0 {
-            lock(&self.timing).sample = Some((end.0, Instant::now()));
+            self.timing.lock().sample = Some((end.0, Instant::now()));
             self.awaited.store(end.1, Ordering::Relaxed);
         }
     }
@@ -156,7 +155,7 @@ impl Follower {
         let is_ack = message.message_type == MessageType::AppResp && !message.reject;
         let awaited = self.awaited.load(Ordering::Relaxed);
         if is_ack && awaited != 0 && message.index >= awaited {
-            let mut timing = lock(&self.timing);
+            let mut timing = self.timing.lock();
             // If the term has changed, a new leader may have replaced the measured entries.
             if let Some((term, began)) = timing.sample.take()
                 && term == message.term
@@ -177,7 +176,7 @@ impl Follower {
     /// the response.
     pub(crate) fn exchanged(&self, took: Duration) {
         self.sent.add(1);
-        lock(&self.timing).observe(took);
+        self.timing.lock().observe(took);
     }
 }
 
@@ -227,7 +226,7 @@ mod tests {
         for number in 0..1000 {
             flow.note_at(at(2000 + number), 1, 1);
         }
-        assert_eq!(lock(&flow.recent).len(), BATCHES_MAX);
+        assert_eq!(flow.recent.lock().len(), BATCHES_MAX);
     }
 
     fn ack(term: u64, index: u64) -> Message {
@@ -242,18 +241,18 @@ mod tests {
         follower.sending((1, 9));
         follower.answered(&ack(1, 6));
         follower.answered(&Message { reject: true, ..ack(1, 8) });
-        assert_eq!(lock(&follower.timing).samples, 0);
+        assert_eq!(follower.timing.lock().samples, 0);
         follower.answered(&ack(1, 7));
-        assert_eq!(lock(&follower.timing).samples, 1);
+        assert_eq!(follower.timing.lock().samples, 1);
         follower.answered(&ack(1, 9));
-        assert_eq!(lock(&follower.timing).samples, 1, "no measurement is in progress");
+        assert_eq!(follower.timing.lock().samples, 1, "no measurement is in progress");
         follower.sending((1, 11));
         follower.answered(&ack(3, 12));
-        assert_eq!(lock(&follower.timing).samples, 1, "these are not the measured entries");
+        assert_eq!(follower.timing.lock().samples, 1, "these are not the measured entries");
         follower.sending((3, 13));
         follower.interrupted();
         follower.answered(&ack(3, 13));
-        assert_eq!(lock(&follower.timing).samples, 1);
+        assert_eq!(follower.timing.lock().samples, 1);
     }
 
     #[test]

@@ -8,10 +8,11 @@
 //!             time.
 //! Source:     internals/peer-protocol.md.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use http::{Request, Uri};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::client::{Answer, Call, ClientError, Unanswered};
@@ -99,20 +100,16 @@ impl CallPool {
     /// Returns the most recently used connection to `url`, if it was used recently enough to be
     /// still open at the other end. Closes connections that have been idle for too long.
     fn take(&self, url: &PeerUrl) -> Option<Connection> {
-        let mut kept = self.lock();
+        let mut kept = self.kept.lock();
         kept.retain(|one| one.used.elapsed() < limits::PIPELINE_IDLE_MAX);
         let place = kept.iter().rposition(|one| one.url == *url)?;
         Some(kept.remove(place).connection)
     }
 
     fn keep(&self, one: Kept) {
-        let mut kept = self.lock();
+        let mut kept = self.kept.lock();
         if kept.len() < limits::POOL_KEPT_MAX {
             kept.push(one);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Kept>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

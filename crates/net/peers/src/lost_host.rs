@@ -9,13 +9,13 @@
 //! Source:     docs/decisions/0025-elect-early-when-a-leader-exits.md.
 
 use std::io::ErrorKind;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use crate::activity::lock;
 use crate::peer::PeerCore;
 use crate::shared_timer::SharedTimer;
 
@@ -56,17 +56,17 @@ impl Contact {
 
     /// Records how long a request took on an open connection.
     pub(crate) fn answered_in(&self, took: Duration) {
-        let mut estimate = lock(&self.round_trip);
+        let mut estimate = self.round_trip.lock();
         *estimate = Some(next_estimate(*estimate, took));
     }
 
     fn round_trip(&self) -> Duration {
-        lock(&self.round_trip).unwrap_or_default()
+        self.round_trip.lock().unwrap_or_default()
     }
 
     /// Returns when data last arrived on a stream from the peer.
     pub(crate) fn heard_at(&self) -> Option<Instant> {
-        *lock(&self.heard_at)
+        *self.heard_at.lock()
     }
 }
 
@@ -83,7 +83,7 @@ pub(crate) fn note_heartbeat(core: &PeerCore) {
 
 /// Records that data has arrived from the peer.
 pub(crate) fn note_data(core: &PeerCore, now: Instant) {
-    let mut heard_at = lock(&core.contact.heard_at);
+    let mut heard_at = core.contact.heard_at.lock();
     *heard_at = Some(now);
     let Some(interval) = core.shared.options.network.heartbeat_interval else { return };
     if core.contact.is_watched.load(Ordering::Relaxed) {

@@ -10,18 +10,19 @@
 
 pub(crate) mod queue;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use executor::{Executor, Priority, Task};
+use parking_lot::Mutex;
 use proto::raftpb::{Message, MessageType};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinSet;
 use types::NodeId;
 
-use crate::activity::{Activity, lock};
+use crate::activity::Activity;
 use crate::api::{Options, PeerApi, SnapshotBody};
 use crate::appends::Flow;
 use crate::dial::{Connection, DialError, PeerUrl};
@@ -238,7 +239,7 @@ impl Peer {
 
     /// Sends a snapshot in a separate task, which also reports the result.
     pub(crate) fn send_snapshot(&self, message: Message, body: Box<dyn SnapshotBody>) {
-        let mut tasks = lock(&self.tasks);
+        let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
         let task = snapshot::send(Arc::clone(&self.core), message, body);
         tasks.spawn_on(task, &self.core.shared.runtime);

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use crate::activity::lock;
+use parking_lot::Mutex;
 
 /// Time after which the same warning may be logged again. Peers repeat a refused request ten times
 /// per second.
@@ -32,7 +31,7 @@ impl RecentWarnings {
     }
 
     fn admit_at(&self, text: String, now: Instant) -> bool {
-        let mut recent = lock(&self.0);
+        let mut recent = self.0.lock();
         recent.retain(|_, logged| now.saturating_duration_since(*logged) < REPEAT_AFTER);
         if recent.len() >= WARNINGS_MAX || recent.contains_key(&text) {
             return false;

@@ -6,10 +6,10 @@
 //! Invariants: while there are peers, two rounds are at least [`limits::LINK_ROUND_INTERVAL`] apart,
 //!             and at most [`limits::LINK_ROUND_WAIT_MAX`] more.
 
-use std::sync::Mutex;
 use std::time::Instant;
 
-use crate::activity::lock;
+use parking_lot::Mutex;
+
 use crate::limits;
 use crate::shared_timer::SharedTimer;
 
@@ -34,14 +34,14 @@ impl Rounds {
 
     /// Starts the rounds, unless they are running.
     pub(crate) fn start(&self) {
-        let mut next = lock(&self.next);
+        let mut next = self.next.lock();
         if next.is_none() {
             *next = Some((self.plan(Instant::now()), 1));
         }
     }
 
     pub(crate) fn stop(&self) {
-        let mut next = lock(&self.next);
+        let mut next = self.next.lock();
         *next = None;
         self.overdue.clear();
     }
@@ -49,7 +49,7 @@ impl Rounds {
     /// Returns a round if one is due. The caller must carry it out.
     pub(crate) fn take(&self) -> Option<Round> {
         let now = Instant::now();
-        let mut next = lock(&self.next);
+        let mut next = self.next.lock();
         let (_, number) = next.filter(|(due, _)| now >= *due)?;
         *next = Some((self.plan(now), number + 1));
         Some(Round { now, has_probes: number.is_multiple_of(limits::ROUNDS_PER_PROBE) })

@@ -1,13 +1,11 @@
 //! A timer that one task waits for, while others set it.
 
 use std::future::poll_fn;
-use std::sync::Mutex;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
 use executor::{Executor, Timer};
-
-use crate::activity::lock;
+use parking_lot::Mutex;
 
 pub(crate) struct SharedTimer(Mutex<State>);
 
@@ -25,7 +23,7 @@ impl SharedTimer {
 
     /// Makes the timer fire at `due` instead of any other time. The waiting task is not woken.
     pub(crate) fn set(&self, due: Instant) {
-        let State { timer, waiting, has_fired } = &mut *lock(&self.0);
+        let State { timer, waiting, has_fired } = &mut *self.0.lock();
         timer.set(due);
         // An unset timer keeps no waker, so register the waiting task again.
         *has_fired = timer.poll_fired(&mut Context::from_waker(waiting)).is_ready();
@@ -35,12 +33,12 @@ impl SharedTimer {
     }
 
     pub(crate) fn clear(&self) {
-        lock(&self.0).timer.clear();
+        self.0.lock().timer.clear();
     }
 
     pub(crate) async fn fired(&self) {
         poll_fn(|cx| {
-            let mut state = lock(&self.0);
+            let mut state = self.0.lock();
             state.waiting.clone_from(cx.waker());
             if std::mem::take(&mut state.has_fired) {
                 return Poll::Ready(());

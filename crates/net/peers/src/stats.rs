@@ -1,13 +1,13 @@
 //! Counters for each peer, for the metrics endpoint.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use types::NodeId;
 
-use crate::activity::lock;
 use crate::appends::Follower;
 
 /// A counter that only increases.
@@ -162,16 +162,16 @@ pub(crate) struct Registry {
 impl Registry {
     /// Returns the counters of a peer, and creates them if needed.
     pub(crate) fn register(&self, id: NodeId) -> Arc<PeerStats> {
-        Arc::clone(lock(&self.peers).entry(id).or_default())
+        Arc::clone(self.peers.lock().entry(id).or_default())
     }
 
     /// Returns the counters of the sender `id`. All unknown senders share one set of counters.
     pub(crate) fn find(&self, id: NodeId) -> Arc<PeerStats> {
-        Arc::clone(lock(&self.peers).get(&id).unwrap_or(&self.unknown_senders))
+        Arc::clone(self.peers.lock().get(&id).unwrap_or(&self.unknown_senders))
     }
 
     pub(crate) fn all(&self) -> Vec<(NodeId, Arc<PeerStats>)> {
-        lock(&self.peers).iter().map(|(id, stats)| (*id, Arc::clone(stats))).collect()
+        self.peers.lock().iter().map(|(id, stats)| (*id, Arc::clone(stats))).collect()
     }
 }
 

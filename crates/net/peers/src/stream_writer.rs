@@ -13,15 +13,15 @@
 mod outlet;
 
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
 use executor::Timer;
 use http::Version;
+use parking_lot::Mutex;
 use proto::raftpb::Message;
 
-use crate::activity::lock;
 use crate::dial::BoxedIo;
 use crate::headers;
 use crate::peer::queue::Refused;
@@ -42,51 +42,51 @@ struct Slot {
 impl StreamSlot {
     /// Queues a message until [`StreamSlot::flush`].
     pub(crate) fn push(&self, message: Message) -> Result<(), Refused> {
-        match &lock(&self.0).current {
-            Some(outlet) => lock(outlet).push(message),
+        match &self.0.lock().current {
+            Some(outlet) => outlet.lock().push(message),
             None => Err(Refused::NotTaken(Box::new(message))),
         }
     }
 
     /// Writes the queued messages, as far as that is possible without waiting.
     pub(crate) fn flush(&self, core: &PeerCore) {
-        if let Some(outlet) = &lock(&self.0).current {
-            lock(outlet).flush(core);
+        if let Some(outlet) = &self.0.lock().current {
+            outlet.lock().flush(core);
         }
     }
 
     /// Writes a link heartbeat, unless the stream has just carried data.
     pub(crate) fn keep_open(&self, core: &PeerCore, now: Instant) {
-        if let Some(outlet) = &lock(&self.0).current {
-            lock(outlet).keep_open(core, now);
+        if let Some(outlet) = &self.0.lock().current {
+            outlet.lock().keep_open(core, now);
         }
     }
 
     pub(crate) fn is_attached(&self) -> bool {
-        lock(&self.0).current.is_some()
+        self.0.lock().current.is_some()
     }
 
     /// Ends the current stream, and any that is attached later.
     pub(crate) fn close(&self) {
-        let mut slot = lock(&self.0);
+        let mut slot = self.0.lock();
         slot.is_closed = true;
         if let Some(outlet) = slot.current.take() {
-            lock(&outlet).end();
+            outlet.lock().end();
         }
     }
 
     fn attach(&self, outlet: &Arc<Mutex<Outlet>>) {
-        let mut slot = lock(&self.0);
+        let mut slot = self.0.lock();
         let outlet = Arc::clone(outlet);
         let ending = if slot.is_closed { Some(outlet) } else { slot.current.replace(outlet) };
         if let Some(ending) = ending {
-            lock(&ending).end();
+            ending.lock().end();
         }
     }
 
     /// Removes a stream, unless a newer one has replaced it. Returns whether it was still current.
     fn detach(&self, outlet: &Arc<Mutex<Outlet>>) -> bool {
-        lock(&self.0).current.take_if(|current| Arc::ptr_eq(current, outlet)).is_some()
+        self.0.lock().current.take_if(|current| Arc::ptr_eq(current, outlet)).is_some()
     }
 }
 
@@ -132,7 +132,7 @@ struct Stream {
 
 impl Stream {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        let progress = lock(&self.outlet).drive(&self.core, cx)?;
+        let progress = self.outlet.lock().drive(&self.core, cx)?;
         match progress {
             Progress::Ended => return Poll::Ready(Ok(())),
             Progress::Flowing => {
@@ -157,7 +157,7 @@ impl Stream {
 impl Drop for Stream {
     fn drop(&mut self) {
         let broken = self.core.slot(self.kind).detach(&self.outlet);
-        let undelivered = lock(&self.outlet).queued();
+        let undelivered = self.outlet.lock().queued();
         self.core.stats.send_failures.add(undelivered);
         if self.kind == StreamKind::Append {
             self.core.stats.follower.failed.add(undelivered);

@@ -10,16 +10,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use executor::{Executor, Priority, Task};
+use parking_lot::RwLock;
 use proto::raftpb::{Message, MessageType};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 use types::NodeId;
 
-use crate::activity::lock;
 use crate::api::{Options, PeerApi, SnapshotBody};
 use crate::appends::Flow;
 use crate::limits;
@@ -106,7 +106,7 @@ impl Transport {
         messages.sort_by_key(|message| message.message_type == MessageType::ReadIndexResp);
         let superseded = superseded_acks(&messages);
         let mut unreachable = BTreeSet::new();
-        let peers = self.peers();
+        let peers = self.0.peers.read();
         for (position, message) in messages.into_iter().enumerate() {
             let to = NodeId(message.to);
             if to == NodeId(0) || superseded.contains(&position) {
@@ -140,7 +140,7 @@ impl Transport {
     /// and never on the calling thread unless the receiver is being removed.
     pub fn send_snapshot(&self, message: Message, body: Box<dyn SnapshotBody>) {
         let to = NodeId(message.to);
-        if let Some(peer) = self.peers().members.get(&to) {
+        if let Some(peer) = self.0.peers.read().members.get(&to) {
             peer.send_snapshot(message, body);
             return;
         }
@@ -162,7 +162,7 @@ impl Transport {
         if id == options.local_id || options.removed.contains(&id) || *self.0.stopped.borrow() {
             return;
         }
-        let mut peers = self.peers_mut();
+        let mut peers = self.0.peers.write();
         if peers.members.contains_key(&id) {
             return;
         }
@@ -182,10 +182,10 @@ impl Transport {
     /// [`limits::REMOTES_MAX`] remotes.
     pub fn add_remote(&self, id: NodeId, urls: &[String]) {
         let local = id == self.0.shared.options.local_id;
-        if local || *self.0.stopped.borrow() || self.peers().find(id).is_some() {
+        if local || *self.0.stopped.borrow() || self.0.peers.read().find(id).is_some() {
             return;
         }
-        let mut peers = self.peers_mut();
+        let mut peers = self.0.peers.write();
         if peers.find(id).is_some() || peers.remotes.len() >= limits::REMOTES_MAX {
             return;
         }
@@ -196,7 +196,7 @@ impl Transport {
 
     /// Removes a peer and its queued messages.
     pub fn remove_peer(&self, id: NodeId) {
-        let mut peers = self.peers_mut();
+        let mut peers = self.0.peers.write();
         let removed = (peers.members.remove(&id), peers.remotes.remove(&id));
         drop(peers);
         // The peer is dropped only after the lock is released, because dropping it may call the
@@ -208,7 +208,7 @@ impl Transport {
     /// messages.
     pub fn set_peers(&self, members: &BTreeMap<NodeId, Vec<String>>) {
         let (known, exited): (Vec<NodeId>, Vec<NodeId>) = {
-            let peers = self.peers();
+            let peers = self.0.peers.read();
             let all: BTreeSet<NodeId> =
                 peers.members.keys().chain(peers.remotes.keys()).copied().collect();
             all.into_iter().partition(|id| members.contains_key(id))
@@ -224,7 +224,7 @@ impl Transport {
 
     /// Sets new URLs for a peer; open connections are kept.
     pub fn update_peer(&self, id: NodeId, urls: &[String]) {
-        if let Some(peer) = self.peers().members.get(&id) {
+        if let Some(peer) = self.0.peers.read().members.get(&id) {
             peer.core.picker.update(parse_urls(urls));
             tracing::info!(peer = %id, ?urls, "updated peer");
         }
@@ -234,20 +234,20 @@ impl Transport {
     /// until it is restarted.
     #[must_use]
     pub fn former_urls(&self, id: NodeId) -> Vec<String> {
-        let former = self.peers().members.get(&id).map(|peer| peer.core.picker.former());
+        let former = self.0.peers.read().members.get(&id).map(|peer| peer.core.picker.former());
         former.unwrap_or_default().iter().map(ToString::to_string).collect()
     }
 
     /// Removes all peers.
     pub fn remove_all(&self) {
-        let removed = std::mem::take(&mut *self.peers_mut());
+        let removed = std::mem::take(&mut *self.0.peers.write());
         drop(removed);
     }
 
     /// Returns since when a member has been connected; `None` while it is not.
     #[must_use]
     pub fn active_since(&self, id: NodeId) -> Option<Instant> {
-        self.peers().members.get(&id)?.core.activity.since()
+        self.0.peers.read().members.get(&id)?.core.activity.since()
     }
 
     /// Returns when a member last sent something on a stream or [answered](Self::note_answer);
@@ -255,15 +255,15 @@ impl Transport {
     /// [`limits::LINK_ROUND_INTERVAL`].
     #[must_use]
     pub fn heard_at(&self, id: NodeId) -> Option<Instant> {
-        let peers = self.peers();
+        let peers = self.0.peers.read();
         let contact = &peers.members.get(&id)?.core.contact;
-        contact.heard_at().max(*lock(&contact.answered_at))
+        contact.heard_at().max(*contact.answered_at.lock())
     }
 
     /// Records that a member has answered a status request. This can happen before its streams open.
     pub fn note_answer(&self, id: NodeId) {
-        if let Some(peer) = self.peers().members.get(&id) {
-            *lock(&peer.core.contact.answered_at) = Some(Instant::now());
+        if let Some(peer) = self.0.peers.read().members.get(&id) {
+            *peer.core.contact.answered_at.lock() = Some(Instant::now());
         }
     }
 
@@ -272,28 +272,35 @@ impl Transport {
     #[must_use]
     pub fn posting_peers(&self, within: Duration) -> Vec<NodeId> {
         let posts = |peer: &Peer| {
-            lock(&peer.core.contact.posted_at).is_some_and(|at| at.elapsed() < within)
+            peer.core.contact.posted_at.lock().is_some_and(|at| at.elapsed() < within)
         };
-        self.peers().members.iter().filter(|(_, peer)| posts(peer)).map(|(id, _)| *id).collect()
+        self.0
+            .peers
+            .read()
+            .members
+            .iter()
+            .filter(|(_, peer)| posts(peer))
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     /// Returns when a member of another cluster last tried to connect.
     #[must_use]
     pub fn foreign_peer_at(&self) -> Option<Instant> {
-        *lock(&self.0.shared.foreign_peer_at)
+        *self.0.shared.foreign_peer_at.lock()
     }
 
     /// Returns the connected members, ascending.
     #[must_use]
     pub fn connected_peers(&self) -> Vec<NodeId> {
         let active = |(id, peer): (&NodeId, &Peer)| peer.core.activity.since().map(|_since| *id);
-        self.peers().members.iter().filter_map(active).collect()
+        self.0.peers.read().members.iter().filter_map(active).collect()
     }
 
     /// Returns whether the member `id` has opened both of its streams to this member.
     #[must_use]
     pub fn has_streams(&self, id: NodeId) -> bool {
-        self.peers().members.get(&id).is_some_and(|peer| {
+        self.0.peers.read().members.get(&id).is_some_and(|peer| {
             StreamKind::ALL.into_iter().all(|kind| peer.core.slot(kind).is_attached())
         })
     }
@@ -308,7 +315,7 @@ impl Transport {
     #[must_use]
     pub fn followers(&self) -> Vec<(NodeId, Arc<PeerStats>)> {
         let stats = |(id, peer): (&NodeId, &Peer)| (*id, Arc::clone(&peer.core.stats));
-        self.peers().members.iter().map(stats).collect()
+        self.0.peers.read().members.iter().map(stats).collect()
     }
 
     /// Returns statistics about append messages sent to all members.
@@ -375,24 +382,16 @@ impl Transport {
     }
 
     pub(crate) fn peer_core(&self, id: NodeId) -> Option<Arc<PeerCore>> {
-        self.peers().members.get(&id).map(|peer| Arc::clone(&peer.core))
+        self.0.peers.read().members.get(&id).map(|peer| Arc::clone(&peer.core))
     }
 
     fn run_round_if_due(&self) {
         let Some(round) = self.0.rounds.take() else { return };
-        let peers = self.peers();
+        let peers = self.0.peers.read();
         peers.members.values().for_each(|peer| peer.keep_open(round));
         if peers.members.is_empty() {
             self.0.rounds.stop();
         }
-    }
-
-    fn peers(&self) -> RwLockReadGuard<'_, Peers> {
-        self.0.peers.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn peers_mut(&self) -> RwLockWriteGuard<'_, Peers> {
-        self.0.peers.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

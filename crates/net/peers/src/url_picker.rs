@@ -1,8 +1,7 @@
 //! Chooses one of a peer's URLs: the same one until it fails.
 
-use std::sync::Mutex;
+use parking_lot::Mutex;
 
-use crate::activity::lock;
 use crate::dial::PeerUrl;
 use crate::limits;
 
@@ -34,13 +33,13 @@ impl UrlPicker {
     }
 
     pub(crate) fn pick(&self) -> Option<PeerUrl> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.urls.get(state.picked).cloned()
     }
 
     /// Switches to the next URL, unless another task has already done so.
     pub(crate) fn unreachable(&self, url: &PeerUrl) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.urls.get(state.picked) == Some(url) {
             state.picked = (state.picked + 1) % state.urls.len();
         }
@@ -49,7 +48,7 @@ impl UrlPicker {
     /// Sets new URLs for the peer. Its former URLs are tried after the new ones, because new URLs
     /// are announced before the member is restarted with them.
     pub(crate) fn update(&self, mut urls: Vec<PeerUrl>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if urls == state.urls[..state.present] {
             return;
         }
@@ -67,7 +66,7 @@ impl UrlPicker {
     /// Records that the peer was reached at `url`. If that is one of the current URLs, the former
     /// URLs are no longer needed.
     pub(crate) fn reached(&self, url: &PeerUrl) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let present = state.present;
         if state.urls[..present].contains(url) && state.urls.len() > present {
             state.urls.truncate(present);
@@ -77,7 +76,7 @@ impl UrlPicker {
 
     /// Returns the former URLs of the peer, which it may still use.
     pub(crate) fn former(&self) -> Vec<PeerUrl> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.urls[state.present..].to_vec()
     }
 }

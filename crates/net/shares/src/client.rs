@@ -4,17 +4,18 @@ use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 use types::EtcdError;
 
 use crate::pool::{self, Pool};
 use crate::queue::{Position, Waiter};
-use crate::{Demand, Grant, Outcome, RESOURCES, Resource, Shares, lock, stalls};
+use crate::{Demand, Grant, Outcome, RESOURCES, Resource, Shares, stalls};
 
 /// A request counts as delayed once it has waited this long.
 const DELAY_REPORTED: Duration = Duration::from_millis(100);
@@ -110,7 +111,7 @@ impl Client {
 
     /// Names the connection's latest user in reports.
     pub fn set_user(&self, name: &str) {
-        name.clone_into(&mut lock(&self.0.user));
+        name.clone_into(&mut self.0.user.lock());
     }
 
     /// Calls [`Client::set_user`] for the current connection, if there is one.
@@ -236,7 +237,7 @@ impl Client {
 
     /// Shows in the log and the metric that this client was held back.
     pub fn report(&self, resource: Resource, outcome: Outcome) {
-        lock(&self.0.shares.reports).add(self, resource, outcome);
+        self.0.shares.reports.lock().add(self, resource, outcome);
     }
 }
 

@@ -17,8 +17,8 @@ mod report;
 mod stalls;
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 pub use client::Client;
@@ -27,6 +27,7 @@ pub use memory::{Memory, set_trim};
 pub use report::{Counts, HeldBack, Outcome, Recording};
 pub use stalls::Transfer;
 
+use parking_lot::{Mutex, MutexGuard};
 use pool::Pool;
 use report::Reports;
 
@@ -192,28 +193,24 @@ impl Shares {
     /// Returns the clients throttled since startup, by IP address.
     #[must_use]
     pub fn held_back(&self) -> Counts {
-        lock(&self.reports).totals.clone()
+        self.reports.lock().totals.clone()
     }
 
     /// Returns the connections throttled in the last 15 s, from the latest 1,000 events per resource.
     #[must_use]
     pub fn recently_held_back(&self) -> Counts {
-        lock(&self.reports).recent()
+        self.reports.lock().recent()
     }
 
     /// Starts counting throttled clients, by connection.
     #[must_use]
     pub fn record(&self) -> Recording {
-        lock(&self.reports).record()
+        self.reports.lock().record()
     }
 
     fn pool(&self, resource: Resource) -> MutexGuard<'_, Pool> {
-        lock(&self.pools[resource as usize])
+        self.pools[resource as usize].lock()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -2,12 +2,11 @@
 //!
 //! Invariants: a granted byte counts as promised until a measurement can include it.
 
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
-
-use crate::lock;
 
 /// A measurement is reused for this long, unless [`MEASURE_BYTES`] were allocated since.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(2);
@@ -64,7 +63,7 @@ impl Memory {
 
     /// The distance to the limit.
     pub(crate) fn unused(&self) -> usize {
-        let mut usage = lock(&self.usage);
+        let mut usage = self.usage.lock();
         if usage.allocated_since >= MEASURE_BYTES || usage.measured_at.elapsed() >= MEASURE_INTERVAL
         {
             usage.resident = (self.measure)().unwrap_or(usage.resident);
@@ -82,11 +81,11 @@ impl Memory {
     }
 
     pub(crate) fn promise(&self, bytes: usize) {
-        lock(&self.usage).promised += bytes;
+        self.usage.lock().promised += bytes;
     }
 
     pub(crate) fn settle(&self, bytes: usize) {
-        let mut usage = lock(&self.usage);
+        let mut usage = self.usage.lock();
         usage.promised -= bytes;
         usage.allocated_since = usage.allocated_since.saturating_add(bytes);
     }

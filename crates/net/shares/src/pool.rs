@@ -1,7 +1,9 @@
 //! Decides who gets a part of one resource.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
+
+use parking_lot::MutexGuard;
 
 use crate::queue::{Position, Queue, Waiter};
 use crate::stalls::{Stalls, Tracked};

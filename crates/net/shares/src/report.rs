@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::{Client, Resource, lock};
+use crate::{Client, Resource};
 
 /// Once a table has this many rows, further clients are counted as `(others)`.
 const ROWS_MAX: usize = 200;
@@ -62,7 +63,7 @@ impl Recording {
     /// Returns the counts so far.
     #[must_use]
     pub fn finish(self) -> Counts {
-        std::mem::take(&mut lock(&self.0))
+        std::mem::take(&mut self.0.lock())
     }
 }
 
@@ -93,7 +94,7 @@ impl Reports {
         let address = client.0.address.map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
         let case = HeldBack {
             address: address.map(|address| address.to_string()).unwrap_or_default(),
-            user: lock(&client.0.user).clone(),
+            user: client.0.user.lock().clone(),
             resource,
             outcome,
         };
@@ -114,7 +115,7 @@ impl Reports {
         }
         latest.push_back((Instant::now(), case.clone()));
         for counts in self.recordings.iter().filter_map(Weak::upgrade) {
-            count(&mut lock(&counts), case.clone());
+            count(&mut counts.lock(), case.clone());
         }
         let address = address.map(|address| address.ip().to_string()).unwrap_or_default();
         count(&mut self.totals, HeldBack { address, ..case });

@@ -3,7 +3,7 @@
 //! Never:      uses multipart uploads or conditional requests, which some providers lack. It sends
 //!             a checksum header only to a bucket that rejects writes without one.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use archive::{Store, StoreError};
@@ -14,6 +14,7 @@ use object_store::path::Path;
 use object_store::{
     BackoffConfig, Certificate, ClientOptions, ObjectStore as _, ObjectStoreExt as _, RetryConfig,
 };
+use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 
 use crate::aws::Settings;
@@ -75,14 +76,10 @@ impl Bucket {
         })
     }
 
-    fn current(&self) -> MutexGuard<'_, Current> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a client with the newest credentials. A file that is being replaced may be missing
     /// or incomplete; the old credentials then stay in use.
     fn client(&self) -> Arc<AmazonS3> {
-        let mut current = self.current();
+        let mut current = self.current.lock();
         if current.read_at.elapsed() >= RELOAD_INTERVAL {
             current.read_at = Instant::now();
             if let Ok(Settings { keys, ca_bundle, .. }) = Settings::current()
@@ -102,7 +99,7 @@ impl Bucket {
     /// Turns on the checksum header if an error asks for it, as happens in a bucket with Object
     /// Lock. Returns whether to try again.
     fn enable_checksum(&self, error: &StoreError) -> Result<bool, StoreError> {
-        let mut current = self.current();
+        let mut current = self.current.lock();
         let message = error.0.to_lowercase();
         let is_asked =
             ["checksum", "content-md5", "object lock"].iter().any(|it| message.contains(it));

@@ -11,10 +11,11 @@ mod in_use;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bcrypt::Version;
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use sha1::{Digest, Sha1};
@@ -120,10 +121,7 @@ impl Passwords {
             .get_or_try_init(|| async { verify().await.map(|result| result.unwrap_or(false)) })
             .await?;
         if is_right && is_known {
-            self.verified
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .insert(tag, Instant::now());
+            self.verified.lock().insert(tag, Instant::now());
         }
         Ok(is_right && is_known)
     }
@@ -139,7 +137,7 @@ impl Passwords {
     }
 
     fn is_verified(&self, tag: &Tag) -> bool {
-        self.verified.lock().unwrap_or_else(PoisonError::into_inner).contains(tag)
+        self.verified.lock().contains(tag)
     }
 
     fn tag(&self, name: &str, hash: &str, password: &[u8]) -> Tag {

@@ -1,9 +1,10 @@
 //! Finds the user of a token.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use runtime::Handle;
 use runtime::access::User;
 use sha2::{Digest as _, Sha256};
@@ -74,11 +75,11 @@ impl JwtIssuer {
     /// Replaces the keys. Tokens signed with the old keys are refused from now on, so clients log
     /// in again.
     pub fn renew(&self, keys: Arc<Keys>) {
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = Generation::new(keys);
+        *self.current.lock() = Generation::new(keys);
     }
 
     fn current(&self) -> Arc<Generation> {
-        Arc::clone(&self.current.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.current.lock())
     }
 
     /// Whether the token's user exists, and has the same password as at the login.
@@ -117,7 +118,7 @@ impl Generation {
     }
 
     fn claims(&self, token: &str) -> Option<Arc<Claims>> {
-        let lock = || self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.verified.lock();
         if let Some(claims) = lock().get(token) {
             return Some(Arc::clone(claims));
         }

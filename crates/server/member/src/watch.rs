@@ -18,12 +18,13 @@ mod queue;
 mod shared_events;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::vec::Drain;
 
 use mvcc::Event;
 use mvcc::watch::{WatcherKey, Watchers};
+use parking_lot::{Mutex, MutexGuard};
 use types::{Revision, limits};
 
 use crate::options::tuning::Tuning;
@@ -103,7 +104,7 @@ impl WatchHub {
         // The new stream must start after the revisions that were published while there was no
         // stream. If apply has seen no stream, it may still be recording such a revision. Taking
         // the lock once waits until that is done.
-        drop(self.lock_waiting());
+        drop(self.waiting.lock());
         (id, queue)
     }
 
@@ -119,7 +120,7 @@ impl WatchHub {
     /// `Publish` step must run. Without streams the events are dropped.
     pub(crate) fn add(&self, batch: Drain<'_, (Revision, Vec<Event>)>) -> bool {
         let Some(&(last, _)) = batch.as_slice().last() else { return false };
-        let mut waiting = self.lock_waiting();
+        let mut waiting = self.waiting.lock();
         let has_streams = self.has_streams();
         if has_streams && waiting.admits(batch.as_slice(), &self.tuning) {
             waiting.revisions.extend(batch);
@@ -137,7 +138,7 @@ impl WatchHub {
     /// Records that the key-value store has reached this revision without passing on all events, as
     /// with a received snapshot. Watchers must read the events up to it from history.
     pub(crate) fn skip_to(&self, revision: Revision) {
-        self.lock_waiting().skip(revision);
+        self.waiting.lock().skip(revision);
     }
 
     pub(crate) fn stats(&self) -> WatchStats {
@@ -183,15 +184,11 @@ impl WatchHub {
     }
 
     pub(crate) fn take_waiting(&self) -> Waiting {
-        std::mem::take(&mut *self.lock_waiting())
+        std::mem::take(&mut *self.waiting.lock())
     }
 
     pub(crate) fn lock_table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn lock_waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 }
 

@@ -1,10 +1,10 @@
 //! The recent mean duration of log syncs, from counters that only grow.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use diagnosis::Syncs;
+use parking_lot::Mutex;
 
 /// The mean duration of syncs covers at least this time, and more if there were few.
 const SYNC_WINDOW_MIN: Duration = Duration::from_secs(10);
@@ -22,7 +22,7 @@ impl SyncReadings {
 
     /// Adds a reading, and returns the recent mean in milliseconds.
     pub(crate) fn add(&self, syncs: Syncs) -> Option<u64> {
-        let mut readings = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut readings = self.0.lock();
         if readings.front().is_none_or(|(at, _)| at.elapsed() >= READING_INTERVAL_MIN) {
             readings.push_front((Instant::now(), syncs));
             readings.truncate(READINGS_MAX);

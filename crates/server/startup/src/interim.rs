@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use joining::{Presence, StartCheck};
+use parking_lot::Mutex;
 use peers::PeerReply;
 use runtime::hello;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -43,11 +44,11 @@ impl Reason {
 
     /// Resets the reason to the default for a running member: waiting for a leader.
     pub(crate) fn reset(&self) {
-        "waiting for a leader, and to catch up with it".clone_into(&mut lock(&self.0).0);
+        "waiting for a leader, and to catch up with it".clone_into(&mut self.0.lock().0);
     }
 
     pub(crate) fn set(&self, reason: &str) {
-        let mut last = lock(&self.0);
+        let mut last = self.0.lock();
         if reason == StartCheck::STARTING {
             reason.clone_into(&mut last.0);
         } else if last.0 != reason || last.1.elapsed() >= LOG_INTERVAL {
@@ -55,10 +56,6 @@ impl Reason {
             *last = (reason.to_owned(), Instant::now());
         }
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Responds to `/livez` with success, and to everything else with the reason, until the result is
@@ -109,7 +106,7 @@ impl Frontend for Probes {
         // gRPC clients must fail to connect, so that they choose another member.
         let is_http2 = client.speaks_http2 && !self.has_grpc;
         Box::pin(serve(stream, is_http2, move |path, _| {
-            let reason = &lock(&self.reason.0).0;
+            let reason = &self.reason.0.lock().0;
             if path.starts_with("/livez") {
                 text(StatusCode::OK, "ok\n".to_owned())
             } else {

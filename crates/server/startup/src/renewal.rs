@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
 use config::{Config, Security, SelfSigned};
 use frontend::http::Families;
+use parking_lot::{Mutex, MutexGuard};
 use tls::{Acceptor, Alpn, ServerSettings, TlsError, Watched};
 use tokio::sync::watch;
 
@@ -41,7 +42,7 @@ type Stamp = (u64, u64, i64, i64);
 
 impl Files {
     fn stamps(&self) -> MutexGuard<'_, BTreeMap<PathBuf, Option<Stamp>>> {
-        self.stamps.lock().unwrap_or_else(PoisonError::into_inner)
+        self.stamps.lock()
     }
 }
 

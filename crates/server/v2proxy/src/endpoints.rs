@@ -4,9 +4,10 @@
 //! Invariants: an endpoint that is still in the list after a refresh keeps its connections and, if
 //!             it is being skipped, the remaining time.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use peers::PeerUrl;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
@@ -31,7 +32,7 @@ impl Endpoints {
     }
 
     fn available_at(&self, now: Instant) -> Vec<Arc<Endpoint>> {
-        let list = lock(&self.list);
+        let list = self.list.lock();
         list.iter().filter(|endpoint| !endpoint.is_skipped(now)).cloned().collect()
     }
 
@@ -43,7 +44,7 @@ impl Endpoints {
     /// Replaces the list, in random order, so that several proxies do not all prefer the same
     /// member.
     pub(crate) fn replace(&self, urls: &[String]) {
-        let mut list = lock(&self.list);
+        let mut list = self.list.lock();
         let mut fresh = Vec::with_capacity(urls.len());
         for text in urls {
             let Some(url) = PeerUrl::parse(text) else {
@@ -67,8 +68,8 @@ impl Endpoints {
         if endpoint.is_skipped(now) {
             return;
         }
-        *lock(&endpoint.left_out_until) = Some(now + self.failure_wait);
-        lock(&endpoint.kept).clear();
+        *endpoint.left_out_until.lock() = Some(now + self.failure_wait);
+        endpoint.kept.lock().clear();
         tracing::warn!(endpoint = %endpoint.url, wait = ?self.failure_wait, "marked endpoint unavailable");
     }
 }
@@ -95,12 +96,12 @@ impl Endpoint {
     }
 
     fn is_skipped(&self, now: Instant) -> bool {
-        lock(&self.left_out_until).is_some_and(|until| now < until)
+        self.left_out_until.lock().is_some_and(|until| now < until)
     }
 
     /// Returns the most recently used idle connection, so that the other idle connections time out.
     pub(crate) fn take_connection(&self) -> Option<Connection> {
-        let mut kept = lock(&self.kept);
+        let mut kept = self.kept.lock();
         let newest = kept.pop()?;
         if newest.since.elapsed() < KEPT_IDLE_MAX {
             return Some(newest.connection);
@@ -110,21 +111,15 @@ impl Endpoint {
     }
 
     pub(crate) fn keep_connection(&self, connection: Connection) {
-        let mut kept = lock(&self.kept);
+        let mut kept = self.kept.lock();
         if kept.len() < KEPT_CONNECTIONS_MAX {
             kept.push(Kept { connection, since: Instant::now() });
         }
     }
 
     fn close_old(&self) {
-        lock(&self.kept).retain(|kept| kept.since.elapsed() < KEPT_IDLE_MAX);
+        self.kept.lock().retain(|kept| kept.since.elapsed() < KEPT_IDLE_MAX);
     }
-}
-
-/// Locks a mutex, even if a thread panicked while holding it. Holders of these locks only move
-/// values, so the data stays consistent after a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

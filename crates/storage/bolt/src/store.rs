@@ -11,10 +11,11 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use disk::BlockFile;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::checksum;
 use crate::error::BoltError;
@@ -61,9 +62,7 @@ impl Store {
     }
 
     pub(crate) fn pins(&self) -> MutexGuard<'_, Pins> {
-        // A thread that panicked while holding the lock cannot have left the table inconsistent,
-        // because the table is changed only by single insertions and removals.
-        self.pins.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pins.lock()
     }
 
     pub(crate) fn io<T>(&self, result: io::Result<T>) -> Result<T, BoltError> {

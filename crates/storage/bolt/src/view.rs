@@ -10,9 +10,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::error::BoltError;
 use crate::meta::{Meta, NO_FREELIST};
@@ -167,7 +168,7 @@ impl View {
 
     /// What [`View::scan_part`] has checked.
     pub(crate) fn checked_parts(&self) -> MutexGuard<'_, Vec<CheckedPart>> {
-        self.pinned.checked.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pinned.checked.lock()
     }
 
     fn image_head(&self) -> Vec<u8> {

@@ -14,11 +14,12 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use disk::{BlockFile, Disk, LockKind, OpenMode, WriteProfile};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
+use parking_lot::Mutex;
 use platform::Advice;
 
 pub use owner::OwnerDisk;
@@ -106,7 +107,7 @@ impl OsFile {
     }
 
     fn try_flock(&self) -> io::Result<bool> {
-        let mut held = self.flock.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.flock.lock();
         if held.is_some() {
             return Ok(true);
         }

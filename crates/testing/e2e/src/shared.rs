@@ -5,7 +5,9 @@
 //!             its processes would continue to run.
 //! Invariants: there is never more than one object at a time.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 
 /// Access to an object that several tests share. Put this value into a `static`.
 #[derive(Debug)]
@@ -23,8 +25,7 @@ impl<T> Shared<T> {
     /// Returns the shared object if other tests are using it. Otherwise, creates a new one with
     /// `make`.
     pub fn get(&self, make: impl FnOnce() -> T) -> Arc<T> {
-        // The lock is poisoned if `make` panicked in another test. This test can still try again.
-        let mut slot = self.slot.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.slot.lock();
         if let Some(found) = slot.upgrade() {
             return found;
         }

@@ -1,14 +1,15 @@
 //! The surroundings of a simulated process: its clocks, and a record of all that it sends and does.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Wake;
 use std::time::{Duration, Instant};
 
 use consensus::Effect;
 use member::message::{Message, ToLog};
 use member::{Clock, Host, Observed};
+use parking_lot::Mutex;
 
 use crate::notes::{AppliedNote, LogNote, Note, StateNote, position};
 use crate::requests;
@@ -54,18 +55,14 @@ impl SimHost {
     }
 
     pub(crate) fn take_output(&self) -> Output {
-        std::mem::take(&mut self.record().output)
+        std::mem::take(&mut self.record.lock().output)
     }
 
     /// Takes the messages to the step `Log` out of the output.
     pub(crate) fn take_log_jobs(&self) -> Vec<ToLog> {
-        let messages = &mut self.record().output.messages;
+        let messages = &mut self.record.lock().output.messages;
         let jobs = messages.extract_if(.., |message| matches!(message, Message::Log(_)));
         jobs.filter_map(|it| if let Message::Log(job) = it { Some(job) } else { None }).collect()
-    }
-
-    fn record(&self) -> MutexGuard<'_, Record> {
-        self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -81,7 +78,7 @@ impl Clock for SimHost {
 
 impl Wake for SimHost {
     fn wake(self: Arc<Self>) {
-        self.record().output.wakes_requests = true;
+        self.record.lock().output.wakes_requests = true;
     }
 }
 
@@ -92,11 +89,11 @@ impl Host for SimHost {
     }
 
     fn send(&self, message: Message) {
-        self.record().output.messages.push(message);
+        self.record.lock().output.messages.push(message);
     }
 
     fn observe(&self, observed: Observed<'_>) {
-        let record = &mut *self.record();
+        let record = &mut *self.record.lock();
         let notes = &mut record.output.notes;
         match observed {
             Observed::Effect(effect) => record.effect(effect),

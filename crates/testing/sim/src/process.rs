@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Arc, RwLockReadGuard};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use backend::View;
@@ -14,6 +14,7 @@ use member::boot::Booted;
 use member::message::{Message, ToRaft};
 use member::shared::state::Published;
 use member::steps::{Fault, Next, Setup, Step as _, Steps};
+use parking_lot::RwLockReadGuard;
 use types::RequestId;
 
 use crate::fed_keys::FedKeys;

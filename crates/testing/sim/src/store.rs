@@ -2,10 +2,10 @@
 //! and gets swapped for another store.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use archive::{Store, StoreError};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 use rand::{Rng, SeedableRng};
@@ -33,22 +33,22 @@ impl SimStore {
 
     /// Sets the percentage of calls that fail, and returns the previous one.
     pub(crate) fn set_failing(&self, percent: u32) -> u32 {
-        std::mem::replace(&mut self.lock().failing, percent)
+        std::mem::replace(&mut self.0.lock().failing, percent)
     }
 
     pub(crate) fn names(&self) -> Vec<String> {
-        self.lock().objects.keys().cloned().collect()
+        self.0.lock().objects.keys().cloned().collect()
     }
 
     pub(crate) fn lose_an_object(&self) {
-        let State { objects, rng, .. } = &mut *self.lock();
+        let State { objects, rng, .. } = &mut *self.0.lock();
         if let Some(name) = objects.keys().choose(rng).cloned() {
             objects.remove(&name);
         }
     }
 
     pub(crate) fn swap(&self) {
-        let State { objects, hidden, .. } = &mut *self.lock();
+        let State { objects, hidden, .. } = &mut *self.0.lock();
         std::mem::swap(objects, hidden);
     }
 
@@ -57,7 +57,7 @@ impl SimStore {
         &self,
         work: impl FnOnce(&mut BTreeMap<String, Bytes>) -> T,
     ) -> Result<T, StoreError> {
-        let State { objects, rng, failing, .. } = &mut *self.lock();
+        let State { objects, rng, failing, .. } = &mut *self.0.lock();
         if *failing == 0 || !rng.random_ratio(*failing, 100) {
             return Ok(work(objects));
         }
@@ -65,10 +65,6 @@ impl SimStore {
             work(objects);
         }
         Err(StoreError("the store has failed".to_owned()))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

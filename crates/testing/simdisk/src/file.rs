@@ -7,9 +7,10 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use disk::{BlockFile, LockKind, OpenMode, WriteProfile};
+use parking_lot::{Mutex, MutexGuard};
 use rand::Rng as _;
 
 use crate::content::Change;
@@ -27,7 +28,7 @@ pub(crate) struct SimFile {
 
 impl SimFile {
     fn lock(&self) -> io::Result<MutexGuard<'_, State>> {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock();
         if state.boot != self.boot {
             return Err(io::Error::other("file was opened before a simulated crash"));
         }
@@ -153,7 +154,7 @@ impl BlockFile for SimFile {
 
 impl Drop for SimFile {
     fn drop(&mut self) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if state.boot == self.boot
             && let Ok(file) = state.file_mut(self.inode)
         {

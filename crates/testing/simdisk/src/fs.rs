@@ -7,9 +7,10 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use disk::{BlockFile, Disk, OpenMode};
+use parking_lot::Mutex;
 
 use crate::file::SimFile;
 use crate::tree::{Fate, State};
@@ -19,15 +20,11 @@ pub(crate) struct SimFs {
     pub(crate) state: Arc<Mutex<State>>,
 }
 
-impl SimFs {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl SimFs {}
 
 impl Disk for SimFs {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn BlockFile>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.check_power()?;
         let inode = match (state.find(path), mode) {
             (Ok(_), OpenMode::CreateNew) => return Err(io::ErrorKind::AlreadyExists.into()),
@@ -54,7 +51,7 @@ impl Disk for SimFs {
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.check_power()?;
         let mut prefix = PathBuf::new();
         for component in path.components() {
@@ -73,7 +70,7 @@ impl Disk for SimFs {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.check_power()?;
         let inode = state.find(from)?;
         state.require_parent(to)?;
@@ -93,7 +90,7 @@ impl Disk for SimFs {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.check_power()?;
         let inode = state.find(path)?;
         state.file(inode)?;
@@ -103,7 +100,7 @@ impl Disk for SimFs {
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.check_power()?;
         let inode = state.find(path)?;
         if !state.is_directory(inode) {
@@ -113,13 +110,13 @@ impl Disk for SimFs {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        let state = self.lock();
+        let state = self.state.lock();
         state.check_power()?;
         state.names(state.find(dir)?)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.check_power()?;
         let inode = state.find(dir)?;
         let fate = state.boundary()?;
@@ -133,7 +130,7 @@ impl Disk for SimFs {
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        let state = self.lock();
+        let state = self.state.lock();
         state.check_power()?;
         Ok(state.find(path).is_ok())
     }

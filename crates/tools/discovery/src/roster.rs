@@ -4,9 +4,10 @@
 mod maintenance;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use client::v3::Client;
+use parking_lot::{Mutex, MutexGuard};
 use registry::{Instance, STATUS_PREFIX, Status, Zone};
 use tokio::task::JoinSet;
 
@@ -154,7 +155,7 @@ impl Tracked {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn checked(&self, owner: &str, instance: &Instance, verdict: Result<(), Status>) {

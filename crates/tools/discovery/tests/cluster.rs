@@ -1,7 +1,7 @@
 //! Registrars and followers against a real member.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::v3::etcdserverpb::{
@@ -12,6 +12,7 @@ use client::v3::mvccpb::KeyValue;
 use client::v3::{Client, Config};
 use discovery::{Change, Changes, Entry, Follower, Listing, Registrar, Store, Timing};
 use e2e::{Cluster, Program};
+use parking_lot::Mutex;
 use registry::{Layout, Zone};
 
 /// Less than the period in which a registrar compares all values anyway.
@@ -38,12 +39,12 @@ impl Site {
     fn registrar(&self, timing: Timing) -> Registrar {
         let reports = Arc::clone(&self.reports);
         Registrar::start(&self.client, timing, move |line| {
-            reports.lock().expect("no panic").push(line.to_owned());
+            reports.lock().push(line.to_owned());
         })
     }
 
     fn reports(&self) -> Vec<String> {
-        self.reports.lock().expect("no panic").clone()
+        self.reports.lock().clone()
     }
 
     async fn v3(&self, key: &'static str) -> Option<KeyValue> {

@@ -4,7 +4,6 @@
 //!             So an action on "this member", such as a defragmentation, is not load-balanced.
 //!             An endpoint whose cluster ID differs from that at the start is not used.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +12,7 @@ use client::v3::{Client, Code, Error, Status};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use proto::{etch as pb, raw};
 
 use crate::Result;
@@ -59,7 +59,7 @@ impl Upstream {
     }
 
     pub(crate) fn member(&self) -> Member {
-        self.member.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.member.lock().clone()
     }
 
     /// Returns the session at the current member. Moves to another endpoint if that one works better.
@@ -84,7 +84,7 @@ impl Upstream {
             }
         }
         let (member, session) = best?;
-        *self.member.lock().unwrap_or_else(PoisonError::into_inner) = member;
+        *self.member.lock() = member;
         Ok(session)
     }
 

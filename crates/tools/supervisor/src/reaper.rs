@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, ExitStatus};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use nix::unistd::Pid;
+use parking_lot::{Mutex, MutexGuard};
 use signal_hook::consts::SIGCHLD;
 use signal_hook::iterator::Signals;
 use tokio::sync::watch;
@@ -52,5 +52,5 @@ fn reap() {
 }
 
 fn lock() -> MutexGuard<'static, Option<Children>> {
-    CHILDREN.lock().unwrap_or_else(PoisonError::into_inner)
+    CHILDREN.lock()
 }

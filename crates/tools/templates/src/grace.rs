@@ -12,13 +12,14 @@ mod leases;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use client::v3::etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest};
 use client::v3::mvccpb::KeyValue;
 use futures_util::StreamExt as _;
+use parking_lot::{Mutex, MutexGuard};
 use registry::{DISABLED_PREFIX, STATUS_PREFIX};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -199,11 +200,11 @@ impl Grace {
     }
 
     fn leases(&self) -> MutexGuard<'_, Leases> {
-        self.leases.lock().unwrap_or_else(PoisonError::into_inner)
+        self.leases.lock()
     }
 
     fn writes(&self) -> MutexGuard<'_, Writes> {
-        self.writes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.writes.lock()
     }
 }
 

@@ -5,13 +5,13 @@ mod v2;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cli::TlsFlags;
 use client::v3::etcdserverpb::RangeRequest;
 use client::v3::{Client, Config, Error};
+use parking_lot::Mutex;
 
 use crate::log::Log;
 use crate::span::{Subtree, outermost};
@@ -166,8 +166,7 @@ impl Store {
         let (watch_log, endpoints, logged_at) =
             (log.clone(), config.endpoints.join(", "), Mutex::new(None::<Instant>));
         let v3 = v3.with_outage_report(move |error| {
-            let last =
-                logged_at.lock().unwrap_or_else(PoisonError::into_inner).replace(Instant::now());
+            let last = logged_at.lock().replace(Instant::now());
             if last.is_none_or(|last| last.elapsed() > SAME_OUTAGE) {
                 let cause = error.connection_failure().unwrap_or_else(|| error.to_string());
                 watch_log.warning(format_args!("Watches are waiting for {endpoints}: {cause}"));
@@ -188,7 +187,7 @@ impl Store {
 
     /// Reads all keys of v3 at one revision, and all of v2 at one index.
     pub(crate) async fn read(&self, needs: &Needs) -> Result<Found, Failure> {
-        let outage = || self.outage.lock().unwrap_or_else(PoisonError::into_inner);
+        let outage = || self.outage.lock();
         if let Some((_, failure)) = outage().as_ref().filter(|it| it.0.elapsed() < OUTAGE_MEMORY) {
             return Err(failure.clone());
         }
@@ -201,7 +200,7 @@ impl Store {
 
     /// Stops failing reads fast, because a watch has just received a response.
     pub(crate) fn end_outage(&self) {
-        *self.outage.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.outage.lock() = None;
     }
 
     async fn read_both(&self, needs: &Needs) -> Result<Found, Failure> {
@@ -260,7 +259,7 @@ impl Store {
 
     fn report_overlap(&self, span: &Subtree) {
         let path = if span.key.is_empty() { "/" } else { &span.key };
-        let mut reported = self.overlaps.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reported = self.overlaps.lock();
         if reported.len() < OVERLAPS_MAX && reported.insert(path.to_owned()) {
             self.log.warning(format_args!(
                 "{path:?} exists in both v2 and v3, so a key deleted in one is still rendered if the \
@@ -271,7 +270,7 @@ impl Store {
 
     /// Reads a span that v2 has too. A user of v2 may have no access to v3, as behind a v2 proxy.
     async fn read_v3_if_served(&self, span: &Subtree, found: &mut Found) -> Result<(), Failure> {
-        let closed_at = || self.v3_closed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let closed_at = || self.v3_closed_at.lock();
         let may_close = !self.is_v3_used.load(Relaxed) && found.revision == 0;
         if may_close && closed_at().is_some_and(|at| at.elapsed() < CLOSED_MEMORY) {
             return Ok(());

@@ -1,10 +1,10 @@
 //! Reads that the cache may serve, and writes that invalidate it.
 
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, ResponseHeader, TxnRequest,
@@ -96,7 +96,7 @@ impl Kv {
     }
 
     pub(crate) fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 
     fn note(&self, answer: Bytes) -> Bytes {

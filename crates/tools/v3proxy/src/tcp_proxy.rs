@@ -1,12 +1,13 @@
 //! The TCP proxy (`etcd gateway`): forwards each TCP connection to one member, without looking at
 //! the bytes.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::Flags;
 use client::v3::SrvRecord;
 use gonet::{Address, Dialer};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::net::TcpStream;
 
 use crate::{StartError, endpoints, listen};
@@ -112,7 +113,7 @@ impl TcpProxy {
     }
 
     fn targets(&self) -> MutexGuard<'_, Vec<Target>> {
-        self.targets.lock().unwrap_or_else(PoisonError::into_inner)
+        self.targets.lock()
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::net::SocketAddr;
 use std::slice;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use client::v3::{Client, Error, Member};
 use futures_util::stream::{self, StreamExt as _};
 use http::{HeaderMap, HeaderValue};
+use parking_lot::Mutex;
 use proto::etcdserverpb::MemberListRequest;
 use proto::raw::Raw;
 use tokio::sync::mpsc;
@@ -88,7 +89,7 @@ impl Upstream {
 
     /// A client without a user, for the current endpoints.
     pub(crate) fn client(&self) -> Client {
-        self.client.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.client.lock().clone()
     }
 
     /// Calls a method that has one response.
@@ -195,7 +196,7 @@ impl Upstream {
         endpoints.sort();
         if endpoints != client.endpoints() {
             let client = client.with_endpoints(endpoints.clone())?;
-            *self.client.lock().unwrap_or_else(PoisonError::into_inner) = client;
+            *self.client.lock() = client;
             tracing::info!(?endpoints, "synced endpoints");
         }
         Ok(())

@@ -5,8 +5,10 @@
 
 use std::io::{self, PipeReader, PipeWriter, Read as _, Write as _};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// A timer whose descriptor becomes readable when it fires.
 #[derive(Debug)]
@@ -62,8 +64,9 @@ impl Alarm {
     /// # Errors
     /// Operating system errors.
     pub fn wait(&self) -> io::Result<()> {
-        let state = self.0.fired.wait_while(self.0.lock(), |state| !state.has_fired);
-        self.0.drain(&mut state.unwrap_or_else(PoisonError::into_inner))
+        let mut state = self.0.lock();
+        self.0.fired.wait_while(&mut state, |state| !state.has_fired);
+        self.0.drain(&mut state)
     }
 
     fn replace(&self, new: State) {
@@ -92,10 +95,9 @@ impl Shared {
         while !state.is_dropped {
             let now = Instant::now();
             match state.due {
-                None => state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner),
+                None => self.changed.wait(&mut state),
                 Some(due) if due > now => {
-                    let waited = self.changed.wait_timeout(state, due - now);
-                    state = waited.unwrap_or_else(PoisonError::into_inner).0;
+                    self.changed.wait_until(&mut state, due);
                 }
                 Some(_) => {
                     state.due = state.interval.map(|interval| now + interval);
@@ -116,6 +118,6 @@ impl Shared {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -86,13 +86,13 @@ fn a_line_that_the_stream_refuses_is_counted_and_leaves_no_half_line() {
     struct Small(Arc<Mutex<Vec<u8>>>, Arc<Mutex<usize>>);
     impl Write for Small {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            let mut room = self.1.lock().unwrap();
+            let mut room = self.1.lock();
             let count = bytes.len().min(3).min(*room);
             if count == 0 {
                 return Err(ErrorKind::StorageFull.into());
             }
             *room -= count;
-            self.0.lock().unwrap().extend_from_slice(&bytes[..count]);
+            self.0.lock().extend_from_slice(&bytes[..count]);
             Ok(count)
         }
 
@@ -107,9 +107,9 @@ fn a_line_that_the_stream_refuses_is_counted_and_leaves_no_half_line() {
     push(&output, "two two\n");
     push(&output, "three\n");
     assert!(output.flush(soon()));
-    *room.lock().unwrap() = 1000;
+    *room.lock() = 1000;
     push(&output, "four\n");
     assert!(output.flush(soon()));
-    let text = String::from_utf8(written.lock().unwrap().clone()).unwrap();
+    let text = String::from_utf8(written.lock().clone()).unwrap();
     assert_eq!(text, "one\ntwo t\n2 missing\nfour\n");
 }

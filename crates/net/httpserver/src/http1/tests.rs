@@ -1,11 +1,12 @@
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 
@@ -39,7 +40,7 @@ where
             let (parts, body) = request.into_parts();
             let body = body.collect().await.map(|body| body.to_bytes().to_vec());
             let (method, target) = (parts.method.to_string(), parts.uri.to_string());
-            seen.lock().unwrap().push((method, target, body.unwrap_or_default()));
+            seen.lock().push((method, target, body.unwrap_or_default()));
             Ok::<_, Infallible>(Response::new(Full::new(Bytes::from_static(b"x"))))
         }
     });
@@ -235,7 +236,7 @@ async fn exchange(
     }
     drop(client.shutdown().await);
     ended(client).await;
-    std::mem::take(&mut *seen.lock().unwrap())
+    std::mem::take(&mut *seen.lock())
 }
 
 async fn ended(client: &mut DuplexStream) -> Vec<u8> {
@@ -275,7 +276,7 @@ async fn a_client_may_be_idle_but_must_complete_a_request_head() {
     let early = tokio::time::timeout(HEAD_TIME + HEAD_TIME / 4, patient.read_u8()).await;
     assert!(early.is_err(), "{early:?} before there was a request");
     ask(&mut patient).await;
-    assert_eq!(seen.lock().unwrap().len(), 2);
+    assert_eq!(seen.lock().len(), 2);
 }
 
 #[tokio::test]

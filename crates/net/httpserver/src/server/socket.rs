@@ -9,11 +9,12 @@
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{Activity, PREFACE, Pings};
@@ -66,11 +67,7 @@ impl<S> Socket<S> {
 
     /// When an HTTP/2 client first acknowledged the settings of the server.
     pub(super) fn acknowledged_at(&self) -> Option<Instant> {
-        self.lock().pings.as_ref()?.acknowledged_at
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Buffered<S>> {
-        lock(&self.inner)
+        self.inner.lock().pings.as_ref()?.acknowledged_at
     }
 }
 
@@ -79,10 +76,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Socket<S> {
     pub(crate) fn line(&self) -> ClientProbe {
         ClientProbe(Arc::clone(&self.inner) as Arc<dyn Client>)
     }
-}
-
-fn lock<S>(inner: &Mutex<Buffered<S>>) -> MutexGuard<'_, Buffered<S>> {
-    inner.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Tells whether the client of an HTTP/1.1 connection is still connected while hyper does not read.
@@ -121,22 +114,22 @@ trait Client: Send + Sync {
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Client for Mutex<Buffered<S>> {
     fn upgrade(&self, upgrade: Upgrade) {
-        let mut buffered = lock(self);
+        let mut buffered = self.lock();
         buffered.input.stop_checking();
         buffered.upgrade = Some(upgrade);
     }
 
     fn upgraded(self: Arc<Self>) -> Option<BoxFuture<'static, ()>> {
-        let upgrade = lock(&self).upgrade.take()?;
+        let upgrade = self.lock().upgrade.take()?;
         Some(upgrade(Box::new(Socket { inner: self })))
     }
 
     fn poll_disconnected(&self, context: &mut Context<'_>) -> Poll<()> {
-        lock(self).poll_disconnected(context)
+        self.lock().poll_disconnected(context)
     }
 
     fn poll_close(&self, context: &mut Context<'_>) -> Poll<()> {
-        lock(self).poll_close(context)
+        self.lock().poll_close(context)
     }
 }
 
@@ -146,7 +139,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Socket<S> {
         context: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.lock().poll_read(context, buf)
+        self.inner.lock().poll_read(context, buf)
     }
 }
 
@@ -156,7 +149,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Socket<S> {
         context: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.lock().poll_write(context, buf)
+        self.inner.lock().poll_write(context, buf)
     }
 
     /// hyper passes the head and the body of an HTTP/1 response separately.
@@ -165,7 +158,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Socket<S> {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let (mut socket, mut written) = (self.lock(), 0);
+        let (mut socket, mut written) = (self.inner.lock(), 0);
         for slice in slices {
             // After the first slice, take only those that cannot block or fail.
             if written > 0 && socket.held.len() + slice.len() > HELD_MAX_BYTES {
@@ -181,11 +174,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Socket<S> {
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.lock().poll_flush(context)
+        self.inner.lock().poll_flush(context)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.lock().poll_shutdown(context)
+        self.inner.lock().poll_shutdown(context)
     }
 
     /// Returns false, so that `h2` copies small frames into one buffer. This saves a system call

@@ -11,7 +11,6 @@ use types::NodeId;
 
 use super::reply::{self, Reply};
 use super::requests::{closing, read_body, with_cluster_id};
-use crate::activity::lock;
 use crate::api::{Options, StepError};
 use crate::headers;
 use crate::limits;
@@ -42,7 +41,7 @@ pub(crate) fn incompatible(transport: &Transport, received: &HeaderMap) -> Optio
         return None;
     };
     if refused == headers::CLUSTER_ID_MISMATCH && !from.is_empty() {
-        *lock(&transport.shared().foreign_peer_at) = Some(Instant::now());
+        *transport.shared().foreign_peer_at.lock() = Some(Instant::now());
     }
     if transport.shared().warnings.admit(format!("{from}: {refused}")) {
         tracing::warn!(from, reason = refused, "refused a request of a peer");
@@ -84,7 +83,7 @@ async fn step_one(transport: &Transport, request: Request<Incoming>) -> Reply {
         return reply::error(StatusCode::BAD_REQUEST, "wrong raft message type");
     }
     if let Some(core) = transport.peer_core(NodeId(message.from)) {
-        *lock(&core.contact.posted_at) = Some(Instant::now());
+        *core.contact.posted_at.lock() = Some(Instant::now());
     }
     stats.received_messages.add(1);
     stats.follower.answered(&message);

@@ -142,7 +142,7 @@ async fn step_errors() {
         (StepError::Busy, 500, "error processing raft message\n"),
         (StepError::Other("no".to_owned()), 500, "error processing raft message\n"),
     ] {
-        *member.node.step_error.lock().unwrap() = Some(error);
+        *member.node.step_error.lock() = Some(error);
         check(&member, case("POST", "/raft", &good, &message, status, text)).await;
     }
     member.stop().await;
@@ -152,7 +152,7 @@ async fn step_errors() {
 async fn stream_table() {
     let member = Member::start(0xa).await;
     member.transport.add_peer(NodeId(0xb), &["http://127.77.0.1:1".to_owned()]);
-    member.node.removed.lock().unwrap().insert(NodeId(0xdead));
+    member.node.removed.lock().insert(NodeId(0xdead));
     let good = format!("{}X-Raft-To: a\r\n", raft_headers("b"));
     let other = good.replace(&CLUSTER.to_string(), "1");
     let wrong_to = good.replace("X-Raft-To: a", "X-Raft-To: c");
@@ -204,13 +204,13 @@ async fn snapshot_table() {
     ] {
         check(&member, case("POST", "/raft/snapshot", headers, body, status, text)).await;
     }
-    *member.node.step_error.lock().unwrap() = Some(StepError::Removed);
+    *member.node.step_error.lock() = Some(StepError::Removed);
     let text = "{\"message\":\"cannot process message from removed member\"}";
     check(&member, case("POST", "/raft/snapshot", &good, &snap, 403, text)).await;
-    *member.node.step_error.lock().unwrap() = Some(StepError::Mismatch);
+    *member.node.step_error.lock() = Some(StepError::Mismatch);
     let text = "cannot process message to mismatch member\n";
     check(&member, case("POST", "/raft/snapshot", &good, &snap, 412, text)).await;
-    *member.node.step_error.lock().unwrap() = Some(StepError::Other("no".to_owned()));
+    *member.node.step_error.lock() = Some(StepError::Other("no".to_owned()));
     let text = "failed to process raft message (no)\n";
     check(&member, case("POST", "/raft/snapshot", &good, &snap, 500, text)).await;
     member.stop().await;
@@ -231,8 +231,8 @@ async fn unknown_stream_sender_becomes_a_remote() {
 #[tokio::test]
 async fn removed_member_is_told() {
     let (a, b) = (Member::start(0xa).await, Member::start(0xb).await);
-    b.node.removed.lock().unwrap().insert(a.id);
-    *b.node.step_error.lock().unwrap() = Some(StepError::Removed);
+    b.node.removed.lock().insert(a.id);
+    *b.node.step_error.lock() = Some(StepError::Removed);
     // Without streams, the removed member gets status 403 on the pipeline.
     a.transport.add_remote(b.id, &[b.url()]);
     a.transport.send(vec![a.message(&b, MessageType::Vote, 1)]);

@@ -3,11 +3,12 @@
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::thread::ThreadId;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use peers::{BoxFuture, BoxedIo, Handshake, Network, message_codec};
 use proto::raftpb::{Entry, Message, MessageType};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
@@ -34,7 +35,7 @@ struct Recorded(BoxedIo, Recorder);
 
 impl Handshake for Recorder {
     fn accept(&self, io: BoxedIo, _: Option<SocketAddr>) -> BoxFuture<'_, Option<BoxedIo>> {
-        self.0.lock().unwrap().connections += 1;
+        self.0.lock().connections += 1;
         Box::pin(std::future::ready(Some(Box::new(Recorded(io, self.clone())) as _)))
     }
 }
@@ -42,7 +43,7 @@ impl Handshake for Recorder {
 impl Recorder {
     /// Returns the sizes of the writes that this thread has made since the last call.
     fn own_writes(&self) -> Vec<usize> {
-        let writes = std::mem::take(&mut self.0.lock().unwrap().writes).into_iter();
+        let writes = std::mem::take(&mut self.0.lock().writes).into_iter();
         writes.filter(|it| it.0 == std::thread::current().id()).map(|it| it.1).collect()
     }
 }
@@ -63,7 +64,7 @@ impl AsyncWrite for Recorded {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.1.0.lock().unwrap().writes.push((std::thread::current().id(), bytes.len()));
+        self.1.0.lock().writes.push((std::thread::current().id(), bytes.len()));
         Pin::new(&mut self.0).poll_write(cx, bytes)
     }
 
@@ -87,7 +88,7 @@ async fn recorded_pair() -> (Member, Member, Recorder) {
     until(|| a.transport.has_streams(B)).await;
     a.transport.send(vec![append(&a, &b, 0, 1), a.message(&b, MessageType::Vote, 1)]);
     b.received(2).await;
-    b.node.seen.lock().unwrap().messages.clear();
+    b.node.seen.lock().messages.clear();
     recorder.own_writes();
     (a, b, recorder)
 }
@@ -182,10 +183,9 @@ async fn an_idle_peer_keeps_its_three_connections() {
     let stats = &b.transport.stats()[0].1;
     // An attempt to open a stream may have come before `a` knew `b`.
     until(|| stats.round_trips.count.value() == 1).await;
-    let (connections, bytes) =
-        (recorder.0.lock().unwrap().connections, stats.received_bytes.value());
+    let (connections, bytes) = (recorder.0.lock().connections, stats.received_bytes.value());
     until(|| stats.round_trips.count.value() == 2).await;
-    assert_eq!(recorder.0.lock().unwrap().connections, connections);
+    assert_eq!(recorder.0.lock().connections, connections);
     // A round has 28 bytes on one stream and 1 on the other.
     assert!([29, 30, 57, 58].contains(&(stats.received_bytes.value() - bytes)));
     assert!(a.transport.has_streams(B));

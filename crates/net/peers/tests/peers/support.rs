@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use peers::sink::DiskSink;
 use peers::{
     BoxFuture, Handshake, Network, Options, PeerApi, PeerReply, PeerRequest, SnapshotSink,
@@ -51,16 +52,16 @@ impl FakeNode {
     }
 
     pub(crate) fn with<T>(&self, look: impl FnOnce(&Seen) -> T) -> T {
-        look(&self.seen.lock().unwrap())
+        look(&self.seen.lock())
     }
 }
 
 impl PeerApi for FakeNode {
     fn raft_message(&self, message: Message) -> Result<(), StepError> {
-        if let Some(error) = self.step_error.lock().unwrap().clone() {
+        if let Some(error) = self.step_error.lock().clone() {
             return Err(error);
         }
-        self.seen.lock().unwrap().messages.push(message);
+        self.seen.lock().messages.push(message);
         Ok(())
     }
 
@@ -73,23 +74,23 @@ impl PeerApi for FakeNode {
     }
 
     fn is_removed(&self, id: NodeId) -> bool {
-        self.removed.lock().unwrap().contains(&id)
+        self.removed.lock().contains(&id)
     }
 
     fn unreachable(&self, id: NodeId) {
-        self.seen.lock().unwrap().unreachable.push(id);
+        self.seen.lock().unreachable.push(id);
     }
 
     fn exited(&self, id: NodeId) {
-        self.seen.lock().unwrap().exited.push(id);
+        self.seen.lock().exited.push(id);
     }
 
     fn snapshot_sent(&self, id: NodeId, ok: bool) {
-        self.seen.lock().unwrap().snapshots.push((id, ok));
+        self.seen.lock().snapshots.push((id, ok));
     }
 
     fn removed_from_cluster(&self) {
-        self.seen.lock().unwrap().removed_calls += 1;
+        self.seen.lock().removed_calls += 1;
     }
 
     fn receive_snapshot(&self) -> Arc<dyn SnapshotSink> {
@@ -98,7 +99,7 @@ impl PeerApi for FakeNode {
 
     fn extra(&self, request: PeerRequest) -> BoxFuture<'_, Option<PeerReply>> {
         let path = request.parts.uri.path().to_owned();
-        self.seen.lock().unwrap().extra.push((path.clone(), request.body));
+        self.seen.lock().extra.push((path.clone(), request.body));
         Box::pin(async move {
             (path == "/leases").then(|| PeerReply {
                 status: http::StatusCode::OK,

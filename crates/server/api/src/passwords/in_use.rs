@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// Values that several users share, by key. A value is dropped when its last user is done.
 pub(super) struct InUse<K, V>(Mutex<BTreeMap<K, Entry<V>>>);
@@ -46,7 +48,7 @@ impl<K: Ord + Copy, V> InUse<K, V> {
 
 impl<K, V> InUse<K, V> {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<K, Entry<V>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -8,12 +8,13 @@
 mod tally;
 
 use std::net::IpAddr;
+use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use parking_lot::{Mutex, MutexGuard};
 use proto::etch::{
     ClusterTopResponse, HeldBackClient, HeldBackResponse, MemberTop, TopRequest, TopResponse,
 };
@@ -71,7 +72,7 @@ impl Load {
     }
 
     fn lock(&self) -> MutexGuard<'_, [Option<Tally>; TALLIES_MAX]> {
-        self.tallies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tallies.lock()
     }
 
     fn take(&self, place: usize) -> Option<Tally> {

@@ -6,13 +6,14 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::Stream;
 use membership::ClusterVersion;
+use parking_lot::Mutex;
 use peers::SnapshotBody;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use sha2::{Digest as _, Sha256};
@@ -75,7 +76,7 @@ impl Stream for SnapshotChunks {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.chunks.poll_recv(context).map(|chunk| match chunk {
             Some(chunk) => Some(Ok(SnapshotResponse { version: self.version.clone(), ..chunk })),
-            None => self.failure.lock().unwrap_or_else(PoisonError::into_inner).take().map(Err),
+            None => self.failure.lock().take().map(Err),
         })
     }
 }
@@ -109,7 +110,7 @@ fn stream(image: Box<dyn SnapshotBody>, slot: SnapshotSlot) -> SnapshotChunks {
             tracing::warn!(error = with_causes(error), "failed to send a snapshot to a client");
         }
         // The result must be set before the client sees the end of the stream.
-        *outcome.lock().unwrap_or_else(PoisonError::into_inner) = sent.err().map(Into::into);
+        *outcome.lock() = sent.err().map(Into::into);
     });
     SnapshotChunks { chunks, failure, version: String::new() }
 }

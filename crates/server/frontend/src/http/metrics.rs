@@ -15,9 +15,9 @@ mod families;
 mod readings;
 mod services;
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use prometheus::core::Collector;
 use prometheus::{
     Encoder, Gauge, GaugeVec, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge,
@@ -157,7 +157,7 @@ impl Metrics {
     /// Adds families of another part of the server. `source` is called at each scrape, on a thread
     /// that serves clients, so it must not block.
     pub fn add_source(&self, source: impl Fn(&mut Families) + Send + 'static) {
-        self.sources.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(source));
+        self.sources.lock().push(Box::new(source));
     }
 
     pub(crate) fn count_health(&self, is_healthy: bool) {
@@ -208,7 +208,7 @@ impl Metrics {
         if let Some(call_stats) = call_stats {
             calls::add_calls(&mut families, call_stats);
         }
-        for source in &*self.sources.lock().unwrap_or_else(PoisonError::into_inner) {
+        for source in &*self.sources.lock() {
             source(&mut families);
         }
         let mut all = families.finish();

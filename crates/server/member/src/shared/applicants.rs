@@ -1,10 +1,10 @@
 //! The empty members that have asked this leader to admit them.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use joining::Identity;
+use parking_lot::Mutex;
 use types::NodeId;
 
 const APPLICANTS_MAX: usize = 32;
@@ -29,7 +29,7 @@ pub(crate) struct Applicant {
 impl Applicants {
     /// Records a request, and returns why it is not granted yet.
     pub(crate) fn request(&self, identity: &Identity, now: Instant) -> String {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         all.retain(|it| now - it.asked < IDLE_TIMEOUT);
         let mut obstacle = None;
         if let Some(known) = all.iter_mut().find(|it| it.identity == *identity) {
@@ -52,7 +52,7 @@ impl Applicants {
 
     /// Returns the applicant whose turn it is.
     pub(crate) fn next(&self) -> Option<Applicant> {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         let position = all.iter().position(|it| it.is_due)?;
         let applicant = Applicant { is_due: false, ..all.remove(position)? };
         all.push_back(applicant.clone());
@@ -66,12 +66,8 @@ impl Applicants {
         obstacle: Option<String>,
         silent_since: Option<Instant>,
     ) {
-        if let Some(known) = self.lock().iter_mut().rfind(|it| it.identity.id == id) {
+        if let Some(known) = self.0.lock().iter_mut().rfind(|it| it.identity.id == id) {
             (known.obstacle, known.silent_since) = (obstacle, silent_since);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Applicant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

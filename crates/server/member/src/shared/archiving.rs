@@ -2,10 +2,11 @@
 
 mod queue;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use archive::{BaseId, Break, HistoryId, Mark, StoreError};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use crate::clock::{Clock, millis};
@@ -168,7 +169,7 @@ impl Archiving {
 
     /// Locks the progress. Never call the store while holding it.
     pub(crate) fn progress(&self) -> MutexGuard<'_, Progress> {
-        lock(&self.progress)
+        self.progress.lock()
     }
 
     pub(crate) fn set_writer(&self, is_writer: bool) {
@@ -240,8 +241,4 @@ impl Progress {
         self.base = None;
         self.safe = None;
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

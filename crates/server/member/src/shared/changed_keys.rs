@@ -4,11 +4,11 @@
 //!             client can read it or get its reply.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use apply::Applied;
 use mvcc::kv::Pair;
 use mvcc::{EventKind, Store};
+use parking_lot::Mutex;
 use types::Revision;
 
 /// If more changes wait, they are dropped, and the feed reads all its keys again.
@@ -57,7 +57,7 @@ impl ChangedKeys {
     #[cold]
     pub(crate) fn applied(&self, entries: &[Applied], store: &Store) {
         let events = entries.iter().flat_map(|applied| &applied.events);
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         for event in events.filter(|it| self.prefixes.iter().any(|(p, _)| it.key.starts_with(p))) {
             queue.bytes += CHANGE_BYTES + event.kv.len();
             queue.news.changes.push((event.kind, Pair::clone(&event.kv)));
@@ -76,7 +76,7 @@ impl ChangedKeys {
 
     /// Notes that any key may have changed.
     pub(crate) fn everything_changed(&self) {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         (queue.news, queue.bytes) = (News { changes: Vec::new(), is_everything: true }, 0);
         self.has_news.store(true, Ordering::Release);
     }
@@ -85,13 +85,9 @@ impl ChangedKeys {
         if !self.has_news.load(Ordering::Acquire) {
             return None;
         }
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         self.has_news.store(false, Ordering::Release);
         queue.bytes = 0;
         Some(std::mem::take(&mut queue.news))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -4,8 +4,9 @@
 //!             Each call of [`Changes::wait`] leads to at most one wake-up.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
+
+use parking_lot::Mutex;
 
 /// Whether something has changed since the duties last checked.
 #[derive(Default)]
@@ -25,25 +26,21 @@ impl Changes {
 
     /// Returns whether there was a change since the last call, and ends any wait.
     pub(crate) fn take(&self) -> bool {
-        *self.lock() = None;
+        *self.waiting.lock() = None;
         self.has_changed.swap(false, Ordering::AcqRel)
     }
 
     /// Wakes `waker` at the first change since the last call of [`Changes::take`].
     pub(crate) fn wait(&self, waker: &Waker) {
-        *self.lock() = Some(waker.clone());
+        *self.waiting.lock() = Some(waker.clone());
         if self.has_changed.load(Ordering::Acquire) {
             self.wake();
         }
     }
 
     fn wake(&self) {
-        let waiting = self.lock().take();
+        let waiting = self.waiting.lock().take();
         waiting.into_iter().for_each(Waker::wake);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Waker>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

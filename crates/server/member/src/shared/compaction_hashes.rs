@@ -3,9 +3,8 @@
 //!
 //! Source:     internals/peer-protocol.md.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use mvcc::HashReply;
+use parking_lot::Mutex;
 use types::Revision;
 
 /// Number of hashes that are kept, as in etcd.
@@ -23,7 +22,7 @@ struct Kept {
 impl CompactionHashes {
     /// Returns the hashes that may be compared with those of peers, the newest first.
     pub(crate) fn all(&self) -> Vec<HashReply> {
-        self.lock().iter().filter(|kept| kept.is_for_peers).map(|kept| kept.hash).collect()
+        self.0.lock().iter().filter(|kept| kept.is_for_peers).map(|kept| kept.hash).collect()
     }
 
     /// Returns the hash that peers get for a revision, if it is that of a compaction.
@@ -33,16 +32,12 @@ impl CompactionHashes {
 
     /// Returns the hash of the compaction at a revision.
     pub fn at(&self, revision: Revision) -> Option<HashReply> {
-        self.lock().iter().map(|kept| kept.hash).find(|hash| hash.hash_revision == revision)
+        self.0.lock().iter().map(|kept| kept.hash).find(|hash| hash.hash_revision == revision)
     }
 
     pub(crate) fn add(&self, hash: HashReply, is_for_peers: bool) {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         all.insert(0, Kept { hash, is_for_peers });
         all.truncate(KEPT);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Kept>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -11,11 +11,11 @@
 //! Source:     docs/decisions/0010-lease-expiry.md.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use apply::Local;
 use lease::{Checkpoints, Deadlines, LeaseClock, Renewal, Revokes, Table};
+use parking_lot::Mutex;
 use planted::Bug;
 use tokio::sync::watch;
 use types::{LeaseId, Term};
@@ -68,11 +68,11 @@ impl Leasing {
         let table = if Bug::NoRevoke.is_on() { &Table::new() } else { table };
         // Built before locking, so that raft does not wait for it.
         let mut deadlines = Deadlines::new(table, millis(grace));
-        let checkpoints = Checkpoints::new(table, lock(&self.forgotten).clone());
+        let checkpoints = Checkpoints::new(table, self.forgotten.lock().clone());
         if Bug::EarlyRevoke.is_on() {
             table.ids().for_each(|id| deadlines.granted(0, id, 0));
         }
-        *lock(&self.leading) = Some(Leading {
+        *self.leading.lock() = Some(Leading {
             term,
             clock: LeaseClock::start(self.stopwatch.now_ms()),
             deadlines,
@@ -85,7 +85,7 @@ impl Leasing {
 
     /// Records that the table of leases was read from a database.
     pub(crate) fn restored(&self, table: &Table) {
-        *lock(&self.forgotten) = table.ids().collect();
+        *self.forgotten.lock() = table.ids().collect();
     }
 
     /// Updates the deadlines after an entry was applied. The caller must hold the lock on the
@@ -100,14 +100,14 @@ impl Leasing {
                     });
                 }
                 Local::LeaseRevoked(id) => {
-                    lock(&self.forgotten).remove(&id);
+                    self.forgotten.lock().remove(&id);
                     self.as_leader(|leading, _| {
                         leading.deadlines.revoked(id);
                         leading.checkpoints.revoked(id);
                     });
                 }
                 Local::LeaseCheckpointed { id, remaining_seconds } => {
-                    lock(&self.forgotten).remove(&id);
+                    self.forgotten.lock().remove(&id);
                     // A former Go leader may have forwarded this checkpoint.
                     if remaining_seconds > 0 {
                         self.as_leader(|leading, _| leading.checkpoints.recorded(id));
@@ -199,13 +199,13 @@ impl Leasing {
     }
 
     pub(crate) fn check_invariants(&self) {
-        lock(&self.leading).iter().for_each(|leading| leading.deadlines.check_invariants());
+        self.leading.lock().iter().for_each(|leading| leading.deadlines.check_invariants());
     }
 
     /// Calls `act` with the state of the current term and the time of its clock, if this member has
     /// deadlines.
     fn as_leader<R>(&self, act: impl FnOnce(&mut Leading, u64) -> R) -> Option<R> {
-        let mut leading = lock(&self.leading);
+        let mut leading = self.leading.lock();
         leading.take_if(|leading| !self.leads(leading.term));
         let leading = leading.as_mut()?;
         leading.clock.advance(self.stopwatch.now_ms(), leading.is_log_stalled);
@@ -215,10 +215,6 @@ impl Leasing {
     fn leads(&self, term: Term) -> bool {
         self.raft.borrow().led_term() == Some(term)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -8,13 +8,14 @@
 //! Source:     etcd's v3 API.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use apply::{Local, Machine};
 use auth::{Authorizer, Identity, Tokens};
 use bytes::Bytes;
+use parking_lot::{Mutex, RwLock};
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
 use tokio::sync::watch;
@@ -80,7 +81,7 @@ impl Logins {
         identity: Identity<'_>,
         check: impl FnOnce(&Authorizer<'_>) -> R,
     ) -> R {
-        let permissions = self.read();
+        let permissions = self.permissions.read();
         check(&Authorizer::new(&permissions.store, &permissions.leases, identity))
     }
 
@@ -93,12 +94,12 @@ impl Logins {
 
     /// Returns the user of the simple token with this random part, and extends its lifetime.
     pub fn token_user(&self, secret: &str) -> Option<Arc<str>> {
-        self.lock().user(self.stopwatch.now_ms(), secret)
+        self.tokens.lock().user(self.stopwatch.now_ms(), secret)
     }
 
     /// Returns the password of a user that exists.
     pub fn password(&self, name: &str) -> Option<Password> {
-        self.read().passwords.get(name.as_bytes()).cloned()
+        self.permissions.read().passwords.get(name.as_bytes()).cloned()
     }
 
     /// Returns a receiver that is notified of each change of v2's or v3's auth, before watchers get
@@ -125,12 +126,12 @@ impl Logins {
         for local in locals {
             match local {
                 Local::LoggedIn { user, secret } => {
-                    self.lock().add(self.stopwatch.now_ms(), secret, user)
+                    self.tokens.lock().add(self.stopwatch.now_ms(), secret, user)
                 }
                 Local::AuthChanged { .. } if !machine.auth().is_enabled() => self.reset(machine),
                 Local::AuthChanged { logged_out } => {
                     if let Some(user) = logged_out {
-                        self.lock().remove_user(user);
+                        self.tokens.lock().remove_user(user);
                     }
                     self.publish(machine);
                 }
@@ -143,26 +144,18 @@ impl Logins {
     /// passwords have changed in between.
     pub(crate) fn reset(&self, machine: &Machine) {
         if self.revision.load(Ordering::Acquire) != revision_of(machine.auth()) {
-            self.lock().clear();
+            self.tokens.lock().clear();
         }
         self.publish(machine);
     }
 
     fn publish(&self, machine: &Machine) {
-        let copy = Permissions::of(machine, Some(&self.read()));
-        let mut permissions = self.permissions.write().unwrap_or_else(PoisonError::into_inner);
+        let copy = Permissions::of(machine, Some(&self.permissions.read()));
+        let mut permissions = self.permissions.write();
         *permissions = copy;
         self.revision.store(revision_of(machine.auth()), Ordering::Release);
         drop(permissions);
         self.notify();
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, Permissions> {
-        self.permissions.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Tokens> {
-        self.tokens.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

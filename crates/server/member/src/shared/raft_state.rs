@@ -7,10 +7,10 @@ pub(crate) mod stall_detector;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use consensus::{Driver, Status};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use types::{LogIndex, NodeId, Term};
 
@@ -114,32 +114,32 @@ impl RaftState {
 
     /// Returns raft's status; `None` before its first run.
     pub fn status(&self) -> Option<Status> {
-        self.details().status.clone()
+        self.details.lock().status.clone()
     }
 
     /// Returns when this member learned of the last election.
     pub fn leader_elected(&self) -> Option<Instant> {
-        self.details().leader_elected
+        self.details.lock().leader_elected
     }
 
     /// Returns the number of leader changes within `window` before `now`.
     pub fn leader_changes(&self, now: Instant, window: Duration) -> usize {
-        self.details().leader_changes.partition_point(|at| *at + window > now)
+        self.details.lock().leader_changes.partition_point(|at| *at + window > now)
     }
 
     /// Returns when this member last lost a leader without knowing the next one.
     pub fn leaderless_since(&self) -> Option<Instant> {
-        self.details().leaderless_since
+        self.details.lock().leaderless_since
     }
 
     /// Returns the last known leader, and when this member learned of it.
     pub fn leadership(&self) -> Leadership {
-        self.details().leadership
+        self.details.lock().leadership
     }
 
     /// Returns the first entry that a follower may need from the log's files.
     pub(crate) fn first_index(&self) -> LogIndex {
-        self.details().status.as_ref().map_or(LogIndex(0), |status| status.first_index)
+        self.details.lock().status.as_ref().map_or(LogIndex(0), |status| status.first_index)
     }
 
     /// Returns the size of the log since the last compaction.
@@ -160,7 +160,7 @@ impl RaftState {
     pub(crate) fn replace_view(&self, view: RaftView, now: Instant) -> RaftView {
         // Noted first, so that whoever sees the new view also sees the time.
         if view.leader.is_none() && self.view().leader.is_some() {
-            self.details().leaderless_since = Some(now);
+            self.details.lock().leaderless_since = Some(now);
         }
         self.view.send_replace(view)
     }
@@ -171,12 +171,12 @@ impl RaftState {
 
     pub(crate) fn set_status(&self, driver: &Driver) {
         self.log_bytes.store(driver.log_bytes(), Ordering::Release);
-        let status = &mut self.details().status;
+        let status = &mut self.details.lock().status;
         *status = Some(driver.status_replacing(status.take()));
     }
 
     pub(crate) fn leader_found(&self, leader: NodeId, clock: &dyn Clock) {
-        let mut details = self.details();
+        let mut details = self.details.lock();
         let now = clock.now();
         if details.leader_elected.replace(now).is_some() {
             details.leader_changes.push_front(now);
@@ -185,9 +185,5 @@ impl RaftState {
         if details.leadership.leader != Some(leader) {
             details.leadership = Leadership::of(Some(leader), clock);
         }
-    }
-
-    fn details(&self) -> MutexGuard<'_, Details> {
-        self.details.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -7,11 +7,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use backend::View;
 use duties::Versions;
 use membership::{Etch, Kind, Member, Membership, Release};
+use parking_lot::{Mutex, MutexGuard};
 use types::{Bucket, NodeId, Op};
 
 const ROW_KEY: &[u8] = b"releases";
@@ -136,7 +136,7 @@ impl Releases {
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

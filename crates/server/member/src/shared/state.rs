@@ -7,13 +7,14 @@
 //!             on it: other crates can only await it, or block outside the executor.
 
 use std::ops::{ControlFlow, Deref, DerefMut};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError};
 
 use apply::Machine;
 use backend::{Engine, Overlay, Sizes, View};
 use bytes::Bytes;
 use mvcc::{History, HistoryFault};
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::Notify;
 use types::{Bucket, LogIndex, NodeId, Op, RevKey, Revision};
 
@@ -104,7 +105,7 @@ impl State {
     /// Locks the replicated state for reading. Nothing is applied meanwhile, so be brief.
     #[inline]
     pub async fn read_async(&self) -> RwLockReadGuard<'_, Published> {
-        if let Some(published) = self.try_read() {
+        if let Some(published) = self.published.try_read() {
             return published;
         }
         // Boxed, to keep the future of every request small.
@@ -114,19 +115,10 @@ impl State {
     async fn read_after_writer(&self) -> RwLockReadGuard<'_, Published> {
         loop {
             let unlocked = self.unlocked.notified();
-            if let Some(published) = self.try_read() {
+            if let Some(published) = self.published.try_read() {
                 return published;
             }
             unlocked.await;
-        }
-    }
-
-    #[inline]
-    fn try_read(&self) -> Option<RwLockReadGuard<'_, Published>> {
-        match self.published.try_read() {
-            Ok(published) => Some(published),
-            Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
-            Err(TryLockError::WouldBlock) => None,
         }
     }
 
@@ -142,12 +134,12 @@ impl State {
     /// Like [`State::blocking_read`], for the steps, which have reserved threads in the executor.
     #[inline]
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, Published> {
-        self.published.read().unwrap_or_else(PoisonError::into_inner)
+        self.published.read()
     }
 
     /// Returns the view of the database after the newest commit.
     pub fn view(&self) -> Arc<dyn View> {
-        Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.view.read())
     }
 
     /// Returns the source that the cluster was restored or recovered from. Reads the database.
@@ -198,12 +190,12 @@ impl State {
     }
 
     pub(crate) fn write(&self) -> WriteGuard<'_> {
-        let published = self.published.write().unwrap_or_else(PoisonError::into_inner);
+        let published = self.published.write();
         WriteGuard { published, _wake: WakeOnDrop(&self.unlocked) }
     }
 
     pub(crate) fn set_view(&self, view: Arc<dyn View>) {
-        *self.view.write().unwrap_or_else(PoisonError::into_inner) = view;
+        *self.view.write() = view;
     }
 
     pub(crate) fn set_sizes(&self, sizes: Sizes) {

@@ -8,12 +8,12 @@
 mod instruments;
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use apply::{Applied, Local, Reply, RequestKind, Response};
 use mvcc::kv::KvView;
 use mvcc::{EventKind, OpReply, TxnReply};
+use parking_lot::Mutex;
 use types::EtcdError;
 
 pub use instruments::{
@@ -143,18 +143,13 @@ pub struct Failures(Mutex<BTreeMap<String, u64>>);
 impl Failures {
     /// Counts one failure.
     pub fn add(&self, error: EtcdError) {
-        *self
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .entry(error.to_string())
-            .or_default() += 1;
+        *self.0.lock().entry(error.to_string()).or_default() += 1;
     }
 
     /// Returns the number of failures for each message.
     #[must_use]
     pub fn by_reason(&self) -> BTreeMap<String, u64> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 

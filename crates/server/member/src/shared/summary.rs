@@ -3,11 +3,12 @@
 //!
 //! Invariants: the copy is updated before the replicated state is unlocked.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use apply::Machine;
 use membership::Membership;
+use parking_lot::RwLock;
 use types::Revision;
 
 /// The values as of the last entry whose effects a reader of the replicated state can see.
@@ -30,7 +31,7 @@ impl Summary {
 
     /// Returns the members and the cluster version.
     pub fn membership(&self) -> Arc<Membership> {
-        Arc::clone(&self.membership.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.membership.read())
     }
 
     /// Returns the revision of the key-value store.
@@ -52,7 +53,7 @@ impl Summary {
     pub(crate) fn update(&self, machine: &Machine) {
         if *self.membership() != *machine.membership() {
             let copy = Arc::new(machine.membership().clone());
-            *self.membership.write().unwrap_or_else(PoisonError::into_inner) = copy;
+            *self.membership.write() = copy;
         }
         self.revision.store(machine.store().current_revision().0, Ordering::Release);
         self.compacted.store(machine.store().compacted_revision().0, Ordering::Release);

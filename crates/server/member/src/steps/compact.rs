@@ -283,9 +283,9 @@ mod tests {
     /// Runs the compaction until it has made a job for apply; `None` when it is over.
     fn next_job(steps: &mut Steps, host: &fixture::Surroundings) -> Option<ToApply> {
         loop {
-            *host.now.lock().unwrap() += Duration::from_secs(1);
+            *host.now.lock() += Duration::from_secs(1);
             let next = steps.compact.run(host).unwrap();
-            let sent = std::mem::take(&mut *host.sent.lock().unwrap());
+            let sent = std::mem::take(&mut *host.sent.lock());
             if sent.is_empty() && next == Next::Idle {
                 return None;
             }

@@ -2,10 +2,11 @@
 
 pub(super) mod lone;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use membership::{ClusterVersion, Member};
+use parking_lot::Mutex;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
 use proto::raftpb::Entry;
@@ -27,13 +28,13 @@ pub(crate) struct Surroundings {
 
 impl Host for Surroundings {
     fn send(&self, message: Message) {
-        self.sent.lock().unwrap().push(message);
+        self.sent.lock().push(message);
     }
 }
 
 impl Clock for Surroundings {
     fn now(&self) -> Instant {
-        *self.now.lock().unwrap()
+        *self.now.lock()
     }
 
     fn since_epoch(&self) -> Duration {

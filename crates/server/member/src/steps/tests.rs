@@ -83,7 +83,7 @@ fn a_renewal_after_a_stall_waits_for_a_quorum_but_not_for_apply() {
     lone.applies = false;
     lone.grant(2, 60);
     lone.pass(5 * STEP);
-    *lone.host.now.lock().unwrap() += Duration::from_secs(20);
+    *lone.host.now.lock() += Duration::from_secs(20);
     assert_eq!(renew_through_raft(&mut lone), Poll::Ready(Renewal::Renewed(60)));
 }
 
@@ -141,7 +141,7 @@ fn a_lease_whose_grant_is_not_applied_is_not_reported_as_missing() {
 #[test]
 fn stalls_do_not_count_against_a_lease() {
     const STALL: Duration = Duration::from_secs(100);
-    let suspend: fn(&mut Lone) = |lone| *lone.host.now.lock().unwrap() += STALL;
+    let suspend: fn(&mut Lone) = |lone| *lone.host.now.lock() += STALL;
     let apply_slowly = |lone: &mut Lone| {
         lone.applies = false;
         lone.grant(2, 600);

@@ -1,6 +1,5 @@
-use std::sync::Mutex;
-
 use backend::{Engine, MemoryEngine};
+use parking_lot::Mutex;
 use v2store::{Applied, EventLog, HistoryLimits, Lifetime};
 
 use super::*;
@@ -20,7 +19,7 @@ impl Scene {
     fn new() -> Self {
         let left: Arc<Mutex<Vec<WatcherId>>> = Arc::default();
         let leaving = Arc::clone(&left);
-        let leave = Arc::new(move |id| leaving.lock().unwrap().push(id));
+        let leave = Arc::new(move |id| leaving.lock().push(id));
         let closing = watch::Sender::new(false);
         let watchers = V2Watchers::new(leave, closing.subscribe());
         let log = EventLog::new(HistoryLimits { events: 1000, bytes: 1 << 20 }, 0, 0..0);
@@ -115,7 +114,7 @@ async fn a_closed_connection_removes_its_watcher() {
     let mut scene = Scene::new();
     let watch = scene.watch("/1/k", false, 0);
     drop(watch);
-    let left = scene.left.lock().unwrap().clone();
+    let left = scene.left.lock().clone();
     assert_eq!(left.len(), 1);
     scene.watchers.leave(left[0]);
     assert!(scene.watchers.is_empty() && scene.watchers.lines.is_empty());
@@ -128,7 +127,7 @@ async fn an_answered_watcher_is_removed_only_once() {
     scene.set("/1/k");
     assert_eq!(index_of(&mut watch.events).await, 1);
     drop(watch);
-    assert_eq!(*scene.left.lock().unwrap(), []);
+    assert_eq!(*scene.left.lock(), []);
 }
 
 #[tokio::test]

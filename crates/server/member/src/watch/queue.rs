@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use mvcc::Event;
 use mvcc::watch::{Sink, WatcherKey};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use types::{Revision, limits};
 
@@ -209,7 +210,7 @@ impl Queue {
     }
 
     fn lock(&self) -> MutexGuard<'_, Items> {
-        self.items.lock().unwrap_or_else(PoisonError::into_inner)
+        self.items.lock()
     }
 }
 

@@ -2,13 +2,14 @@
 //!
 //! Source:     docs/decisions/0072-automatic-membership.md.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::hmac;
 use http::{Method, StatusCode};
 use joining::{Ending, Hello, Plan, Presence, Reply, Resident, Running};
 use member::requests::hello;
+use parking_lot::{Mutex, MutexGuard};
 use peers::PeerReply;
 use peers::client::{Call, Client};
 use serde::Serialize;
@@ -41,11 +42,11 @@ impl JoinKey {
     /// Replaces the key in all clones. The old one is no longer accepted.
     pub fn renew(&self, new: &Self) {
         let key = new.current();
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = key;
+        *self.0.lock() = key;
     }
 
     fn current(&self) -> hmac::Key {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     /// Sends a hello to the first of a member's URLs that responds.
@@ -123,7 +124,7 @@ pub struct Responder {
 impl Responder {
     /// Locks the field `resident`.
     pub fn resident(&self) -> MutexGuard<'_, Resident> {
-        self.resident.lock().unwrap_or_else(PoisonError::into_inner)
+        self.resident.lock()
     }
 
     /// Replies to an authorised sender.

@@ -1,9 +1,10 @@
 //! Tracks the time that a request spends in each stage, even if it fails or is cancelled.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use member::waiters::StageTimes;
+use parking_lot::{Mutex, MutexGuard};
 
 tokio::task_local! {
     static CURRENT: Trail;
@@ -83,7 +84,7 @@ impl Trail {
     }
 
     fn lock(&self) -> MutexGuard<'_, Noted> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,8 +4,9 @@
 //!             [`Mailbox::leave`] it sees the change when it next wakes up for another reason. A
 //!             reader that is awake is not woken.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
+
+use parking_lot::Mutex;
 
 /// A value with many writers and one waiting reader.
 #[derive(Debug, Default)]
@@ -21,7 +22,7 @@ struct State<T> {
 impl<T> Mailbox<T> {
     /// Changes the value, and wakes the reader if it sleeps.
     pub(crate) fn put<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let result = change(&mut state.content);
         let reader = state.reader.take();
         drop(state);
@@ -33,7 +34,7 @@ impl<T> Mailbox<T> {
 
     /// Changes the value without waking the reader.
     pub(crate) fn leave<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
-        change(&mut self.lock().content)
+        change(&mut self.0.lock().content)
     }
 
     /// Calls `take`. If it finds nothing, the next [`Mailbox::put`] wakes `reader`.
@@ -42,14 +43,10 @@ impl<T> Mailbox<T> {
         reader: &Waker,
         take: impl FnOnce(&mut T) -> Option<R>,
     ) -> Poll<R> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let taken = take(&mut state.content);
         state.reader = taken.is_none().then(|| reader.clone());
         taken.map_or(Poll::Pending, Poll::Ready)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

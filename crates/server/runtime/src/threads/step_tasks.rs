@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,7 @@ use executor::{Priority, Task, Timer};
 use member::Host;
 use member::message::Message;
 use member::steps::{Fault, Log, Next, Raft, Step};
+use parking_lot::Mutex;
 
 use crate::threads::AbortOnPanic;
 use crate::threads::queues::{Queue, Queues};
@@ -134,8 +135,8 @@ impl Pace {
 struct Outbox(Mutex<Vec<Message>>);
 
 impl Outbox {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<Message>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Vec<Message>> {
+        self.0.lock()
     }
 }
 

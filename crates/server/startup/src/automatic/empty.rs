@@ -1,16 +1,16 @@
 //! The rounds of an empty member.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use joining::{Decision, Newcomer, Plan, Source};
+use parking_lot::Mutex;
 use runtime::boot::volume::VolumeState;
 use tokio::time::Instant;
 
 use super::{Automatic, PAUSE, restore, volume_error};
 use crate::bootstrap;
 use crate::error::StartError;
-use crate::interim::lock;
 use crate::ports::PeerPort;
 
 /// Delay before bootstrapping, so that an unlisted member with data can say hello.
@@ -24,14 +24,14 @@ impl Automatic {
         bootstrap::verified(&self.config).await?;
         let newcomer = Arc::new(Mutex::new(self.newcomer()?));
         let (present, replying) = (Arc::clone(&newcomer), Arc::clone(&newcomer));
-        let presence = move || lock(&present).presence();
+        let presence = move || present.lock().presence();
         let _peers =
-            self.serve_peers(ports, presence, move |hello| lock(&replying).reply(hello))?;
+            self.serve_peers(ports, presence, move |hello| replying.lock().reply(hello))?;
         let earliest = Instant::now() + LISTEN_TIME;
         loop {
-            let (hello, receivers) = lock(&newcomer).begin_round();
+            let (hello, receivers) = newcomer.lock().begin_round();
             let round = self.round(&hello, &receivers, |_| None).await;
-            let decision = lock(&newcomer).decide(&round);
+            let decision = newcomer.lock().decide(&round);
             let plan = match decision {
                 Decision::Follow(plan) => Ok(plan),
                 Decision::Bootstrap(_) if Instant::now() < earliest => {
@@ -44,7 +44,7 @@ impl Automatic {
                     .map(|source| Plan::bootstrap(members, source)),
                 Decision::ChangeId => {
                     self.volume.spend_id().map_err(volume_error)?;
-                    *lock(&newcomer) = self.newcomer()?;
+                    *newcomer.lock() = self.newcomer()?;
                     continue;
                 }
                 Decision::Wait(reason) => {
@@ -59,7 +59,7 @@ impl Automatic {
             };
             let Err(obstacle) = outcome else { return Ok(()) };
             self.reason.set(&obstacle);
-            lock(&newcomer).obstacle = Some(obstacle);
+            newcomer.lock().obstacle = Some(obstacle);
             tokio::time::sleep(ARCHIVE_INTERVAL).await;
         }
     }
@@ -93,14 +93,14 @@ impl Automatic {
         newcomer: &Mutex<Newcomer>,
     ) -> Result<Result<(), String>, StartError> {
         // This blocks the only thread that replies to peers, as `Newcomer::plan` requires.
-        let local = lock(newcomer).own.id;
+        let local = newcomer.lock().own.id;
         let state = VolumeState {
             unused_id: Some(local),
             plan: Some(plan.clone()),
             ..VolumeState::default()
         };
         self.volume.save(&state).map_err(volume_error)?;
-        lock(newcomer).plan = state.plan;
+        newcomer.lock().plan = state.plan;
         let action =
             if plan.source == Source::Leader { "joining a running" } else { "bootstrapping a new" };
         tracing::info!(%local, "cluster-id" = %plan.cluster, "{action} cluster");

@@ -1,10 +1,11 @@
 //! The rounds of a member that has data: before it starts, while it runs, and if it cannot start.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use joining::{Action, Damaged, Ending, Orders, Presence, Reply, Resident, State};
 use membership::Member;
+use parking_lot::Mutex;
 use runtime::boot::Booted;
 use runtime::hello::{self, Responder};
 use runtime::{Handle, Node};
@@ -13,7 +14,6 @@ use types::NodeId;
 
 use super::{Automatic, PAUSE, restore, volume_error};
 use crate::error::StartError;
-use crate::interim::lock;
 use crate::original::Search;
 use crate::ports::PeerPort;
 
@@ -38,17 +38,17 @@ impl Automatic {
         let _peers = self.serve_peers(
             ports,
             move || search.presence(),
-            move |hello| lock(&replying).reply(hello),
+            move |hello| replying.lock().reply(hello),
         )?;
         loop {
-            let (waited, (hello, receivers)) = (began.elapsed(), lock(&check).begin_round());
-            let round = self.round(&hello, &receivers, |it| lock(&check).wait_limit(it)).await;
-            let mut urls = lock(&check).own_urls(&round);
-            let unlisted = lock(&check).unlisted_urls(&round);
+            let (waited, (hello, receivers)) = (began.elapsed(), check.lock().begin_round());
+            let round = self.round(&hello, &receivers, |it| check.lock().wait_limit(it)).await;
+            let mut urls = check.lock().own_urls(&round);
+            let unlisted = check.lock().unlisted_urls(&round);
             urls.extend(search.urls_known_at(&self.client, &unlisted).await);
             let occupant = search.occupant(&self.config, &self.client, urls).await;
-            let action = lock(&check).decide(&round, occupant, waited);
-            let conflict = lock(&check).conflict.clone();
+            let action = check.lock().decide(&round, occupant, waited);
+            let conflict = check.lock().conflict.clone();
             if std::mem::replace(&mut saved, conflict.clone()) != conflict {
                 self.volume.set_conflict(conflict).map_err(volume_error)?;
             }
@@ -81,14 +81,14 @@ impl Automatic {
         let _peers = self.serve_peers(
             ports,
             move || Presence { id, ..Presence::default() },
-            move |hello| lock(&replying).reply(hello),
+            move |hello| replying.lock().reply(hello),
         )?;
         loop {
-            let (hello, receivers) = lock(&damaged).begin_round();
+            let (hello, receivers) = damaged.lock().begin_round();
             let round = self.round(&hello, &receivers, |_| None).await;
             let has_data = |it: &&Reply| matches!(it.state, State::Running(_));
             let count = round.values().flatten().filter(has_data).count();
-            match lock(&damaged).decide(&round) {
+            match damaged.lock().decide(&round) {
                 Action::End(ending) => return Ok(Some(ending)),
                 Action::Wait(reason) if count <= *helpers => self.reason.set(&reason),
                 Action::Wait(_) | Action::Run(_) => {

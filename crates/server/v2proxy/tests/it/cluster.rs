@@ -8,8 +8,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use httpserver::ConnectionSlot;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use peers::{BoxFuture, BoxedIo, Connector, PeerUrl};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{mpsc, watch};
@@ -96,15 +97,15 @@ pub(crate) fn cluster(conducts: &[Behaviour]) -> Arc<Cluster> {
 
 impl Cluster {
     pub(crate) fn is_now(&self, name: &str, behaviour: Behaviour) {
-        self.behaviour.lock().unwrap().insert(name.to_owned(), behaviour);
+        self.behaviour.lock().insert(name.to_owned(), behaviour);
     }
 
     pub(crate) fn got(&self) -> Vec<String> {
-        std::mem::take(&mut self.got.lock().unwrap())
+        std::mem::take(&mut self.got.lock())
     }
 
     pub(crate) fn proxy_id(&self) -> String {
-        self.proxy_id.lock().unwrap().clone()
+        self.proxy_id.lock().clone()
     }
 
     /// Returns the number of open connections.
@@ -123,17 +124,17 @@ impl Cluster {
 
     /// Sends a chunk on the latest stream.
     pub(crate) async fn event(&self, text: &'static str) {
-        until(|| !self.streams.lock().unwrap().is_empty()).await;
-        self.streams.lock().unwrap().last().unwrap().send(text).unwrap();
+        until(|| !self.streams.lock().is_empty()).await;
+        self.streams.lock().last().unwrap().send(text).unwrap();
     }
 
     /// Ends all streams cleanly.
     pub(crate) fn end_streams(&self) {
-        self.streams.lock().unwrap().clear();
+        self.streams.lock().clear();
     }
 
     fn behaviour_of(&self, name: &str) -> Behaviour {
-        self.behaviour.lock().unwrap().get(name).copied().unwrap_or(Behaviour::Refuses)
+        self.behaviour.lock().get(name).copied().unwrap_or(Behaviour::Refuses)
     }
 
     /// Returns the member list; every member has the client URL `http://<name>:1`.
@@ -144,7 +145,7 @@ impl Cluster {
                 number + 1
             )
         };
-        let all: Vec<String> = self.behaviour.lock().unwrap().keys().enumerate().map(one).collect();
+        let all: Vec<String> = self.behaviour.lock().keys().enumerate().map(one).collect();
         format!("[{}]\n", all.join(","))
     }
 
@@ -162,9 +163,9 @@ impl Cluster {
         let body = String::from_utf8_lossy(&body).into_owned();
         let line = format!("{name}: {} {} {body}", parts.method, parts.uri);
         let proxy_id = parts.headers.get("x-etcd-proxy").map(|value| value.to_str().unwrap());
-        proxy_id.unwrap_or_default().clone_into(&mut self.proxy_id.lock().unwrap());
+        proxy_id.unwrap_or_default().clone_into(&mut self.proxy_id.lock());
         let client = parts.headers.get("x-forwarded-for").map(|value| value.to_str().unwrap());
-        self.got.lock().unwrap().push(format!("{line} for {}", client.unwrap_or("nobody")));
+        self.got.lock().push(format!("{line} for {}", client.unwrap_or("nobody")));
         let whole = |text: String| Response::new(Full::from(text).boxed());
         match self.behaviour_of(name) {
             Behaviour::Answers => Ok(whole(line)),
@@ -180,7 +181,7 @@ impl Cluster {
             Behaviour::IsSilent => std::future::pending().await,
             Behaviour::Streams => {
                 let (events, body) = mpsc::unbounded_channel();
-                self.streams.lock().unwrap().push(events);
+                self.streams.lock().push(events);
                 Ok(Response::new(Events(body).boxed()))
             }
         }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use client::v3::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -18,6 +18,7 @@ use client::v3::etcdserverpb::{
 use client::v3::mvccpb::KeyValue;
 use client::v3::response_op::Response;
 use client::v3::{Client, Error};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tonic::Code;
 
@@ -49,7 +50,7 @@ pub(super) struct Holdings {
 
 impl Holdings {
     fn displaced(&self) -> MutexGuard<'_, BTreeMap<String, KeyValue>> {
-        self.displaced.lock().unwrap_or_else(PoisonError::into_inner)
+        self.displaced.lock()
     }
 
     /// Restores the former value and lease of each displaced key that we still hold. Returns

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use gonet::{Address, LookupError};
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Context;
@@ -89,7 +89,7 @@ async fn of_instance(host: String, began: Instant) -> Resolved {
     if let Ok(address) = host.parse() {
         return Resolved::Address(address);
     }
-    let remembered = || REMEMBERED.lock().unwrap_or_else(PoisonError::into_inner);
+    let remembered = || REMEMBERED.lock();
     let last = remembered().get(&host).copied();
     let deadline = began + if last.is_some() { REFRESH_TIMEOUT } else { TIMEOUT };
     let resolved = match timeout_at(deadline, Address::new(&host, 0).resolve()).await {

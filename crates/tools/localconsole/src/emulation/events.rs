@@ -7,7 +7,7 @@
 //!             has already named a later revision.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use browse::Span;
@@ -15,6 +15,7 @@ use bytes::Bytes;
 use client::v3::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use client::v3::mvccpb::event::EventType;
 use client::v3::{Client, Error, Event, Status, Watcher};
+use parking_lot::Mutex;
 use proto::etch as pb;
 use tokio::task::JoinSet;
 
@@ -79,12 +80,12 @@ impl Feeds {
         }
         let revision = store.revision;
         let mut response = pb::EventsResponse { revision, ..Default::default() };
-        let mut feeds = lock(&self.0);
+        let mut feeds = self.0.lock();
         let mut known = feeds.remove(&poll.follower).filter(|feed| {
             feed.next_sequence == poll.sequence && feed.spans == spans && request.after <= revision
         });
         if let Some(feed) = &known {
-            let queue = std::mem::take(&mut *lock(&feed.queue));
+            let queue = std::mem::take(&mut *feed.queue.lock());
             queue.error.map_or(Ok(()), Err)?;
             response.events = queue.events;
             response.events.sort_by_key(|event| event.revision);
@@ -112,7 +113,8 @@ impl Feeds {
     async fn remove_when_idle(self, follower: u64) {
         loop {
             tokio::time::sleep(IDLE_TIMEOUT / 8).await;
-            lock(&self.0)
+            self.0
+                .lock()
                 .retain(|id, feed| *id != follower || feed.polled_at.elapsed() < IDLE_TIMEOUT);
         }
     }
@@ -148,7 +150,7 @@ async fn collect(mut watcher: Watcher, queue: Arc<Mutex<Queue>>, value_max_bytes
             Ok(response) => response,
             Err(error) => break Some(error).filter(|error| !error.is_too_large()),
         };
-        let mut queue = lock(&queue);
+        let mut queue = queue.lock();
         if queue.has_gap || queue.events.len() + response.events.len() > QUEUE_EVENTS_MAX {
             break None;
         }
@@ -160,7 +162,7 @@ async fn collect(mut watcher: Watcher, queue: Arc<Mutex<Queue>>, value_max_bytes
             break None;
         }
     };
-    *lock(&queue) = Queue { has_gap: true, error, ..Queue::default() };
+    *queue.lock() = Queue { has_gap: true, error, ..Queue::default() };
 }
 
 fn message(event: Event, value_max_bytes: usize) -> pb::KeyEvent {
@@ -175,8 +177,4 @@ fn message(event: Event, value_max_bytes: usize) -> pb::KeyEvent {
         lease: pair.lease,
         ..Default::default()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use client::v3::{self, User};
 use client::{Client, Config, Credentials, Error, Get, Keys, Node};
+use parking_lot::Mutex;
 
 use super::{Backend, CLOSED_MEMORY, Expiry, Failure, Found, outage};
 use crate::span::Subtree;
@@ -69,7 +69,7 @@ impl V2 {
         found: &mut Found,
     ) -> Result<Option<BTreeMap<Subtree, Option<String>>>, Failure> {
         let may_close = backend == Backend::Either && !self.is_used();
-        let closed_at = || self.closed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let closed_at = || self.closed_at.lock();
         if may_close && closed_at().is_some_and(|at| at.elapsed() < CLOSED_MEMORY) {
             return Ok(None);
         }
@@ -122,7 +122,7 @@ impl V2 {
     /// Makes later reads see at least this index.
     pub(crate) fn advance(&self, index: u64) {
         self.index.fetch_max(index, Relaxed);
-        *self.closed_at.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.closed_at.lock() = None;
     }
 
     /// Whether the error means that v2 is not served, at least not to v3 users.

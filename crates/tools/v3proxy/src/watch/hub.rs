@@ -1,9 +1,10 @@
 //! The feeds: sources whose responses go to several watchers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use client::v3::WatchResponse;
+use parking_lot::Mutex;
 use prost::Message as _;
 use proto::etcdserverpb::WatchCreateRequest;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -58,12 +59,12 @@ impl Hub {
     /// How many more watches the members would have without feeds.
     pub(crate) fn watches_saved(&self) -> usize {
         let watchers = |feed: &Feed| feed.backlogs.iter().filter(|it| !it.0.is_closed()).count();
-        self.feeds().values().map(|feed| watchers(feed).saturating_sub(1)).sum()
+        self.feeds.lock().values().map(|feed| watchers(feed).saturating_sub(1)).sum()
     }
 
     /// Replaces the source's upstream watch with a subscription, unless that would skip events.
     pub(super) fn join(self: &Arc<Self>, source: &mut Source) -> Option<Subscription> {
-        let mut feeds = self.feeds();
+        let mut feeds = self.feeds.lock();
         if let Some(feed) = feeds.get_mut(&source.topic) {
             if feed.next_revision > source.next_revision {
                 return None;
@@ -101,7 +102,7 @@ impl Hub {
                 && (!response.canceled || is_denial(&response))
             {
                 source.advance(&response);
-                let mut feeds = self.feeds();
+                let mut feeds = self.feeds.lock();
                 let Some(feed) = feeds.get_mut(&source.topic) else { return };
                 feed.next_revision = source.next_revision;
                 let is_last = response.canceled;
@@ -115,11 +116,7 @@ impl Hub {
             () = publish => {}
             () = interest.closed() => {}
         }
-        self.feeds().remove(&source.topic);
-    }
-
-    fn feeds(&self) -> MutexGuard<'_, BTreeMap<Topic, Feed>> {
-        self.feeds.lock().unwrap_or_else(PoisonError::into_inner)
+        self.feeds.lock().remove(&source.topic);
     }
 }
 

@@ -14,13 +14,14 @@
 //!             order.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
 use http::{Request, header};
 use http_body::{Body, Frame, SizeHint};
+use parking_lot::{Mutex, MutexGuard};
 
 /// Maximum size of a chunk of buffered payload that the reader gets, enough for a few hundred short
 /// messages. Readers allocate a buffer of the size of the largest chunk and keep it for the life of
@@ -120,7 +121,7 @@ impl Drop for Unread {
 
 impl Buffer {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

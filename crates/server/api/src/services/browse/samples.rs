@@ -1,9 +1,9 @@
 //! The method `Samples`, and the samples of the last hour.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use proto::etch as pb;
 
 use crate::call::Call;
@@ -20,7 +20,7 @@ pub(super) struct Samples(Mutex<VecDeque<pb::Sample>>);
 
 impl Samples {
     fn push(&self, sample: pb::Sample) {
-        let mut samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut samples = self.0.lock();
         // After the clock was set back, the newest samples seem to be from the future.
         while samples.back().is_some_and(|last| last.time_ms >= sample.time_ms) {
             samples.pop_back();
@@ -32,7 +32,7 @@ impl Samples {
     }
 
     fn after(&self, time_ms: i64) -> Vec<pb::Sample> {
-        let samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let samples = self.0.lock();
         let first = samples.partition_point(|sample| sample.time_ms <= time_ms);
         // A client whose last sample is from the future gets all of them again.
         let is_future = samples.back().is_some_and(|last| last.time_ms < time_ms);

@@ -1,10 +1,10 @@
 //! A fake member for tests of the HTTP endpoints.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::v2_users::V2Store;
 use membership::{ClusterVersion, Member as ClusterMember, Release};
+use parking_lot::Mutex;
 use peers::appends::Flow;
 use proto::etcdserverpb::AlarmMember;
 use proto::v2_request::V2Request;
@@ -82,14 +82,14 @@ impl FakeMember {
         if let Some(error) = self.cluster_fault {
             return Err(error);
         }
-        self.changes.lock().unwrap().push((id, peer_urls.to_vec()));
+        self.changes.lock().push((id, peer_urls.to_vec()));
         Ok(())
     }
 }
 
 impl V2Store for FakeMember {
     async fn v2_get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
-        self.store.lock().unwrap().get(path, recursive, sorted)
+        self.store.lock().get(path, recursive, sorted)
     }
 }
 
@@ -153,11 +153,11 @@ impl Member for FakeMember {
     }
 
     async fn store_stats(&self) -> (Stats, u64) {
-        (self.store.lock().unwrap().stats(), 7)
+        (self.store.lock().stats(), 7)
     }
 
     async fn v2_index(&self) -> u64 {
-        self.store.lock().unwrap().index()
+        self.store.lock().index()
     }
 
     fn why_unready(&self) -> Option<String> {
@@ -177,7 +177,7 @@ impl Member for FakeMember {
     }
 
     fn is_v2_auth_on(&self) -> bool {
-        let files = self.store.lock().unwrap().files(v2auth::paths::ENABLED);
+        let files = self.store.lock().files(v2auth::paths::ENABLED);
         files.iter().any(|(_, value)| v2auth::paths::is_enabled(value))
     }
 
@@ -194,8 +194,8 @@ impl Member for FakeMember {
         match self.cluster_fault {
             Some(error) => Err(error),
             None => {
-                let applied = self.store.lock().unwrap().apply(&request);
-                let mut watchers = self.watchers.lock().unwrap();
+                let applied = self.store.lock().apply(&request);
+                let mut watchers = self.watchers.lock();
                 watchers.notify(applied.events.into_iter().zip(&applied.removed));
                 Ok(applied.result)
             }
@@ -218,8 +218,8 @@ impl Member for FakeMember {
         match self.cluster_fault {
             Some(error) => Err(error),
             None => {
-                let mut watchers = self.watchers.lock().unwrap();
-                let store = self.store.lock().unwrap();
+                let mut watchers = self.watchers.lock();
+                let store = self.store.lock();
                 let registered = watchers.register(&store, store.history().start_index(), &watch);
                 Ok(registered.map(|registered| registered.watch))
             }

@@ -130,14 +130,14 @@ async fn watches_are_checked_when_they_begin() {
 #[tokio::test]
 async fn the_first_write_takes_four_steps_before_its_own() {
     let server = Server::new();
-    let index = || server.member.store.lock().unwrap().index();
+    let index = || server.member.store.lock().index();
     let before = index();
     let role = r#"{"role":"r"}"#;
     assert_eq!(server.send("PUT", "/v2/auth/roles/r", role, |_| {}).await.0, 201);
     assert_eq!(index(), before + 5);
     assert_eq!(server.send("DELETE", "/v2/auth/roles/r", "", |_| {}).await.0, 200);
     assert_eq!(index(), before + 6);
-    let files = server.member.store.lock().unwrap().files("/2");
+    let files = server.member.store.lock().files("/2");
     assert_eq!(files, [("/2/enabled".to_owned(), "false".to_owned())]);
 }
 
@@ -147,7 +147,7 @@ async fn a_body_beyond_the_limit_is_refused() {
     let role = format!("{{\"role\":\"{}\"}}", "r".repeat(V2_JSON_MAX_BYTES));
     let (status, text) = server.send("PUT", "/v2/auth/roles/r", &role, |_| {}).await;
     assert_eq!((status, text.as_str()), (413, r#"{"message":"request body too large"}"#));
-    assert_eq!(server.member.store.lock().unwrap().files("/2"), []);
+    assert_eq!(server.member.store.lock().files("/2"), []);
 }
 
 /// Several threads grant permissions to one role at the same time.

@@ -58,7 +58,7 @@ async fn replies_to_membership_changes() {
         let found = ask(&member, method, target, json).await;
         assert_eq!(found, (status, expected.to_owned()), "{method} {target} {json}");
     }
-    assert_eq!(member.changes.lock().unwrap().len(), 5);
+    assert_eq!(member.changes.lock().len(), 5);
 }
 
 #[tokio::test]
@@ -98,7 +98,7 @@ async fn only_json_is_read() {
     }
     let long = " ".repeat(limits::V2_JSON_MAX_BYTES + 1);
     assert_eq!(ask(&member, "POST", "/v2/members", &long).await.0, 413);
-    assert!(member.changes.lock().unwrap().is_empty());
+    assert!(member.changes.lock().is_empty());
 }
 
 #[tokio::test]

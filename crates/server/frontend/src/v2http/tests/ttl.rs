@@ -16,7 +16,7 @@ async fn ask(member: &FakeMember, method: &str, target: &str) -> (u16, Value) {
 fn sweep(member: &FakeMember, seconds: i64) -> usize {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
     let now = i64::try_from(now.as_nanos()).unwrap();
-    member.store.lock().unwrap().expire(now + seconds * SECOND).events.len()
+    member.store.lock().expire(now + seconds * SECOND).events.len()
 }
 
 #[tokio::test]

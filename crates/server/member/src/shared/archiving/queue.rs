@@ -1,12 +1,11 @@
 //! Applied entries that wait in memory for the archive.
 
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::Mutex;
 use proto::raftpb::Entry;
 
-use super::lock;
 use crate::options::archive::ArchivePace;
 
 /// Per-entry overhead in memory and in an object, excluding the data.
@@ -36,7 +35,7 @@ impl Queue {
     /// Empties the queue. While it is closed, it ignores entries.
     pub(super) fn reset(&self, is_open: bool) {
         self.is_open.store(is_open, Ordering::Relaxed);
-        *lock(&self.waiting) = Waiting::default();
+        *self.waiting.lock() = Waiting::default();
     }
 
     /// Takes entries that were applied. Returns whether the `Archive` step must be notified: for
@@ -45,7 +44,7 @@ impl Queue {
         if !self.is_open.load(Ordering::Relaxed) {
             return false;
         }
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         if waiting.bytes > self.pace.waiting_bytes {
             *waiting = Waiting { is_urgent: waiting.is_urgent, ..Waiting::default() };
         }
@@ -58,22 +57,22 @@ impl Queue {
     }
 
     pub(crate) fn fills_an_object(&self) -> bool {
-        lock(&self.waiting).bytes >= self.pace.object_bytes
+        self.waiting.lock().bytes >= self.pace.object_bytes
     }
 
     pub(crate) fn is_urgent(&self) -> bool {
-        lock(&self.waiting).is_urgent
+        self.waiting.lock().is_urgent
     }
 
     /// Notes that a round will save all entries so far.
     pub(crate) fn begin_round(&self) {
-        lock(&self.waiting).is_urgent = false;
+        self.waiting.lock().is_urgent = false;
     }
 
     /// Takes the entries from `first` up to `last`, until they fill an object. If `first` is not in
     /// memory, returns the last index that must be read from the files.
     pub(crate) fn take(&self, first: u64, last: u64) -> Result<Vec<Entry>, u64> {
-        let (waiting, mut taken, mut bytes) = (&mut *lock(&self.waiting), Vec::new(), 0);
+        let (waiting, mut taken, mut bytes) = (&mut *self.waiting.lock(), Vec::new(), 0);
         while bytes < self.pace.object_bytes
             && let Some(index) = waiting.entries.front().map(|entry| entry.index)
             && index <= last.min(first + taken.len() as u64)

@@ -7,8 +7,8 @@
 //!             needed, because a leader renews nothing until it has applied them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use prost::Message as _;
 use proto::entry::delimited_fields;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
@@ -44,26 +44,22 @@ impl LoggedLeases {
     pub(crate) fn appended(&self, entries: &[Entry]) {
         for entry in entries {
             if let Some(change) = LeaseChange::of(entry) {
-                self.lock().insert(change, LogIndex(entry.index));
+                self.0.lock().insert(change, LogIndex(entry.index));
             }
         }
     }
 
     /// Forgets the entries up to `index`.
     pub(crate) fn applied(&self, index: LogIndex) {
-        self.lock().retain(|_, logged_at| *logged_at > index);
+        self.0.lock().retain(|_, logged_at| *logged_at > index);
     }
 
     pub(crate) fn clear(&self) {
-        self.lock().clear();
+        self.0.lock().clear();
     }
 
     /// Whether an entry after `applied` makes this change.
     pub(crate) fn is_pending(&self, change: LeaseChange, applied: LogIndex) -> bool {
-        self.lock().get(&change).is_some_and(|logged_at| *logged_at > applied)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<LeaseChange, LogIndex>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().get(&change).is_some_and(|logged_at| *logged_at > applied)
     }
 }

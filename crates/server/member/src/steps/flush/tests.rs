@@ -44,10 +44,10 @@ impl Pair {
         while let Next::At(at) = self.next
             && at <= end
         {
-            *self.host.now.lock().unwrap() = at;
+            *self.host.now.lock() = at;
             self.wake();
         }
-        *self.host.now.lock().unwrap() = end;
+        *self.host.now.lock() = end;
     }
 
     fn apply_put(&mut self, bytes: usize) {
@@ -61,7 +61,7 @@ impl Pair {
 
     fn put(&mut self, bytes: usize) {
         self.apply_put(bytes);
-        let sent = std::mem::take(&mut *self.host.sent.lock().unwrap());
+        let sent = std::mem::take(&mut *self.host.sent.lock());
         for message in sent {
             if let Message::Flush(message) = message {
                 self.steps.flush.receive(message);
@@ -114,11 +114,11 @@ fn a_write_is_committed_within_a_second_even_if_it_arrives_during_a_commit() {
         let waited = if commits == 2 { Duration::ZERO } else { commit_time };
         let age = waited + (due - pair.host.now()) + commit_time;
         assert!(age <= Duration::from_secs(1), "commit {commits} ends after {age:?}");
-        *pair.host.now.lock().unwrap() = due;
+        *pair.host.now.lock() = due;
         // This run takes the rows, and the next one commits them.
         assert_eq!(pair.steps.flush.run(&*pair.host).unwrap(), Next::Again);
         pair.apply_put(10);
-        *pair.host.now.lock().unwrap() += commit_time;
+        *pair.host.now.lock() += commit_time;
         pair.wake();
         assert_eq!(pair.commits(), commits);
     }

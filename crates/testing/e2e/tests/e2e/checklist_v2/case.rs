@@ -5,12 +5,13 @@
 //!             after the start, and `#3` for the same index with 20 digits.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use e2e::http::{self, Response};
 use e2e::http_stream::{HttpStream, Next};
 use e2e::{Addresses, Etcd, Program, Shared, Spec, TempDir, eventually};
+use parking_lot::Mutex;
 use serde_json::Value;
 
 /// Maximum time for an event or a response on a busy machine.
@@ -94,9 +95,7 @@ impl Case {
         let slot = if program == Program::Ours { &OURS } else { &GO };
         let server = slot.get(|| Server::start(program));
         let turns = Arc::clone(&server);
-        // The lock is poisoned if another test failed while it held the lock. That does not matter
-        // to this test.
-        let _turn = turns.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = turns.turn.lock();
         run(&mut Self::new(server, item));
     }
 

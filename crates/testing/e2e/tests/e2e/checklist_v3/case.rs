@@ -4,12 +4,13 @@
 //! Invariants: texts show keys without the prefix of the item. `@3` stands for the revision three
 //!             changes after the start.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use e2e::v3::{Client, Failure, Received, Stream};
 use e2e::{Addresses, Etcd, Program, Shared, Spec, TempDir};
+use parking_lot::Mutex;
 use prost::Message;
 use proto::StoredKeyValue;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -70,9 +71,7 @@ impl Case {
         let slot = if program == Program::Ours { &OURS } else { &GO };
         let server = slot.get(|| Server::start(program, |spec| spec));
         let turns = Arc::clone(&server);
-        // The lock is poisoned if another test failed while it held the lock. That does not matter
-        // to this test.
-        let _turn = turns.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = turns.turn.lock();
         run(&mut Self::new(server, item));
     }
 

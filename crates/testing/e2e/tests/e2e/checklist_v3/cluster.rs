@@ -1,11 +1,12 @@
 //! Items 32, 33, 67, 96, 108, 109 and 148 of the v3 checklist. They need more than one member.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use e2e::v3::{Client, Failure, Received, Stream};
 use e2e::{Cluster, Program, Shared, eventually, http};
+use parking_lot::Mutex;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
@@ -137,7 +138,7 @@ fn item_067_serializable_read_only_txns_work_without_a_quorum(program: Program) 
 
 fn item_096_watches_that_need_a_leader_end_without_one(program: Program) {
     let isolated = IsolatedMember::of(program);
-    let mut watch = isolated.watch.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut watch = isolated.watch.lock();
     let message = "etcdserver: no leader".to_owned();
     let failure = Failure { code: Code::Unavailable, message };
     assert_eq!(watch.receive(TIMEOUT), Received::End(Err(failure.clone())));

@@ -1,7 +1,6 @@
 //! The history that all clients of a round write together.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::{Mutex, MutexGuard};
 use sim::recorded::{Call, Record, Reply};
 
 use super::requests::{Connection, NoReply};
@@ -37,6 +36,6 @@ impl Recorder {
     }
 
     pub(super) fn records(&self) -> MutexGuard<'_, Vec<Record>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
